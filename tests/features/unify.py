@@ -2,7 +2,8 @@
 
 Cargo chooses a dependency's features from the packages named on the command line, so `-p A` and `-p B` can each
 compile their own copy of it and of everything above it. The crate `tensor-features` asks for the union: as a
-dependency of the two programs, and with its feature `tests` as a dev-dependency of every crate.
+dependency of `tensor-tools`, with its feature `ledger` of the larger programs, and with `tests` as a dev-dependency
+of every crate.
 """
 
 import json
@@ -13,8 +14,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 TARGET = "x86_64-unknown-linux-gnu"
-PROGRAMS = ["tensor-node", "tensor-bench"]
-NAMES = "kernels datasets chain cluster gossip shards sql client server node bench tests"
+PROGRAMS = ["tensor-tools", "tensor-node", "tensor-bench"]
+NAMES = "kernels datasets chain cluster gossip shards sql client server tools node bench tests"
 CRATES = [f"tensor-{name}" for name in NAMES.split()]
 # Only the etcd benchmark needs HTTP/2, and users should not have to compile it.
 NOT_FOR_PROGRAMS = {"hyper", "hyper-util"}
@@ -68,46 +69,49 @@ def differing(builds: list[Features]) -> Features:
     return {package: set().union(*sets) for package, sets in seen.items() if any(s != sets[0] for s in sets)}
 
 
-def write(programs: Features, tests: Features) -> None:
-    """Writes the manifest: `programs` always, `tests` behind the feature of that name."""
+def write(tiers: dict[str, Features]) -> None:
+    """Writes the manifest. The first tier always applies; each other is a feature that adds to those before it."""
     tables: dict[bool, list[str]] = {False: [], True: []}
-    switched = []
-    for package in sorted(programs | tests):
+    switched: dict[str, list[str]] = {"ledger": [], "tests": ["ledger"]}
+    packages = set().union(*tiers.values())
+    for package in sorted(packages):
         name, version, host = package
         major, minor = version.split(".")[:2]
         key = f"{name}-{major}-{minor}" if major == "0" else f"{name}-{major}"
-        key += "-host" if host and (name, version, False) not in programs | tests else ""
-        always = programs.get(package)
-        features = sorted(tests[package] if always is None else always)
-        optional = ", optional = true" if always is None else ""
+        key += "-host" if host and (name, version, False) not in packages else ""
+        first, *later = (tier for tier in tiers if package in tiers[tier])
+        features, optional = tiers[first][package], ", optional = true" if first in switched else ""
         tables[host].append(
             f'{key} = {{ package = "{name}", version = "{version}", default-features = false, '
-            f"features = {json.dumps(features)}{optional} }}\n"
+            f"features = {json.dumps(sorted(features))}{optional} }}\n"
         )
-        if always is None:
-            switched.append(f"dep:{key}")
-        else:
-            switched += [f"{key}/{feature}" for feature in sorted(tests.get(package, always) - always)]
-    listed = "".join(f'    "{item}",\n' for item in dict.fromkeys(switched))
+        if optional:
+            switched[first].append(f"dep:{key}")
+        for tier in later:
+            switched[tier] += [f"{key}/{feature}" for feature in sorted(tiers[tier][package] - features)]
+    listed = "".join(f"{tier} = {json.dumps(sorted(set(items)), indent=4)}\n" for tier, items in switched.items())
     (HERE / "Cargo.toml").write_text(
-        f"{HEAD}\n[features]\ntests = [\n{listed}]\n\n[dependencies]\n{''.join(tables[False])}"
+        f"{HEAD}\n[features]\n{listed}\n[dependencies]\n{''.join(tables[False])}"
         f"\n[build-dependencies]\n{''.join(tables[True])}"
     )
 
 
 def main() -> None:
     """Adds packages until all builds agree: a feature that is switched on can bring in further ones."""
-    programs: Features = {}
-    tests: Features = {}
+    tiers: dict[str, Features] = {"tools": {}, "ledger": {}, "tests": {}}
     while True:
-        write(programs, tests)
-        for_programs = differing([resolved("build", "-p", name) for name in PROGRAMS])
-        for_programs = {key: value for key, value in for_programs.items() if key[0] not in NOT_FOR_PROGRAMS}
-        for_tests = differing([resolved("test", "--workspace"), *(resolved("test", "-p", name) for name in CRATES)])
-        if (programs | for_programs, tests | for_tests) == (programs, tests):
+        write(tiers)
+        tools, *others = (resolved("build", "-p", name) for name in PROGRAMS)
+        programs = {key: value for key, value in differing([tools, *others]).items() if key[0] not in NOT_FOR_PROGRAMS}
+        found = {
+            "tools": {key: value for key, value in programs.items() if key in tools},
+            "ledger": programs,
+            "tests": differing([resolved("test", "--workspace"), *(resolved("test", "-p", name) for name in CRATES)]),
+        }
+        grown = {tier: tiers[tier] | found[tier] for tier in tiers}
+        if grown == tiers:
             return
-        programs |= for_programs
-        tests |= for_tests
+        tiers = grown
 
 
 if __name__ == "__main__":

@@ -134,7 +134,7 @@ fn unsafe_code_is_forbidden_outside_kernels_and_the_test_harness() {
             "tensor-python" => "chain/python/src/lib.rs".into(),
             "tensor-chain" => "chain/core/src/lib.rs".into(),
             "tensor-cluster" | "tensor-gossip" | "tensor-shards" | "tensor-sql" | "tensor-client"
-            | "tensor-server" | "tensor-node" => {
+            | "tensor-server" | "tensor-tools" | "tensor-node" => {
                 format!("chain/{}/src/lib.rs", name.trim_start_matches("tensor-"))
             }
             other => format!("{}/src/lib.rs", other.trim_start_matches("tensor-")),

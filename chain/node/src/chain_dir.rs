@@ -1,87 +1,28 @@
-//! Opens, creates and closes the chain in the data directory.
+//! [`tensor_tools::chain_dir`] with the settings of this program.
 
 use std::num::NonZeroU32;
 use std::path::Path;
-use std::time::Duration;
 
-use rustix::fs::{Access, access};
-use tensor_chain::dir::{DataDir, DirError, holds_chain};
-use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{ChainConfig, Parameters, StoreError, TensorChain, TensorStore};
-use tensor_kernels::Kernels;
+use tensor_chain::TensorChain;
+use tensor_tools::chain_dir as local;
+pub(crate) use tensor_tools::chain_dir::{SHARDS_DIR, no_chain, open_or_create_with};
 
 use crate::config::Config;
-use crate::exit::{Exit, Failure};
-use crate::{device, notice};
+use crate::exit::Failure;
 
-/// The folder in a node's directory that holds its replicas of the shards above 0.
-pub(crate) const SHARDS_DIR: &str = "shards";
-/// How long a command waits for the lock before it says so. Waiting behind a few other commands is not worth a line.
-const QUIET_WAIT: Duration = Duration::from_secs(1);
-
-/// Opens the chain, or creates it with vectors of `dim` components. Waits for the directory's lock.
+/// See [`local::open_or_create`].
 pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
-    let kernels = device::open(config)?;
-    chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
+    Ok(local::open_or_create(&config.local(), dim)?)
 }
 
-/// Opens the chain, or creates it with these parameters. Also returns whether it was created.
-pub(crate) fn open_or_create_with(
-    config: &Config,
-    parameters: Parameters,
-) -> Result<(TensorChain, bool), Failure> {
-    let kernels = Some(device::open(config)?);
-    let dir = lock(config)?;
-    let is_new = !dir.path().join(LOG_FILE_NAME).exists();
-    let new = ChainConfig { kernels, ..ChainConfig::new("tensorchain") }.with_parameters(parameters);
-    let chain = TensorChain::with_config(TensorStore::open_locked(dir)?, new);
-    chain.initialize()?;
-    Ok((chain, is_new))
-}
-
-/// Opens an existing chain. Waits for the directory's lock.
-///
-/// # Errors
-/// As [`open_or_create`]; exit 1 if there is no chain.
+/// See [`local::open`].
 pub fn open(config: &Config) -> Result<TensorChain, Failure> {
-    let dir = &config.data_dir;
-    if holds_chain(dir) {
-        let kernels = device::open(config)?;
-        // Fails if blocks are lost.
-        let store = TensorStore::open_locked(lock(config)?)?;
-        if dir.join(LOG_FILE_NAME).exists() {
-            return chain_in(store, kernels, None);
-        }
-    }
-    Err(no_chain(dir))
+    Ok(local::open(&config.local())?)
 }
 
-/// Opens an existing chain for a command that only reads. Nothing is written to a read-only directory.
-///
-/// # Errors
-/// As [`open`]; exit 2 if the directory has several shards and none is chosen.
+/// See [`local::open_for_reading`].
 pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
-    let dir = &config.data_dir;
-    require_one_chain(config)?;
-    if !holds_chain(dir) || !is_read_only(dir) {
-        return open(config);
-    }
-    notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
-    let kernels = device::open(config)?;
-    chain_in(TensorStore::open_read_only(dir)?, kernels, None)
-}
-
-/// Refuses a directory with several shards unless one is chosen.
-fn require_one_chain(config: &Config) -> Result<(), Failure> {
-    let dir = &config.data_dir;
-    if config.client.shard.is_none() && dir.join(SHARDS_DIR).is_dir() && holds_chain(dir) {
-        let message = format!(
-            "{} belongs to a sharded cluster: choose one shard with --shard, or use --endpoint for all",
-            dir.display()
-        );
-        return Err(Failure::new(Exit::Usage, message));
-    }
-    Ok(())
+    Ok(local::open_for_reading(&config.local())?)
 }
 
 /// The directory that the user named. `--shard` makes the data directory that of a replica, two levels below.
@@ -93,60 +34,4 @@ pub(crate) fn node_dir(config: &Config) -> &Path {
 /// Closes a chain cleanly, so that the next open also detects damage to the last block.
 pub fn close(chain: TensorChain) -> Result<(), Failure> {
     Ok(chain.close()?)
-}
-
-pub(crate) fn no_chain(dir: &Path) -> Failure {
-    let message = format!(
-        "no chain in {}: create one with `tensorchain put`, or choose another directory with --data-dir",
-        dir.display()
-    );
-    Failure::new(Exit::Failed, message)
-}
-
-fn chain_in(store: TensorStore, kernels: Kernels, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
-    let new = ChainConfig::new("tensorchain");
-    let embedding_dim = dim.unwrap_or(new.embedding_dim);
-    let chain = TensorChain::with_config(store, ChainConfig { kernels: Some(kernels), embedding_dim, ..new });
-    chain.initialize()?;
-    Ok(chain)
-}
-
-/// Locks the data directory, waiting up to the configured timeout.
-pub(crate) fn lock(config: &Config) -> Result<DataDir, Failure> {
-    let (dir, timeout) = (&config.data_dir, config.lock_timeout);
-    let locked = match DataDir::open_timeout(dir, timeout.min(QUIET_WAIT)) {
-        Err(DirError::Locked { .. }) if timeout > QUIET_WAIT => {
-            let dir_name = dir.display();
-            notice::info(
-                config,
-                format_args!(
-                    "waiting up to {timeout:?} for the lock on {dir_name}; if a node runs there, use --endpoint"
-                ),
-            );
-            DataDir::open_timeout(dir, timeout - QUIET_WAIT)
-        }
-        locked => locked,
-    };
-    locked.map_err(|error| match error {
-        DirError::Locked { .. } => {
-            let message = format!(
-                "{} is in use: still locked by another process after {timeout:?}; nothing was changed. \
-                 Raise --lock-timeout-ms, or use --endpoint if a node runs there",
-                dir.display()
-            );
-            Failure::new(Exit::Failed, message)
-        }
-        error => StoreError::from(error).into(),
-    })
-}
-
-/// Whether opening the chain could not write what it needs to. The mode is checked too, so that even root leaves
-/// a directory alone that was made read-only.
-fn is_read_only(dir: &Path) -> bool {
-    let refuses = |path: &Path| {
-        path.metadata().is_ok_and(|metadata| {
-            metadata.permissions().readonly() || access(path, Access::WRITE_OK).is_err()
-        })
-    };
-    refuses(dir) || ["LOCK", LOG_FILE_NAME, "index"].iter().any(|name| refuses(&dir.join(name)))
 }

@@ -1,5 +1,5 @@
 //! The argument types of the first release. Callers match on them exhaustively, so they cannot grow; each converts into
-//! the type that the program parses today.
+//! the type that the program parses today. Also the released parts of the modules that are in `tensor-tools`.
 #![expect(deprecated, reason = "they name each other")]
 
 use std::num::NonZeroUsize;
@@ -234,6 +234,36 @@ impl From<SnapshotCommand> for SnapshotAction {
         match command {
             SnapshotCommand::Save { file, stale } => Self::Save { file, stale },
             SnapshotCommand::Restore { file, addresses } => Self::Restore { file, addresses },
+        }
+    }
+}
+
+pub mod format {
+    pub use tensor_tools::format::{grouped, percent};
+}
+
+pub mod interrupt {
+    pub use tensor_tools::interrupt::end;
+}
+
+pub mod output {
+    pub use tensor_tools::output::{Answer, OutputError, answer, bytes, json_line, value};
+}
+
+pub mod progress {
+    use super::Config;
+
+    #[derive(Debug)]
+    pub struct Progress(tensor_tools::progress::Progress);
+
+    impl Progress {
+        #[must_use]
+        pub fn new(config: &Config, what: &'static str, total: usize) -> Self {
+            Self(tensor_tools::progress::Progress::new(&config.local(), what, total))
+        }
+
+        pub fn step(&self) {
+            self.0.step();
         }
     }
 }

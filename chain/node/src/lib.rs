@@ -1,31 +1,26 @@
 //! The `tensorchain` program: parses arguments, runs one command, prints its result and sets the exit code.
 //!
 //! Reading order: [`cli`] (the arguments) → [`config`] (flag > environment > file > default) →
-//! [`commands`] (one file each) → [`output`] (the only place that writes to stdout) → [`exit`].
+//! [`commands`] (one file each) → [`tensor_tools::output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
 #![doc(hidden)]
 
-#[cfg(feature = "gpu")]
-pub mod calibration;
 pub mod chain_dir;
-pub mod classes;
 pub mod commands;
 mod compat;
 pub mod config;
 pub mod demo;
 pub mod device;
 pub mod exit;
-pub mod format;
-mod home;
-pub mod interrupt;
 pub mod logging;
 pub mod node;
-mod notice;
-pub mod output;
-pub mod progress;
 
+pub use compat::{format, interrupt, output, progress};
 pub use demo::report;
 pub use tensor_client::{answers, at};
+#[cfg(feature = "gpu")]
+pub use tensor_tools::calibration;
+pub use tensor_tools::classes;
 
 /// The command line's types.
 pub mod cli {

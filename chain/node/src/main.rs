@@ -1,14 +1,14 @@
 //! Parses the arguments, runs one command, and turns the outcome into an exit code.
 #![forbid(unsafe_code)]
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand};
 use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
-use tensor_node::{commands, interrupt, logging};
+use tensor_node::{commands, logging};
+use tensor_tools::{exit, interrupt};
 
 /// A node allocates buffers of every size on many threads. With this allocator a write takes a tenth less time than
 /// with mimalloc, and a node a quarter less memory.
@@ -27,15 +27,7 @@ fn main() -> ExitCode {
             return if answer.use_stderr() { Exit::Usage } else { Exit::Ok }.into();
         }
     };
-    match run(cli) {
-        Ok(()) => Exit::Ok.into(),
-        Err(failure) => {
-            if let Some(message) = failure.message() {
-                let _ = writeln!(std::io::stderr(), "tensorchain: {message}");
-            }
-            failure.exit().into()
-        }
-    }
+    exit::report("tensorchain", run(cli))
 }
 
 fn run(cli: Program) -> Result<(), Failure> {
@@ -49,9 +41,7 @@ fn run(cli: Program) -> Result<(), Failure> {
         _ => false,
     };
     if !watches {
-        ctrlc::set_handler(|| interrupt::end()).map_err(|error| {
-            Failure::new(Exit::Failed, format!("cannot install the Ctrl-C handler: {error}"))
-        })?;
+        interrupt::install()?;
     }
     commands::run_any(cli.command, &config)
 }

@@ -8,12 +8,12 @@ use rustix::process::umask;
 use serde::Serialize;
 use tensor_chain::dir::holds_chain;
 use tensor_shards::groups::shards_in;
+use tensor_tools::output;
 
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::node::crdt_files::{KeysCopied, StoreCopy};
-use crate::output;
 
 #[derive(Serialize)]
 struct Copied {

@@ -17,10 +17,10 @@ use rcgen::{
 use serde::Serialize;
 use tensor_chain::hash::sha256;
 use tensor_server::tls::{is_host, is_signed_by};
+use tensor_tools::output;
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Lifetime of the CA, and the longest of a node's certificate.

@@ -6,12 +6,13 @@ use serde::Serialize;
 use tensor_chain::TensorChain;
 use tensor_chain::audit::{AuditError, BlockTree, Layout, SignedCheckpoint, Unsigned, replica_key};
 use tensor_client::{Client, ClientError, LedgerError, wire};
+use tensor_tools::{notice, output};
 
 use super::source::{self, Freshness};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::node::shard_count;
-use crate::{chain_dir, notice, output};
 
 pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     let list = match source::cluster(config)? {
@@ -24,7 +25,7 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     if list.layout.is_none() {
         let why = "this chain may be a shard, so these keys prove an absence for this chain only; a backup cannot \
                    tell, and a node can once it runs this version and its cluster has a write";
-        notice::info(config, format_args!("{why}"));
+        notice::info(&config.local(), format_args!("{why}"));
     }
     let (voters, missing) = (list.keys.len(), list.keys.iter().filter(|signer| signer.key.is_none()).count());
     output::answer_as(config.output, &list, &list.key_file()?)?;

@@ -7,12 +7,12 @@ use futures_util::FutureExt;
 use tensor_chain::Parameters;
 use tensor_client::{Admin, AttemptError, Client, ClientConfig, ClientError, Ledger, LedgerError, wire};
 use tensor_shards::map::MAX_SHARDS;
+use tensor_tools::progress::Progress;
+use tensor_tools::{notice, output};
 
 use super::{InitArgs, cluster_status, crdt, shards, source, tickets};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::progress::Progress;
-use crate::{notice, output};
 
 /// Timeout of a status request.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -220,8 +220,8 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
             return Err(Failure::new(if may_be_done { Exit::Timeout } else { Exit::Unavailable }, message));
         }
         progress.get_or_insert_with(|| {
-            notice::info(config, format_args!("waiting for the node's replicas to move"));
-            Progress::spinner(config, "moving")
+            notice::info(&config.local(), format_args!("waiting for the node's replicas to move"));
+            Progress::spinner(&config.local(), "moving")
         });
     }
     drop(progress);

@@ -9,11 +9,11 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use tensor_client::{ClientConfig, ClientError, Ledger, LedgerError, wire};
 use tensor_server::monitor::{QUORUM_MISSING, REMOVED_CHECK};
+use tensor_tools::output;
 
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// Timeout of the cluster's view: a node may wait for the leader, and then for the members.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(6);

@@ -2,10 +2,10 @@
 
 use clap::CommandFactory;
 use clap_complete::Shell;
+use tensor_tools::output;
 
 use super::Program;
 use crate::exit::Failure;
-use crate::output;
 
 pub(super) fn run(shell: Shell) -> Result<(), Failure> {
     let mut script = Vec::new();

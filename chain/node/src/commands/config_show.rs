@@ -1,8 +1,9 @@
 //! `config show`: the effective settings and their origins.
 
+use tensor_tools::output;
+
 use crate::config::{Config, Setting};
 use crate::exit::Failure;
-use crate::output;
 
 pub(super) fn run(config: &Config, with_origin: bool) -> Result<(), Failure> {
     let line = |Setting { key, value, origin }: &Setting| match with_origin {

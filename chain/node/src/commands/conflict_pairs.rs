@@ -7,11 +7,11 @@ use serde::Serialize;
 use tensor_chain::{ConflictFigures, TensorChain};
 use tensor_datasets::files::write::{Cell, Column, ColumnType};
 use tensor_kernels::{DeltaBatch, DeltaVector};
+use tensor_tools::commands::files::results::{Results, integer};
+use tensor_tools::format::counted;
 
-use super::files::results::{Results, integer};
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::format::counted;
 
 const COLUMNS: [Column; 9] = [
     Column::new("left_height", ColumnType::Integer),
@@ -57,7 +57,7 @@ pub(super) fn list(
     out: Option<&Path>,
 ) -> Result<(), Failure> {
     let (params, kernels, supplied) = (chain.params()?, chain.kernels()?, supplied(chain)?);
-    let mut results = Results::without_input(config, out, &COLUMNS)?;
+    let mut results = Results::without_input(&config.local(), out, &COLUMNS)?;
     let pack =
         |rows: &[Supplied]| DeltaBatch::pack(params.embedding_dim.get(), rows.iter().map(|row| &row.delta));
     for rows in supplied.chunks(window) {
@@ -81,7 +81,7 @@ pub(super) fn list(
             }
         }
     }
-    results.finish_without_input(config, Summary { deltas: supplied.len(), window })
+    Ok(results.finish_without_input(&config.local(), Summary { deltas: supplied.len(), window })?)
 }
 
 fn supplied(chain: &TensorChain) -> Result<Vec<Supplied>, Failure> {

@@ -8,12 +8,13 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::{Changeset, TensorChain};
 use tensor_kernels::{Decimal, DeltaVector, Kernels, Thresholds, ThresholdsBuilder};
+use tensor_tools::classes::{self, Classes};
+use tensor_tools::format::{grouped, percent};
+use tensor_tools::output;
 
-use crate::classes::{self, Classes};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::format::{grouped, percent};
-use crate::{chain_dir, output};
 
 /// Flags of `conflicts`.
 #[derive(Debug, Args)]

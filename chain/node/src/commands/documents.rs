@@ -7,13 +7,14 @@ use tensor_client::answers::documents::by_id;
 use tensor_client::at::{At, rfc3339};
 use tensor_client::wire::{self, When};
 use tensor_kernels::Metric;
+use tensor_tools::format::{counted, grouped};
+use tensor_tools::output;
+use tensor_tools::progress::Progress;
 
 use super::{Freshness, source, vector_input};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::{counted, grouped};
-use crate::progress::Progress;
-use crate::{chain_dir, output};
 
 /// Characters of a text in a table. JSON has all.
 const SHOWN: usize = 100;
@@ -277,8 +278,8 @@ pub(super) fn document(config: &Config, action: DocumentAction) -> Result<(), Fa
                 Ok(ledger.list_documents(&selection.collection, &asked)?)
             })?;
             page.next.iter().for_each(|next| {
-                crate::notice::info(
-                    config,
+                tensor_tools::notice::info(
+                    &config.local(),
                     format_args!("there are more; continue with --after {next:?} --at {}", page.at),
                 )
             });
@@ -304,7 +305,7 @@ fn delete(
     delete: impl FnOnce(&tensor_client::Ledger) -> Result<u64, tensor_client::LedgerError>,
 ) -> Result<(), Failure> {
     let ledger = source::open_with(config, Freshness::default(), || chain_dir::open(config))?;
-    let progress = Progress::spinner(config, "deleting");
+    let progress = Progress::spinner(&config.local(), "deleting");
     let deleted = delete(&ledger);
     drop(progress);
     ledger.close()?;

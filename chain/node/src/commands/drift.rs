@@ -11,14 +11,14 @@ use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
 use tensor_client::Ledger;
 use tensor_client::wire::{self, Refused, Scope, VectorKind};
 use tensor_kernels::Metric;
+use tensor_tools::output;
+use tensor_tools::progress::Progress;
 
 use super::codebook::scope::{KIND_HELP, kind_parser};
 use super::search::check_range;
 use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
-use crate::progress::Progress;
 use tensor_client::answers;
 
 /// Maximum k-means rounds for `drift --train`.
@@ -44,7 +44,7 @@ pub struct DriftArgs {
     #[arg(long, help = KIND_HELP, value_parser = kind_parser())]
     pub kind: Option<VectorKind>,
     /// Maximum rows of the series, up to 10,000 [default: 20].
-    #[arg(long, value_name = "N", value_parser = crate::format::positive)]
+    #[arg(long, value_name = "N", value_parser = tensor_tools::format::positive)]
     pub points: Option<NonZeroUsize>,
     /// Train a codebook of this many entries on the range, instead of using the one in the chain.
     ///
@@ -97,7 +97,7 @@ pub(super) fn run(config: &Config, args: DriftArgs) -> Result<(), Failure> {
     }
     let scope = Scope::new(from, to, prefix.unwrap_or_default(), kind);
     let report = source::read(config, freshness, |ledger| {
-        let _progress = Progress::spinner(config, "reading the history");
+        let _progress = Progress::spinner(&config.local(), "reading the history");
         match ledger.chain() {
             Some(chain) => on_directory(chain, (&scope).into(), points, train),
             None => on_cluster(ledger, &scope, points),

@@ -9,12 +9,12 @@ use tensor_client::text::Data;
 use tensor_client::wire::{InShard, Refused};
 use tensor_client::{Found, Ledger};
 use tensor_kernels::DeltaVector;
+use tensor_tools::output;
 
 use super::checkpoint::check_owner;
 use super::source::{self, Freshness};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
-use crate::output;
 use tensor_client::at::At;
 
 #[derive(Serialize)]

@@ -5,13 +5,13 @@ use std::num::NonZeroUsize;
 use clap::Args;
 use tensor_client::LedgerError;
 use tensor_client::wire::{Added, Change, Refused, SparseVector, TimedChange};
+use tensor_tools::format::positive;
+use tensor_tools::{notice, output};
 
 use super::checkpoint::check_owner;
 use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::format::positive;
-use crate::{notice, output};
 use tensor_client::at::rfc3339;
 
 /// Arguments of `history`.
@@ -60,7 +60,7 @@ fn abridged(vector: &SparseVector) -> String {
 
 pub(super) fn warn_of_pruning(config: &Config, horizon: u64) {
     notice::warning(
-        config,
+        &config.local(),
         format_args!("the history below height {horizon} has been pruned, and is missing"),
     );
 }
@@ -82,7 +82,7 @@ pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     })?;
     output::answer_as(config.output, &all, &all.changes.iter().map(line).collect::<String>())?;
     if let Some(next) = all.next {
-        notice::info(config, format_args!("more changes follow: continue with --from {next}"));
+        notice::info(&config.local(), format_args!("more changes follow: continue with --from {next}"));
     }
     Ok(())
 }

@@ -5,12 +5,12 @@ use std::fmt;
 use serde::Serialize;
 use tensor_chain::TensorChain;
 use tensor_client::wire;
+use tensor_tools::notice;
 
 use super::shards::is_sharded;
 use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::notice;
 
 #[derive(Serialize)]
 struct Info {
@@ -34,7 +34,7 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
             client.status().await.map(|status| (status.height, status.tip_hash, status.state_hash))
         })?;
         if is_sharded(ledger).is_ok_and(|is_sharded| is_sharded) {
-            notice::info(config, "this is the tip of shard 0; `tensorchain shards` lists all");
+            notice::info(&config.local(), "this is the tip of shard 0; `tensorchain shards` lists all");
         }
         let ledger = ledger.on_shard(config.client.shard.or(Some(0)));
         let usage = match ledger.either(|chain| Ok(chain.usage()?.into()), |client| client.usage()) {

@@ -1,10 +1,10 @@
 //! `man`: a manual page in roff.
 
 use clap::CommandFactory;
+use tensor_tools::output;
 
 use super::Program;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// The page of a command, or of the program where none is named.
 pub(super) fn run(command: &[String]) -> Result<(), Failure> {

@@ -10,13 +10,14 @@ use serde::Serialize;
 use tensor_chain::StoreError;
 use tensor_chain::dir::DirError;
 use tensor_chain::log::LOG_FILE_NAME;
+use tensor_tools::output;
 use tokio::runtime::Builder;
 
 use super::node::{AddressArgs, runtime};
 use crate::config::Config;
+use crate::device;
 use crate::exit::{Exit, Failure};
 use crate::node::restore::migrate;
-use crate::{device, output};
 
 /// Arguments of `migrate`.
 #[derive(Debug, Args)]

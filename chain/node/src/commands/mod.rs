@@ -2,7 +2,6 @@
 
 mod add;
 mod backup;
-mod caps;
 mod cert;
 mod checkpoint;
 mod cluster;
@@ -14,12 +13,10 @@ mod conflict_pairs;
 mod conflicts;
 mod contract;
 mod crdt;
-mod data;
 mod demo;
 mod documents;
 mod drift;
 mod export;
-mod files;
 mod get;
 mod help;
 mod history;
@@ -72,11 +69,10 @@ pub use files::FileCommand;
 pub use get::GetArgs;
 pub use history::HistoryArgs;
 pub use import::{ImportArgs, ImportKind};
-pub use init::{InitArgs, Preset};
 pub use migrate::MigrateArgs;
 pub use nearest::NearestArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
-use program::{AnyCommand, ConfigCommand, DataCommand, Program};
+use program::{AnyCommand, ConfigCommand, Program};
 pub use prove::ProveArgs;
 pub use prune::PruneArgs;
 pub use read::ListArgs;
@@ -87,6 +83,9 @@ pub use shards::ShardsArgs;
 pub use snapshot::SnapshotAction;
 use source::Freshness;
 pub use sql::SqlArgs;
+pub use tensor_tools::commands::parameters::{InitArgs, Preset};
+use tensor_tools::commands::{caps, data, files};
+use tensor_tools::notice;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
 pub use tx::TxArgs;
@@ -99,12 +98,11 @@ pub use write::{CasArgs, DeleteArgs, PutArgs};
 pub use crate::compat::{ClusterCommand, SnapshotCommand, run};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::notice;
 
 /// Runs any command of the program.
 pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
     for warning in config.warnings().iter().chain(&target::check(&command, config)?) {
-        notice::warning(config, warning);
+        notice::warning(&config.local(), warning);
     }
     refuse_other_source(&command, config)?;
     target::check_shard(&command, config)?;
@@ -115,7 +113,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         );
     }
     match command {
-        AnyCommand::File(command) => files::run(command, config),
+        AnyCommand::File(command) => Ok(files::run(command, &config.local())?),
         AnyCommand::Demo(args) => demo::run(config, args),
         AnyCommand::Node(args) => node::run(config, args),
         AnyCommand::Cluster(command) => cluster::run(config, command),
@@ -157,10 +155,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Contract(action) => contract::run(config, action),
         AnyCommand::Crdt(action) => crdt::run(config, action),
         AnyCommand::Report(args) => report::run(config, &args),
-        AnyCommand::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
-        AnyCommand::Data(DataCommand::List) => data::list(config),
-        AnyCommand::Data(DataCommand::Verify { names }) => data::verify(config, &names),
-        AnyCommand::Caps => caps::run(config),
+        AnyCommand::Data(command) => Ok(data::run(&config.local(), &command)?),
+        AnyCommand::Caps => Ok(caps::run(&config.local())?),
         AnyCommand::Config(ConfigCommand::Show { origin }) => config_show::run(config, origin),
         AnyCommand::Completions { shell } => completions::run(shell),
         AnyCommand::Man { command } => man::run(&command),

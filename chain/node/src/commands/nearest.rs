@@ -3,13 +3,13 @@
 use clap::{ArgGroup, Args};
 use tensor_client::wire::{NearestQuery, When};
 use tensor_kernels::Metric;
+use tensor_tools::{notice, output};
 
 use super::checkpoint::check_owner;
 use super::get::stored_vector;
 use super::{Freshness, source, vector_input};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{notice, output};
 use tensor_client::at::At;
 
 /// Arguments of `nearest`.
@@ -64,7 +64,7 @@ pub(super) fn run(config: &Config, args: NearestArgs) -> Result<(), Failure> {
         let when =
             if nearest.token.is_none() { format!(" at height {}", nearest.height) } else { String::new() };
         notice::info(
-            config,
+            &config.local(),
             format_args!("no {keys} holds a vector{when}; write one with `put --vector` or `import`"),
         );
     }

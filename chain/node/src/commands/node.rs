@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use tensor_tools::output;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -16,7 +17,7 @@ use super::relocation::{self, RelocationArgs};
 use crate::config::{ApiArgs, ApiSettings, Config, NodeConfig};
 use crate::exit::{Exit, Failure};
 use crate::node::{Node, NodeOptions, service_manager};
-use crate::{device, logging, output};
+use crate::{device, logging};
 use tensor_server::http::{Security, Tls};
 
 /// How long a node may take to stop.

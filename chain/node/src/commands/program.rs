@@ -4,8 +4,8 @@
 //! are in [`config`](crate::config).
 
 use clap::{Parser, Subcommand};
-use tensor_datasets::Name;
 use tensor_shards::map::MAX_SHARDS;
+pub use tensor_tools::commands::data::DataCommand;
 
 use super::{
     AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, CollectionAction, ConflictsArgs,
@@ -271,28 +271,6 @@ pub enum AnyCommand {
     Man {
         /// The command, such as `put` or `cluster status`.
         command: Vec<String>,
-    },
-}
-
-/// Subcommands of `data`.
-#[derive(Debug, Subcommand)]
-pub enum DataCommand {
-    /// Download data sets with npm, pip or apt-get.
-    Fetch {
-        /// The data sets to download.
-        #[arg(value_name = "NAME", required_unless_present = "all")]
-        names: Vec<Name>,
-        /// Download all data sets.
-        #[arg(long, conflicts_with = "names")]
-        all: bool,
-    },
-    /// List the data sets: shape, size, licence, and whether each is cached.
-    List,
-    /// Verify the checksums of cached data sets.
-    Verify {
-        /// The data sets to verify [default: all that are cached].
-        #[arg(value_name = "NAME")]
-        names: Vec<Name>,
     },
 }
 

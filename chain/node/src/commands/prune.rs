@@ -10,13 +10,14 @@ use serde::Serialize;
 use tensor_chain::ChainError;
 use tensor_client::at::At;
 use tensor_client::{ClientConfig, wire};
+use tensor_tools::progress::Progress;
+use tensor_tools::{notice, output};
 
 use super::{snapshot, source};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::node::in_shard;
-use crate::progress::Progress;
-use crate::{chain_dir, notice, output};
 
 /// The voters read all live values before they answer.
 const TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
@@ -70,7 +71,7 @@ fn of_dir(
     PruneArgs { before, archive, dry_run }: &PruneArgs,
 ) -> Result<wire::Pruning, Failure> {
     let chain = if *dry_run { chain_dir::open_for_reading(config)? } else { chain_dir::open(config)? };
-    let _progress = Progress::spinner(config, "pruning");
+    let _progress = Progress::spinner(&config.local(), "pruning");
     let before = before.horizon(&chain)?;
     let pruning = if *dry_run { chain.plan_pruning(before) } else { chain.prune(before, archive.as_deref()) };
     let pruning = pruning.map_err(|error| match error {
@@ -104,7 +105,7 @@ fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
     let timeouts = ClientConfig { attempt_timeout: TIMEOUT, deadline: TIMEOUT };
     let ledger = source::admin(config, &source::connect(config, &config.endpoints, timeouts)?)?;
     let prune = |shard, before, dry_run| {
-        let _progress = Progress::spinner(config, "pruning");
+        let _progress = Progress::spinner(&config.local(), "pruning");
         let ledger = ledger.on_shard(Some(shard));
         let pruning = ledger.administer(|admin| admin.prune(before, dry_run)).map_err(Failure::from);
         pruning.map_err(|failure| if count > 1 { in_shard(shard, &failure) } else { failure })
@@ -122,7 +123,10 @@ fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
     if !dry_run && shards.values().any(|pruning| pruning.blocks > 0) {
         // `info` describes one shard, and not always this node's replica of it.
         let sign = if count > 1 { "its metric `tensorchain_pruning`" } else { "`tensorchain info`" };
-        notice::info(config, format_args!("each node now removes its files; {sign} shows when it has"));
+        notice::info(
+            &config.local(),
+            format_args!("each node now removes its files; {sign} shows when it has"),
+        );
     }
     Ok(Pruned {
         dry_run,

@@ -6,11 +6,11 @@ use clap::Args;
 use tensor_client::wire::Problem;
 use tensor_client::{AttemptError, ClientConfig, ClientError, Ledger, LedgerError};
 use tensor_server::monitor::LOG_REVERTED_CHECK;
+use tensor_tools::output;
 
 use super::{cluster, source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// Timeout of one request.
 const ONCE: Duration = Duration::from_secs(1);

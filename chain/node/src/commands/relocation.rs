@@ -2,12 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
+use tensor_tools::output;
 
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::relocation::MovedPeer;
 use crate::node::stored_ids;
-use crate::output;
 
 /// How a node starts after addresses have changed.
 #[derive(Debug, Default, Args)]

@@ -4,15 +4,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
+use tensor_tools::demo::report::chain_page;
+use tensor_tools::demo::report_file::ReportFile;
+use tensor_tools::demo::survey::Survey;
+use tensor_tools::format::counted;
+use tensor_tools::progress::Progress;
+use tensor_tools::{home, output};
 
+use crate::chain_dir;
 use crate::config::Config;
-use crate::demo::report::chain_page;
-use crate::demo::report_file::ReportFile;
-use crate::demo::survey::Survey;
 use crate::exit::Failure;
-use crate::format::counted;
-use crate::progress::Progress;
-use crate::{chain_dir, home, output};
 
 /// Arguments of `report`.
 #[derive(Debug, Args)]
@@ -33,7 +34,8 @@ pub(super) fn run(config: &Config, args: &ReportArgs) -> Result<(), Failure> {
     let path = home::expand(&args.out)?;
     let file = ReportFile::at(&path)?;
     let chain = chain_dir::open_for_reading(config)?;
-    let progress = Progress::new(config, "reading", usize::try_from(chain.height().0).unwrap_or(usize::MAX));
+    let progress =
+        Progress::new(&config.local(), "reading", usize::try_from(chain.height().0).unwrap_or(usize::MAX));
     let survey = Survey::of(&chain, || progress.step())?;
     drop(progress);
     chain_dir::close(chain)?;

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use tensor_client::wire::ShardMap;
 use tensor_client::{Ledger, LedgerError};
+use tensor_tools::format::counted;
+use tensor_tools::progress::Progress;
+use tensor_tools::{notice, output};
 
 use super::{source, vector_input};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
-use crate::progress::Progress;
-use crate::{notice, output};
 
 /// How often `cluster rebalance` asks whether the replicas have moved.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -59,10 +59,12 @@ pub(super) fn rebalance(config: &Config, ledger: &Ledger, wait: Duration) -> Res
     let unsettled = |map: &ShardMap| map.shards.iter().filter(|shard| !shard.is_settled()).count() as u64;
     let (epoch, started) = (map.epoch, Instant::now());
     match unsettled(&map) {
-        0 => notice::info(config, format_args!("every replica is already in its place")),
-        moving => notice::info(config, format_args!("moving replicas of {}", counted(moving, "shard"))),
+        0 => notice::info(&config.local(), format_args!("every replica is already in its place")),
+        moving => {
+            notice::info(&config.local(), format_args!("moving replicas of {}", counted(moving, "shard")))
+        }
     }
-    let progress = Progress::spinner(config, "moving");
+    let progress = Progress::spinner(&config.local(), "moving");
     while unsettled(&map) > 0 && started.elapsed() < wait {
         thread::park_timeout(POLL_INTERVAL);
         let seen = ledger.ask(|client| client.shards())?;

@@ -15,19 +15,20 @@ use tensor_chain::{ChainId, VerifyDepth};
 use tensor_client::{ClientConfig, ExportError};
 use tensor_kernels::Kernels;
 use tensor_shards::map::ROOT;
+use tensor_tools::format::counted;
+use tensor_tools::interrupt::InTheMaking;
+use tensor_tools::output;
+use tensor_tools::progress::Progress;
 use tokio::runtime::Builder;
 
 use super::node::{AddressArgs, runtime};
 use super::{cluster, source};
 use crate::config::Config;
+use crate::device;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
-use crate::interrupt::InTheMaking;
 use crate::node::backup_folder::{self, BackupFolder, Joined};
 use crate::node::crdt_files::{KeysCopied, SnapshotFile};
 use crate::node::restore::restore_from;
-use crate::progress::Progress;
-use crate::{device, output};
 
 /// How long a node may take until it begins to send: it writes a snapshot first.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
@@ -54,7 +55,7 @@ pub enum SnapshotAction {
         /// The folder that `snapshot save` has added to.
         folder: PathBuf,
         /// The number of backups to keep.
-        #[arg(long, value_name = "N", value_parser = crate::format::positive)]
+        #[arg(long, value_name = "N", value_parser = tensor_tools::format::positive)]
         keep: NonZeroUsize,
     },
     /// Create the first node of a NEW cluster from a snapshot.
@@ -198,7 +199,7 @@ fn add_to_folder(
     let folder = BackupFolder::open(dir)?;
     let file = &folder.next_backup();
     let (mut writer, _in_the_making) = download(config, file, stale, &folder.held()?)?;
-    let _progress = Progress::spinner(config, "verifying");
+    let _progress = Progress::spinner(&config.local(), "verifying");
     let download = SnapshotFile::open(writer.settle().map_err(|error| Failure::of_file(file, &error))?)?;
     let (tip, bytes) =
         (folder.add(&download, file)?, std::fs::metadata(download.path).map_err(ExportError::Io)?.len());
@@ -249,7 +250,7 @@ fn check(
     file: &Path,
     kernels: &Kernels,
 ) -> Result<(DirAudit, ShardCount, KeysCopied), Failure> {
-    let _progress = Progress::spinner(config, "verifying");
+    let _progress = Progress::spinner(&config.local(), "verifying");
     let snapshot = SnapshotFile::open(file)?;
     let check = |shard| {
         snapshot.check(shard, |blocks, tip| {

@@ -7,10 +7,11 @@ use serde::Serialize;
 use tensor_chain::TensorChain;
 use tensor_client::wire::TxCommit;
 use tensor_client::{Client, ClientConfig, Consistency, Ledger, LedgerError};
+use tensor_tools::output;
 
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, output};
 
 /// Read consistency: linearizable unless `--stale` is given.
 #[derive(Debug, Default, Clone, Copy, Args)]

@@ -4,17 +4,20 @@ use chrono::{DateTime, SecondsFormat};
 use serde::Serialize;
 use tensor_client::{Admin, Ledger};
 use tensor_cluster::ticket::Ticket;
+use tensor_tools::{notice, output};
 
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{notice, output};
 use tensor_server::http::{LONG_TICKET, LONG_TICKET_S};
 
 /// Prints the ticket alone, so that it can be redirected into a file.
 pub(super) fn issue(config: &Config, ledger: &Ledger, valid_for: u64) -> Result<(), Failure> {
     let ticket = &ledger.administer(|admin| admin.issue_ticket(valid_for))?;
     if valid_for > LONG_TICKET_S {
-        notice::warning(config, format_args!("{LONG_TICKET}; `cluster revoke-ticket` ends it sooner"));
+        notice::warning(
+            &config.local(),
+            format_args!("{LONG_TICKET}; `cluster revoke-ticket` ends it sooner"),
+        );
     }
     Ok(output::answer_as(config.output, &Issued { id: id_of(ticket), ticket }, ticket)?)
 }

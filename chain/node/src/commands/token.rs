@@ -7,11 +7,11 @@ use tensor_chain::replicated::AccessRole;
 use tensor_chain::{Clock, SystemClock};
 use tensor_client::at::{At, rfc3339};
 use tensor_client::{Admin, ClientConfig, LedgerErrorKind, wire};
+use tensor_tools::output;
 
 use super::source;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// Subcommands of `token`. They need --endpoint and a token with the admin role.
 #[derive(Debug, Subcommand)]

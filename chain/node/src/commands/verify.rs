@@ -13,16 +13,17 @@ use tensor_chain::log::Damage;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
+use tensor_tools::format::counted;
+use tensor_tools::{notice, output};
 
 use super::trust::{TrustArgs, read_checkpoint};
 use super::verify_shards::{self, Misplaced, Outcomes};
 use crate::config::{Config, Format};
+use crate::device;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
 use crate::node::backup_folder;
 use crate::node::crdt_files::SnapshotFile;
 use crate::node::in_shard;
-use crate::{device, notice, output};
 use tensor_client::answers;
 
 #[derive(Serialize)]
@@ -217,7 +218,7 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         if archive.is_some() && audit.first_height.0 > 0 {
             let first = audit.first_height;
             notice::warning(
-                config,
+                &config.local(),
                 format_args!("the archive lacks blocks below height {first}, so none of those were verified"),
             );
         }

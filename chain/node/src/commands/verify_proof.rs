@@ -12,11 +12,11 @@ use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DI
 use tensor_client::text::{Data, unhex};
 use tensor_client::wire::{self, OperationName};
 use tensor_kernels::DeltaVector;
+use tensor_tools::output;
 
 use super::trust::{TrustArgs, in_file, read_checkpoint, read_document};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// Arguments of `verify-proof`.
 #[derive(Debug, Default, Args)]

@@ -11,11 +11,12 @@ use tensor_chain::{ChainError, DirWatch, Height};
 use tensor_client::Ledger;
 use tensor_client::text::Data;
 use tensor_client::wire::{BlockSeen, Refused};
+use tensor_tools::{notice, output};
 
 use super::source;
+use crate::chain_dir;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice, output};
 use tensor_client::answers;
 
 /// How often a directory is checked for new blocks. Polling also works on network file systems.
@@ -57,7 +58,7 @@ fn watch_cluster(config: &Config, ledger: &Ledger, printer: &mut Printer<'_>) ->
     if next > first_new {
         return Err(beyond_the_tip(next, first_new));
     }
-    notice::info(config, format_args!("watching from block {next}"));
+    notice::info(&config.local(), format_args!("watching from block {next}"));
     let mut watch = ledger.ask(|client| async move { Ok(client.watch(next)) })?;
     while !printer.is_done() {
         let mut block = ledger.ask(|_| watch.next()).map_err(|error| match error.refused() {
@@ -77,7 +78,7 @@ fn watch_cluster(config: &Config, ledger: &Ledger, printer: &mut Printer<'_>) ->
 
 fn watch_dir(config: &Config, printer: &mut Printer<'_>) -> Result<(), Failure> {
     if !holds_chain(&config.data_dir) {
-        return Err(chain_dir::no_chain(&config.data_dir));
+        return Err(chain_dir::no_chain(&config.data_dir).into());
     }
     let mut watch = match (DirWatch::new(&config.data_dir, printer.args.from.map(Height)), printer.args.from)
     {
@@ -87,7 +88,7 @@ fn watch_dir(config: &Config, printer: &mut Printer<'_>) -> Result<(), Failure> 
         (watch, _) => watch?,
     };
     let mut next = watch.first_height().0;
-    notice::info(config, format_args!("watching from block {next}"));
+    notice::info(&config.local(), format_args!("watching from block {next}"));
     loop {
         let mut printed = Ok(());
         let polled = watch.poll(|block| {

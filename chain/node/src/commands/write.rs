@@ -10,14 +10,15 @@ use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, Operation};
 use tensor_client::text::Data;
 use tensor_client::wire::{Vector, WriteBatch, WriteOperation};
 use tensor_kernels::{DeltaVector, SparseVec};
+use tensor_tools::{notice, output};
 
 use super::import::VALUE_PREFIX;
 use super::json_input::read_up_to;
 use super::source::{self, Freshness};
 use super::vector_input;
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice, output};
 
 /// Arguments of `put`.
 #[derive(Debug, Default, Args)]
@@ -98,7 +99,7 @@ pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
     answered.and(ledger.close().map_err(Failure::from))?;
     if has_value {
         notice::info(
-            config,
+            &config.local(),
             format_args!("{value_key:?} stays; delete it too if `import` stored the row's value there"),
         );
     }

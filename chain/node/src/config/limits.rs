@@ -12,7 +12,7 @@ use tensor_server::http::HttpConfig;
 use super::Raw;
 
 /// Each setting with its key, its value and its valid values.
-pub(super) fn listed(raw: &Raw) -> [(&'static str, u32, RangeInclusive<u32>); 11] {
+fn listed(raw: &Raw) -> [(&'static str, u32, RangeInclusive<u32>); 11] {
     [
         ("batch_max_writes", raw.batch_max_writes, 1..=1_000),
         ("snapshot_entries", raw.snapshot_entries, 100..=1_000_000),

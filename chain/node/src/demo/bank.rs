@@ -11,11 +11,11 @@ use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{Problem, Refused, ShardMap, Tx, WriteOperation};
 use tensor_client::{Client, LedgerError, Session};
+use tensor_tools::progress::Progress;
 
 use super::nodes::in_time;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::progress::Progress;
 
 /// A prime, so that every stride visits all accounts.
 const ACCOUNTS: usize = 31;
@@ -79,7 +79,7 @@ pub(super) fn run(
     let opening = (0..ACCOUNTS).map(|account| put(account, OPENING_BALANCE)).collect();
     node.wait(session.commit_tx(&Tx::new(opening)))?;
 
-    let (began, progress) = (Instant::now(), Progress::new(config, "transfers", TRANSFERS));
+    let (began, progress) = (Instant::now(), Progress::new(&config.local(), "transfers", TRANSFERS));
     let [done, across_shards, retries, audits] = [(); 4].map(|()| Cell::new(0));
     let teller = async |first: usize| {
         for number in (first..TRANSFERS).step_by(TELLERS) {

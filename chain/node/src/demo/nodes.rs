@@ -15,13 +15,13 @@ use tensor_client::blocking::Node as Client;
 use tensor_client::text::Data;
 use tensor_client::{ClientConfig, ClientError, wire};
 use tensor_datasets::EcbFx;
+use tensor_tools::output;
+use tensor_tools::progress::Progress;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
-use crate::progress::Progress;
 
 /// How long the nodes may take to agree on something.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -138,7 +138,7 @@ fn replay(
     is_interrupted: &dyn Fn() -> Result<(), Failure>,
 ) -> Result<ClusterDemo, Failure> {
     let fx = EcbFx::embedded()?;
-    let (began, progress) = (Instant::now(), Progress::new(config, "chain", fx.dates().len()));
+    let (began, progress) = (Instant::now(), Progress::new(&config.local(), "chain", fx.dates().len()));
     for day in 0..fx.dates().len() {
         is_interrupted()?;
         client.wait(client.client().commit_batch(&transaction(&fx, day, threshold)?))?;
@@ -170,7 +170,7 @@ fn watch_for_signals() -> io::Result<mpsc::Receiver<()>> {
 
 /// A day's rates as writes, and its log returns as the delta.
 fn transaction(fx: &EcbFx, day: usize, threshold: f64) -> Result<wire::WriteBatch, Failure> {
-    let (operations, delta) = super::ledger::content(fx, day, threshold)?;
+    let (operations, delta) = super::content(fx, day, threshold)?;
     let put = |operation: tensor_chain::Operation| {
         let value = operation.written().unwrap_or_default();
         wire::WriteOperation::Put { key: operation.key().to_owned(), value: Data::of(&value) }

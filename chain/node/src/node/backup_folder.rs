@@ -22,12 +22,12 @@ use tensor_chain::{Height, LogCopy};
 use tensor_server::upstream::shard_files;
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{MAX_SHARDS, ROOT, ShardId};
+use tensor_tools::interrupt::InTheMaking;
 
 use super::crdt_files::SnapshotFile;
 use super::restore::of_snapshot;
 use super::snapshot_check::check_state;
 use crate::exit::{Exit, Failure};
-use crate::interrupt::InTheMaking;
 
 const EXTENSION: &str = "snapshot";
 const ARCHIVE_MARK: &str = "ARCHIVE";

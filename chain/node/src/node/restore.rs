@@ -15,11 +15,11 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
 use tensor_shards::groups::shard_dir;
+use tensor_tools::interrupt::InTheMaking;
 
 use super::crdt_files::{self, SnapshotFile};
 use super::{cluster_id, in_shard};
 use crate::exit::{Exit, Failure};
-use crate::interrupt::InTheMaking;
 use tensor_server::upstream::shard_files::Section;
 
 /// Creates a node's data directory from a snapshot, with a new key and a new cluster id. The data is built in

@@ -78,6 +78,7 @@ pub(super) struct Route {
     /// A removed node refuses it, although its scope is [`Scope::Node`].
     pub(super) needs_cluster: bool,
     /// The node serves it alone, or reports the cluster's errors in its own way.
+    #[cfg_attr(not(test), expect(dead_code, reason = "the tests derive the OpenAPI document from it"))]
     pub(super) is_local: bool,
 }
 

@@ -96,7 +96,8 @@ const SEARCH_BYTES: usize = 8 << 20;
 const SCAN_BYTES: usize = 128 << 20;
 
 /// The consistency level of a read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Consistency {
     /// Sees every write acknowledged before the read was sent.

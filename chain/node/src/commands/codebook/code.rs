@@ -8,12 +8,13 @@ use tensor_chain::codebooks::{key_prefix, two_stage_code};
 use tensor_chain::{ChainError, GlobalCodebook};
 use tensor_client::wire::Scope;
 use tensor_kernels::DeltaVector;
+use tensor_tools::output;
 
 use crate::commands::source::{self, Freshness};
 use crate::commands::vector_input;
 use crate::config::Config;
+use crate::device;
 use crate::exit::{Exit, Failure};
-use crate::{device, output};
 
 /// Arguments of `codebook code`.
 #[derive(Debug, Args)]

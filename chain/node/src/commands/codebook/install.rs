@@ -5,14 +5,15 @@ use std::path::PathBuf;
 use clap::Args;
 use tensor_chain::{ChainError, GlobalCodebook, codebooks};
 use tensor_client::wire::{self, MetricName};
+use tensor_tools::commands::files::flags::ColumnArgs;
+use tensor_tools::commands::files::input::Input;
+use tensor_tools::output;
 
 use super::scope::CodebookMetric;
-use crate::commands::files::flags::ColumnArgs;
-use crate::commands::files::input::Input;
+use crate::chain_dir;
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{chain_dir, output};
 
 /// Arguments of `codebook install`.
 #[derive(Debug, Args)]
@@ -27,13 +28,15 @@ pub struct InstallArgs {
 }
 
 pub(super) fn run(config: &Config, args: &InstallArgs) -> Result<(), Failure> {
-    let input = Input::load(config, &args.file, &args.columns.options())?;
+    let input = Input::load(&config.local(), &args.file, &args.columns.options())?;
     // Before the rows are copied: a data file given by mistake may be huge.
     let (got, dim) = (input.rows(), input.dim());
     let limit = codebooks::max_entries(dim);
     if got > limit {
         let error = codebooks::Error::Entries { got, limit, dim };
-        return Err(input.failure(format_args!("{error}; to train one on this file, use `codebook train`")));
+        return Err(input
+            .failure(format_args!("{error}; to train one on this file, use `codebook train`"))
+            .into());
     }
     let centroids = input.with_dense(|rows| Ok((0..got).map(|row| rows.row(row).to_vec()).collect()))?;
     let codebook = GlobalCodebook::from_centroids(centroids)

@@ -5,12 +5,12 @@ use tensor_chain::ValidationConfig;
 use tensor_chain::codebooks::key_prefix;
 use tensor_client::wire::VectorKind;
 use tensor_kernels::Decimal;
+use tensor_tools::progress::Progress;
 
 use super::scope::{KIND_HELP, RangeArgs, kind_parser};
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::progress::Progress;
 
 /// Arguments of `codebook show`.
 #[derive(Debug, Args)]
@@ -35,7 +35,7 @@ pub(super) fn show(config: &Config, args: &ShowArgs) -> Result<(), Failure> {
     }
     let scope = args.range.scope(args.kind)?;
     source::show(config, args.freshness, |ledger| {
-        let _progress = Progress::spinner(config, "reading the history");
+        let _progress = Progress::spinner(&config.local(), "reading the history");
         ledger.codebook(&scope)
     })
 }
@@ -80,7 +80,7 @@ pub(super) fn analyze(config: &Config, args: &AnalyzeArgs) -> Result<(), Failure
         ..ValidationConfig::default()
     };
     source::show(config, freshness, |ledger| {
-        let _progress = Progress::spinner(config, "reading the history");
+        let _progress = Progress::spinner(&config.local(), "reading the history");
         ledger.either(
             |chain| Ok(chain.analyze_transitions(&(&scope).into(), limits)?.into()),
             |client| client.analyze_codebook(&scope, Some(min_similarity.to_f64()), Some(max_step.to_f64())),

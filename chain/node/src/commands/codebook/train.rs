@@ -8,17 +8,18 @@ use tensor_chain::codebooks;
 use tensor_client::wire::{self, TrainQuery, VectorKind};
 use tensor_datasets::files::write::{FileFormat, write_matrix};
 use tensor_kernels::DenseView;
+use tensor_tools::commands::files::Destination;
+use tensor_tools::commands::files::flags::ColumnArgs;
+use tensor_tools::commands::files::input::Input;
+use tensor_tools::progress::Progress;
+use tensor_tools::{notice, output};
 
 use super::install::install;
 use super::scope::{CodebookMetric, KIND_HELP, RangeArgs, kind_parser};
-use crate::commands::files::Destination;
-use crate::commands::files::flags::ColumnArgs;
-use crate::commands::files::input::Input;
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
+use crate::device;
 use crate::exit::Failure;
-use crate::progress::Progress;
-use crate::{device, notice, output};
 
 /// Arguments of `codebook train`.
 #[derive(Debug, Args)]
@@ -30,7 +31,7 @@ pub struct TrainArgs {
     #[arg(conflicts_with_all = ["from", "to", "prefix", "kind"])]
     pub(super) file: Option<PathBuf>,
     /// Number of entries.
-    #[arg(short, value_parser = crate::format::positive)]
+    #[arg(short, value_parser = tensor_tools::format::positive)]
     k: NonZeroUsize,
     /// Install the codebook in the chain.
     #[arg(long)]
@@ -63,13 +64,16 @@ pub(super) fn run(config: &Config, args: &TrainArgs) -> Result<(), Failure> {
     let mut trained = match &args.file {
         Some(file) => on_file(config, file, &args.columns, &query)?,
         None => source::read(config, Freshness::default(), |ledger| {
-            let _progress = Progress::spinner(config, "training");
+            let _progress = Progress::spinner(&config.local(), "training");
             Ok(source::admin(config, ledger)?.train_codebook(&query)?)
         })?,
     };
     let entries = trained.codebook.centroids.len();
     if entries < query.k {
-        notice::warning(config, format_args!("too few distinct vectors for -k {}; found {entries}", query.k));
+        notice::warning(
+            &config.local(),
+            format_args!("too few distinct vectors for -k {}; found {entries}", query.k),
+        );
     }
     // The file comes first, so that a failed install does not lose the training.
     if let Some(out) = out {
@@ -78,9 +82,9 @@ pub(super) fn run(config: &Config, args: &TrainArgs) -> Result<(), Failure> {
         out.write(|file| write_matrix(file, out.format(), rows, None))?;
         let path = out.commit()?;
         let metric = if args.metric == CodebookMetric::L2 { "; install it with --metric l2" } else { "" };
-        notice::info(config, format_args!("wrote {path}{metric}"));
+        notice::info(&config.local(), format_args!("wrote {path}{metric}"));
     } else if !args.install {
-        notice::info(config, "the codebook is not kept: add --install or --out FILE");
+        notice::info(&config.local(), "the codebook is not kept: add --install or --out FILE");
     }
     if args.install {
         trained.installed = Some(install(config, &trained.codebook)?);
@@ -95,10 +99,10 @@ fn on_file(
     query: &TrainQuery,
 ) -> Result<wire::Trained, Failure> {
     let kernels = device::open(config)?;
-    let input = Input::load(config, file, &columns.options())?;
-    let _progress = Progress::spinner(config, "training");
-    input.with_dense(|rows| match codebooks::train(rows, &query.options(), &kernels) {
+    let input = Input::load(&config.local(), file, &columns.options())?;
+    let _progress = Progress::spinner(&config.local(), "training");
+    Ok(input.with_dense(|rows| match codebooks::train(rows, &query.options(), &kernels) {
         Ok(trained) => Ok((&trained).into()),
         Err(error) => Err(input.failure(error)),
-    })
+    })?)
 }

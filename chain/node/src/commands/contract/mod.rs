@@ -6,13 +6,14 @@ use clap::{Args, Subcommand};
 use tensor_chain::dir::holds_chain;
 use tensor_client::wire::{self, Refused};
 use tensor_client::{Ledger, LedgerError};
+use tensor_tools::{notice, output};
 
 use self::rule_args::NO_SHAPE;
 pub use self::rule_args::RuleArgs;
 use super::source::{self, Freshness};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice, output};
 use tensor_client::answers::QueryError;
 
 /// The end of `contract --help`.
@@ -114,12 +115,12 @@ fn add(config: &Config, rule: wire::Rule) -> Result<(), Failure> {
         Ok(admin.put_rule(&rule)?)
     })?;
     if before.iter().any(|old| old.name == name) {
-        notice::info(config, format_args!("replaced the earlier rule {name:?}"));
+        notice::info(&config.local(), format_args!("replaced the earlier rule {name:?}"));
     }
     if wants_only_vectors {
         let warning = "the rule covers every key, so values that are not vectors are now refused, such as the texts \
                        of `import`; --prefix narrows it";
-        notice::warning(config, warning);
+        notice::warning(&config.local(), warning);
     }
     Ok(())
 }

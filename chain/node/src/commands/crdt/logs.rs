@@ -6,13 +6,13 @@ use std::num::NonZeroUsize;
 use tensor_client::Ledger;
 use tensor_client::at::rfc3339;
 use tensor_client::wire::{CrdtLog, CrdtLogEntry, CrdtTrim};
+use tensor_tools::format::{counted, grouped};
+use tensor_tools::{notice, output};
 
 use super::reads::log_line;
 use super::{recent_failure, writes};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::{counted, grouped};
-use crate::{notice, output};
 
 /// The most entries that a node returns at once.
 const PAGE: usize = 1_000;
@@ -43,7 +43,10 @@ pub(super) fn show(
     }
     let (count, origins) = (grouped(log.count), counted(log.origins, "origin"));
     let (shown, bytes) = (grouped(log.entries.len() as u64), grouped(log.bytes));
-    notice::info(config, format_args!("{shown} of {count} entries; the log has {origins} and {bytes} bytes"));
+    notice::info(
+        &config.local(),
+        format_args!("{shown} of {count} entries; the log has {origins} and {bytes} bytes"),
+    );
     Ok(output::answer_as(config.output, &log, &text)?)
 }
 

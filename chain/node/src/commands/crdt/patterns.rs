@@ -10,13 +10,13 @@ use tensor_client::wire::{
     pattern_key,
 };
 use tensor_kernels::Metric;
+use tensor_tools::{notice, output};
 
 use super::writes::{self, RetryArgs};
 use super::{failure, parse_key, reads};
 use crate::commands::vector_input;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{notice, output};
 
 /// Arguments of `crdt pattern`.
 #[derive(Debug, Args)]
@@ -127,7 +127,7 @@ pub(super) fn nearest(config: &Config, ledger: &Ledger, args: CrdtNearestArgs) -
     query.metric = args.metric.into();
     let nearest = ledger.ask(|client| client.crdt_nearest(&query)).map_err(failure)?;
     if nearest.results.is_empty() {
-        notice::info(config, "this node has no patterns; write one with `crdt pattern`");
+        notice::info(&config.local(), "this node has no patterns; write one with `crdt pattern`");
     }
     let line =
         |NearPattern { key, score }: &NearPattern| format!("{score:>10.6} {}\n", Data::of(key.as_bytes()));
@@ -142,9 +142,9 @@ pub(super) fn duplicates(
 ) -> Result<(), Failure> {
     let found = ledger.ask(|client| client.crdt_duplicates(threshold, limit)).map_err(failure)?;
     if found.truncated {
-        notice::warning(config, "there are more pairs; raise --limit or --threshold");
+        notice::warning(&config.local(), "there are more pairs; raise --limit or --threshold");
     } else if found.pairs.is_empty() {
-        notice::info(config, "no two patterns reach the threshold");
+        notice::info(&config.local(), "no two patterns reach the threshold");
     }
     let line = |Duplicate { first, second, similarity }: &Duplicate| {
         format!("{similarity:>10.6} {} {}\n", Data::of(first.as_bytes()), Data::of(second.as_bytes()))
@@ -168,7 +168,7 @@ pub(super) fn conflicts(config: &Config, ledger: &Ledger, args: CrdtConflictsArg
         patterns.extend(pattern.map(|pattern| KeyedPattern { key, pattern }));
     }
     if patterns.is_empty() {
-        notice::info(config, "no conflicts");
+        notice::info(&config.local(), "no conflicts");
     }
     Ok(output::field(
         config.output,

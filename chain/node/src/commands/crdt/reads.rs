@@ -8,11 +8,11 @@ use serde_json::Value;
 use tensor_client::text::Data;
 use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
 use tensor_client::{Ledger, LedgerError};
+use tensor_tools::{notice, output};
 
 use super::{failure, recent_failure};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
-use crate::{notice, output};
 
 /// Pause of `watch` when nothing has changed.
 const POLL: Duration = Duration::from_millis(100);
@@ -80,12 +80,12 @@ pub(super) fn watch(
     let changes =
         |after: Option<&str>| ledger.ask(|client| client.crdt_changes(prefix, after)).map_err(recent_failure);
     let (mut next, mut left) = (changes(None)?.next, count.unwrap_or(u64::MAX));
-    notice::info(config, "watching the CRDT store");
+    notice::info(&config.local(), "watching the CRDT store");
     while left > 0 {
         let page = changes(Some(&next))?;
         if page.missed {
             notice::warning(
-                config,
+                &config.local(),
                 "changes were missed: the node restarted, another one responded, or too many came",
             );
         }

@@ -4,13 +4,13 @@ use std::fmt::Write;
 
 use tensor_client::Ledger;
 use tensor_client::wire::{CrdtStatus, Healing};
+use tensor_tools::format::{counted, grouped};
+use tensor_tools::output;
 
 use super::failure;
 use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::format::{counted, grouped};
-use crate::output;
 
 pub(super) fn status(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
     let status = ledger.ask(|client| client.crdt_status()).map_err(failure)?;

@@ -5,11 +5,11 @@ use serde_json::Value;
 use tensor_client::text::hex;
 use tensor_client::wire::{CrdtReceipt, CrdtWrite};
 use tensor_client::{Ledger, LedgerErrorKind};
+use tensor_tools::output;
 
 use super::{failure, parse_key};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// The flag that makes a write safe to repeat.
 #[derive(Debug, Default, Args)]

@@ -3,15 +3,15 @@
 use tensor_client::Ledger;
 use tensor_client::wire::{self, When};
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
+use tensor_tools::commands::files::Destination;
+use tensor_tools::format::counted;
+use tensor_tools::notice;
+use tensor_tools::progress::Progress;
 
 use super::ExportArgs;
 use crate::commands::documents::when_of;
-use crate::commands::files::Destination;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::format::counted;
-use crate::notice;
-use crate::progress::Progress;
 
 /// Writes the table, and returns its number of rows and the state that they are from.
 pub(super) fn write(
@@ -33,7 +33,7 @@ pub(super) fn write(
     let vectors = if is_csv { text("vector") } else { Column::new("vector", ColumnType::Vector(dim)) };
     let columns = [text("id"), text("text"), text("metadata"), vectors];
     let mut table = destination.write(|file| TableWriter::new(file, destination.format(), &columns))?;
-    let (progress, mut altered) = (Progress::new(config, "exporting", count as usize), 0);
+    let (progress, mut altered) = (Progress::new(&config.local(), "exporting", count as usize), 0);
     (selection.at, selection.with_vectors) = (Some(at.clone()), true);
     loop {
         let page = ledger.list_documents(name, &selection)?;
@@ -57,7 +57,7 @@ pub(super) fn write(
     if altered > 0 && is_csv {
         let why = "CSV gets a ' before text that looks like a formula, and readers trim spaces; .parquet and .jsonl keep all";
         notice::warning(
-            config,
+            &config.local(),
             format_args!("{} will not read back unchanged: {why}", counted(altered, "document")),
         );
     }

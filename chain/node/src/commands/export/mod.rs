@@ -18,18 +18,18 @@ use tensor_client::Ledger;
 use tensor_client::wire::{OperationName, When};
 use tensor_datasets::files::write::FileFormat;
 use tensor_shards::cut::Cut;
+use tensor_tools::commands::files::Destination;
+use tensor_tools::format::counted;
+use tensor_tools::output;
+use tensor_tools::progress::Progress;
 
 use self::rows::Rows;
 use self::writes::{ReadError, Write, Writes};
-use super::files::Destination;
 use super::history::warn_of_pruning;
 use super::shards::is_sharded;
 use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
-use crate::output;
-use crate::progress::Progress;
 use tensor_client::at::At;
 
 /// Arguments of `export`.
@@ -163,11 +163,17 @@ fn write_chain(
         if horizon > 0 {
             warn_of_pruning(config, horizon);
         }
-        let progress = Progress::new(config, "exporting", (height - horizon) as usize);
+        let progress = Progress::new(&config.local(), "exporting", (height - horizon) as usize);
         return Ok(writes.read(horizon.max(1)..=height, true, &progress, add)?);
     }
     let is_wanted = |operation| kind != ExportKind::Vectors || operation == OperationName::Embed;
-    state::read(writes, (horizon, height), is_wanted, |what, total| Progress::new(config, what, total), add)
+    state::read(
+        writes,
+        (horizon, height),
+        is_wanted,
+        |what, total| Progress::new(&config.local(), what, total),
+        add,
+    )
 }
 
 fn height(ledger: &Ledger, args: &ExportArgs) -> Result<u64, Failure> {

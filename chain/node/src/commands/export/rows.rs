@@ -4,14 +4,14 @@ use std::borrow::Cow;
 
 use tensor_client::text::hex;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
+use tensor_tools::commands::files::Destination;
+use tensor_tools::format::counted;
+use tensor_tools::notice;
 
 use super::ExportKind;
 use super::writes::{Value, Write};
-use crate::commands::files::Destination;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
-use crate::notice;
 use tensor_client::at::rfc3339;
 
 const KEY: Column = Column::new("key", ColumnType::Text);
@@ -74,7 +74,7 @@ impl<'a> Rows<'a> {
         if self.altered_keys > 0 {
             let keys = counted(self.altered_keys, "key");
             notice::warning(
-                config,
+                &config.local(),
                 format_args!(
                     "{keys} will not read back unchanged: CSV gets a ' before text that looks like a formula, and \
                      readers trim spaces; .parquet and .jsonl keep every key"
@@ -130,7 +130,7 @@ impl<'a> Rows<'a> {
         if self.has_shards && self.kind != ExportKind::Vectors {
             columns.insert(0, SHARD);
         }
-        self.destination.write(|file| TableWriter::new(file, self.destination.format(), &columns))
+        Ok(self.destination.write(|file| TableWriter::new(file, self.destination.format(), &columns))?)
     }
 
     const fn is_csv(&self) -> bool {

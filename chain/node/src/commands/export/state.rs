@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
 use tensor_client::wire::OperationName;
+use tensor_tools::progress::Progress;
 
 use super::writes::{ReadError, Write, Writes};
 use crate::exit::Failure;
-use crate::progress::Progress;
 
 /// Calls `take` with those of the last writes whose operation is wanted. `progress` starts a bar.
 pub(super) fn read(

@@ -6,9 +6,9 @@ use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation, TensorChain
 use tensor_client::wire::{self, OperationName, Refused};
 use tensor_client::{Client, Ledger, LedgerError};
 use tensor_kernels::DeltaVector;
+use tensor_tools::progress::Progress;
 
 use crate::exit::{Exit, Failure};
-use crate::progress::Progress;
 
 /// Requests for blocks that are in flight at a time.
 const IN_FLIGHT: usize = 8;

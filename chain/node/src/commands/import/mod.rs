@@ -20,18 +20,18 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::Changeset;
 use tensor_client::Ledger;
+use tensor_tools::commands::files::flags::DialectArgs;
+use tensor_tools::format::{counted, grouped};
+use tensor_tools::progress::Progress;
+use tensor_tools::{interrupt, notice, output};
 
 use self::batches::Batches;
 use self::marker::Marker;
 use self::spread::Spread;
 use self::table::Table;
 pub(super) use self::table::VALUE_PREFIX;
-use super::files::flags::DialectArgs;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::{counted, grouped};
-use crate::progress::Progress;
-use crate::{interrupt, notice, output};
 
 /// Threads that prepare batches. More would only wait for the one that commits.
 const MAX_WORKERS: usize = 4;
@@ -160,11 +160,11 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
         shard: None,
     };
     if (1..table.rows()).contains(&start.row) {
-        notice::info(config, format_args!("resuming at row {}", grouped(start.row as u64)));
+        notice::info(&config.local(), format_args!("resuming at row {}", grouped(start.row as u64)));
     }
     let batches = Batches::new(&table, &marker, start, args.transaction_per_row);
     let written = write(config, &ledger, &spread, &batches, &mut imported);
-    interrupt::set_report(config, None);
+    interrupt::set_report(&config.local(), None);
     let closed = ledger.close();
     written.map_err(|failure| stopped(&failure, &imported))?;
     closed?;
@@ -181,7 +181,7 @@ fn write(
 ) -> Result<(), Failure> {
     let ranges = batches.ranges(ledger.chain().is_none(), spread);
     let token = if let Spread::AllShards(token) = spread { Some(token.as_str()) } else { None };
-    let progress = Progress::new(config, "importing", done.rows - done.skipped);
+    let progress = Progress::new(&config.local(), "importing", done.rows - done.skipped);
     let workers = thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
     let prepare = |rows: &Range<usize>| -> Result<Vec<Changeset>, Failure> {
         let changesets = batches.changesets(rows.clone())?;
@@ -201,7 +201,7 @@ fn write(
             queues.push(receiver);
         }
         for (rows, queue) in ranges.iter().zip(queues.iter().cycle()) {
-            interrupt::set_report(config, Some(format!("interrupted: {}", how_far(done, true))));
+            interrupt::set_report(&config.local(), Some(format!("interrupted: {}", how_far(done, true))));
             let changesets = queue.recv().map_err(|error| broken(&error))??;
             let rows_each = rows.len() / changesets.len();
             for outcome in ledger.commit_all(&changesets, token)? {

@@ -4,12 +4,13 @@ use tensor_chain::{DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters};
 use tensor_client::wire::{MetricName, NewCollection, Refused};
 use tensor_client::{Ledger, State};
 use tensor_shards::map::tag_of;
+use tensor_tools::notice;
 
 use super::table::{Mode, Table};
+use crate::chain_dir;
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice};
 
 /// Where the rows go.
 pub(super) enum Spread {
@@ -47,7 +48,7 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
     let mut ledger = source::open_with(config, Freshness::default(), || {
         let mut dense = Parameters::dense();
         dense.dim = table.dim();
-        let (chain, created) = chain_dir::open_or_create_with(config, dense)?;
+        let (chain, created) = chain_dir::open_or_create_with(&config.local(), dense)?;
         (is_new, other) = (created, "a chain in another --data-dir with `tensorchain init`");
         Ok(chain)
     })?;
@@ -63,7 +64,7 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
     if is_new {
         let dir = config.data_dir.display();
         notice::info(
-            config,
+            &config.local(),
             format_args!("created a chain in {dir} with dimension {dim} and the dense preset"),
         );
     }
@@ -83,7 +84,7 @@ pub(super) fn open_collection(
     let collection = match whole.collection(name, None) {
         Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
             notice::info(
-                config,
+                &config.local(),
                 format_args!("creating the collection {name} with dimension {dim} and the metric cosine"),
             );
             whole.create_collection(name, NewCollection::new(dim, MetricName::Cosine))

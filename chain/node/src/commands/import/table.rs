@@ -15,15 +15,15 @@ use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
 use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
 use tensor_datasets::fixed_point_warnings;
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
+use tensor_tools::format::{counted, grouped};
+use tensor_tools::notice;
+use tensor_tools::progress::Progress;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::documents::Metadata;
 use super::{ImportArgs, ImportKind, marker, texts};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::{counted, grouped};
-use crate::notice;
-use crate::progress::Progress;
 
 /// Goes before a row's key to name its value, where the key itself holds the vector.
 pub(in crate::commands) const VALUE_PREFIX: &str = "value/";
@@ -71,7 +71,7 @@ impl<'a> Table<'a> {
             options.id_column.clone_from(&args.key_column);
             options.value_column.clone_from(&args.value_column);
         }
-        let progress = Progress::spinner(config, "reading");
+        let progress = Progress::spinner(&config.local(), "reading");
         let mut loaded = load(&args.file, &options).map_err(unreadable)?;
         drop(progress);
         let is_value = |name: &&String| args.texts.is_none() && args.value_columns.contains(name);
@@ -87,7 +87,7 @@ impl<'a> Table<'a> {
         let (file, rows, dim) = (args.file.display(), loaded.rows.rows(), loaded.rows.dim());
         let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
         let shape = format!("{} x {} {}", grouped(rows as u64), grouped(dim as u64), loaded.element_type);
-        notice::info(config, format_args!("read {file}: {shape}{source}"));
+        notice::info(&config.local(), format_args!("read {file}: {shape}{source}"));
 
         let supported = u32::try_from(dim).ok().filter(|&dim| dim <= MAX_EMBEDDING_DIM);
         let dim = supported.and_then(NonZeroU32::new).ok_or_else(|| {
@@ -97,7 +97,7 @@ impl<'a> Table<'a> {
         })?;
         let coarse = fixed_point_warnings((&loaded.rows).into(), &loaded.columns);
         for warning in loaded.warnings.iter().chain(&coarse) {
-            notice::warning(config, format_args!("{file}: {warning}"));
+            notice::warning(&config.local(), format_args!("{file}: {warning}"));
         }
         let prefix = args.prefix.as_deref().unwrap_or_default();
         let columns = loaded.columns.iter().filter(|_| args.series);
@@ -166,7 +166,7 @@ impl<'a> Table<'a> {
     ///
     /// An unfinished import is found by its fingerprint, so later versions have to compute the same one.
     pub(super) fn check(&mut self, config: &Config) -> Result<u128, Failure> {
-        let progress = Progress::new(config, "checking", self.rows());
+        let progress = Progress::new(&config.local(), "checking", self.rows());
         let (mut hash, mut bytes) = (Xxh3Default::new(), Vec::new());
         let mut add = |part: &[u8]| {
             hash.update(&(part.len() as u64).to_le_bytes());
@@ -270,7 +270,10 @@ impl<'a> Table<'a> {
         if let Some((first, _)) = repeated.next() {
             let (file, count) =
                 (self.args.file.display(), counted(repeated.count() as u64 + 1, "repeated key"));
-            notice::warning(config, format_args!("{file}: {count} (first: row {first}); the last row wins"));
+            notice::warning(
+                &config.local(),
+                format_args!("{file}: {count} (first: row {first}); the last row wins"),
+            );
         }
     }
 

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 use tensor_datasets::files::{Loaded, Table, TextOptions, Texts, load_texts};
+use tensor_tools::format::counted;
+use tensor_tools::notice;
 
 use super::ImportArgs;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::counted;
-use crate::notice;
 
 /// Gives the rows what `--texts` and `--value-columns` name. Returns the table that they are from, and their column.
 pub(super) fn add(
@@ -34,7 +34,7 @@ pub(super) fn add(
     first
         .warnings
         .iter()
-        .for_each(|warning| notice::warning(config, format_args!("{}: {warning}", file.display())));
+        .for_each(|warning| notice::warning(&config.local(), format_args!("{}: {warning}", file.display())));
     loaded.ids = first.ids.or(loaded.ids.take());
     let mut columns = vec![first.texts];
     for name in args.value_columns.iter().skip(1) {

@@ -10,10 +10,10 @@ use rustyline::history::FileHistory;
 use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{CompletionType, Context, Helper};
 use tensor_sql::Table;
+use tensor_tools::notice;
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::notice;
 
 const HISTORY_FILE: &str = ".tensorchain_history";
 const HISTORY_ENTRIES: usize = 1_000;
@@ -63,9 +63,10 @@ impl<'c> Editor<'c> {
         let Some(file) = self.history.take() else { return };
         match action(&mut self.lines, &file) {
             Ok(()) => self.history = Some(file),
-            Err(error) => {
-                notice::warning(self.config, format_args!("keeping no history: {}: {error}", file.display()))
-            }
+            Err(error) => notice::warning(
+                &self.config.local(),
+                format_args!("keeping no history: {}: {error}", file.display()),
+            ),
         }
     }
 }

@@ -8,12 +8,12 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use clap::Args;
 use tensor_client::wire::SqlError;
+use tensor_tools::notice;
 
 use self::connection::Connection;
 use self::editor::Editor;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::notice;
 
 /// Maximum bytes of stdin that are held while a statement is incomplete.
 const MAX_PENDING_BYTES: usize = 8 << 20;
@@ -64,7 +64,7 @@ pub(super) fn run(config: &Config, args: &SqlArgs) -> Result<(), Failure> {
     let message = "the transaction was not committed, and was rolled back";
     match (is_left_open, args.is_interactive()) {
         (true, false) => return Err(Failure::new(Exit::Failed, message)),
-        (true, true) => notice::warning(config, message),
+        (true, true) => notice::warning(&config.local(), message),
         (false, _) => {}
     }
     Ok(())
@@ -72,11 +72,13 @@ pub(super) fn run(config: &Config, args: &SqlArgs) -> Result<(), Failure> {
 
 fn interact(config: &Config, connection: &mut Connection<'_>) -> Result<(), Failure> {
     let mut editor = Editor::new(config)?;
-    notice::info(config, "Type help for a list of statements, and \\q to quit.");
+    notice::info(&config.local(), "Type help for a list of statements, and \\q to quit.");
     while let Some(text) = editor.read(&connection.prompt())? {
         let ran = match editor::meta_command(&text) {
             Some("q" | "quit" | "exit") => break,
-            Some("?" | "h" | "help") => crate::output::bytes(SHELL_HELP.as_bytes()).map_err(Failure::from),
+            Some("?" | "h" | "help") => {
+                tensor_tools::output::bytes(SHELL_HELP.as_bytes()).map_err(Failure::from)
+            }
             Some(other) => Err(Failure::new(Exit::Usage, format!("unknown command \\{other}; try help"))),
             None => run_text(connection, &text, 0),
         };

@@ -4,11 +4,11 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 use tensor_client::wire::{SqlColumn, SqlEvent};
+use tensor_tools::format::counted;
+use tensor_tools::{notice, output};
 
 use crate::config::{Config, Format};
 use crate::exit::OutputError;
-use crate::format::counted;
-use crate::{notice, output};
 
 /// Rows are printed once about this many bytes are waiting. The first of them decide the widths of a table's columns.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -48,7 +48,7 @@ impl<'c> Printer<'c> {
                 }
             }
             SqlEvent::Notice(message) => {
-                notice::info(self.config, format_args!("notice: {}", escaped(message)))
+                notice::info(&self.config.local(), format_args!("notice: {}", escaped(message)))
             }
             SqlEvent::Done(tag) => return output::bytes(self.end(tag).as_bytes()),
             // The line stays valid JSON, and has no tag.

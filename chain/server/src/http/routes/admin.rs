@@ -35,7 +35,8 @@ pub const LONG_TICKET: &str =
 type Done = Result<StatusCode, Refusal>;
 
 /// A node and its addresses.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct PeerBody {
     /// The node id.
@@ -47,7 +48,8 @@ pub(super) struct PeerBody {
 }
 
 /// A member.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeBody {
     /// The node id.
@@ -72,21 +74,22 @@ async fn administer(service: &Service, change: AdminRequest) -> Done {
 }
 
 /// Initializes a cluster with this node as its only member. Other nodes join with tickets.
-#[utoipa::path(post, path = "/v1/admin/initialize",
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/initialize",
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn initialize(State(service): State<Arc<Service>>) -> Done {
     administer(&service, AdminRequest::Initialize).await
 }
 
 /// Adds a learner, which receives the log but does not vote. Responds when the change is committed.
-#[utoipa::path(post, path = "/v1/admin/learners", request_body = PeerBody,
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/learners", request_body = PeerBody,
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn add_learner(State(service): State<Arc<Service>>, Json(peer): Json<PeerBody>) -> Done {
     administer(&service, AdminRequest::AddLearner(peer.peer()?)).await
 }
 
 /// A request for a join ticket.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct TicketBody {
     /// The ticket's lifetime in seconds.
@@ -94,7 +97,8 @@ pub(super) struct TicketBody {
 }
 
 /// A request to join the cluster.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct JoinBody {
     /// The join ticket.
@@ -105,8 +109,8 @@ pub(super) struct JoinBody {
 
 /// Issues a join ticket for the first node that presents it before it expires. It is void once another node
 /// has led, or the token that issued it is revoked.
-#[utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody,
-    responses((status = 200, description = "The ticket", body = wire::IssuedTicket)))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody,
+    responses((status = 200, description = "The ticket", body = wire::IssuedTicket))))]
 pub(super) async fn issue_ticket(
     State(service): State<Arc<Service>>,
     Json(TicketBody { valid_for_s }): Json<TicketBody>,
@@ -119,9 +123,9 @@ pub(super) async fn issue_ticket(
 }
 
 /// Lists the join tickets that can still be used, without their secrets. Only the leader has them.
-#[utoipa::path(get, path = "/v1/admin/tickets", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/admin/tickets", responses(
     (status = 200, description = "The tickets", body = wire::TicketList),
-    (status = 503, description = "No leader, or no quorum", body = wire::ProblemBody)))]
+    (status = 503, description = "No leader, or no quorum", body = wire::ProblemBody))))]
 pub(super) async fn list_tickets(
     State(service): State<Arc<Service>>,
 ) -> Result<axum::Json<wire::TicketList>, Refusal> {
@@ -131,7 +135,8 @@ pub(super) async fn list_tickets(
 }
 
 /// A request to revoke a join ticket.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RevokeTicketBody {
     /// The ticket's id.
@@ -139,9 +144,9 @@ pub(super) struct RevokeTicketBody {
 }
 
 /// Revokes a join ticket.
-#[utoipa::path(post, path = "/v1/admin/tickets/revoke", request_body = RevokeTicketBody, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/tickets/revoke", request_body = RevokeTicketBody, responses(
     (status = 204, description = "Done"),
-    (status = 409, description = "No usable ticket has this id", body = wire::ProblemBody)))]
+    (status = 409, description = "No usable ticket has this id", body = wire::ProblemBody))))]
 pub(super) async fn revoke_ticket(
     State(service): State<Arc<Service>>,
     Json(RevokeTicketBody { id }): Json<RevokeTicketBody>,
@@ -155,8 +160,8 @@ pub(super) async fn revoke_ticket(
 }
 
 /// Adds a node that presents a join ticket, as a learner.
-#[utoipa::path(post, path = "/v1/join", request_body = JoinBody,
-    responses((status = 204, description = "Done"), (status = 409, description = "The ticket is unknown, already used or expired", body = wire::ProblemBody)))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/join", request_body = JoinBody,
+    responses((status = 204, description = "Done"), (status = 409, description = "The ticket is unknown, already used or expired", body = wire::ProblemBody))))]
 pub(super) async fn join(
     State(service): State<Arc<Service>>,
     Json(JoinBody { ticket, peer }): Json<JoinBody>,
@@ -169,7 +174,8 @@ pub(super) async fn join(
 }
 
 /// A request to promote a learner.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct PromoteBody {
     /// The node id.
@@ -182,9 +188,9 @@ pub(super) struct PromoteBody {
 
 /// Promotes a learner to voter. It must be reachable and fewer than 100 log entries behind, or get there within 3 s.
 /// Succeeds if the node is already a voter.
-#[utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody,
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody,
     responses((status = 204, description = "Done"),
-        (status = 409, description = "The learner lags, or another promotion check failed", body = wire::ProblemBody)))]
+        (status = 409, description = "The learner lags, or another promotion check failed", body = wire::ProblemBody))))]
 pub(super) async fn promote(
     State(service): State<Arc<Service>>,
     Json(PromoteBody { node, force }): Json<PromoteBody>,
@@ -195,9 +201,9 @@ pub(super) async fn promote(
 /// Removes a member. If it is reachable, it first hands over the CRDT writes that only it holds. Its replicas of shards
 /// move to other members first; until they have, the response is `membership_change_in_progress`. Succeeds if the
 /// node has already been removed.
-#[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
     responses((status = 204, description = "Done"),
-        (status = 409, description = "The member could not be drained, or the quorum would be lost", body = wire::ProblemBody)))]
+        (status = 409, description = "The member could not be drained, or the quorum would be lost", body = wire::ProblemBody))))]
 pub(super) async fn remove(
     State(service): State<Arc<Service>>,
     Json(NodeBody { node }): Json<NodeBody>,
@@ -284,8 +290,8 @@ async fn drain(gossip: &Gossip, node: NodeId) -> Result<(), Refusal> {
 }
 
 /// Transfers leadership to another voter.
-#[utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody,
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody,
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn transfer(
     State(service): State<Arc<Service>>,
     Json(NodeBody { node }): Json<NodeBody>,
@@ -294,8 +300,8 @@ pub(super) async fn transfer(
 }
 
 /// Triggers a snapshot on this node.
-#[utoipa::path(post, path = "/v1/admin/snapshot",
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/snapshot",
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn snapshot(State(service): State<Arc<Service>>) -> Done {
     administer(&service, AdminRequest::Snapshot).await
 }

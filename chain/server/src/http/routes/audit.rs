@@ -23,10 +23,10 @@ use crate::service::{Consistency, Service};
 pub(super) struct NoParams {}
 
 /// Returns the public keys of the voters and whether the chain is a shard, in the form that `--trust` takes.
-#[utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys", responses(
     (status = 200, description = "The voters and their keys", body = wire::SignerKeys),
     (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn keys(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
@@ -36,12 +36,12 @@ pub(super) async fn keys(
 }
 
 /// Returns a checkpoint of all blocks, signed by a quorum of the voters (c2sp.org/tlog-checkpoint).
-#[utoipa::path(get, path = "/v1/audit/checkpoint", operation_id = "audit_checkpoint", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/audit/checkpoint", operation_id = "audit_checkpoint", responses(
     (status = 200, description = "A signed note", body = String, content_type = "text/plain"),
     (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
     (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
     (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn checkpoint(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
@@ -49,26 +49,26 @@ pub(super) async fn checkpoint(
     signed(&service, BlockTree::checkpoint).await
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ProofParams {
     /// Proves that the block at this height wrote the key, instead of the key's current value.
     write: Option<u64>,
     /// Prove the value in an earlier state: at a height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     at: Option<Past>,
 }
 
 /// Returns a proof of a key's value, its absence or a write, under a signed checkpoint (c2sp.org/tlog-proof).
-#[utoipa::path(get, path = "/v1/audit/proof/{key}", operation_id = "audit_proof",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/audit/proof/{key}", operation_id = "audit_proof",
     params(("key" = String, Path), ProofParams), responses(
     (status = 200, description = "A proof", body = String, content_type = "text/plain"),
     (status = 400, description = "The block does not write the key", body = wire::ProblemBody),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
     (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
     (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn proof(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -98,22 +98,22 @@ pub(super) async fn proof(
     signed(&service, make).await
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ConsistencyParams {
     /// Number of blocks in the older checkpoint: its second line.
     old: u64,
 }
 
 /// Returns a signed checkpoint of all blocks, with a proof that it extends an older one.
-#[utoipa::path(get, path = "/v1/audit/consistency", operation_id = "audit_consistency",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/audit/consistency", operation_id = "audit_consistency",
     params(ConsistencyParams), responses(
     (status = 200, description = "A proof", body = String, content_type = "text/plain"),
     (status = 404, description = "The chain has fewer blocks than that", body = wire::ProblemBody),
     (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
     (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn consistency(
     State(service): State<Arc<Service>>,
     Params(ConsistencyParams { old }): Params<ConsistencyParams>,

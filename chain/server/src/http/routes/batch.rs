@@ -32,28 +32,29 @@ const MAX_EXPLAINED: usize = 16;
 
 /// Opens a session. Writes that carry its client id and a sequence number are idempotent: each is applied
 /// once, however often it is retried.
-#[utoipa::path(post, path = "/v1/session",
+#[cfg_attr(test, utoipa::path(post, path = "/v1/session",
     responses(
         (status = 200, description = "A client id", body = wire::Session),
         (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
-    ))]
+    )))]
 pub(super) async fn session(State(service): State<Arc<Service>>) -> Result<Answer<wire::Session>, Refusal> {
     let client = service.open_session().await?;
     Ok(Answer(wire::Session { client_id: client.to_string() }))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct BeginParams {
     /// Consistency level: linearizable (default), stale or strict.
     #[serde(default)]
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     consistency: BeginConsistency,
 }
 
 /// The consistency level of a token.
-#[derive(Debug, Clone, Copy, Default, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 enum BeginConsistency {
     /// Covers every write acknowledged before the request was sent.
@@ -66,9 +67,9 @@ enum BeginConsistency {
 }
 
 /// Begins a transaction: returns the token, and the height, of the state in which to read.
-#[utoipa::path(get, path = "/v1/begin", params(BeginParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/begin", params(BeginParams),
     responses((status = 200, description = "The transaction's snapshot", body = wire::Begin,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn begin(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
@@ -96,7 +97,7 @@ pub(super) async fn begin(
 }
 
 /// Commits a batch of operations atomically.
-#[utoipa::path(post, path = "/v1/batch", params(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = WriteBatch, responses(
     (status = 200, description = "Committed and durable", body = wire::TxCommit),
@@ -104,7 +105,7 @@ pub(super) async fn begin(
     (status = 409, description = "Conflict with another commit, a failed precondition, or a broken rule of the contract", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn batch(
     State(service): State<Arc<Service>>,
     named: Named,
@@ -159,13 +160,13 @@ pub(super) async fn respond(
 ///
 /// The whole request fails if every valid batch needs a retry or, in a session, if any batch does. When a
 /// session retries the request, batches that were already applied return their earlier results.
-#[utoipa::path(post, path = "/v1/batches", params(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/batches", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = WriteBatches, responses(
     (status = 200, description = "One result per batch", body = wire::CommitOutcomes),
     (status = 400, description = "No batches, or too many", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn batches(
     State(service): State<Arc<Service>>,
     Named(shard): Named,

@@ -24,9 +24,9 @@ use crate::service::{Consistency, Service};
 /// The largest codebook has 2^18 components, and a client may write each with the digits of an f64.
 const MAX_CODEBOOK_JSON_BYTES: usize = 8 << 20;
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ShowParams {
     /// Return this node's local codebook for a key prefix instead. It takes no from, to, prefix or kind.
     local: Option<String>,
@@ -44,7 +44,8 @@ pub(super) struct ShowParams {
 }
 
 /// The global codebook, or a local one if `local` was given.
-#[derive(Debug, Serialize, utoipa::ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 enum ShownCodebook {
     Global(wire::Codebook),
@@ -52,11 +53,11 @@ enum ShownCodebook {
 }
 
 /// Returns the installed codebook, how often each entry is the nearest one, and the error that is left.
-#[utoipa::path(get, path = "/v1/codebook", operation_id = "show_codebook", params(ShowParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/codebook", operation_id = "show_codebook", params(ShowParams), responses(
     (status = 200, description = "The codebook", body = ShownCodebook,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The chain has no codebook, or a height is above the tip", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn show(
     State(service): State<Arc<Service>>,
     Params(ShowParams { local, from, to, prefix, kind, consistency }): Params<ShowParams>,
@@ -74,10 +75,10 @@ pub(super) async fn show(
 }
 
 /// Installs a codebook as the next epoch. It applies from the next block on.
-#[utoipa::path(put, path = "/v1/codebook", operation_id = "install_codebook", request_body = wire::CodebookFile, responses(
+#[cfg_attr(test, utoipa::path(put, path = "/v1/codebook", operation_id = "install_codebook", request_body = wire::CodebookFile, responses(
     (status = 200, description = "Committed and durable", body = wire::Installed),
     (status = 400, description = "The codebook does not fit the chain, or another was installed meanwhile", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn install(
     State(service): State<Arc<Service>>,
     Json(file): Json<wire::CodebookFile, MAX_CODEBOOK_JSON_BYTES>,
@@ -87,12 +88,12 @@ pub(super) async fn install(
 
 /// Trains a codebook on vectors of the history, and installs it if asked to. Every node trains the same bytes.
 /// With shards, it trains on the named one and installs in all.
-#[utoipa::path(post, path = "/v1/codebook/train", operation_id = "train_codebook", request_body = wire::TrainQuery, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/codebook/train", operation_id = "train_codebook", request_body = wire::TrainQuery, responses(
     (status = 200, description = "The codebook, and where it was installed", body = wire::Trained),
     (status = 400, description = "An option is out of range, or there are no vectors to train on", body = wire::ProblemBody),
     (status = 404, description = "A height is above the tip", body = wire::ProblemBody),
     (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn train(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
@@ -119,9 +120,9 @@ async fn commit(service: &Service, file: wire::CodebookFile) -> Result<wire::Ins
     Ok(wire::Installed::new(kv::receipt_body(&written.applied).receipt, next.epoch()))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct AnalysisParams {
     /// Height of the first block. Default 0.
     from: Option<u64>,
@@ -130,10 +131,10 @@ pub(super) struct AnalysisParams {
     /// Analyze only keys with this prefix.
     prefix: Option<String>,
     /// Minimum cosine of a valid vector with some entry, with at most four decimals. Default 0.8.
-    #[param(value_type = Option<f64>)]
+    #[cfg_attr(test, param(value_type = Option<f64>))]
     min_similarity: Option<String>,
     /// Maximum distance between successive vectors, with at most four decimals. Default 1.
-    #[param(value_type = Option<f64>)]
+    #[cfg_attr(test, param(value_type = Option<f64>))]
     max_step: Option<String>,
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
@@ -141,11 +142,11 @@ pub(super) struct AnalysisParams {
 }
 
 /// Checks the successive vectors of each key: both must be near a codebook entry, and near each other.
-#[utoipa::path(get, path = "/v1/codebook/analysis", operation_id = "analyze_codebook", params(AnalysisParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/codebook/analysis", operation_id = "analyze_codebook", params(AnalysisParams), responses(
     (status = 200, description = "The counts, and the first invalid transitions", body = wire::Analysis,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The chain has no codebook, or a height is above the tip", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn analysis(
     State(service): State<Arc<Service>>,
     Params(params): Params<AnalysisParams>,
@@ -165,9 +166,9 @@ pub(super) async fn analysis(
     report(&service, params.consistency, analyze).await
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct SeriesParams {
     /// Height of the first block. Default 0.
     from: Option<u64>,
@@ -185,11 +186,11 @@ pub(super) struct SeriesParams {
 }
 
 /// Returns the error against the installed codebook over heights, and the first height at which it changes for good.
-#[utoipa::path(get, path = "/v1/drift/series", params(SeriesParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/drift/series", params(SeriesParams), responses(
     (status = 200, description = "The series", body = wire::DriftSeries,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The chain has no codebook, or a height is above the tip", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn drift_series(
     State(service): State<Arc<Service>>,
     Params(SeriesParams { from, to, prefix, kind, points, consistency }): Params<SeriesParams>,

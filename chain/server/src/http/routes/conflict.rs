@@ -45,9 +45,9 @@ pub(super) async fn explained(
     body
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ConflictParams {
     /// The height that the `delta_conflict` error names.
     with: u64,
@@ -57,11 +57,11 @@ pub(super) struct ConflictParams {
 }
 
 /// Explains why a batch was rejected with `delta_conflict`. Nothing is committed.
-#[utoipa::path(post, path = "/v1/conflict", operation_id = "explain_conflict", params(ConflictParams),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/conflict", operation_id = "explain_conflict", params(ConflictParams),
     request_body = wire::WriteBatch, responses(
     (status = 200, description = "The rule, both figures and the other transaction's keys", body = wire::Conflict),
     (status = 404, description = "The height is above the tip", body = ProblemBody),
-))]
+)))]
 pub(super) async fn explain(
     State(service): State<Arc<Service>>,
     Params(ConflictParams { with, consistency }): Params<ConflictParams>,

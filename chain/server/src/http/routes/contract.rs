@@ -21,9 +21,9 @@ use crate::service::{Consistency, Service};
 const ATTEMPTS: usize = 16;
 
 /// Returns the rules that every commit must satisfy.
-#[utoipa::path(get, path = "/v1/contract", operation_id = "list_rules", params(ReadParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/contract", operation_id = "list_rules", params(ReadParams),
     responses((status = 200, description = "The contract; without rules if the chain has none", body = wire::Contract,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadParams>,
@@ -33,11 +33,11 @@ pub(super) async fn list(
 }
 
 /// Adds a rule, or replaces the one of this name. It applies from the next block on.
-#[utoipa::path(put, path = "/v1/contract/{name}", operation_id = "put_rule", params(("name" = String, Path)),
+#[cfg_attr(test, utoipa::path(put, path = "/v1/contract/{name}", operation_id = "put_rule", params(("name" = String, Path)),
     request_body = wire::RuleBody, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 400, description = "The rule is invalid, the contract is full, or the cluster version is too low", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -48,10 +48,10 @@ pub(super) async fn put(
 }
 
 /// Removes a rule.
-#[utoipa::path(delete, path = "/v1/contract/{name}", operation_id = "remove_rule", params(("name" = String, Path)), responses(
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/contract/{name}", operation_id = "remove_rule", params(("name" = String, Path)), responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 404, description = "The contract has no rule of this name", body = wire::RefusedBody),
-))]
+)))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -78,13 +78,13 @@ async fn change(
 }
 
 /// Returns what rules would have refused in the history. Nothing is committed.
-#[utoipa::path(post, path = "/v1/contract-check", operation_id = "check_contract", params(ReadParams),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/contract-check", operation_id = "check_contract", params(ReadParams),
     request_body = wire::ContractQuery, responses(
     (status = 200, description = "The counts of each rule, and the first violations", body = wire::ContractCheck,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The contract has no rule of this name, or a height is above the tip", body = wire::ProblemBody),
     (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn check(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadParams>,

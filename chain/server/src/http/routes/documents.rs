@@ -30,8 +30,8 @@ fn view(
 }
 
 /// Lists the collections with the number of their documents.
-#[utoipa::path(get, path = "/v1/collections", operation_id = "list_collections", params(GetParams),
-    responses((status = 200, description = "The collections", body = wire::Collections)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/collections", operation_id = "list_collections", params(GetParams),
+    responses((status = 200, description = "The collections", body = wire::Collections))))]
 pub(super) async fn collections(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
@@ -43,9 +43,9 @@ pub(super) async fn collections(
 }
 
 /// Returns a collection's dimension and metric.
-#[utoipa::path(get, path = "/v1/collections/{name}", operation_id = "get_collection", params(("name" = String, Path), GetParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/collections/{name}", operation_id = "get_collection", params(("name" = String, Path), GetParams), responses(
     (status = 200, description = "The collection", body = wire::Collection),
-    (status = 404, description = "There is no such collection", body = wire::RefusedBody)))]
+    (status = 404, description = "There is no such collection", body = wire::RefusedBody))))]
 pub(super) async fn collection(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -56,10 +56,10 @@ pub(super) async fn collection(
 }
 
 /// Creates a collection, unless it exists with the same dimension and metric.
-#[utoipa::path(put, path = "/v1/collections/{name}", operation_id = "create_collection", params(("name" = String, Path)),
+#[cfg_attr(test, utoipa::path(put, path = "/v1/collections/{name}", operation_id = "create_collection", params(("name" = String, Path)),
     request_body = wire::NewCollection, responses(
     (status = 200, description = "The collection", body = wire::Collection),
-    (status = 400, description = "The name is invalid, or that of another kind of collection", body = wire::ProblemBody)))]
+    (status = 400, description = "The name is invalid, or that of another kind of collection", body = wire::ProblemBody))))]
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -69,10 +69,10 @@ pub(super) async fn create(
 }
 
 /// Drops a collection at once, and deletes the keys of up to 500 of its documents. Repeat it until all are gone.
-#[utoipa::path(post, path = "/v1/collections/{name}/drop", operation_id = "drop_collection", params(("name" = String, Path)),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/drop", operation_id = "drop_collection", params(("name" = String, Path)),
     request_body = wire::DropCollection, responses(
     (status = 200, description = "The collection is dropped", body = wire::Deleted),
-    (status = 404, description = "There never was such a collection", body = wire::RefusedBody)))]
+    (status = 404, description = "There never was such a collection", body = wire::RefusedBody))))]
 pub(super) async fn drop(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -82,10 +82,10 @@ pub(super) async fn drop(
 }
 
 /// Finds for each query the exact k nearest of the documents that pass a filter.
-#[utoipa::path(post, path = "/v1/collections/{name}/search", operation_id = "search_documents", params(("name" = String, Path), ReadParams),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/search", operation_id = "search_documents", params(("name" = String, Path), ReadParams),
     request_body = wire::DocumentSearch, responses(
     (status = 200, description = "The nearest documents", body = wire::NearDocuments),
-    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody)))]
+    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody))))]
 pub(super) async fn search(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -98,10 +98,10 @@ pub(super) async fn search(
 }
 
 /// Lists one page of the documents that pass a filter, by id.
-#[utoipa::path(post, path = "/v1/collections/{name}/list", operation_id = "list_documents", params(("name" = String, Path), ReadParams),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/list", operation_id = "list_documents", params(("name" = String, Path), ReadParams),
     request_body = wire::DocumentSelection, responses(
     (status = 200, description = "A page", body = wire::DocumentPage),
-    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody)))]
+    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -114,10 +114,10 @@ pub(super) async fn list(
 }
 
 /// Counts the documents that pass a filter.
-#[utoipa::path(post, path = "/v1/collections/{name}/count", operation_id = "count_documents", params(("name" = String, Path), ReadParams),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/count", operation_id = "count_documents", params(("name" = String, Path), ReadParams),
     request_body = wire::DocumentSelection, responses(
     (status = 200, description = "Their number", body = wire::DocumentCount),
-    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody)))]
+    (status = 404, description = "There is no such collection, or the height is above the tip", body = wire::ProblemBody))))]
 pub(super) async fn count(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -130,11 +130,11 @@ pub(super) async fn count(
 }
 
 /// Deletes up to 500 of the documents that pass a filter, atomically. Repeat it until all are gone.
-#[utoipa::path(post, path = "/v1/collections/{name}/delete", operation_id = "delete_documents", params(("name" = String, Path)),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/delete", operation_id = "delete_documents", params(("name" = String, Path)),
     request_body = wire::DocumentDeletion, responses(
     (status = 200, description = "Committed and durable", body = wire::Deleted),
     (status = 404, description = "There is no such collection", body = wire::RefusedBody),
-    (status = 409, description = "One of them was written meanwhile. Nothing was deleted; send it again", body = wire::ProblemBody)))]
+    (status = 409, description = "One of them was written meanwhile. Nothing was deleted; send it again", body = wire::ProblemBody))))]
 pub(super) async fn delete_many(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -150,10 +150,10 @@ fn named(Key(path): &Key) -> Result<(&str, &str, String), Refusal> {
 }
 
 /// Returns a document with its vector.
-#[utoipa::path(get, path = "/v1/documents/{key}", operation_id = "get_document",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/documents/{key}", operation_id = "get_document",
     params(("key" = String, Path, description = "The collection, a slash and the id"), GetParams), responses(
     (status = 200, description = "The document", body = wire::Document),
-    (status = 404, description = "There is no such document or collection", body = wire::ProblemBody)))]
+    (status = 404, description = "There is no such document or collection", body = wire::ProblemBody))))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     path: Key,
@@ -169,13 +169,13 @@ pub(super) async fn get(
 }
 
 /// Writes a document. Responds when the write is durable.
-#[utoipa::path(put, path = "/v1/documents/{key}", operation_id = "put_document",
+#[cfg_attr(test, utoipa::path(put, path = "/v1/documents/{key}", operation_id = "put_document",
     params(("key" = String, Path, description = "The collection, a slash and the id"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body = wire::NewDocument, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
-    (status = 404, description = "There is no such collection", body = wire::RefusedBody)))]
+    (status = 404, description = "There is no such collection", body = wire::RefusedBody))))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
     path: Key,
@@ -189,11 +189,11 @@ pub(super) async fn put(
 }
 
 /// Deletes a document. Succeeds even if it does not exist.
-#[utoipa::path(delete, path = "/v1/documents/{key}", operation_id = "delete_document",
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/documents/{key}", operation_id = "delete_document",
     params(("key" = String, Path, description = "The collection, a slash and the id"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
-    responses((status = 200, description = "Committed and durable", body = wire::Receipt)))]
+    responses((status = 200, description = "Committed and durable", body = wire::Receipt))))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     path: Key,

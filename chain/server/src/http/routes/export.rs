@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt};
 use serde::Deserialize;
 use tensor_chain::Height;
 use tensor_chain::log::HeldLog;
-use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
+use tensor_client::wire::{APPLIED_INDEX_HEADER, HEIGHT_HEADER};
 use tensor_cluster::api::{AdminError, Export};
 
 use crate::http::request::Params;
@@ -23,9 +23,9 @@ use crate::upstream::{shard_exports, shard_files};
 /// Bytes of a part.
 const PART_BYTES: u64 = 1 << 18;
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ExportParams {
     /// Consistency level: linearizable (default), or stale, which needs no leader.
     #[serde(default)]
@@ -44,9 +44,9 @@ fn parse_held(text: &str) -> Option<Vec<HeldLog>> {
 
 /// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`. It includes this
 /// node's copy of the CRDT store, and all shards. A stale copy of shards can hold part of a transaction.
-#[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
     (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
-    (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
+    (status = 503, description = "No quorum for a linearizable read", body = tensor_client::wire::ProblemBody))))]
 pub(super) async fn export(
     State(service): State<Arc<Service>>,
     Params(params): Params<ExportParams>,

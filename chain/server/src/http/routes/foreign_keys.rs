@@ -21,7 +21,8 @@ use crate::service::{Consistency, Service};
 use crate::upstream::{Sharding, foreign_keys};
 
 /// A request to repair keys.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RepairBody {
     /// Deletes from the wrong shard the keys that their own shard has written or deleted.
@@ -39,8 +40,8 @@ enum Copied {
 
 /// Moves each key that is in the wrong shard to its own, unless that shard has ever written or deleted it, and lists the
 /// rest. Repeat it after a failure.
-#[utoipa::path(post, path = "/v1/admin/repair-keys", request_body = RepairBody,
-    responses((status = 200, description = "What became of the keys", body = wire::RepairedKeys)))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/repair-keys", request_body = RepairBody,
+    responses((status = 200, description = "What became of the keys", body = wire::RepairedKeys))))]
 pub(super) async fn repair_keys(
     State(service): State<Arc<Service>>,
     Json(RepairBody { discard }): Json<RepairBody>,

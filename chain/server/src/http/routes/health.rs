@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_client::wire::{self, Band, Leader, Problem};
+use tensor_client::wire::{Band, Leader, Problem};
 
 use crate::http::request::Params;
 use crate::http::responses::{cannot_follow, removed};
@@ -23,14 +23,14 @@ use crate::service::status::leader_of;
 pub(super) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Liveness probe: succeeds as long as the process serves requests.
-#[utoipa::path(get, path = "/livez", responses((status = 200, description = "The process is alive", body = str)))]
+#[cfg_attr(test, utoipa::path(get, path = "/livez", responses((status = 200, description = "The process is alive", body = str))))]
 pub(in crate::http) async fn live() -> &'static str {
     "ok\n"
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ReadyParams {
     /// Report ready even without a leader: for nodes that have yet to join a cluster, or that serve only
     /// stale reads.
@@ -38,10 +38,10 @@ pub(super) struct ReadyParams {
 }
 
 /// Readiness probe: whether clients should be sent to this node.
-#[utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
     (status = 200, description = "Ready", body = str),
-    (status = 503, description = "No leader is known, it has lost its quorum, this node is still joining, or its log has reverted", body = wire::ProblemBody),
-))]
+    (status = 503, description = "No leader is known, it has lost its quorum, this node is still joining, or its log has reverted", body = tensor_client::wire::ProblemBody),
+)))]
 pub(super) async fn ready(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadyParams>,
@@ -63,10 +63,10 @@ pub(super) async fn ready(
 }
 
 /// Returns the health checks and the worst level among them. The status is 503 if that is critical.
-#[utoipa::path(get, path = "/health", responses(
-    (status = 200, description = "Healthy, or with warnings", body = wire::Health),
-    (status = 503, description = "Critical", body = wire::Health),
-))]
+#[cfg_attr(test, utoipa::path(get, path = "/health", responses(
+    (status = 200, description = "Healthy, or with warnings", body = tensor_client::wire::Health),
+    (status = 503, description = "Critical", body = tensor_client::wire::Health),
+)))]
 pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
     let health = service.health(&service.upstream.status());
     let code = match health.status {
@@ -77,8 +77,8 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
 }
 
 /// Returns the node's metrics, for Prometheus.
-#[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str,
-    content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8")))]
+#[cfg_attr(test, utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str,
+    content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8"))))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
     // A new node has no chain yet.
@@ -96,10 +96,10 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
 }
 
 /// Returns the current leader.
-#[utoipa::path(get, path = "/leader", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/leader", responses(
     (status = 200, description = "The leader", body = Leader),
-    (status = 503, description = "No leader is known", body = wire::ProblemBody),
-))]
+    (status = 503, description = "No leader is known", body = tensor_client::wire::ProblemBody),
+)))]
 pub(super) async fn leader(State(service): State<Arc<Service>>) -> Result<Answer<Leader>, Refusal> {
     let leader = service.upstream.status().leader.ok_or(Problem::NoLeader)?;
     Ok(Answer(leader_of(leader)))

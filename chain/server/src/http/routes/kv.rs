@@ -28,21 +28,21 @@ const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
 const APPLIED_INDEX: HeaderName = HeaderName::from_static(wire::APPLIED_INDEX_HEADER);
 const LOG_INDEX: HeaderName = HeaderName::from_static(wire::LOG_INDEX_HEADER);
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct GetParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     pub(super) consistency: Consistency,
     /// Read an earlier value: at a block height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date
     /// (YYYY-MM-DD) in UTC.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub(super) at: Option<Past>,
 }
 
 /// Returns the value of a key as raw bytes.
-#[utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path),
     ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
     ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     GetParams), responses(
@@ -51,7 +51,7 @@ pub(super) struct GetParams {
     (status = 304, description = "The value has an entity tag of if-none-match",
         headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -108,7 +108,7 @@ pub(super) fn as_read_at(point: impl Into<Option<ReadPoint>>, answer: impl IntoR
 }
 
 /// Writes the request body as the key's value. Responds when the write is durable.
-#[utoipa::path(put, path = "/v1/kv/{key}", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(put, path = "/v1/kv/{key}", params(("key" = String, Path),
     ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
     ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
@@ -118,7 +118,7 @@ pub(super) fn as_read_at(point: impl Into<Option<ReadPoint>>, answer: impl IntoR
     (status = 413, description = "The value is too large", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -133,7 +133,7 @@ pub(super) async fn put(
 }
 
 /// Deletes a key. Succeeds even if the key does not exist.
-#[utoipa::path(delete, path = "/v1/kv/{key}", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/kv/{key}", params(("key" = String, Path),
     ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
     ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
@@ -141,7 +141,7 @@ pub(super) async fn put(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -152,14 +152,14 @@ pub(super) async fn delete(
 }
 
 /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
-#[utoipa::path(post, path = "/v1/kv/{key}/cas", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/kv/{key}/cas", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Cas, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
     (status = 409, description = "The current value is not the expected one", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn cas(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -195,9 +195,9 @@ pub(super) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire:
     wire::Commit::new(receipt, merges)
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ListParams {
     /// Return only keys with this prefix.
     #[serde(default)]
@@ -206,7 +206,7 @@ pub(super) struct ListParams {
     after: Option<String>,
     /// List an earlier state: at a block height, a token, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
     /// Pass `token` of the first page, or else its `height`, to get further pages of the same state.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     at: Option<Past>,
     /// Maximum keys per page, at most 1,000. A page of long keys may have fewer.
     limit: Option<usize>,
@@ -216,9 +216,9 @@ pub(super) struct ListParams {
 }
 
 /// Lists existing keys in ascending order, one page at a time.
-#[utoipa::path(get, path = "/v1/kv", params(ListParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/kv", params(ListParams),
     responses((status = 200, description = "A page of keys", body = wire::KeyPage,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Named(shard): Named,

@@ -11,8 +11,8 @@ use crate::service::Service;
 use crate::service::refusal::Refusal;
 
 /// Returns this node's view of which members are alive. It needs no quorum.
-#[utoipa::path(get, path = "/v1/members", operation_id = "members",
-    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::DetailedMembers)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/members", operation_id = "members",
+    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::DetailedMembers))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
 ) -> Result<Json<wire::DetailedMembers>, Refusal> {

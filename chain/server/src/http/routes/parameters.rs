@@ -20,8 +20,8 @@ fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
 }
 
 /// Returns this node's view of itself and the cluster, the chain's parameters, and what has run on the GPU.
-#[utoipa::path(get, path = "/status",
-    responses((status = 200, description = "Status", body = wire::StatusWithParameters)))]
+#[cfg_attr(test, utoipa::path(get, path = "/status",
+    responses((status = 200, description = "Status", body = wire::StatusWithParameters))))]
 pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::StatusWithParameters> {
     let parameters = of_chain(&service).ok();
     let operations = crate::monitor::device_use::by_operation(&service.fallbacks());
@@ -31,8 +31,8 @@ pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::
 }
 
 /// Returns the chain's dimension and conflict thresholds. They never change, so no quorum is needed.
-#[utoipa::path(get, path = "/v1/parameters",
-    responses((status = 200, description = "The parameters", body = wire::Parameters)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/parameters",
+    responses((status = 200, description = "The parameters", body = wire::Parameters))))]
 pub(super) async fn parameters(
     State(service): State<Arc<Service>>,
 ) -> Result<Answer<wire::Parameters>, Refusal> {
@@ -41,8 +41,8 @@ pub(super) async fn parameters(
 
 /// Like `/v1/admin/initialize`, with chosen parameters. Responds once the genesis block exists.
 // A route of its own, because older nodes ignore the body of the other one and would fix the defaults for good.
-#[utoipa::path(post, path = "/v1/admin/genesis", request_body = wire::Parameters,
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/genesis", request_body = wire::Parameters,
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn genesis(
     State(service): State<Arc<Service>>,
     Json(body): Json<wire::Parameters>,
@@ -54,8 +54,8 @@ pub(super) async fn genesis(
 }
 
 /// Like `/v1/admin/genesis`, with shards. All start on this node. Responds once they exist.
-#[utoipa::path(post, path = "/v1/admin/shards", request_body = wire::ShardedGenesis,
-    responses((status = 204, description = "Done")))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/shards", request_body = wire::ShardedGenesis,
+    responses((status = 204, description = "Done"))))]
 pub(super) async fn genesis_sharded(
     State(service): State<Arc<Service>>,
     Json(body): Json<wire::ShardedGenesis>,

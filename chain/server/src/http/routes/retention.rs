@@ -17,17 +17,18 @@ use crate::service::shards::{await_map, needs_shard};
 use crate::upstream::pruning;
 
 /// Returns the live keys, the size of the history and the horizon, as this node has them.
-#[utoipa::path(get, path = "/v1/usage", responses((status = 200, description = "The figures", body = wire::Usage)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/usage", responses((status = 200, description = "The figures", body = wire::Usage))))]
 pub(super) async fn usage(State(service): State<Arc<Service>>) -> Result<Answer<wire::Usage>, Refusal> {
     Ok(Answer(service.look_up(|chain| chain.recent_usage()).await?.into()))
 }
 
 /// A request to prune.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct PruneBody {
     /// The new horizon: a height, a date or an RFC 3339 time, as a string.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     before: At,
     /// The shard. Required if the cluster has several.
     #[serde(default)]
@@ -39,10 +40,10 @@ pub(super) struct PruneBody {
 
 /// Gives up the history below a height, for good. Responds once the voters have signed the state at that height and the
 /// horizon is committed; each node then removes its files. Succeeds if the horizon is already that high.
-#[utoipa::path(post, path = "/v1/admin/prune", request_body = PruneBody, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/prune", request_body = PruneBody, responses(
     (status = 200, description = "What is lost and freed", body = wire::Pruning),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
-    (status = 409, description = "Too few voters signed, or a member is too old", body = wire::ProblemBody)))]
+    (status = 409, description = "Too few voters signed, or a member is too old", body = wire::ProblemBody))))]
 pub(super) async fn prune(
     State(service): State<Arc<Service>>,
     Json(PruneBody { before, shard, dry_run }): Json<PruneBody>,

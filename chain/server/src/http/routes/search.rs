@@ -24,9 +24,9 @@ use crate::service::{Consistency, ReadPoint, Service};
 /// Most blocks of one answer to a search.
 const MAX_NEAR: usize = 1_000;
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct ReadParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
@@ -39,9 +39,9 @@ pub(super) fn as_of(point: impl Into<Option<ReadPoint>>, answer: impl Serialize)
 }
 
 /// Returns a proof of a key's value or absence, which can be verified with only a block hash.
-#[utoipa::path(get, path = "/v1/proof/{key}", params(("key" = String, Path), ReadParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/proof/{key}", params(("key" = String, Path), ReadParams),
     responses((status = 200, description = "A proof", body = wire::Proof,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn proof(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -52,15 +52,15 @@ pub(super) async fn proof(
     Ok(as_of(point, proof))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct HistoryParams {
     /// Height to start at. Pass `next` of the previous page. Default 0.
     #[serde(default)]
     from: u64,
     /// End the page with the block in which it reaches this many operations. Default and maximum 1,000.
-    #[param(value_type = Option<usize>, minimum = 1)]
+    #[cfg_attr(test, param(value_type = Option<usize>, minimum = 1))]
     limit: Option<NonZeroUsize>,
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
@@ -68,9 +68,9 @@ pub(super) struct HistoryParams {
 }
 
 /// Lists all operations on a key, one page at a time.
-#[utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
     responses((status = 200, description = "A page of its history", body = wire::TimedHistory,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn history(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -83,9 +83,9 @@ pub(super) async fn history(
     Ok(as_of(point, history))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct HeightParams {
     /// Milliseconds since 1970-01-01 UTC.
     timestamp_ms: u64,
@@ -95,9 +95,9 @@ pub(super) struct HeightParams {
 }
 
 /// Returns the height of the last block at or before a time.
-#[utoipa::path(get, path = "/v1/height", params(HeightParams),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/height", params(HeightParams),
     responses((status = 200, description = "The height", body = wire::HeightAtTime,
-        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+        headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn height_at_time(
     State(service): State<Arc<Service>>,
     Params(HeightParams { timestamp_ms, consistency }): Params<HeightParams>,
@@ -107,9 +107,9 @@ pub(super) async fn height_at_time(
     Ok(as_of(point, wire::HeightAtTime { height: height.map(|height| height.0) }))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct BlockParams {
     /// If true, each `embed` operation has the stored bytes of its vector as its value.
     #[serde(default)]
@@ -120,11 +120,11 @@ pub(super) struct BlockParams {
 }
 
 /// Returns a block with its operations, delta and codes.
-#[utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
     (status = 200, description = "The block", body = wire::BlockWithDelta,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn block(
     State(service): State<Arc<Service>>,
     HeightPath(height): HeightPath,
@@ -144,9 +144,9 @@ pub(super) async fn block(
     Ok(as_of(point, block))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct SimilarParams {
     /// Height of the block whose delta is the query.
     block: u64,
@@ -159,11 +159,11 @@ pub(super) struct SimilarParams {
 
 /// Finds the blocks whose deltas are most similar to that of a given block. With shards, `shard` says whose block
 /// that is, and all shards are searched.
-#[utoipa::path(get, path = "/v1/similar", params(SimilarParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/similar", params(SimilarParams), responses(
     (status = 200, description = "The nearest blocks", body = wire::Similar,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn similar_to_block(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
@@ -182,7 +182,8 @@ pub(super) async fn similar_to_block(
 }
 
 /// Blocks or transactions, as `by` asked.
-#[derive(Debug, Serialize, utoipa::ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 enum SimilarResults {
     Blocks(wire::Similar),
@@ -190,11 +191,11 @@ enum SimilarResults {
 }
 
 /// Finds the blocks, or the transactions, whose deltas are most similar to a vector.
-#[utoipa::path(post, path = "/v1/similar", params(ReadParams), request_body = wire::DeltaQuery, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/similar", params(ReadParams), request_body = wire::DeltaQuery, responses(
     (status = 200, description = "The nearest blocks or transactions", body = SimilarResults,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn similar_to_vector(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
@@ -244,9 +245,9 @@ pub(super) async fn similar_to_vector(
     Ok(as_of(point, results))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct DriftParams {
     /// Height of the first block. Default 0.
     from: Option<u64>,
@@ -258,11 +259,11 @@ pub(super) struct DriftParams {
 }
 
 /// Returns how far the blocks' deltas are from the codebook's typical patterns, and the trend.
-#[utoipa::path(get, path = "/v1/drift", params(DriftParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/drift", params(DriftParams), responses(
     (status = 200, description = "The drift", body = wire::Drift,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn drift(
     State(service): State<Arc<Service>>,
     Params(DriftParams { from, to, consistency }): Params<DriftParams>,

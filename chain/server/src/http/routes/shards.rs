@@ -18,10 +18,10 @@ use crate::service::shards::{await_map, lacks_state};
 use crate::service::{Consistency, Service};
 
 /// Returns each shard's leader, voters, height and size. A cluster without shards reports one.
-#[utoipa::path(get, path = "/v1/shards", operation_id = "list_shards", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/shards", operation_id = "list_shards", responses(
     (status = 200, description = "The shards", body = wire::ShardMap),
     (status = 404, description = "The program that embeds this API is not a cluster node", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
@@ -49,10 +49,10 @@ fn info(status: &ShardStatus) -> wire::ShardInfo {
 }
 
 /// Assigns every shard to its rendezvous placement. Responds at once; the replicas then move in the background.
-#[utoipa::path(post, path = "/v1/admin/rebalance", responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/rebalance", responses(
     (status = 200, description = "The shards, with their new wanted voters", body = wire::ShardMap),
     (status = 404, description = "The program that embeds this API is not a cluster node", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn rebalance(
     State(service): State<Arc<Service>>,
 ) -> Result<Answer<wire::ShardMap>, Refusal> {
@@ -64,10 +64,10 @@ pub(super) async fn rebalance(
 
 /// Returns the shard of a key, or the tag of a vector's nearest codebook entry. Keys that start with the same tag
 /// are in the same shard.
-#[utoipa::path(post, path = "/v1/route", request_body = wire::RouteQuery, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/route", request_body = wire::RouteQuery, responses(
     (status = 200, description = "The shard, and for a vector its tag", body = wire::Route),
     (status = 404, description = "The chain has no codebook", body = wire::RefusedBody),
-))]
+)))]
 pub(super) async fn route(
     State(service): State<Arc<Service>>,
     Json(query): Json<wire::RouteQuery>,

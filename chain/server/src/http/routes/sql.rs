@@ -11,7 +11,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
-use tensor_client::wire::{self, Problem, SqlEvent, SqlRequest, SqlResponse};
+use tensor_client::wire::{Problem, SqlEvent, SqlRequest, SqlResponse};
 use tensor_sql::{Canceller, Error, Reservation, SqlState, TransactionStatus};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
@@ -39,16 +39,16 @@ const CHUNK_BYTES: usize = 64 << 10;
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
 /// Runs SQL statements. The token's role decides which may run.
-#[utoipa::path(post, path = "/v1/sql", operation_id = "run_sql", request_body = SqlRequest, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/sql", operation_id = "run_sql", request_body = SqlRequest, responses(
     (status = 200, description = "Every statement succeeded. A stream always has this status, and reports an error as an event",
         content((SqlResponse = "application/json"), (SqlEvent = "application/x-ndjson"))),
     (status = 400, description = "A statement is invalid or not supported, or the request is malformed", body = SqlResponse),
     (status = 403, description = "The token's role does not allow a statement", body = SqlResponse),
     (status = 409, description = "A conflict, a duplicate key or a broken rule of the contract", body = SqlResponse),
-    (status = 429, description = "Too many sessions or searches are running", body = wire::ProblemBody),
+    (status = 429, description = "Too many sessions or searches are running", body = tensor_client::wire::ProblemBody),
     (status = 503, description = "Unavailable; with the code 40003 the transaction may have been committed", body = SqlResponse),
     (status = 507, description = "The disk is full; nothing was applied", body = SqlResponse),
-))]
+)))]
 pub(super) async fn run(
     State(api): State<Api>,
     Params(NoParams {}): Params<NoParams>,

@@ -20,7 +20,8 @@ use crate::service::{Consistency, Service};
 use crate::upstream::TokenStore;
 
 /// A request for a token.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct CreateTokenBody {
     /// A name that no other token has.
@@ -38,7 +39,8 @@ pub(super) struct CreateTokenBody {
 }
 
 /// A request to revoke a token.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RevokeTokenBody {
     /// The token's name.
@@ -46,10 +48,10 @@ pub(super) struct RevokeTokenBody {
 }
 
 /// Creates a token and returns its secret, which is not stored. From the first token on, every node requires one.
-#[utoipa::path(post, path = "/v1/admin/tokens", operation_id = "create_token", request_body = CreateTokenBody, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/tokens", operation_id = "create_token", request_body = CreateTokenBody, responses(
     (status = 200, description = "The token and its secret", body = wire::CreatedToken),
     (status = 400, description = "The name or the role is invalid", body = wire::ProblemBody),
-    (status = 409, description = "The name is taken, there are too many tokens, or a member is too old", body = wire::ProblemBody)))]
+    (status = 409, description = "The name is taken, there are too many tokens, or a member is too old", body = wire::ProblemBody))))]
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Json(CreateTokenBody { name, role, collections, mut prefixes, expires_ms }): Json<CreateTokenBody>,
@@ -75,18 +77,18 @@ pub(super) async fn create(
 }
 
 /// Lists the tokens, without their secrets.
-#[utoipa::path(get, path = "/v1/admin/tokens", operation_id = "list_tokens", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/admin/tokens", operation_id = "list_tokens", responses(
     (status = 200, description = "The tokens, by name", body = wire::TokenList),
-    (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
+    (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody))))]
 pub(super) async fn list(State(service): State<Arc<Service>>) -> Result<Answer<wire::TokenList>, Refusal> {
     service.read_point(Consistency::Linearizable).await?;
     Ok(Answer(wire::TokenList::new(store(&service)?.list().iter().map(described).collect())))
 }
 
 /// Revokes a token and ends its open watches.
-#[utoipa::path(post, path = "/v1/admin/tokens/revoke", operation_id = "revoke_token", request_body = RevokeTokenBody, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/tokens/revoke", operation_id = "revoke_token", request_body = RevokeTokenBody, responses(
     (status = 204, description = "Done"),
-    (status = 409, description = "No token has this name", body = wire::ProblemBody)))]
+    (status = 409, description = "No token has this name", body = wire::ProblemBody))))]
 pub(super) async fn revoke(
     State(service): State<Arc<Service>>,
     Json(RevokeTokenBody { name }): Json<RevokeTokenBody>,

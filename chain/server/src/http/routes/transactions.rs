@@ -19,13 +19,13 @@ use crate::service::refusal::{Refusal, invalid};
 use crate::service::{Service, ledger};
 
 /// Commits operations on any keys atomically, by two-phase commit if they are in several shards.
-#[utoipa::path(post, path = "/v1/tx", operation_id = "commit_transaction", params(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/tx", operation_id = "commit_transaction", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Tx, responses(
     (status = 200, description = "Committed and durable", body = wire::TxCommit),
     (status = 400, description = "The operations or the token are invalid", body = wire::ProblemBody),
     (status = 409, description = "A conflict, a failed precondition, a broken rule of the contract, a deadlock or a lock timeout. No shard applied anything", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn commit(
     State(service): State<Arc<Service>>,
     Session(session): Session,
@@ -47,8 +47,8 @@ pub(super) async fn commit(
 }
 
 /// Lists the transactions that hold locks or wait for them, oldest first. A cluster without shards has none.
-#[utoipa::path(get, path = "/v1/tx", operation_id = "list_transactions",
-    responses((status = 200, description = "One entry for each transaction and shard", body = wire::PendingTxs)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/tx", operation_id = "list_transactions",
+    responses((status = 200, description = "One entry for each transaction and shard", body = wire::PendingTxs))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,

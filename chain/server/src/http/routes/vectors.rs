@@ -23,7 +23,7 @@ use crate::service::ledger::{Past, View, keys, search};
 use crate::service::refusal::{Refusal, invalid};
 
 /// Returns the vector that a key holds.
-#[utoipa::path(get, path = "/v1/vectors/{key}", operation_id = "get_vector", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(get, path = "/v1/vectors/{key}", operation_id = "get_vector", params(("key" = String, Path),
     ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
     ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     GetParams), responses(
@@ -33,7 +33,7 @@ use crate::service::refusal::{Refusal, invalid};
         headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
     (status = 409, description = "The key holds a value that is not a vector", body = wire::RefusedBody),
-))]
+)))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -49,7 +49,7 @@ pub(super) async fn get(
 }
 
 /// Writes a vector as the key's value, in 16-bit fixed point. Responds when the write is durable.
-#[utoipa::path(put, path = "/v1/vectors/{key}", operation_id = "put_vector", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(put, path = "/v1/vectors/{key}", operation_id = "put_vector", params(("key" = String, Path),
     ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
     ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
@@ -57,7 +57,7 @@ pub(super) async fn get(
     request_body = wire::PutVector, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
     (status = 400, description = "The vector has another dimension than the chain, or an invalid component", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -73,14 +73,14 @@ pub(super) async fn put(
 }
 
 /// Adds a vector to the one that a key holds. Concurrent additions merge. Responds when the write is durable.
-#[utoipa::path(post, path = "/v1/add/{key}", params(("key" = String, Path),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/add/{key}", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body = wire::Add, responses(
     (status = 200, description = "Committed and durable, or left out as a duplicate", body = wire::Commit),
     (status = 400, description = "The vector has another dimension than the chain, or the key holds something else than such a vector", body = wire::ProblemBody),
     (status = 409, description = "A conflict, or a broken rule of the contract", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn add(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -94,13 +94,13 @@ pub(super) async fn add(
 
 /// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key. With shards, each result
 /// names its `shard`, and a search of all has a `token` in place of its height.
-#[utoipa::path(post, path = "/v1/nearest", params(ReadParams), request_body = wire::NearestQuery, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/nearest", params(ReadParams), request_body = wire::NearestQuery, responses(
     (status = 200, description = "The nearest keys", body = wire::Nearest,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 400, description = "Another dimension than the chain's, an invalid component, or k above the limit", body = wire::ProblemBody),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
     (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn nearest(
     State(service): State<Arc<Service>>,
     Named(shard): Named,

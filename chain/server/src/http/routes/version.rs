@@ -11,10 +11,10 @@ use crate::service::Service;
 use crate::service::refusal::Refusal;
 
 /// Returns the cluster version and the highest version that each member supports. Needs no quorum.
-#[utoipa::path(get, path = "/version", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/version", responses(
     (status = 200, description = "The versions", body = wire::Versions),
     (status = 404, description = "The ledger behind this server has no cluster version", body = wire::ProblemBody),
-))]
+)))]
 pub(super) async fn version(State(service): State<Arc<Service>>) -> Result<Json<wire::Versions>, Refusal> {
     let report = service.upstream.versions().await.ok_or(Problem::NoSuchRoute)?;
     let members = report.members.iter();

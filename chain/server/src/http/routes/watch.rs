@@ -30,9 +30,9 @@ use crate::service::{Service, scope, stopped};
 /// How often a silent stream sends a comment, so that both sides notice a broken connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(super) struct WatchParams {
     /// Height of the first block, at most one above the tip. Default: the next new block.
     from: Option<u64>,
@@ -43,11 +43,11 @@ pub(super) struct WatchParams {
 
 /// Streams blocks as this node applies them. Each event's id is its block height. A `last-event-id` header
 /// resumes after that block and overrides `from`.
-#[utoipa::path(get, path = "/v1/watch", params(WatchParams,
+#[cfg_attr(test, utoipa::path(get, path = "/v1/watch", params(WatchParams,
     ("last-event-id" = Option<u64>, Header, description = "Height of the last block received")), responses(
     (status = 200, description = "An endless stream with one event per block", body = wire::BlockSeen, content_type = "text/event-stream"),
     (status = 404, description = "The block before the first is above the tip, for example after a restore", body = ProblemBody),
-))]
+)))]
 pub(super) async fn watch(
     State(api): State<Api>,
     Named(shard): Named,

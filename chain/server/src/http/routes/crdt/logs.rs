@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Deserialize;
-use tensor_client::wire::{self, CrdtLog, CrdtLogEntry, CrdtReceipt, CrdtTrim, Refused};
+use tensor_client::wire::{CrdtLog, CrdtLogEntry, CrdtReceipt, CrdtTrim, Refused};
 use tensor_gossip::crdt::{Kind, LogItem, LogPosition, Trim, Value};
 
 use super::Local;
@@ -16,9 +16,9 @@ use crate::http::request::{Key, Params};
 use crate::service::Service;
 use crate::service::refusal::{Refusal, invalid};
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct LogParams {
     /// Return only entries that follow the one with this id. Pass `next` of the previous page.
     after: Option<String>,
@@ -27,10 +27,10 @@ pub(in crate::http) struct LogParams {
 }
 
 /// Returns entries of a log, each with its origin, sequence number and time, and the size of the log.
-#[utoipa::path(get, path = "/v1/crdt-log/{key}", operation_id = "crdt_log", params(("key" = String, Path), LogParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-log/{key}", operation_id = "crdt_log", params(("key" = String, Path), LogParams), responses(
     (status = 200, description = "One page of entries", body = CrdtLog, headers(("x-ledger" = bool))),
-    (status = 404, description = "The key has no log on this node", body = wire::RefusedBody),
-))]
+    (status = 404, description = "The key has no log on this node", body = tensor_client::wire::RefusedBody),
+)))]
 pub(in crate::http) async fn page(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -61,12 +61,12 @@ fn entry(item: &LogItem) -> CrdtLogEntry {
 }
 
 /// Removes the oldest entries that this node has of a log. Entries that it has not received yet survive.
-#[utoipa::path(post, path = "/v1/crdt-trim/{key}", operation_id = "crdt_trim", params(("key" = String, Path)),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/crdt-trim/{key}", operation_id = "crdt_trim", params(("key" = String, Path)),
     request_body = CrdtTrim, responses(
     (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
-    (status = 409, description = "The key holds another type", body = wire::RefusedBody),
-))]
+    (status = 409, description = "The key holds another type", body = tensor_client::wire::RefusedBody),
+)))]
 pub(in crate::http) async fn trim(
     State(service): State<Arc<Service>>,
     Key(key): Key,

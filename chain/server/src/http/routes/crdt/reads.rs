@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Deserialize;
-use tensor_client::wire::{self, CrdtChange, CrdtChanges, CrdtKey, CrdtKeys, CrdtValue, Refused};
+use tensor_client::wire::{CrdtChange, CrdtChanges, CrdtKey, CrdtKeys, CrdtValue, Refused};
 use tensor_gossip::crdt::{Entry, Kind};
 use tensor_gossip::store::Changed;
 
@@ -19,9 +19,9 @@ const PAGE: usize = 1_000;
 /// Entries that are copied at once to list their keys. Each can take megabytes.
 const STEP: usize = 4;
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct GetParams {
     /// The type to read: counter, register, log or pattern. Default: the first of these that the key holds. It holds
     /// several only if nodes created it concurrently with different types.
@@ -30,10 +30,10 @@ pub(in crate::http) struct GetParams {
 }
 
 /// Returns the value of a key in this node's CRDT store. This is not the ledger.
-#[utoipa::path(get, path = "/v1/crdt/{key}", operation_id = "crdt_get", params(("key" = String, Path), GetParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt/{key}", operation_id = "crdt_get", params(("key" = String, Path), GetParams), responses(
     (status = 200, description = "The type and the value", body = CrdtValue, headers(("x-ledger" = bool))),
-    (status = 404, description = "The key has no value on this node", body = wire::RefusedBody),
-))]
+    (status = 404, description = "The key has no value on this node", body = tensor_client::wire::RefusedBody),
+)))]
 pub(in crate::http) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -50,9 +50,9 @@ fn kind_named(name: &str) -> Result<Kind, Refusal> {
     kind.ok_or_else(|| invalid("type", "expected counter, register, log or pattern"))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct PageParams {
     /// Return only keys with this prefix.
     #[serde(default)]
@@ -71,8 +71,8 @@ pub(super) fn page_size(limit: Option<usize>) -> Result<usize, Refusal> {
 }
 
 /// Lists the keys of this node's CRDT store with their types, in order.
-#[utoipa::path(get, path = "/v1/crdt", operation_id = "crdt_list", params(PageParams),
-    responses((status = 200, description = "One page of keys", body = CrdtKeys, headers(("x-ledger" = bool)))))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt", operation_id = "crdt_list", params(PageParams),
+    responses((status = 200, description = "One page of keys", body = CrdtKeys, headers(("x-ledger" = bool))))))]
 pub(in crate::http) async fn list(
     State(service): State<Arc<Service>>,
     Params(params): Params<PageParams>,
@@ -94,9 +94,9 @@ pub(in crate::http) async fn list(
     Ok(Local(keys.await?))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct ConflictParams {
     /// Return only keys that sort after this one. Pass `next` of the previous page.
     after: Option<String>,
@@ -105,8 +105,8 @@ pub(in crate::http) struct ConflictParams {
 }
 
 /// Lists the patterns that have conflicting versions, in order.
-#[utoipa::path(get, path = "/v1/crdt-conflicts", operation_id = "crdt_conflicts", params(ConflictParams),
-    responses((status = 200, description = "One page of keys", body = CrdtKeys, headers(("x-ledger" = bool)))))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-conflicts", operation_id = "crdt_conflicts", params(ConflictParams),
+    responses((status = 200, description = "One page of keys", body = CrdtKeys, headers(("x-ledger" = bool))))))]
 pub(in crate::http) async fn conflicts(
     State(service): State<Arc<Service>>,
     Params(params): Params<ConflictParams>,
@@ -124,9 +124,9 @@ pub(in crate::http) async fn conflicts(
     Ok(Local(page(found, limit)))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct ChangeParams {
     /// Return only keys with this prefix.
     #[serde(default)]
@@ -138,8 +138,8 @@ pub(in crate::http) struct ChangeParams {
 }
 
 /// Lists the keys that clients or peers have changed on this node. It remembers the latest 10,000 changes.
-#[utoipa::path(get, path = "/v1/crdt-changes", operation_id = "crdt_changes", params(ChangeParams),
-    responses((status = 200, description = "One page of changes", body = CrdtChanges, headers(("x-ledger" = bool)))))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-changes", operation_id = "crdt_changes", params(ChangeParams),
+    responses((status = 200, description = "One page of changes", body = CrdtChanges, headers(("x-ledger" = bool))))))]
 pub(in crate::http) async fn changes(
     State(service): State<Arc<Service>>,
     Params(params): Params<ChangeParams>,

@@ -17,11 +17,11 @@ const DEFAULT_THRESHOLD: Decimal = Decimal::from_ten_thousandths(9_900);
 const DEFAULT_PAIRS: usize = 1_000;
 
 /// Finds the patterns whose vectors are nearest to a query: the exact k best. This is not the ledger.
-#[utoipa::path(post, path = "/v1/crdt-search", operation_id = "crdt_nearest", request_body = wire::PatternQuery, responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/crdt-search", operation_id = "crdt_nearest", request_body = wire::PatternQuery, responses(
     (status = 200, description = "The nearest patterns", body = wire::NearestPatterns, headers(("x-ledger" = bool))),
     (status = 400, description = "All patterns have another dimension, a component is invalid, or k is out of range", body = wire::ProblemBody),
     (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
-))]
+)))]
 pub(in crate::http) async fn nearest(
     State(service): State<Arc<Service>>,
     Json(wire::PatternQuery { vector, k, metric, .. }): Json<wire::PatternQuery>,
@@ -34,22 +34,22 @@ pub(in crate::http) async fn nearest(
     Ok(Local(wire::NearestPatterns { results }))
 }
 
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Query))]
 pub(in crate::http) struct DuplicateParams {
     /// The lowest cosine similarity of a pair: above 0 and at most 1, with up to four decimals. Default 0.99.
-    #[param(value_type = Option<f64>)]
+    #[cfg_attr(test, param(value_type = Option<f64>))]
     threshold: Option<String>,
     /// Maximum number of pairs, from 1 to 10,000. Default 1,000.
     limit: Option<usize>,
 }
 
 /// Lists the pairs of patterns that are near copies.
-#[utoipa::path(get, path = "/v1/crdt-duplicates", operation_id = "crdt_duplicates", params(DuplicateParams), responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-duplicates", operation_id = "crdt_duplicates", params(DuplicateParams), responses(
     (status = 200, description = "The most similar pairs", body = wire::Duplicates, headers(("x-ledger" = bool))),
     (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
-))]
+)))]
 pub(in crate::http) async fn duplicates(
     State(service): State<Arc<Service>>,
     Params(params): Params<DuplicateParams>,

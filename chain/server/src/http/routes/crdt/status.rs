@@ -18,8 +18,8 @@ use crate::service::refusal::{Refusal, of_write};
 use crate::service::{Consistency, Service};
 
 /// Returns the root of this node's CRDT store, the bytes that replication has moved, and the phase of a healing.
-#[utoipa::path(get, path = "/v1/crdt-status", operation_id = "crdt_status",
-    responses((status = 200, description = "The status", body = wire::CrdtStatus, headers(("x-ledger" = bool)))))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-status", operation_id = "crdt_status",
+    responses((status = 200, description = "The status", body = wire::CrdtStatus, headers(("x-ledger" = bool))))))]
 pub(in crate::http) async fn status(
     State(service): State<Arc<Service>>,
 ) -> Result<Local<wire::CrdtStatus>, Refusal> {
@@ -47,10 +47,10 @@ fn healing(healing: &Healing) -> wire::Healing {
 }
 
 /// Has every member acknowledge one root of the CRDT store, and commits it to the ledger key `_crdt:checkpoint`.
-#[utoipa::path(post, path = "/v1/crdt-checkpoint", operation_id = "crdt_checkpoint", responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/crdt-checkpoint", operation_id = "crdt_checkpoint", responses(
     (status = 200, description = "Acknowledged by every member, and committed", body = wire::CrdtCheckpoint),
     (status = 409, description = "A member is unreachable, has no store, or did not reach the same state in time", body = wire::ProblemBody),
-))]
+)))]
 pub(in crate::http) async fn checkpoint(
     State(service): State<Arc<Service>>,
 ) -> Result<Json<wire::CrdtCheckpoint>, Refusal> {

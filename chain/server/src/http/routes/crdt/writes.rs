@@ -15,11 +15,11 @@ use crate::http::request::Key;
 use crate::service::Service;
 use crate::service::refusal::{Refusal, invalid};
 
-#[derive(Debug, utoipa::IntoParams)]
-#[into_params(parameter_in = Header)]
+#[derive(Debug)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Header))]
 pub(in crate::http) struct Idempotency {
     /// A retry with the same value counts once, if it goes to the same node.
-    #[param(rename = "idempotency-key")]
+    #[cfg_attr(test, param(rename = "idempotency-key"))]
     key: Option<String>,
 }
 
@@ -37,12 +37,12 @@ impl FromRequestParts<Api> for Idempotency {
 }
 
 /// Writes to a counter, a register, a log or a pattern, without a quorum. This is not the ledger.
-#[utoipa::path(post, path = "/v1/crdt/{key}", operation_id = "crdt_write", params(("key" = String, Path), Idempotency),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/crdt/{key}", operation_id = "crdt_write", params(("key" = String, Path), Idempotency),
     request_body = CrdtWrite, responses(
     (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
     (status = 409, description = "The key holds another type", body = wire::RefusedBody),
-))]
+)))]
 pub(in crate::http) async fn write(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -63,9 +63,9 @@ pub(in crate::http) async fn write(
 }
 
 /// Deletes the updates of a key that this node has received. Concurrent updates survive.
-#[utoipa::path(delete, path = "/v1/crdt/{key}", operation_id = "crdt_delete", params(("key" = String, Path), Idempotency),
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/crdt/{key}", operation_id = "crdt_delete", params(("key" = String, Path), Idempotency),
     responses((status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
-        headers(("x-ledger" = bool)))))]
+        headers(("x-ledger" = bool))))))]
 pub(in crate::http) async fn delete(
     State(service): State<Arc<Service>>,
     Key(key): Key,
@@ -75,13 +75,13 @@ pub(in crate::http) async fn delete(
 }
 
 /// Replaces the concurrent versions of a pattern with one of them, and keeps the citations of all.
-#[utoipa::path(post, path = "/v1/crdt-conflicts/{key}", operation_id = "crdt_resolve",
+#[cfg_attr(test, utoipa::path(post, path = "/v1/crdt-conflicts/{key}", operation_id = "crdt_resolve",
     params(("key" = String, Path), Idempotency), request_body = wire::Resolution, responses(
     (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
     (status = 400, description = "The key has no value, or the pattern has no such version", body = wire::ProblemBody),
     (status = 409, description = "The key holds another type", body = wire::RefusedBody),
-))]
+)))]
 pub(in crate::http) async fn resolve(
     State(service): State<Arc<Service>>,
     Key(key): Key,

@@ -1,0 +1,201 @@
+//! An output file: checked before any work is done, and replaced atomically when the result is complete. Or stdout.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use tensor_chain::atomic_io::AtomicWriter;
+use tensor_datasets::files::files_of;
+use tensor_datasets::files::write::FileFormat;
+
+use crate::config::{Config, Format};
+use crate::exit::{Exit, Failure, OutputError};
+use crate::interrupt::InTheMaking;
+use crate::{home, output};
+
+/// Where a result goes.
+pub struct Destination {
+    flag: &'static str,
+    /// The path as the user gave it.
+    path: PathBuf,
+    format: FileFormat,
+    /// `None` for stdout.
+    file: Option<Staged>,
+}
+
+/// A file that is being written under a temporary name. An error or Ctrl-C removes it and leaves the target unchanged.
+struct Staged {
+    /// The absolute path without symbolic links: a link stays, and the file that it points to is replaced.
+    target: PathBuf,
+    writer: AtomicWriter,
+    temporary: InTheMaking,
+}
+
+impl Destination {
+    /// Checks the path that `flag` names and creates the temporary file.
+    pub fn open(
+        flag: &'static str,
+        path: &Path,
+        formats: &[FileFormat],
+        inputs: &[&Path],
+    ) -> Result<Self, Failure> {
+        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        let is_named = |format: &FileFormat| {
+            extension == format.extension() || (*format == FileFormat::Arrow && extension == "feather")
+        };
+        let format =
+            formats.iter().copied().find(is_named).ok_or_else(|| wrong_format(flag, path, formats))?;
+        Self::create(flag, path, format, inputs)
+    }
+
+    /// `--out`, for which `-` is stdout: CSV, or JSON Lines with `--output json`.
+    pub(super) fn out(
+        config: &Config,
+        path: &Path,
+        formats: &[FileFormat],
+        inputs: &[&Path],
+    ) -> Result<Self, Failure> {
+        if path != Path::new("-") {
+            return Self::open("--out", path, formats, inputs);
+        }
+        let format = if config.output == Format::Json { FileFormat::JsonLines } else { FileFormat::Csv };
+        Ok(Self { flag: "--out", path: "standard output".into(), format, file: None })
+    }
+
+    /// `--report`.
+    pub(super) fn report(path: &Path, inputs: &[&Path]) -> Result<Self, Failure> {
+        match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+            Some("html" | "htm") => Self::create("--report", path, FileFormat::Lines, inputs),
+            _ => Err(Failure::new(Exit::Usage, format!("--report {}: name a .html file", path.display()))),
+        }
+    }
+
+    fn create(
+        flag: &'static str,
+        path: &Path,
+        format: FileFormat,
+        inputs: &[&Path],
+    ) -> Result<Self, Failure> {
+        let target = checked_target(flag, path, inputs)?;
+        let existing = fs::metadata(&target).ok();
+        let failed = |error| Failure::of_file(path, &error);
+        let create = || {
+            let mut writer = AtomicWriter::new(&target)?;
+            writer.settle().map(Path::to_owned).map(|temporary| (writer, temporary))
+        };
+        let (writer, temporary) = InTheMaking::create(create).map_err(failed)?;
+        if let Some(existing) = existing {
+            // A private file stays private.
+            fs::set_permissions(temporary.path(), existing.permissions())
+                .map_err(|error| failed(error.into()))?;
+        }
+        Ok(Self { flag, path: path.to_owned(), format, file: Some(Staged { target, writer, temporary }) })
+    }
+
+    pub const fn format(&self) -> FileFormat {
+        self.format
+    }
+
+    /// Refuses a format that turns out not to suit the input.
+    pub(super) fn check_format(&self, formats: &[FileFormat]) -> Result<(), Failure> {
+        if formats.contains(&self.format) {
+            Ok(())
+        } else {
+            Err(wrong_format(self.flag, &self.path, formats))
+        }
+    }
+
+    pub(super) const fn is_piped(&self) -> bool {
+        self.file.is_none()
+    }
+
+    /// Refuses two outputs that are one file.
+    pub(super) fn check_distinct(a: Option<&Self>, b: Option<&Self>) -> Result<(), Failure> {
+        let target = |out: &Self| out.file.as_ref().map(|file| file.target.clone());
+        match a.zip(b).filter(|(a, b)| target(a) == target(b)) {
+            Some((a, b)) => {
+                Err(Failure::new(Exit::Usage, format!("{} and {} name the same file", a.flag, b.flag)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
+    pub fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
+        let open = |file: &Staged| File::options().write(true).open(file.temporary.path());
+        self.file
+            .as_ref()
+            .map_or_else(output::file, open)
+            .and_then(write)
+            .map_err(|error| self.failure(error))
+    }
+
+    pub(super) fn write_text(&self, text: &str) -> Result<(), Failure> {
+        self.write(|mut file| file.write_all(text.as_bytes()))
+    }
+
+    /// A write error, with the name of the file and the exit code for its cause.
+    pub fn failure(&self, error: io::Error) -> Failure {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe if self.is_piped() => OutputError::ReaderGone.into(),
+            _ => Failure::of_file(&self.path, &error.into()),
+        }
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.path.display().to_string()
+    }
+
+    /// Syncs the file and renames it to its final name, which is returned.
+    pub fn commit(self) -> Result<String, Failure> {
+        let name = self.name();
+        if let Some(file) = self.file {
+            file.writer.commit().map_err(|error| Failure::of_file(&self.path, &error))?;
+        }
+        Ok(name)
+    }
+}
+
+/// The absolute path, without symbolic links, of a file that `flag` may write.
+pub(super) fn checked_target(flag: &str, path: &Path, inputs: &[&Path]) -> Result<PathBuf, Failure> {
+    let refuse = |reason: &str| Failure::new(Exit::Usage, format!("{flag} {}: {reason}", path.display()));
+    let target = resolve(&home::expand(path)?).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => refuse("its directory does not exist"),
+        _ => Failure::of_file(path, &error.into()),
+    })?;
+    if fs::metadata(&target).is_ok_and(|existing| !existing.is_file()) {
+        return Err(refuse("this is not a regular file"));
+    }
+    if inputs.iter().any(|input| is_part_of(&target, input)) {
+        return Err(refuse("this would overwrite or change an input; choose another path"));
+    }
+    Ok(target)
+}
+
+fn wrong_format(flag: &str, path: &Path, formats: &[FileFormat]) -> Failure {
+    let names: Vec<_> = formats.iter().map(|format| format!(".{}", format.extension())).collect();
+    let message =
+        format!("{flag} {}: the extension selects the format; use {}", path.display(), names.join(" or "));
+    Failure::new(Exit::Usage, message)
+}
+
+/// The canonical path of a file that may not exist yet.
+fn resolve(path: &Path) -> io::Result<PathBuf> {
+    fs::canonicalize(path).or_else(|error| {
+        let path = std::path::absolute(path)?;
+        match (path.parent(), path.file_name()) {
+            (Some(dir), Some(name)) => Ok(fs::canonicalize(dir)?.join(name)),
+            _ => Err(error),
+        }
+    })
+}
+
+/// Whether `target` is a file of the input under any name, or lies in an input directory.
+fn is_part_of(target: &Path, input: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    let around: Vec<_> = target.ancestors().filter_map(identity).collect();
+    let input = if input == Path::new("-") { Path::new("/dev/stdin") } else { input };
+    let parts = files_of(input);
+    parts.iter().map(PathBuf::as_path).chain([input]).filter_map(identity).any(|part| around.contains(&part))
+}

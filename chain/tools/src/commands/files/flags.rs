@@ -1,0 +1,173 @@
+//! The flags that say what to read from a data file. `loading` acts on them.
+
+use clap::{Args, ValueEnum};
+use tensor_datasets::Terms;
+use tensor_datasets::files::{Dialect, ReadOptions};
+
+/// What a file does not say about itself.
+#[derive(Debug, Args)]
+pub struct DialectArgs {
+    /// The encoding of a text file, such as windows-1251 or shift_jis [default: UTF-8, UTF-16 or Windows-1252].
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<String>,
+    /// In CSV and TSV, read " as an ordinary character.
+    #[arg(long)]
+    no_quotes: bool,
+    /// The sheet of an Excel file [default: the first visible one].
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+}
+
+impl DialectArgs {
+    pub fn dialect(&self) -> Dialect {
+        let mut dialect = Dialect::default();
+        (dialect.encoding, dialect.sheet) = (self.encoding.clone(), self.sheet.clone());
+        dialect.no_quotes = self.no_quotes;
+        dialect
+    }
+}
+
+/// Where the vectors are within a file.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Input options")]
+pub struct ColumnArgs {
+    /// The column or array that holds the vectors, if the file has several.
+    #[arg(long, value_name = "NAME", conflicts_with = "columns")]
+    column: Option<String>,
+    /// The numeric columns that form the vectors, separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    columns: Vec<String>,
+    /// A column of ids to add to the result.
+    #[arg(long, value_name = "NAME")]
+    id_column: Option<String>,
+    #[command(flatten)]
+    dialect: DialectArgs,
+}
+
+impl ColumnArgs {
+    pub fn options(&self) -> ReadOptions {
+        let mut options = ReadOptions::default();
+        options.column.clone_from(&self.column);
+        options.columns.clone_from(&self.columns);
+        options.id_column.clone_from(&self.id_column);
+        options.dialect = self.dialect.dialect();
+        options
+    }
+}
+
+/// Where the vectors are, and how they are cleaned.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Input options")]
+pub(super) struct VectorArgs {
+    #[command(flatten)]
+    columns: ColumnArgs,
+    /// Leave out rows with a missing value. The others keep their numbers.
+    #[arg(long)]
+    skip_missing: bool,
+    /// Give each column the mean 0 and the standard deviation 1. A second file is scaled as the first.
+    #[arg(long)]
+    standardize: bool,
+}
+
+impl VectorArgs {
+    pub(super) fn options(&self) -> ReadOptions {
+        let mut options = self.columns.options();
+        (options.skip_missing, options.standardize) = (self.skip_missing, self.standardize);
+        options
+    }
+}
+
+/// What texts are split into.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum TermsArg {
+    /// Character 3-grams, for names; they tolerate misspellings.
+    Trigrams,
+    /// Words, for longer texts.
+    Words,
+}
+
+/// Vectors, texts or sets.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Input options")]
+#[command(group = clap::ArgGroup::new("words").conflicts_with_all(["column", "columns", "skip_missing", "standardize"]))]
+#[expect(clippy::option_option, reason = "clap's type for a flag whose value is optional")]
+pub(super) struct InputArgs {
+    #[command(flatten)]
+    pub(super) vectors: VectorArgs,
+    /// Compare the texts in these columns, separated by commas, by TF-IDF. Without COLUMNS: the only column, or the
+    /// lines of a .txt.
+    #[arg(long, value_name = "COLUMNS", group = "words")]
+    text: Option<Option<String>>,
+    /// What --text compares [default: trigrams; words for kmeans].
+    #[arg(long, requires = "text", conflicts_with = "sets")]
+    terms: Option<TermsArg>,
+    /// Compare the lists of tags or ids in this column as sets, such as [1, 5] or "red;blue".
+    #[arg(long, value_name = "COLUMN", group = "words")]
+    sets: Option<Option<String>>,
+    /// Ignore accents, so that Müller equals Muller.
+    #[arg(long, requires = "words")]
+    pub(super) fold_accents: bool,
+}
+
+impl InputArgs {
+    /// With `--text` or `--sets`, the column and what it is split into.
+    pub(super) fn texts(&self, default: Terms) -> Option<(Option<String>, Terms)> {
+        let terms = match self.terms {
+            Some(TermsArg::Trigrams) => Terms::Trigrams,
+            Some(TermsArg::Words) => Terms::Words,
+            None => default,
+        };
+        self.text
+            .clone()
+            .map(|column| (column, terms))
+            .or(self.sets.clone().map(|column| (column, Terms::Items)))
+    }
+
+    pub(super) const fn reads_words(&self) -> bool {
+        self.text.is_some() || self.sets.is_some()
+    }
+
+    pub(super) const fn reads_sets(&self) -> bool {
+        self.sets.is_some()
+    }
+}
+
+/// What differs in the second file of `search` and `pairs`.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Options for a second file that differs")]
+#[expect(clippy::option_option, reason = "clap's type for a flag whose value is optional")]
+pub(super) struct SecondArgs {
+    /// Its --column.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["query_columns", "words"], requires = "second")]
+    pub(super) query_column: Option<String>,
+    /// Its --columns.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "words", requires = "second")]
+    pub(super) query_columns: Vec<String>,
+    /// Its --id-column.
+    #[arg(long, value_name = "NAME", requires = "second")]
+    pub(super) query_id_column: Option<String>,
+    /// Its --text or --sets.
+    #[arg(long, value_name = "COLUMNS", requires_all = ["words", "second"])]
+    pub(super) query_text: Option<Option<String>>,
+    /// Its --block.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', requires_all = ["block", "second"])]
+    pub(super) query_block: Vec<String>,
+    /// Its --encoding.
+    #[arg(long, value_name = "NAME", requires = "second")]
+    pub(super) query_encoding: Option<String>,
+    /// Its --sheet.
+    #[arg(long, value_name = "NAME", requires = "second")]
+    pub(super) query_sheet: Option<String>,
+}
+
+impl SecondArgs {
+    /// Overrides the options where the queries are the only data file.
+    pub(super) fn apply(&self, options: &mut ReadOptions) {
+        if self.query_column.is_some() || !self.query_columns.is_empty() {
+            (options.column, options.columns) = (self.query_column.clone(), self.query_columns.clone());
+        }
+        options.id_column = self.query_id_column.clone().or(options.id_column.take());
+        options.dialect.encoding = self.query_encoding.clone().or(options.dialect.encoding.take());
+        options.dialect.sheet = self.query_sheet.clone().or(options.dialect.sheet.take());
+    }
+}

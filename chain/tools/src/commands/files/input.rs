@@ -1,0 +1,313 @@
+//! A loaded file: its rows, their numbers and labels, and what was read.
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use tensor_datasets::Terms;
+use tensor_datasets::files::{
+    LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
+};
+use tensor_datasets::matching::RowsView;
+use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
+
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::{counted, grouped};
+use crate::notice;
+use crate::progress::Progress;
+
+/// The most values that sparse input is expanded to: 2 GiB of f32. A small sparse file can have any shape.
+const MAX_EXPANDED_VALUES: usize = 1 << 29;
+/// Characters of a row's label in a report.
+const LABEL_CHARS: usize = 300;
+/// Components of a row in a report.
+const LABEL_VALUES: usize = 6;
+
+/// A loaded file.
+pub struct Input {
+    pub(super) path: PathBuf,
+    rows: Rows,
+    ids: Option<Vec<String>>,
+    /// What the rows were made from, with `--text`.
+    texts: Option<Vec<String>>,
+    /// The column of each component, if they have names; with `--text`, its term.
+    pub(super) columns: Vec<String>,
+    /// For each row that `--skip-missing` left out, the number of rows before it that were not.
+    gaps: Vec<usize>,
+    pub(super) scaling: Option<Scaling>,
+    /// All columns of all rows, if the file is a table.
+    pub(super) table: Option<Table>,
+    description: Description,
+}
+
+/// What was read from a file, for the line on stderr and for `--output json`.
+#[derive(Clone, Default, Serialize)]
+pub(super) struct Description {
+    pub(super) file: String,
+    pub(super) format: &'static str,
+    pub(super) rows: usize,
+    pub(super) dim: usize,
+    /// Stored values of a sparse matrix.
+    pub(super) non_zeros: Option<usize>,
+    pub(super) element_type: String,
+    pub(super) source: Option<String>,
+    pub(super) id_column: Option<String>,
+    /// Incomplete rows, with `--skip-missing`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<usize>,
+    warnings: Vec<String>,
+}
+
+impl Description {
+    /// The name and the shape.
+    fn of(path: &Path, rows: &Rows) -> Self {
+        let non_zeros = if let Rows::Sparse(rows) = rows { Some(rows.nnz()) } else { None };
+        Self {
+            file: path.display().to_string(),
+            rows: rows.rows(),
+            dim: rows.dim(),
+            non_zeros,
+            ..Self::default()
+        }
+    }
+}
+
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { file, rows, dim, element_type, .. } = self;
+        write!(f, "{file}: {} x {} {element_type}", grouped(*rows as u64), grouped(*dim as u64))?;
+        if let Some(non_zeros) = self.non_zeros {
+            write!(f, ", sparse with {}", counted(non_zeros as u64, "non-zero"))?;
+        }
+        if let Some(source) = &self.source {
+            write!(f, ", from {source}")?;
+        }
+        self.id_column.as_ref().map_or(Ok(()), |column| write!(f, ", ids from `{column}`"))
+    }
+}
+
+impl Input {
+    /// Loads a file and says on stderr what it holds.
+    pub fn load(config: &Config, path: &Path, options: &ReadOptions) -> Result<Self, Failure> {
+        Ok(Self::from_vectors(config, path, read(config, path, options)?))
+    }
+
+    pub(super) fn from_vectors(config: &Config, path: &Path, loaded: Loaded) -> Self {
+        let Loaded { rows, ids, format, element_type, source, columns, id_column, warnings, .. } = loaded;
+        let gaps: Vec<usize> =
+            loaded.skipped.iter().enumerate().map(|(earlier, row)| row - earlier).collect();
+        let skipped = Some(gaps.len()).filter(|&count| count > 0);
+        let description = Description {
+            format,
+            element_type,
+            source,
+            id_column,
+            skipped,
+            warnings,
+            ..Description::of(path, &rows)
+        };
+        let (path, scaling, table) = (path.to_owned(), loaded.scaling, loaded.table);
+        Self { path, rows, ids, texts: None, columns, gaps, scaling, table, description }.announce(config)
+    }
+
+    /// Texts with their `rows`, which count `terms`.
+    pub(super) fn from_texts(
+        config: &Config,
+        path: &Path,
+        found: Texts,
+        rows: SparseBatch<'static>,
+        terms: Terms,
+    ) -> Self {
+        let Texts { texts, ids, format, column, id_column, warnings, table, .. } = found;
+        let element_type = match terms {
+            Terms::Items => "sets",
+            Terms::Words => "TF-IDF of words",
+            _ => "TF-IDF of trigrams",
+        };
+        let (rows, element_type) = (Rows::Sparse(rows), element_type.to_owned());
+        let source = column.map(|column| format!("column `{column}`"));
+        let description =
+            Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
+        let (path, texts, columns, gaps) = (path.to_owned(), Some(texts), Vec::new(), Vec::new());
+        Self { path, rows, ids, texts, columns, gaps, scaling: None, table, description }.announce(config)
+    }
+
+    fn announce(self, config: &Config) -> Self {
+        notice::info(config, format_args!("read {}", self.description));
+        self.description.warnings.iter().for_each(|warning| self.warn(config, warning));
+        self
+    }
+
+    /// Prints a warning about this file.
+    pub(super) fn warn(&self, config: &Config, warning: impl fmt::Display) {
+        notice::warning(config, format_args!("{}: {warning}", self.path.display()));
+    }
+
+    /// Warns of zero vectors, which have no direction and so no meaningful cosine.
+    pub(super) fn warn_of_zero_rows(&self, config: &Config) {
+        let mut zero_rows =
+            (0..self.rows()).filter(|&row| self.view().entries(row).all(|(_, value)| value == 0.0));
+        if let Some(first) = zero_rows.next().map(|row| self.number(row)) {
+            let (noun, effect) = match self.texts {
+                Some(_) => ("empty text", "a text without letters or digits matches nothing"),
+                None => ("zero vector", "a zero vector has cosine 0"),
+            };
+            let count = counted(zero_rows.count() as u64 + 1, noun);
+            self.warn(config, format_args!("{count} (first: row {first}); {effect}"));
+        }
+    }
+
+    pub(super) fn describe(&self) -> Description {
+        self.description.clone()
+    }
+
+    pub fn rows(&self) -> usize {
+        self.rows.rows()
+    }
+
+    pub fn dim(&self) -> usize {
+        self.rows.dim()
+    }
+
+    pub(super) fn into_rows(self) -> Rows {
+        self.rows
+    }
+
+    pub(super) fn view(&self) -> RowsView<'_> {
+        RowsView::from(&self.rows)
+    }
+
+    /// The number that a row has in the file, where skipped rows count too.
+    pub(super) fn number(&self, row: usize) -> usize {
+        row + self.gaps.partition_point(|&gap| gap <= row)
+    }
+
+    /// Rows in the file, with the skipped ones.
+    pub(super) fn rows_in_file(&self) -> usize {
+        self.rows() + self.gaps.len()
+    }
+
+    /// Some rows with their ids, to be written; `None` if they are all.
+    pub(super) fn subset(&self, rows: &[u32]) -> Result<Option<Self>, Failure> {
+        let Some(selected) = self.view().select(rows).map_err(self.too_large())? else { return Ok(None) };
+        self.check_memory(self.ids().into_iter().flatten().map(|id| id.len() as u64 + 48).sum(), "the ids")?;
+        let ids = self.ids().map(|ids| rows.iter().map(|&row| ids[row as usize].clone()).collect());
+        let (path, columns, gaps, description) = (self.path.clone(), Vec::new(), Vec::new(), self.describe());
+        Ok(Some(Self {
+            path,
+            rows: selected,
+            ids,
+            texts: None,
+            columns,
+            gaps,
+            scaling: None,
+            table: None,
+            description,
+        }))
+    }
+
+    /// A row as a report shows it: its number or id, and its text or its first values.
+    pub(super) fn label(&self, row: usize) -> String {
+        let name = self.ids().map_or_else(|| format!("row {}", self.number(row)), |ids| ids[row].clone());
+        let content = self.texts().map_or_else(|| self.values_of(row), |texts| texts[row].clone());
+        let label = if content.is_empty() { name } else { format!("{name}: {content}") };
+        let cut = label.char_indices().nth(LABEL_CHARS).map(|(end, _)| format!("{}…", &label[..end]));
+        cut.unwrap_or(label)
+    }
+
+    /// Named columns in the file's units. The components of an embedding tell a reader nothing.
+    fn values_of(&self, row: usize) -> String {
+        let named = |((at, value), name): ((usize, f32), &String)| match &self.scaling {
+            Some(scaling) => format!("{name} {}", crate::format::significant(scaling.restore(at, value))),
+            None => format!("{name} {value}"),
+        };
+        self.view()
+            .entries(row)
+            .zip(&self.columns)
+            .take(LABEL_VALUES)
+            .map(named)
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    pub(super) fn ids(&self) -> Option<&[String]> {
+        self.ids.as_deref()
+    }
+
+    pub(super) fn texts(&self) -> Option<&[String]> {
+        self.texts.as_deref()
+    }
+
+    /// The rows, if the file is dense.
+    pub(super) fn dense_rows(&self) -> Option<DenseView<'_>> {
+        self.rows.dense()
+    }
+
+    /// The rows, if the file is sparse.
+    pub(super) const fn sparse_rows(&self) -> Option<&SparseBatch<'static>> {
+        match &self.rows {
+            Rows::Sparse(rows) => Some(rows),
+            _ => None,
+        }
+    }
+
+    /// Calls `work` with the rows in dense form. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].
+    pub fn with_dense<T>(
+        &self,
+        work: impl FnOnce(DenseView<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match (self.dense_rows(), self.sparse_rows()) {
+            (Some(rows), _) => work(rows),
+            (None, Some(rows)) => work(self.expand(rows)?.view()),
+            (None, None) => Err(self.failure("the rows are neither dense nor sparse")),
+        }
+    }
+
+    fn expand(&self, sparse: &SparseBatch<'_>) -> Result<DenseRows, Failure> {
+        let (rows, dim) = (self.rows(), self.dim());
+        let len = rows.checked_mul(dim).filter(|&len| len <= MAX_EXPANDED_VALUES).ok_or_else(|| {
+            self.failure(format_args!(
+                "this needs dense rows, and {} x {} exceeds the limit of {} values for expanding a sparse \
+                 matrix; reduce its dimension first, for example with a truncated SVD",
+                grouped(rows as u64),
+                grouped(dim as u64),
+                grouped(MAX_EXPANDED_VALUES as u64),
+            ))
+        })?;
+        self.check_memory((len * size_of::<f32>()) as u64, "the dense rows")?;
+        let mut dense = AlignedBuf::zeroed(len);
+        for row in 0..rows {
+            let (indices, values) = sparse.row(row);
+            for (&index, &value) in indices.iter().zip(values) {
+                dense[row * dim + index as usize] = value;
+            }
+        }
+        Ok(DenseRows::new(dense, rows, dim)?)
+    }
+
+    /// Refuses to go on if `bytes` more do not fit in memory, since a failed allocation aborts the process.
+    pub(super) fn check_memory(&self, bytes: u64, purpose: &str) -> Result<(), Failure> {
+        if fits_in_memory(bytes) {
+            return Ok(());
+        }
+        let size = grouped(bytes.div_ceil(1 << 20));
+        Err(self.failure(format_args!("not enough memory for {purpose} ({size} MiB); split the file")))
+    }
+
+    /// An error of a copy or a list that did not fit in memory.
+    pub(super) fn too_large(&self) -> impl Fn(io::Error) -> Failure {
+        |error| self.failure(error)
+    }
+
+    /// A failure that is caused by this file.
+    pub fn failure(&self, reason: impl fmt::Display) -> Failure {
+        Failure::new(Exit::Failed, format!("{}: {reason}", self.path.display()))
+    }
+}
+
+pub(super) fn read(config: &Config, path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
+    let _progress = Progress::spinner(config, "reading");
+    load(path, options)
+}

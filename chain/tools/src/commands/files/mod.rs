@@ -1,0 +1,105 @@
+//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They use no chain.
+//!
+//! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
+//! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
+//! `join`.
+
+mod batches;
+mod blocks;
+mod centroids;
+mod cluster_report;
+mod comparison;
+mod convert;
+mod dedupe;
+mod destination;
+pub mod flags;
+mod index;
+pub mod input;
+mod join;
+mod kmeans;
+mod loading;
+mod merge;
+mod neighbors;
+mod pairs;
+mod quantize;
+pub mod results;
+mod search;
+
+use clap::Subcommand;
+
+pub use self::destination::Destination;
+use crate::config::Config;
+use crate::exit::Failure;
+
+/// The commands on data files.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum FileCommand {
+    /// Find the exact nearest neighbours of vectors in a file.
+    ///
+    /// The result has the columns query, rank, row and score. Rows and ranks count from 0, nearest first; a tie goes to
+    /// the lower row. Without QUERIES, finds the neighbours of every row, excluding the row itself.
+    #[command(after_help = "Examples:
+  tensorchain search embeddings.npy -k 5 --out neighbours.csv
+  tensorchain search docs.parquet questions.npy --column embedding --id-column url
+  tensorchain search companies.csv customers.csv --text name -k 3
+  tensorchain search docs.index questions.npy --recall 0.95")]
+    Search(search::SearchArgs),
+    /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
+    ///
+    /// The result has the columns left, right and score. Each pair appears once, sorted by left and then right. Memory
+    /// use does not depend on the number of pairs.
+    #[command(after_help = "Examples:
+  tensorchain pairs embeddings.npy --threshold 0.95 --out pairs.parquet
+  tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
+  tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7")]
+    Pairs(pairs::PairsArgs),
+    /// Write a file without its near-duplicates.
+    ///
+    /// A row is dropped if it is within the threshold of an earlier row that is kept. The other rows keep their order
+    /// and all their columns. The dropped rows are listed with the columns row, kept and score.
+    #[command(after_help = "Examples:
+  tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
+  tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
+      --out clean.csv --report report.html")]
+    Dedupe(dedupe::DedupeArgs),
+    /// Cluster the vectors in a file with k-means.
+    ///
+    /// The result has the columns row, cluster and distance. The same seed gives the same clusters on every machine.
+    #[command(after_help = "Examples:
+  tensorchain kmeans embeddings.npy -k 50 --out clusters.csv --centroids centroids.npy
+  tensorchain kmeans tickets.csv --text subject -k 20 --keep all --out topics.csv --report topics.html")]
+    Kmeans(kmeans::KMeansArgs),
+    /// Quantize the vectors in a file to int8, with one scale per row.
+    ///
+    /// Writes the arrays `codes` and `scales`. In NumPy, `codes * scales[:, None]` restores the vectors approximately.
+    Quantize(quantize::QuantizeArgs),
+    /// Add up the deltas in a file that do not conflict, and list those that do.
+    ///
+    /// Deltas are taken from row 0 on, next always the one least like those before it. One is refused if it conflicts
+    /// with one that was taken, or repeats it. --id-column names the key that each delta writes; without it they share none.
+    #[command(after_help = "Examples:
+  tensorchain merge deltas.npy --preset dense
+  tensorchain merge changes.csv --id-column key --output json")]
+    Merge(merge::MergeArgs),
+    /// Convert a file of vectors to another format, or show what it holds.
+    Convert(convert::ConvertArgs),
+    /// Build or inspect an index, for repeated search in millions of vectors.
+    #[command(subcommand)]
+    Index(index::IndexCommand),
+}
+
+/// Runs one of these commands.
+pub fn run(command: FileCommand, config: &Config) -> Result<(), Failure> {
+    match command {
+        FileCommand::Search(args) if index::is_index(&args.corpus) => index::search::run(config, &args),
+        FileCommand::Search(args) => search::run(config, &args),
+        FileCommand::Pairs(args) => pairs::run(config, &args),
+        FileCommand::Dedupe(args) => dedupe::run(config, &args),
+        FileCommand::Kmeans(args) => kmeans::run(config, &args),
+        FileCommand::Quantize(args) => quantize::run(config, &args),
+        FileCommand::Merge(args) => merge::run(config, &args),
+        FileCommand::Convert(args) => convert::run(config, &args),
+        FileCommand::Index(command) => index::run(config, &command),
+    }
+}

@@ -1,0 +1,132 @@
+//! `search`: the exact nearest neighbours of each query.
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+
+use clap::Args;
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_kernels::Threshold;
+
+use super::blocks::{BlockArgs, Subset};
+use super::comparison::{Comparison, MetricArg};
+use super::destination::Destination;
+use super::flags::{InputArgs, SecondArgs};
+use super::loading::Loading;
+use super::results::{Results, Side, integer};
+use crate::config::Config;
+use crate::device;
+use crate::exit::{Exit, Failure};
+
+pub(super) const DEFAULT_K: usize = 10;
+/// For fewer queries than this, finding the equal rows of a corpus costs more than it can save.
+const FIND_COPIES_FROM_QUERIES: usize = 256;
+pub(super) const COLUMNS: [Column; 4] = [
+    Column::new("query", ColumnType::Integer),
+    Column::new("rank", ColumnType::Integer),
+    Column::new("row", ColumnType::Integer),
+    Column::new("score", ColumnType::Float),
+];
+
+/// Arguments of `search`.
+#[derive(Debug, Args)]
+pub struct SearchArgs {
+    /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
+    /// Or a .index file of `index build`.
+    pub(super) corpus: PathBuf,
+    /// The query vectors [default: every row of CORPUS].
+    #[arg(id = "second", value_name = "QUERIES")]
+    pub(super) queries: Option<PathBuf>,
+    /// Neighbours per query [default: 10, or no limit with --threshold].
+    #[arg(short, value_parser = crate::format::positive)]
+    pub(super) k: Option<NonZeroUsize>,
+    /// Return only rows with a score of at least T, or for l2 a distance of at most T.
+    #[arg(long, value_name = "T", allow_hyphen_values = true)]
+    pub(super) threshold: Option<Threshold>,
+    /// In an index, search only as many lists as find this share of the true neighbours on average, such as 0.95.
+    #[arg(long, value_name = "SHARE", conflicts_with = "threshold", allow_hyphen_values = true)]
+    pub(super) recall: Option<f64>,
+    /// How to compare rows [default: cosine, jaccard with --sets, or that of the index].
+    #[arg(long)]
+    pub(super) metric: Option<MetricArg>,
+    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    #[arg(long, value_name = "FILE")]
+    pub(super) out: Option<PathBuf>,
+    /// Add these columns of the input to the result, separated by commas, or `all`.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    pub(super) keep: Vec<String>,
+    #[command(flatten)]
+    pub(super) block: BlockArgs,
+    #[command(flatten)]
+    pub(super) input: InputArgs,
+    #[command(flatten)]
+    pub(super) differences: SecondArgs,
+}
+
+pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
+    if args.recall.is_some() {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("--recall needs an index; `{} index build` makes one", config.program),
+        ));
+    }
+    let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
+    threshold.map_or(Ok(()), |threshold| metric.check(threshold))?;
+    let kernels = device::open(config)?;
+    let second = args.queries.as_deref().map(|path| (path, &args.differences));
+    let loading = Loading { second, ..Loading::new(&args.input, &args.corpus, &args.block.block) };
+    let open = |out| Destination::out(config, out, FileFormat::TABLES, &loading.paths());
+    let out = args.out.as_deref().map(open).transpose()?;
+    let (corpus, queries) = loading.load(config)?;
+    let queries = queries.as_ref();
+    let blocks =
+        args.block.of(config, &corpus, queries.map(|input| (input, &*args.differences.query_block)))?;
+
+    let sides = [
+        Side { column: 0, names: ["query_id", "query_text"], input: queries.unwrap_or(&corpus) },
+        Side { column: 2, names: ["row_id", "row_text"], input: &corpus },
+    ];
+    let mut results = Results::new(config, out, &COLUMNS, &sides, &args.keep)?;
+    let k = args.k.map(NonZeroUsize::get).or(threshold.is_none().then_some(DEFAULT_K));
+    let k = k.map(|k| k.min(corpus.rows()));
+    // A row is removed from its own list by number, not by rank: among duplicates it need not come first.
+    let excludes_self = queries.is_none();
+    let k_with_self = k.map(|k| k + usize::from(excludes_self));
+    // Texts that share no term are no match, even if fewer than k others are.
+    let drops_zeros = corpus.texts().is_some() && threshold.is_none() && metric != MetricArg::L2;
+    let mut comparison =
+        Comparison::new(config, &kernels, (metric, threshold), (&corpus, queries), blocks.len());
+    for block in blocks {
+        let asked = Subset::new(sides[0].input, if excludes_self { &block.first } else { &block.second })?;
+        if asked.rows.is_empty() {
+            continue;
+        }
+        let mut rows = block.first.clone();
+        // Ties go to the lower row, so only the first k of equal rows can be found. All would be visited by each other.
+        if let Some(k) = k_with_self
+            .filter(|_| corpus.sparse_rows().is_some() && asked.rows.len() >= FIND_COPIES_FROM_QUERIES)
+        {
+            corpus.view().set_copies_aside(&mut rows, k).map_err(corpus.too_large())?;
+        }
+        let other = (!excludes_self || rows.len() < block.first.len())
+            .then(|| Subset::new(&corpus, &rows))
+            .transpose()?;
+        let searched = other.as_ref().unwrap_or(&asked);
+        comparison.search(
+            searched.view(),
+            other.as_ref().map(|_| asked.view()),
+            k_with_self,
+            &mut |query, neighbors| {
+                let query = asked.row(query);
+                let found =
+                    neighbors.iter().map(|neighbor| (searched.row(neighbor.row as usize), neighbor.score));
+                let found = found
+                    .filter(|&(row, score)| !(excludes_self && row == query || drops_zeros && score <= 0.0));
+                found.take(k.unwrap_or(usize::MAX)).enumerate().try_for_each(|(rank, (row, score))| {
+                    results.push(&[integer(query), integer(rank), integer(row), Cell::Float(score)])
+                })
+            },
+        )?;
+    }
+    let inputs: Vec<_> = std::iter::once(&corpus).chain(queries).collect();
+    results.finish(config, &inputs, comparison.conclude())
+}

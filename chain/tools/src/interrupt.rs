@@ -1,0 +1,76 @@
+//! Handles Ctrl-C: removes unfinished temporary files and exits.
+
+use std::fs;
+use std::io::{IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::notice;
+
+static IN_THE_MAKING: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+static REPORT: Mutex<Option<String>> = Mutex::new(None);
+/// Attempts to remove a directory, in which other threads may still be creating files.
+const ATTEMPTS: usize = 100;
+
+/// A file or directory that is removed when the program is interrupted, until this is dropped.
+#[derive(Debug)]
+pub struct InTheMaking(PathBuf);
+
+impl InTheMaking {
+    pub fn new(path: &Path) -> Self {
+        paths().push(path.to_owned());
+        Self(path.to_owned())
+    }
+
+    /// Creates a file and registers its path in one step, so that Ctrl-C cannot come between the two.
+    pub fn create<T, E>(create: impl FnOnce() -> Result<(T, PathBuf), E>) -> Result<(T, Self), E> {
+        let mut paths = paths();
+        let (file, path) = create()?;
+        paths.push(path.clone());
+        Ok((file, Self(path)))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for InTheMaking {
+    fn drop(&mut self) {
+        paths().retain(|path| *path != self.0);
+    }
+}
+
+fn paths() -> MutexGuard<'static, Vec<PathBuf>> {
+    IN_THE_MAKING.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sets the message that tells how far the command came, should it be interrupted.
+pub fn set_report(config: &Config, message: Option<String>) {
+    let line = message.map(|message| notice::line(config, "WARN", "", message));
+    *REPORT.lock().unwrap_or_else(PoisonError::into_inner) = line;
+}
+
+/// Makes Ctrl-C call [`end`].
+pub fn install() -> Result<(), Failure> {
+    ctrlc::set_handler(|| end())
+        .map_err(|error| Failure::new(Exit::Failed, format!("cannot install the Ctrl-C handler: {error}")))
+}
+
+/// Ends the program at once. Every write is acknowledged only after it is durable, so that is always safe.
+pub fn end() -> ! {
+    // The lock is held until the exit, so that other threads cannot register or finish a file meanwhile.
+    let paths = paths();
+    for path in paths.iter() {
+        let gone = |_: &usize| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).is_ok();
+        let _ = (0..ATTEMPTS).find(gone);
+    }
+    if let Some(line) = REPORT.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
+        // A progress bar may be on the current line.
+        let start = if std::io::stderr().is_terminal() { "\n" } else { "" };
+        let _ = writeln!(std::io::stderr(), "{start}{line}");
+    }
+    std::process::exit(Exit::Interrupted.code().into())
+}

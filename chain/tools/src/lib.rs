@@ -1,0 +1,24 @@
+//! The commands that need no cluster, and what all commands share: settings, output, logs and exit codes.
+//!
+//! The program `tensor-tools` has these commands alone, and so builds without Raft, a server or SQL. `tensorchain` has
+//! them too. What is public here is no stable interface, except where `tensor-node` has it too.
+#![forbid(unsafe_code)]
+#![doc(hidden)]
+#![expect(missing_debug_implementations, reason = "types are public only for `tensor-node`")]
+
+#[cfg(feature = "gpu")]
+pub mod calibration;
+pub mod chain_dir;
+pub mod classes;
+pub mod commands;
+pub mod config;
+pub mod demo;
+pub mod device;
+pub mod exit;
+pub mod format;
+pub mod home;
+pub mod interrupt;
+pub mod logging;
+pub mod notice;
+pub mod output;
+pub mod progress;
