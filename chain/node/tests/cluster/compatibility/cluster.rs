@@ -212,6 +212,7 @@ fn check_and_write(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_released_cluster_restarts_and_accepts_writes() {
     let fixture = Fixture::unpack("cluster");
     let version_file = fixture.path().join("n1/raft/FORMAT");
@@ -232,11 +233,11 @@ fn a_released_cluster_restarts_and_accepts_writes() {
 }
 
 /// Restores `cluster.snapshot` into the directory `restored`.
-pub(super) fn restore(fixture: &Fixture) -> Addresses {
+pub(super) fn restore(fixture: &Fixture, from: &str) -> Addresses {
     let addresses = Addresses::reserve();
     // An explicit endpoint keeps the command off its default address. It conflicts with the flag `--data-dir`.
     let endpoint = format!("http://{}", addresses.http);
-    let mut restore = fixture.command(&["snapshot", "restore", "cluster.snapshot", "--endpoint", &endpoint]);
+    let mut restore = fixture.command(&["snapshot", "restore", from, "--endpoint", &endpoint]);
     let output = restore.args(addresses.args()).env("TENSORCHAIN_DATA_DIR", "restored").output().unwrap();
     assert!(output.status.success(), "{output:?}");
     addresses
@@ -245,5 +246,5 @@ pub(super) fn restore(fixture: &Fixture) -> Addresses {
 #[test]
 fn a_released_snapshot_restores_and_accepts_writes() {
     let fixture = Fixture::unpack("cluster");
-    check_and_write(&fixture, &["restored"], &[restore(&fixture)]);
+    check_and_write(&fixture, &["restored"], &[restore(&fixture, "cluster.snapshot")]);
 }

@@ -1,16 +1,20 @@
-//! What commit 861618f stored: a chain, a sharded cluster and its snapshot. The Python tests open its indexes. And the same
-//! kinds of data in formats 7 and 8, with documents and after pruning.
+//! What releases 0.1.1 and 0.1.2 stored: chains, sharded clusters, their backups, and a trained index. The Python tests open
+//! the other indexes.
+
+use std::fs;
 
 use super::cluster::{Addresses, DIRS, Process, move_to_addresses, prune, restore, wait_for};
 use super::{Fixture, assert_includes, text};
 use crate::http::send;
 
-fn fixture() -> Fixture {
-    Fixture::unpack_of("861618f", "stored")
+const RELEASES: [&str; 2] = ["861618f", "3cb09fd"];
+
+fn fixture(release: &str) -> Fixture {
+    Fixture::unpack_of(release, "stored")
 }
 
-fn repeat_commands(fixture: &Fixture, flags: &[&str]) {
-    for command in fixture.expected["commands"].as_array().unwrap() {
+fn repeat_commands(fixture: &Fixture, list: &str, flags: &[&str]) {
+    for command in fixture.expected[list].as_array().unwrap() {
         let args = command["arguments"].as_array().unwrap().iter().map(text).chain(flags.iter().copied());
         assert_includes(&fixture.run(&args.collect::<Vec<_>>()), &command["output"]);
     }
@@ -19,27 +23,32 @@ fn repeat_commands(fixture: &Fixture, flags: &[&str]) {
 #[test]
 fn a_pruned_chain_its_archive_and_a_pruned_clusters_backups_give_the_recorded_answers() {
     let fixture = Fixture::unpack_of("v8", "pruned");
-    repeat_commands(&fixture, &[]);
-    let addresses = restore(&fixture);
+    repeat_commands(&fixture, "commands", &[]);
+    let addresses = restore(&fixture, "cluster.snapshot");
     let _node = Process::start(&fixture, "restored", &addresses);
     assert_responses(&fixture, &addresses);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_chain_gives_the_recorded_answers_and_extends_its_checkpoint() {
-    let fixture = fixture();
+    RELEASES.into_iter().for_each(check_chain);
+}
+
+fn check_chain(release: &str) {
+    let fixture = fixture(release);
     let on_chain = |args: &[&str]| {
         let output = fixture.command(args).args(["--data-dir", "chain"]).output().unwrap();
         assert!(output.status.success(), "{args:?}: {output:?}");
         output.stdout
     };
-    repeat_commands(&fixture, &["--data-dir", "chain"]);
+    repeat_commands(&fixture, "commands", &["--data-dir", "chain"]);
     on_chain(&["put", "after the upgrade", "value"]);
     fixture.run(&["verify", "--full", "--trust", "keys.txt", "chain"]);
     on_chain(&["prune", "--before", "2999-01-01"]);
     assert!(fixture.run(&["verify", "--full", "--trust", "keys.txt", "chain"])["base"].is_object());
     let proof = on_chain(&["prove", "--extends", "old.checkpoint"]);
-    std::fs::write(fixture.path().join("new.proof"), proof).unwrap();
+    fs::write(fixture.path().join("new.proof"), proof).unwrap();
     fixture.run(&["verify-proof", "new.proof", "--extends", "old.checkpoint", "--trust", "keys.txt"]);
 }
 
@@ -60,6 +69,11 @@ fn assert_responses(fixture: &Fixture, at: &Addresses) {
             _ => assert_includes(&response, &request["response"]),
         }
     }
+    if let Some(token) = fixture.expected["limited_token"].as_str() {
+        let status =
+            |path| send(&at.http, "GET", path, &[("authorization", &format!("Bearer {token}"))], "").0;
+        assert_eq!(["/v1/documents/notes/n1", "/v1/kv/account/3"].map(status), [200, 403]);
+    }
 }
 
 /// Runs nodes on these directories, repeats the recorded requests at each, and verifies what they leave on disk.
@@ -75,14 +89,65 @@ fn check(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_cluster_gives_the_recorded_answers() {
-    let (fixture, addresses) = (fixture(), DIRS.map(|_| Addresses::reserve()));
-    move_to_addresses(&fixture, &addresses);
-    check(&fixture, &DIRS, &addresses);
+    for release in RELEASES {
+        let (fixture, addresses) = (fixture(release), DIRS.map(|_| Addresses::reserve()));
+        move_to_addresses(&fixture, &addresses);
+        check(&fixture, &DIRS, &addresses);
+    }
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_snapshot_gives_the_recorded_answers() {
-    let fixture = fixture();
-    check(&fixture, &["restored"], &[restore(&fixture)]);
+    for release in RELEASES {
+        let fixture = fixture(release);
+        check(&fixture, &["restored"], &[restore(&fixture, "cluster.snapshot")]);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn both_backups_of_a_folder_open_and_the_newer_gives_the_recorded_answers() {
+    let fixture = fixture("3cb09fd");
+    let older = "backups/2026-12-31T024555.406Z.snapshot";
+    fixture.run(&["verify", older]);
+    restore(&fixture, older);
+    fixture.run(&["verify", "--full", "restored"]);
+    fs::remove_dir_all(fixture.path().join("restored")).unwrap();
+    check(&fixture, &["restored"], &[restore(&fixture, "backups")]);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_pruned_chain_gives_the_recorded_answers_and_continues_its_archive() {
+    let fixture = fixture("3cb09fd");
+    repeat_commands(&fixture, "after_pruning", &["--data-dir", "pruned"]);
+    fixture.run(&["verify", "--full", "--archive", "archive", "pruned"]);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_trained_index_finds_the_recorded_neighbours_with_and_without_its_codes() {
+    let fixture = fixture("3cb09fd");
+    let read = |name| fs::read_to_string(fixture.path().join(name)).unwrap();
+    let search = |out| {
+        // The scalar device would not read the codes.
+        fixture.run(&[
+            "search",
+            "trained.index",
+            "queries.npy",
+            "--recall",
+            "0.8",
+            "--device",
+            "simd",
+            "--out",
+            out,
+        ]);
+        assert_eq!(read(out), read("trained.csv"));
+    };
+    search("with.csv");
+    fs::remove_file(fixture.path().join("trained.index.codes")).unwrap();
+    search("without.csv");
 }

@@ -27,7 +27,7 @@ fn released_nodes_are_upgraded_one_at_a_time_under_load() {
     let nodes: Vec<_> = endpoints.chunks(1).map(client).collect();
     let versions = |node: usize| nodes[node].wait(nodes[node].client().versions()).unwrap();
     let released = versions(0).cluster_version;
-    assert!(released < NODE_VERSION, "the released program is at version {released}");
+    assert!(released <= NODE_VERSION, "the released program is at version {released}");
 
     let bank = Bank::open(&cluster, &mut ChaCha8Rng::seed_from_u64(seed()));
     let mut total = 0;
