@@ -18,12 +18,15 @@ import traceback
 import numpy as np
 
 import binding  # noqa: F401 (registers its peers; first, because the runner stops after a baseline)
+import bits  # noqa: F401
 import clusters  # noqa: F401
 import everyday  # noqa: F401
+import indexes  # noqa: F401
 import int8  # noqa: F401
 import joins  # noqa: F401
 import knn  # noqa: F401
 import pairs  # noqa: F401
+import retrieval  # noqa: F401
 import search  # noqa: F401
 import sparse  # noqa: F401
 from registry import PEERS, Inputs

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import numpy as np
 
+MODEL, WEIGHTS = "Xenova/all-MiniLM-L6-v2", "onnx/model.onnx"
 BATCH = 32
 MAX_TOKENS = 256
 """Longer lines are truncated."""
@@ -50,8 +51,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("text", type=Path, help="UTF-8 text, one passage per line")
     parser.add_argument("out", type=Path, help="the .npy file to write")
-    parser.add_argument("--model", default="Xenova/all-MiniLM-L6-v2", help="model name (default: %(default)s)")
-    parser.add_argument("--weights", default="onnx/model.onnx", help="the model's ONNX file (default: %(default)s)")
+    parser.add_argument("--model", default=MODEL, help="model name (default: %(default)s)")
+    parser.add_argument("--weights", default=WEIGHTS, help="the model's ONNX file (default: %(default)s)")
     parser.add_argument("--prefix", default="", help='text to put before each line; E5 models expect "query: "')
     arguments = parser.parse_args()
     if arguments.out.suffix != ".npy" or not arguments.out.parent.is_dir():

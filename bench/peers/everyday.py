@@ -1,8 +1,12 @@
-"""The peers of `peers --everyday` and `sweep`. Without queries, the rows are searched among themselves."""
+"""The peers of `scoreboard`, `peers --everyday` and `sweep` on dense rows.
+
+Without queries, the rows are searched among themselves.
+"""
 
 from typing import Any
 
 import numpy as np
+from crew import Crew
 from isa import faiss_isa
 from knn import parameters
 from registry import Inputs, Prepared, peer
@@ -145,6 +149,57 @@ def faiss_kmeans(inputs: Inputs, threads: int) -> Prepared:
         return np.asarray(model.centroids)
 
     return Prepared(run, np.asarray, faiss_isa())
+
+
+@peer("everyday/converged", "scikit-learn-intelex", "scikit-learn-intelex")
+def intelex_converged(inputs: Inputs, threads: int) -> Prepared:
+    from sklearnex.cluster import KMeans
+
+    rows, model = inputs.array("rows"), KMeans(parameters(inputs)[0], n_init=1, random_state=0, n_jobs=threads)
+    return Prepared(lambda: model.fit(rows).cluster_centers_, np.asarray)
+
+
+@peer("everyday/converged", "scikit-learn", "scikit-learn")
+def sklearn_converged(inputs: Inputs, threads: int) -> Prepared:
+    """Elkan's bounds pay on long rows with few centroids."""
+    from sklearn.cluster import KMeans
+
+    rows, k = inputs.array("rows"), parameters(inputs)[0]
+    model = KMeans(k, n_init=1, random_state=0, algorithm="elkan" if rows.shape[1] > 16 * k else "lloyd")
+    return Prepared(lambda: model.fit(rows).cluster_centers_, np.asarray)
+
+
+@peer("everyday/conflicts", "numpy:matmul", "numpy", crew=True)
+def numpy_conflicts(inputs: Inputs, threads: int) -> Prepared:
+    rows, (orthogonal, conflict) = inputs.array("rows"), inputs.array("limits")
+    step, found = 256, {}
+
+    def block(start: int) -> None:
+        sizes = np.abs(rows[start : start + step] @ rows[start:].T)
+        sizes[:, :step] = np.triu(sizes[:, :step], 1)
+        listed = np.flatnonzero(sizes >= orthogonal)
+        left, right = np.divmod(listed, sizes.shape[1])
+        found[start] = left + start, right + start, sizes.ravel()[listed] >= conflict
+
+    crew, starts = Crew(threads, lambda: block), range(0, len(rows), step)
+
+    def run() -> list[np.ndarray]:
+        crew.do(starts)
+        return [np.concatenate(column) for column in zip(*map(found.pop, starts), strict=True)]
+
+    return Prepared(run, np.column_stack)
+
+
+@peer("everyday/quantize", "faiss:ScalarQuantizer", "faiss-cpu")
+def faiss_quantize(inputs: Inputs, threads: int) -> Prepared:
+    """The range of each column is found beforehand, whereas finding our scales is part of our time."""
+    import faiss
+
+    faiss.omp_set_num_threads(threads)
+    rows = inputs.array("rows")
+    quantizer = faiss.ScalarQuantizer(rows.shape[1], faiss.ScalarQuantizer.QT_8bit)
+    quantizer.train(rows)
+    return Prepared(lambda: quantizer.compute_codes(rows), quantizer.decode, faiss_isa())
 
 
 @peer("everyday/distances", "scikit-learn:euclidean_distances f64", "scikit-learn")

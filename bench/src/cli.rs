@@ -16,6 +16,7 @@ use crate::report::{self, text};
 use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
+use crate::suites::peers::scoreboard::{self, ScoreboardOptions};
 use crate::suites::peers::{self, FileOptions, PeerOptions};
 use crate::suites::{chain, machine, published};
 
@@ -29,6 +30,16 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// What users of the five kernels do, on real data, each case beside the best peer that is installed.
+    #[command(after_help = SCOREBOARD_HELP, mut_args(for_scoreboard))]
+    Scoreboard {
+        #[command(flatten)]
+        board: ScoreboardOptions,
+        #[command(flatten)]
+        peers: PeerOptions,
+        #[command(flatten)]
+        run: Run,
+    },
     /// Every kernel at every instruction set, compared with the scalar reference.
     Kernels(Run),
     /// Exact nearest-neighbour search: search-one, search-batch, search-batch-int8 (w1, w2, w2i).
@@ -84,6 +95,30 @@ enum Command {
     GpuCheck(GpuCheckOptions),
     /// Render a record written by --json as one HTML page with a summary and plots.
     Report(ReportOptions),
+}
+
+const SCOREBOARD_HELP: &str = "\
+Examples:
+  ~/peers/bin/python bench/peers/real_data.py data
+  tensor-bench scoreboard data --python ~/peers/bin/python --json scoreboard.json
+  tensor-bench scoreboard data --python ~/peers/bin/python --filter kmeans/,int8/ --threads 1,2
+  tensor-bench scoreboard data --filter search/batch/sentences --earlier ./tensor-bench-before";
+
+/// Adapts a flag that the measuring commands share.
+fn for_scoreboard(flag: clap::Arg) -> clap::Arg {
+    match flag.get_id().as_str() {
+        "dim" | "density" | "n" | "queries" | "data" | "column" | "device" | "gpu_memory_mib" => {
+            flag.hide(true)
+        }
+        "threads" => flag.default_value("1").help("Numbers of worker threads, e.g. 1,2"),
+        "isa" => flag.help(
+            "The instruction set, for us and for the peers that can be held to it [default: the fastest]",
+        ),
+        "filter" => flag.help("Run only these cases: names or parts of names, separated by commas"),
+        "seconds" => flag.default_value("0.2"),
+        "runs" => flag.default_value("3"),
+        _ => flag,
+    }
 }
 
 const PEERS_HELP: &str = "\
@@ -189,6 +224,13 @@ struct ReportOptions {
 /// A wrong result, a regression, or a file that cannot be read or written.
 pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
     match cli.command {
+        Command::Scoreboard { board, peers, run } => match &board.serve {
+            Some(case) => scoreboard::serve(case, run.options, &board, out),
+            None if board.list => scoreboard::list(run.options.filter.as_deref(), out),
+            None => streamed(run.of("scoreboard")?, out, |bench, print| {
+                scoreboard::run(bench, &peers, &board, print)
+            }),
+        },
         Command::Kernels(run) => measured(run.of("kernels")?, out, families(&[Family::Operations])),
         Command::Search(run) => measured(run.of("search")?, out, families(&[Family::Search])),
         Command::Dense(run) => measured(run.of("dense")?, out, families(&[Family::DensePairs])),

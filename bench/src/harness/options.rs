@@ -134,12 +134,17 @@ impl Options {
             ("--n", !self.n.is_empty(), SHAPED),
             ("--density", !self.density.is_empty(), &["kernels", "sparse", "all"]),
             ("--queries", !self.queries.is_empty(), &["kernels", "search", "all"]),
-            ("--isa", !self.isa.is_empty(), &[SHAPED, &["peers"]].concat()),
-            ("--threads", !self.threads.is_empty(), &[SHAPED, &["peers", "sweep", "limits"]].concat()),
+            ("--isa", !self.isa.is_empty(), &[SHAPED, &["peers", "scoreboard"]].concat()),
+            (
+                "--threads",
+                !self.threads.is_empty(),
+                &[SHAPED, &["peers", "scoreboard", "sweep", "limits"]].concat(),
+            ),
             (
                 "--filter",
                 self.filter.is_some(),
-                &[SHAPED, &["peers", "sweep", "limits", "cluster", "chain", "published"]].concat(),
+                &[SHAPED, &["peers", "scoreboard", "sweep", "limits", "cluster", "chain", "published"]]
+                    .concat(),
             ),
         ];
         let useless = given.into_iter().find(|(_, given, commands)| *given && !commands.contains(&command));

@@ -4,6 +4,8 @@ use serde::Serializer;
 
 /// The implementation name of our kernels.
 pub const KERNELS: &str = "tensor-kernels";
+/// The implementation name of the kernels in another build of this program.
+pub(crate) const EARLIER: &str = "tensor-kernels, earlier build";
 /// The implementation name of the embedded chain.
 pub const CHAIN: &str = "tensor-chain";
 /// The implementation name of our nodes.

@@ -2,21 +2,25 @@
 
 use std::fmt::Write;
 
-use super::cluster;
 use super::text::with_recall;
+use super::{cluster, scoreboard};
 use crate::record::names::{CLUSTER, KERNELS, full_name};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
 
 /// Kernels: one line for each workload that we ran at one thread beside a peer, with the ratio at two threads. A cluster:
-/// one line for each load.
+/// one line for each load. The scoreboard begins with its summary.
 #[must_use]
 pub fn markdown(record: &Record) -> String {
     if record.cases.iter().any(|case| case.implementation == CLUSTER) {
         return cluster::markdown(record);
     }
-    let mut out =
-        String::from("| | work | ours | best peer | ratio | at 2 threads |\n|---|---|---:|---:|---:|---:|\n");
+    let summary = scoreboard::markdown(record);
+    // The scoreboard's ratios span three orders of magnitude.
+    let times = if summary.is_some() { scoreboard::times } else { |ratio| format!("{ratio:.1}×") };
+    let ratio = |case: &Case, peer: &Case| times(time(peer) / time(case));
+    let mut out = summary.unwrap_or_default();
+    out.push_str("| | work | ours | best peer | ratio | at 2 threads |\n|---|---|---:|---:|---:|---:|\n");
     let ours = |case: &&Case| case.implementation == KERNELS;
     for case in record.cases.iter().filter(ours).filter(|case| case.threads == 1) {
         let Some(peer) = best_peer(record, case) else { continue };
@@ -37,10 +41,6 @@ pub fn markdown(record: &Record) -> String {
         );
     }
     out
-}
-
-fn ratio(case: &Case, peer: &Case) -> String {
-    format!("{:.1}×", time(peer) / time(case))
 }
 
 /// Three digits are all that such measurements have.

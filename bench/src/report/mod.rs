@@ -8,6 +8,7 @@ mod cluster_targets;
 mod markdown;
 mod markup;
 mod plots;
+pub(crate) mod scoreboard;
 mod summary;
 mod sweep;
 pub mod text;
@@ -93,6 +94,11 @@ const SECTIONS: [Section; 9] = [
 #[must_use]
 pub fn html(record: &Record) -> String {
     let (mut sections, mut missing) = (String::new(), String::new());
+    if let Some(rows) = scoreboard::summary(record).filter(|rows| !rows.is_empty()) {
+        let table =
+            markup::table(&scoreboard::HEAD.map(str::to_owned), rows.into_iter(), scoreboard::HEAD.len());
+        sections += &section("Scoreboard", &format!("<p>Our speed over that of the best peer.</p>\n{table}"));
+    }
     for Section { title, caption, draw, command } in SECTIONS {
         match draw(record) {
             Some(content) => sections += &section(title, &format!("<p>{caption}</p>\n{content}")),

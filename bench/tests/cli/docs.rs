@@ -21,3 +21,12 @@ fn the_performance_page_quotes_every_committed_record() {
         );
     }
 }
+
+#[test]
+fn the_readme_quotes_the_summary_of_the_scoreboard() {
+    let record = Record::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("record/scoreboard.json")).unwrap();
+    let tables = markdown(&record);
+    let (summary, _) = tables.split_once("\n\n").unwrap();
+    assert_eq!(summary.lines().skip(2).count(), 5, "one row for each kernel");
+    assert!(include_str!("../../../README.md").contains(summary), "README.md lacks:\n{summary}");
+}

@@ -3,6 +3,7 @@
 
 mod docs;
 mod peers;
+mod scoreboard;
 mod sweep;
 
 use std::collections::BTreeSet;
@@ -74,6 +75,7 @@ fn skipped() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
     let folder = tempfile::tempdir().unwrap();
     if !cfg!(feature = "gpu") {
@@ -125,6 +127,7 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn gpu_check_writes_one_report_whether_it_passes_or_not() {
     let folder = tempfile::tempdir().unwrap();
     let report = |name: &str| -> serde_json::Value {
@@ -181,6 +184,7 @@ fn a_cluster_without_its_program_is_a_failure_that_names_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn validation_rejects_all_hot_deltas_of_a_round_but_one() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["chain", "--quick", "--filter", "dense deltas", "--output", "json"]);
@@ -195,6 +199,7 @@ fn validation_rejects_all_hot_deltas_of_a_round_but_one() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn each_published_figure_has_ours_beside_it() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["published", "--quick", "--output", "json"]);
@@ -211,6 +216,7 @@ fn each_published_figure_has_ours_beside_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn rules_are_measured_beside_their_baselines_and_use_the_fast_path() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["chain", "--quick", "--filter", "16 entries", "--output", "json"]);

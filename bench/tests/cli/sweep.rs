@@ -12,18 +12,18 @@ use super::{bench, stderr};
 const ONCE: [&str; 5] = ["--quick", "--seconds", "0", "--runs", "1"];
 
 /// What a successful run printed, and its record.
-fn run(folder: &Path, flags: &[&str]) -> (String, Record) {
+pub(super) fn run(folder: &Path, flags: &[&str]) -> (String, Record) {
     let output = bench(folder, &[flags, &ONCE, &["--json", "run.json"]].concat());
     assert!(output.status.success(), "{}", stderr(&output));
     (String::from_utf8(output.stdout).unwrap(), Record::read(&folder.join("run.json")).unwrap())
 }
 
 /// One part of each workload's name.
-fn parts(record: &Record, part: usize) -> BTreeSet<&str> {
+pub(super) fn parts(record: &Record, part: usize) -> BTreeSet<&str> {
     record.cases.iter().map(|case| case.workload.split('/').nth(part).unwrap()).collect()
 }
 
-fn save(path: &Path, rows: usize) {
+pub(super) fn save(path: &Path, rows: usize) {
     let rows = dense_rows(Distribution::Gaussian, rows, 4, 1).unwrap();
     write_npy(&mut std::fs::File::create(path).unwrap(), rows.view()).unwrap();
 }

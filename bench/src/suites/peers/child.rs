@@ -12,33 +12,44 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use serde::Deserialize;
+use tensor_kernels::CpuLevel;
 
 use super::contender::{Contender, Sample};
-use super::exchange;
+use super::{exchange, levels};
 use crate::error::PeerError;
 
 /// The scripts: name and text.
 const SCRIPTS: &[(&str, &str)] = &[
     ("binding.py", include_str!("../../../peers/binding.py")),
+    ("bits.py", include_str!("../../../peers/bits.py")),
     ("child.py", include_str!("../../../peers/child.py")),
     ("clusters.py", include_str!("../../../peers/clusters.py")),
     ("crew.py", include_str!("../../../peers/crew.py")),
     ("everyday.py", include_str!("../../../peers/everyday.py")),
+    ("indexes.py", include_str!("../../../peers/indexes.py")),
     ("int8.py", include_str!("../../../peers/int8.py")),
     ("intel.py", include_str!("../../../peers/intel.py")),
     ("isa.py", include_str!("../../../peers/isa.py")),
     ("joins.py", include_str!("../../../peers/joins.py")),
     ("knn.py", include_str!("../../../peers/knn.py")),
     ("pairs.py", include_str!("../../../peers/pairs.py")),
+    ("popcount.py", include_str!("../../../peers/popcount.py")),
     ("registry.py", include_str!("../../../peers/registry.py")),
+    ("retrieval.py", include_str!("../../../peers/retrieval.py")),
     ("search.py", include_str!("../../../peers/search.py")),
     ("sparse.py", include_str!("../../../peers/sparse.py")),
     ("topk.py", include_str!("../../../peers/topk.py")),
 ];
 
 /// Variables by which the libraries take their thread count when they load.
-const THREADS: &[&str] =
-    &["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS", "NUMEXPR_NUM_THREADS"];
+const THREADS: &[&str] = &[
+    "OMP_NUM_THREADS",
+    "MKL_NUM_THREADS",
+    "OPENBLAS_NUM_THREADS",
+    "NUMEXPR_NUM_THREADS",
+    "NUMBA_NUM_THREADS",
+    "RAYON_NUM_THREADS",
+];
 
 /// How long one answer may take before the child counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -94,28 +105,20 @@ impl Python {
     ///
     /// # Errors
     /// The peer is not installed or fails.
-    pub fn start(&self, peer: &Listed, folder: &Path, threads: usize) -> Result<Script, PeerError> {
+    pub fn start(
+        &self,
+        peer: &Listed,
+        folder: &Path,
+        threads: usize,
+        level: Option<CpuLevel>,
+    ) -> Result<Script, PeerError> {
         if peer.version.is_none() {
             return Err(PeerError::NotInstalled);
         }
         let mut command = self.command(if peer.crew { 1 } else { threads });
         command.args(["run", &peer.workload, &peer.peer, "--threads", &threads.to_string(), "--input"]);
-        // A file, because a pipe that nobody reads would stop a talkative library.
-        let errors = folder.join("stderr");
-        command.arg(folder).stderr(File::create(&errors)?);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let stdin = child.stdin.take();
-        let (sender, lines) = channel();
-        if let Some(stdout) = child.stdout.take() {
-            std::thread::spawn(move || {
-                // A line nobody waits for any more ends the thread.
-                BufReader::new(stdout).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-            });
-        }
-        let answer = folder.join("answer.f64");
-        let mut script = Script { child, stdin, lines, answer, errors, isa: String::new() };
-        script.isa = script.reply()?.isa.unwrap_or_else(|| "-".to_owned());
-        Ok(script)
+        command.arg(folder).envs(level.map(levels::environment).unwrap_or_default());
+        Script::start(command, folder)
     }
 
     fn command(&self, threads: usize) -> Command {
@@ -124,6 +127,8 @@ impl Python {
         for variable in THREADS {
             command.env(variable, threads.to_string());
         }
+        // Indexes that take minutes to build are kept there until the run ends.
+        command.env("PEER_INDEXES", self.scripts.path());
         // Rows on huge pages, as ours are.
         command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
         // Intel's threads would keep cores busy for 200 ms after each run, while it is our turn.
@@ -145,6 +150,7 @@ pub struct Script {
     /// Where its stderr goes.
     errors: PathBuf,
     isa: String,
+    work: String,
 }
 
 /// How a child ended, and the last thing that it said of it: of a Python traceback that is the error.
@@ -158,12 +164,40 @@ fn died(status: ExitStatus, errors: &[u8]) -> PeerError {
 #[derive(Deserialize)]
 struct Reply {
     isa: Option<String>,
+    work: Option<String>,
     wall_s: Option<f64>,
     cpu_s: Option<f64>,
     error: Option<String>,
 }
 
 impl Script {
+    /// Starts a child and waits until it is ready. Its answers and errors go to files in `folder`.
+    pub fn start(mut command: Command, folder: &Path) -> Result<Self, PeerError> {
+        // A file, because a pipe that nobody reads would stop a talkative library.
+        let errors = folder.join("stderr");
+        command.stderr(File::create(&errors)?);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let stdin = child.stdin.take();
+        let (sender, lines) = channel();
+        if let Some(stdout) = child.stdout.take() {
+            std::thread::spawn(move || {
+                // A line nobody waits for any more ends the thread.
+                BufReader::new(stdout).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+            });
+        }
+        let answer = folder.join("answer.f64");
+        let mut script =
+            Self { child, stdin, lines, answer, errors, isa: String::new(), work: String::new() };
+        let Reply { isa, work, .. } = script.reply()?;
+        (script.isa, script.work) = (isa.unwrap_or_else(|| "-".to_owned()), work.unwrap_or_default());
+        Ok(script)
+    }
+
+    /// How a child that makes its own input describes it.
+    pub fn work(&self) -> &str {
+        &self.work
+    }
+
     fn ask(&mut self, line: &str) -> Result<Reply, PeerError> {
         if let Some(stdin) = &mut self.stdin {
             // A child that has died is found out by its silence, with its exit status.

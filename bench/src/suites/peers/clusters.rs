@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric};
+use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric, Wanted};
 
 use super::contender::{Contender, Resident};
 use super::exchange;
@@ -98,6 +98,9 @@ impl Workload for KMeansWork {
 pub struct NearestWork {
     pub(super) rows: Dense,
     book: Codebook,
+    work: Work,
+    /// Whether to make the call of Python's `KMeans.predict`, a search among the centroids, instead of `quantize`.
+    as_predict: bool,
 }
 
 impl NearestWork {
@@ -107,7 +110,20 @@ impl NearestWork {
         let k = if quick { 16 } else { 256 };
         let options = KMeansOptions { k, max_iterations: 1, seed: 1, metric: Metric::L2 };
         let book = Kernels::detect()?.kmeans(rows.view()?, &options)?.value.codebook;
-        Ok(Self { rows, book })
+        let work = Work::nearest("nearest-centroid", rows.rows(), DIM, book.len());
+        Ok(Self { rows, book, work, as_predict: false })
+    }
+
+    /// The labels of the caller's rows, which `input` describes. The centroids are trained on an eighth of them.
+    pub fn predict(id: &str, input: &str, rows: Dense, k: usize) -> Result<Self, BenchError> {
+        let sample = Dense::copy(rows.view()?.iter().step_by(8), rows.dim());
+        let book = Kernels::detect()?.kmeans(sample.view()?, &options(k))?.value.codebook;
+        let work = Work::new(
+            id,
+            format!("{input}, nearest of {} centroids", book.len()),
+            (rows.rows() as f64, "rows"),
+        );
+        Ok(Self { rows, book, work, as_predict: true })
     }
 
     /// The centroids, row by row.
@@ -118,16 +134,32 @@ impl NearestWork {
 
 impl Workload for NearestWork {
     fn work(&self) -> Work {
-        Work::nearest("nearest-centroid", self.rows.rows(), DIM, self.book.len())
+        self.work.clone()
+    }
+
+    fn family(&self) -> Option<&'static str> {
+        Some("w6")
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {
-        exchange::write(folder, "rows", self.rows.values(), Some(DIM))?;
-        exchange::write(folder, "centroids", self.book.centroids(), Some(DIM))
+        exchange::write(folder, "rows", self.rows.values(), Some(self.rows.dim()))?;
+        exchange::write(folder, "centroids", self.book.centroids(), Some(self.rows.dim()))
     }
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let rows = self.rows.view()?;
+        if self.as_predict {
+            let centroids = DenseView::new(self.centroids(), self.book.len(), rows.dim())?;
+            let search = move || kernels.search(centroids, rows, Metric::L2, Wanted::Top(1));
+            return Ok(Some(Box::new(Resident::new(kernels.level().name(), search, |found| {
+                found
+                    .iter()
+                    .flat_map(|run| &run.value)
+                    .flatten()
+                    .map(|nearest| f64::from(nearest.row))
+                    .collect()
+            }))));
+        }
         let assign = move || kernels.quantize(&self.book, rows);
         Ok(Some(Box::new(Resident::new(kernels.level().name(), assign, |found| {
             let found = found.as_ref().map(|run| run.value.as_slice()).unwrap_or_default();
@@ -142,15 +174,15 @@ impl Workload for NearestWork {
 
     /// The error of a wrong centroid is how much farther it is, squared, than the nearest.
     fn check(&self, answer: &[f64]) -> Verdict {
-        let count = self.rows.rows();
+        let (count, dim) = (self.rows.rows(), self.rows.dim());
         if answer.len() != count {
             return Verdict::WRONG;
         }
         let mut worst = 0.0f64;
         for row in sampled(count, CHECKED) {
-            let values = &self.rows.values()[row * DIM..][..DIM];
+            let values = &self.rows.values()[row * dim..][..dim];
             let to = |centroid: &[f32]| squared_distance(values, centroid);
-            let nearest = self.centroids().chunks_exact(DIM).map(to).fold(f64::INFINITY, f64::min);
+            let nearest = self.centroids().chunks_exact(dim).map(to).fold(f64::INFINITY, f64::min);
             let Some(chosen) = position(answer[row]).and_then(|at| self.book.centroid(at)) else {
                 return Verdict::WRONG;
             };

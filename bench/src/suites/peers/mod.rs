@@ -13,6 +13,7 @@ mod exchange;
 mod int8;
 mod joins;
 mod knn;
+mod levels;
 #[cfg(feature = "peers")]
 mod linked;
 mod lloyd;
@@ -21,6 +22,7 @@ mod pairs;
 mod race;
 mod real_data;
 mod registry;
+pub(crate) mod scoreboard;
 mod search;
 mod sparse;
 mod sparse_pair;
@@ -30,7 +32,7 @@ mod workload;
 
 use std::path::PathBuf;
 
-use tensor_kernels::{Kernels, Metric};
+use tensor_kernels::{CpuLevel, Kernels, Metric};
 
 use crate::error::BenchError;
 pub use crate::error::PeerError;
@@ -240,7 +242,8 @@ impl<'a> Comparison<'a> {
         let wanted =
             |peer: &&Listed| peer.workload == family && is_chosen(&peer.peer) && workload.admits(&peer.peer);
         let peers: Vec<Listed> = self.listed.iter().filter(wanted).cloned().collect();
-        let folder = tempfile::tempdir()?;
+        let is_forced = !self.bench.options.isa.is_empty() || CpuLevel::from_env()?.is_some();
+        let (folder, forced) = (tempfile::tempdir()?, is_forced.then_some(race.level));
         if !peers.is_empty() {
             workload.write(folder.path())?;
         }
@@ -251,7 +254,7 @@ impl<'a> Comparison<'a> {
             let name = full_name(peer);
             self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
             let started = match &self.python {
-                Some(python) => python.start(peer, folder.path(), threads),
+                Some(python) => python.start(peer, folder.path(), threads, forced),
                 None => Err(PeerError::NotInstalled),
             };
             let started = started.map(|script| Box::new(script) as Box<_>);
@@ -310,5 +313,5 @@ fn has_baseline(workload: &dyn Workload, measured: &[&Case]) -> bool {
 fn full_name(peer: &Listed) -> String {
     let (library, method) = peer.peer.split_once(':').unwrap_or((&peer.peer, ""));
     let version = peer.version.as_deref().unwrap_or_default();
-    format!("{library} {version} {method}").trim_end().to_owned()
+    [library, version, method].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }

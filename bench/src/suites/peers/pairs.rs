@@ -42,6 +42,15 @@ impl PairsWork {
         Ok(Self { work: Work::dense_pairs("classes", count, dim, "f32"), rows, codes: None })
     }
 
+    /// The caller's rows, which `input` describes.
+    pub fn of_rows(id: &str, input: &str, rows: &Dense) -> Self {
+        let work = Work {
+            variant: format!("{input}, classes of all pairs"),
+            ..Work::dense_pairs(id, rows.rows(), rows.dim(), "f32")
+        };
+        Self { work, rows: unit_rows(rows), codes: None }
+    }
+
     /// The same rows as int8.
     pub fn codes(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let rows = Self::f32(dim, quick)?.rows;
@@ -84,6 +93,11 @@ fn number(class: Option<ConflictClass>) -> f64 {
 impl Workload for PairsWork {
     fn work(&self) -> Work {
         self.work.clone()
+    }
+
+    /// The peers are the same at every width.
+    fn family(&self) -> Option<&'static str> {
+        Some(if self.codes.is_some() { "w3i/128" } else { "w3/128" })
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {

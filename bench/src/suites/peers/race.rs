@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tensor_kernels::Kernels;
+use tensor_kernels::{CpuLevel, Kernels};
 
 use super::contender::{Contender, Sample};
 use super::workload::{Verdict, Workload};
@@ -37,6 +37,7 @@ pub struct Race<'a> {
     pub workload: &'a dyn Workload,
     work: Work,
     pub threads: usize,
+    pub level: CpuLevel,
     budget: Budget,
     ours: Option<Box<dyn Contender + 'a>>,
     our_samples: Vec<Sample>,
@@ -63,7 +64,18 @@ impl<'a> Race<'a> {
             our_verdict = Some(verdict);
         }
         let (our_samples, outcomes) = (Vec::new(), Vec::new());
-        Ok(Self { id, workload, work, threads, budget, ours, our_samples, our_verdict, outcomes })
+        Ok(Self {
+            id,
+            workload,
+            work,
+            threads,
+            level: kernels.level(),
+            budget,
+            ours,
+            our_samples,
+            our_verdict,
+            outcomes,
+        })
     }
 
     /// Runs a peer in turns with ourselves, or notes why it cannot run.

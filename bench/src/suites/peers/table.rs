@@ -35,7 +35,11 @@ pub fn heading(id: &str, variant: &str, threads: usize) -> String {
 #[must_use]
 pub fn row(outcome: &Outcome) -> String {
     let Some(case) = &outcome.case else {
-        return format!("  {:<44} {}\n", outcome.name, outcome.failure.as_deref().unwrap_or_default());
+        return format!(
+            "  {:<44} SKIPPED: {}\n",
+            outcome.name,
+            outcome.failure.as_deref().unwrap_or_default()
+        );
     };
     format!(
         "  {:<44} {:>11.3} ms  CPU {:>11.3} ms  {:>8}  {}\n",

@@ -81,6 +81,11 @@ pub trait Workload {
         true
     }
 
+    /// Whether every answer of a peer counts that [`check`](Self::check) does not call wrong.
+    fn allows_approximate_peers(&self) -> bool {
+        false
+    }
+
     /// The baseline, given the peers measured so far; `None` to compare with the fastest peer that is accurate.
     fn baseline(&self, _measured: &[&Case]) -> Option<Baseline> {
         None

@@ -14,8 +14,8 @@ pub enum Data {
     Gaussian(usize),
 }
 
-const SENTENCES: Data = Data::File("sentences.npy");
-const TOKENS: Data = Data::File("tokens.npy");
+pub const SENTENCES: Data = Data::File("sentences.npy");
+pub const TOKENS: Data = Data::File("tokens.npy");
 const PLACES: Data = Data::File("places.npy");
 pub const TEXTS: &str = "short-texts.txt";
 

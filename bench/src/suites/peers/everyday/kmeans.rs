@@ -16,11 +16,14 @@ use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
 
-const ROUNDS: usize = 10;
+/// When a run has converged: scikit-learn's default.
+const TOLERANCE: f64 = 1e-4;
 /// The inertia is that of one row in so many.
 const STRIDE: usize = 13;
 /// Fewer rows are all checked, because a small sample can favour any centroids.
 const LEAST_SAMPLED: usize = 2_000;
+/// The least mean size of a cluster; k is lowered to reach it.
+const LEAST_CLUSTER: usize = 8;
 /// The most inertia that counts as a clustering, as a multiple of that of evenly spaced rows as centroids.
 const MOST_INERTIA: f64 = 1.6;
 
@@ -28,6 +31,7 @@ pub struct SeededWork {
     work: Work,
     rows: Typed,
     k: usize,
+    rounds: Option<usize>,
     metric: Metric,
     checked: Dense,
     most_inertia: f64,
@@ -37,7 +41,7 @@ impl SeededWork {
     /// `input` describes the rows.
     pub fn new(id: &str, input: &str, setting: &Setting, rows: Typed) -> Self {
         let (count, dim, metric) = (rows.wide.rows(), rows.wide.dim(), setting.metric);
-        let k = setting.k.min(count / STRIDE).max(1);
+        let k = setting.k.min(count / LEAST_CLUSTER).max(1);
         // By cosine, the centroids have unit length.
         let scaled = |rows: Dense| if metric == Metric::Cosine { unit_rows(&rows) } else { rows };
         let all = || rows.wide.values().chunks_exact(dim);
@@ -46,9 +50,11 @@ impl SeededWork {
         // None of them is in the sample, where its distance would be 0.
         let spaced = all().skip(1).step_by(STRIDE * (count / STRIDE / k).max(1)).take(k);
         let most_inertia = MOST_INERTIA * inertia(&checked, scaled(Dense::copy(spaced, dim)).values());
-        let work =
-            Work::new(id, format!("{input}, k = {k}, seeding and {ROUNDS} rounds"), (count as f64, "rows"));
-        Self { work, rows, k, metric, checked, most_inertia }
+        let rounds = setting.rounds;
+        let until = rounds
+            .map_or_else(|| "to convergence".to_owned(), |rounds| format!("seeding and {rounds} rounds"));
+        let work = Work::new(id, format!("{input}, k = {k}, {until}"), (count as f64, "rows"));
+        Self { work, rows, k, rounds, metric, checked, most_inertia }
     }
 }
 
@@ -58,18 +64,22 @@ impl Workload for SeededWork {
     }
 
     fn family(&self) -> Option<&'static str> {
-        Some("everyday/kmeans")
+        Some(if self.rounds.is_some() { "everyday/kmeans" } else { "everyday/converged" })
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {
         exchange::write(folder, "parameters", &[integer(self.k), metric_code(self.metric)], None)?;
-        exchange::write(folder, "rounds", &[integer(ROUNDS)], None)?;
+        exchange::write(folder, "rounds", self.rounds.map(integer).as_slice(), None)?;
         exchange::write(folder, "rows", self.rows.wide.values(), Some(self.rows.wide.dim()))
     }
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let (rows, mut options) = (self.rows.view()?, KMeansFitOptions::new(self.k));
-        (options.metric, options.max_iterations) = (self.metric, ROUNDS);
+        options.metric = self.metric;
+        match self.rounds {
+            Some(rounds) => options.max_iterations = rounds,
+            None => options.tolerance = TOLERANCE,
+        }
         let train = move || kernels.kmeans_fit(rows.into(), &options);
         Ok(Some(Box::new(Resident::new(kernels.level().name(), train, |trained| {
             let centroids = trained.as_ref().map(|run| run.value.codebook.centroids()).unwrap_or_default();

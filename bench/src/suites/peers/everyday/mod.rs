@@ -1,11 +1,11 @@
 //! `peers --everyday` and `sweep`: the kernels as they are called in use, on real data in its own order.
 
 mod axes;
-mod cases;
+pub(super) mod cases;
 mod distances;
 mod kmeans;
 mod lists;
-mod setting;
+pub(super) mod setting;
 mod sweep;
 
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use super::workload::Workload;
 use super::{Comparison, check_searchable};
 use crate::error::BenchError;
 use crate::harness::user_data::UserData;
-use crate::record::names::{BASELINE, alias};
+use crate::record::names::BASELINE;
 use cases::{Against, Data, Everyday, Input, TEXTS};
 use setting::Setting;
 
@@ -101,11 +101,10 @@ impl Comparison<'_> {
         kernels: &tensor_kernels::Kernels,
     ) -> Result<(), BenchError> {
         let (id, Against::Peer(named) | Against::Own(named, _)) = (case.id.as_str(), case.against);
-        let family = if matches!(case.input, Input::Classes) { alias("classes/128") } else { id.to_owned() };
         let mut race = self.start(id, workload, kernels)?;
         match own {
             Some(own) => self.print(&super::table::row(race.against_own(named, own, kernels)?)),
-            None => self.run_peers(&mut race, workload.family().unwrap_or(&family), named)?,
+            None => self.run_peers(&mut race, workload.family().unwrap_or(id), named)?,
         }
         let mut outcomes = race.finish()?;
         if !named.is_empty() {

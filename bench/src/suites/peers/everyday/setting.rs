@@ -79,6 +79,8 @@ pub struct Setting {
     pub queries: usize,
     /// Neighbours or clusters.
     pub k: usize,
+    /// The rounds of k-means; `None` to run until it converges.
+    pub rounds: Option<usize>,
     pub reach: Option<Reach>,
     pub metric: Metric,
     pub element: Element,
@@ -102,6 +104,7 @@ impl Setting {
         dim: None,
         queries: 200,
         k: 10,
+        rounds: Some(10),
         reach: None,
         metric: Metric::Cosine,
         element: Element::F32,
@@ -121,6 +124,17 @@ impl Setting {
         data: DenseView<'_>,
     ) -> Result<Box<dyn Workload>, BenchError> {
         let (rows, queries) = self.input(data)?;
+        self.workload_on(id, name, rows, queries)
+    }
+
+    /// The workload on the result of [`input`](Self::input).
+    pub fn workload_on(
+        &self,
+        id: &str,
+        name: &str,
+        rows: Typed,
+        queries: Typed,
+    ) -> Result<Box<dyn Workload>, BenchError> {
         let input = self.describe(name, &rows.wide);
         Ok(match self.task {
             Task::KMeans => Box::new(SeededWork::new(id, &input, self, rows)),
@@ -161,7 +175,7 @@ impl Setting {
     }
 
     /// The rows and the queries. The queries are spread over the same part of the data, and are not among the rows.
-    fn input(&self, data: DenseView<'_>) -> Result<(Typed, Typed), BenchError> {
+    pub fn input(&self, data: DenseView<'_>) -> Result<(Typed, Typed), BenchError> {
         let asked = if matches!(self.task, Task::AllNeighbours | Task::Join | Task::KMeans) {
             0
         } else {

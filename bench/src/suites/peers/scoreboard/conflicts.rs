@@ -1,0 +1,121 @@
+//! The list of the pairs of dense rows that are not orthogonal. An answer has (left, right, whether they conflict) for each.
+
+use std::io;
+use std::path::Path;
+
+use tensor_kernels::{ConflictClass, ConflictPair, Decimal, Kernels, SparseBatch, ThresholdsBuilder};
+
+use super::super::contender::{Contender, Resident};
+use super::super::exchange;
+use super::super::oracle::{dot, sampled, unit_rows};
+use super::super::workload::{Verdict, Workload, position};
+use crate::error::BenchError;
+use crate::harness::inputs::Dense;
+use crate::record::work::Work;
+
+/// Rows whose pairs are checked.
+const CHECKED: usize = 64;
+
+pub struct ConflictListWork {
+    work: Work,
+    rows: Dense,
+    thresholds: ThresholdsBuilder,
+}
+
+impl ConflictListWork {
+    /// `input` describes the rows.
+    pub fn new(id: &str, input: &str, rows: &Dense, orthogonal: Decimal) -> Self {
+        let variant = format!("{input}, pairs that are not orthogonal at {orthogonal}");
+        let work = Work::new(id, variant, (rows.rows() as f64, "rows"));
+        Self {
+            work,
+            rows: unit_rows(rows),
+            thresholds: ThresholdsBuilder { orthogonal, ..ThresholdsBuilder::default() },
+        }
+    }
+
+    fn limits(&self) -> [f64; 2] {
+        [self.thresholds.orthogonal, self.thresholds.conflict].map(Decimal::to_f64)
+    }
+
+    /// The error of a wrong class is the distance of its cosine from the range of that class.
+    fn error(&self, answer: &[f64]) -> Option<f64> {
+        let (triples, []) = answer.as_chunks::<3>() else { return None };
+        let (rows, count) = (self.rows.view().ok()?, self.rows.rows());
+        let mut classes = vec![0u8; count * count];
+        for &[left, right, conflicts] in triples {
+            let (left, right) =
+                position(left).zip(position(right)).filter(|&(left, right)| left < right && right < count)?;
+            let class = &mut classes[left * count + right];
+            *class = (*class == 0).then_some(1 + u8::from(conflicts == 1.0))?;
+        }
+        let [low, high] = self.limits();
+        let pairs =
+            sampled(count, CHECKED).flat_map(|left| (left + 1..count).map(move |right| (left, right)));
+        let errors = pairs.map(|(left, right)| {
+            let (a, b) = (rows.row(left), rows.row(right));
+            let size = dot(a, b).abs() / (dot(a, a) * dot(b, b)).sqrt().max(f64::MIN_POSITIVE);
+            let (from, to) =
+                [(0.0, low), (low, high), (high, 2.0)][usize::from(classes[left * count + right])];
+            (from - size).max(size - to)
+        });
+        Some(errors.fold(0.0, f64::max))
+    }
+}
+
+impl Workload for ConflictListWork {
+    fn work(&self) -> Work {
+        self.work.clone()
+    }
+
+    fn family(&self) -> Option<&'static str> {
+        Some("everyday/conflicts")
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        exchange::write(folder, "limits", &self.limits().map(|limit| limit as f32), None)?;
+        exchange::write(folder, "rows", self.rows.values(), Some(self.rows.dim()))
+    }
+
+    /// As Python's `conflicts` does it: on a sparse copy, without the rule on shared positions.
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
+        let thresholds = ThresholdsBuilder { structural: "1.0001".parse()?, ..self.thresholds }.build()?;
+        let rows = self.rows.view()?;
+        let list = move || {
+            let (mut indptr, mut entries) = (vec![0], (Vec::new(), Vec::new()));
+            for row in rows.iter() {
+                entries.extend((0..).zip(row.iter().copied()).filter(|(_, value)| *value != 0.0));
+                indptr.push(entries.0.len());
+            }
+            let sparse = SparseBatch::new(rows.dim() as u32, indptr, entries.0, entries.1)?;
+            kernels.conflict_matrix((&sparse).into(), None, &thresholds)
+        };
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), list, |found| {
+            let Ok(found) = found else { return vec![f64::NAN] };
+            let flat = |pair: &ConflictPair| {
+                [pair.left, pair.right, u32::from(pair.class != ConflictClass::LowConflict)]
+            };
+            found.value.pairs().iter().flat_map(flat).map(f64::from).collect()
+        }))))
+    }
+
+    fn check(&self, answer: &[f64]) -> Verdict {
+        self.error(answer).map_or(Verdict::WRONG, Verdict::of)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_a_repeated_and_a_misclassified_pair_are_seen() {
+        let rows = Dense::copy([1.0, 0.0, 0.8, 0.6, 0.0, 1.0].chunks(2), 2);
+        let work = ConflictListWork::new("", "", &rows, "0.1".parse().unwrap());
+        let answer = work.ours(&Kernels::detect().unwrap()).unwrap().unwrap().answer().unwrap();
+        assert_eq!(answer, [0.0, 1.0, 1.0, 1.0, 2.0, 0.0]);
+        assert!(work.check(&answer).exact && work.check(&answer[..3]).max_error > 0.49);
+        assert!(work.check(&[0.0, 1.0, 0.0, 1.0, 2.0, 0.0]).max_error > 0.09);
+        assert_eq!(work.check(&answer.repeat(2)), Verdict::WRONG);
+    }
+}
