@@ -18,7 +18,9 @@ pub fn markdown(record: &Record) -> String {
     let summary = scoreboard::markdown(record);
     // The scoreboard's ratios span three orders of magnitude.
     let times = if summary.is_some() { scoreboard::times } else { |ratio| format!("{ratio:.1}×") };
-    let ratio = |case: &Case, peer: &Case| times(time(peer) / time(case));
+    let beside =
+        if summary.is_some() { scoreboard::beside } else { |_: &_, case: &Case, _: &_| case.clone() };
+    let ratio = |case: &Case, peer: &Case| times(time(peer) / time(&beside(record, case, peer)));
     let mut out = summary.unwrap_or_default();
     out.push_str("| | work | ours | best peer | ratio | at 2 threads |\n|---|---|---:|---:|---:|---:|\n");
     let ours = |case: &&Case| case.implementation == KERNELS;
@@ -33,7 +35,7 @@ pub fn markdown(record: &Record) -> String {
             "| {} | {} | {} | {} {} | {} | {} |",
             full_name(&case.workload),
             case.variant.replace('|', "\\|"),
-            milliseconds(case),
+            milliseconds(&beside(record, case, peer)),
             milliseconds(peer),
             with_recall(peer),
             ratio(case, peer),

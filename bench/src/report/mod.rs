@@ -97,7 +97,12 @@ pub fn html(record: &Record) -> String {
     if let Some(rows) = scoreboard::summary(record).filter(|rows| !rows.is_empty()) {
         let table =
             markup::table(&scoreboard::HEAD.map(str::to_owned), rows.into_iter(), scoreboard::HEAD.len());
-        sections += &section("Scoreboard", &format!("<p>Our speed over that of the best peer.</p>\n{table}"));
+        sections += &section(
+            "Scoreboard",
+            &format!(
+                "<p>Our speed over that of the best peer, at the lowest thread count measured.</p>\n{table}"
+            ),
+        );
     }
     for Section { title, caption, draw, command } in SECTIONS {
         match draw(record) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::text::threads;
-use crate::record::names::{EARLIER, KERNELS, RATIO};
+use crate::record::names::{EARLIER, KERNELS};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
 
@@ -26,14 +26,17 @@ fn ours(record: &Record) -> impl Iterator<Item = &Case> {
     record.cases.iter().filter(|case| case.implementation == KERNELS).filter(belongs)
 }
 
-fn against_peers(record: &Record, case: &Case) -> Option<f64> {
-    Some(time(best_peer(record, case)?) / time(case))
+/// Our case with only the runs that alternated with those of `other`, so that both met the same load. A race records our
+/// runs in the order of its peers, one for each of theirs.
+pub(super) fn beside(record: &Record, case: &Case, other: &Case) -> Case {
+    let peers = record.cases.iter().filter(|peer| peer.same_work(case) && peer.implementation != KERNELS);
+    let start: usize = peers.take_while(|peer| *peer != other).map(|peer| peer.cpu_s.len()).sum();
+    let turns = |runs: &[f64]| runs.get(start..start + other.cpu_s.len()).unwrap_or(runs).to_vec();
+    Case { wall_s: turns(&case.wall_s), cpu_s: turns(&case.cpu_s), ..case.clone() }
 }
 
-fn against_earlier(record: &Record, case: &Case) -> Option<f64> {
-    let earlier =
-        record.cases.iter().find(|other| other.implementation == EARLIER && other.same_work(case))?;
-    earlier.params.get(RATIO).copied()
+fn earlier_build<'a>(record: &'a Record, case: &Case) -> Option<&'a Case> {
+    record.cases.iter().find(|other| other.implementation == EARLIER && other.same_work(case))
 }
 
 /// A ratio with at least two significant digits.
@@ -42,12 +45,16 @@ pub(super) fn times(ratio: f64) -> String {
     format!("{ratio:.decimals$}×")
 }
 
-fn rows(record: &Record, threads: usize, ratio: fn(&Record, &Case) -> Option<f64>) -> Vec<Row> {
+fn rows(
+    record: &Record,
+    threads: usize,
+    rival: for<'a> fn(&'a Record, &Case) -> Option<&'a Case>,
+) -> Vec<Row> {
+    let ratio = |case| rival(record, case).map(|other| time(other) / time(&beside(record, case, other)));
     let row = |(prefix, title): (&str, &str)| {
         let cases = ours(record).filter(|case| case.threads == threads);
-        let mut ratios: Vec<_> = cases
-            .filter_map(|case| Some((ratio(record, case)?, case.workload.strip_prefix(prefix)?)))
-            .collect();
+        let mut ratios: Vec<_> =
+            cases.filter_map(|case| Some((ratio(case)?, case.workload.strip_prefix(prefix)?))).collect();
         ratios.sort_by(|a, b| a.0.total_cmp(&b.0));
         let [worst, best] =
             [ratios.first()?, ratios.last()?].map(|(ratio, name)| format!("{} {name}", times(*ratio)));
@@ -60,7 +67,7 @@ fn rows(record: &Record, threads: usize, ratio: fn(&Record, &Case) -> Option<f64
 
 /// The rows against the best peers, at the lowest thread count; `None` for the record of another command.
 pub(super) fn summary(record: &Record) -> Option<Vec<Row>> {
-    Some(rows(record, ours(record).map(|case| case.threads).min()?, against_peers))
+    Some(rows(record, ours(record).map(|case| case.threads).min()?, best_peer))
 }
 
 pub(super) fn markdown(record: &Record) -> Option<String> {
@@ -71,14 +78,14 @@ pub(super) fn markdown(record: &Record) -> Option<String> {
 
 /// The last lines of a run.
 pub(crate) fn text(record: &Record) -> String {
-    let mut out = String::new();
+    let (mut out, level) = (String::new(), ours(record).next().map_or("", |case| &case.isa));
     for count in ours(record).map(|case| case.threads).collect::<BTreeSet<_>>() {
         let tables = [
-            ("the best peer", rows(record, count, against_peers)),
-            ("the earlier build", rows(record, count, against_earlier)),
+            ("the best peer", rows(record, count, best_peer)),
+            ("the earlier build", rows(record, count, earlier_build)),
         ];
         for (whom, rows) in tables.into_iter().filter(|(_, rows)| !rows.is_empty()) {
-            let _ = writeln!(out, "\nOur speed over that of {whom}, {}", threads(count));
+            let _ = writeln!(out, "\nOur speed at {level} over that of {whom}, {}", threads(count));
             for [kernel, mean, lost, worst, best] in [HEAD.map(str::to_owned)].into_iter().chain(rows) {
                 let _ = writeln!(out, "  {kernel:<25} {mean:>14} {lost:>11}  {worst:<34} {best}");
             }
@@ -89,7 +96,7 @@ pub(crate) fn text(record: &Record) -> String {
     if !alone.is_empty() {
         let _ = writeln!(
             out,
-            "\nSKIPPED in the summary, as no peer gave an accurate answer: {}",
+            "\nSKIPPED against peers, as none ran or was accurate enough: {}",
             Vec::from_iter(alone).join(", ")
         );
     }
@@ -114,12 +121,14 @@ mod tests {
             case("search/b", "fast", 0.5),
             case("int8/c", "fast", 0.012),
         ]);
+        // The machine was slow during the turns of the other peers.
+        cases[0].cpu_s = vec![3.0, 1.0, 3.0, 3.0];
         let record = Record { cases, ..Record::new() };
         let expected = [
             ["dense search", "3.0×", "1 of 2", "0.50× b", "18× a"],
             ["int8 quantisation", "0.012×", "1 of 1", "0.012× c", "0.012× c"],
         ];
         assert_eq!(summary(&record).unwrap(), expected);
-        assert!(text(&record).ends_with("no peer gave an accurate answer: search/alone\n"));
+        assert!(text(&record).ends_with("or was accurate enough: search/alone\n"));
     }
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use tensor_datasets::files::write_npz;
-use tensor_datasets::generate::bernoulli_sparse;
+use tensor_datasets::files::{write_npy, write_npz};
+use tensor_datasets::generate::{Distribution, bernoulli_sparse, dense_rows};
 
 use super::sweep::{parts, run, save};
 use super::{bench, stderr};
@@ -35,16 +35,26 @@ fn every_case_runs_and_missing_files_are_named_first() {
 
     write_npz(
         fs::File::create(dir.join("molecules.npz")).unwrap(),
-        &bernoulli_sparse(50, 8, 0.4, 1).unwrap(),
+        &bernoulli_sparse(50, 8, 0.2, 1).unwrap(),
     )
     .unwrap();
     for name in ["short-texts.txt", "long-texts.txt"] {
         fs::write(dir.join(name), "a text editor\na text viewer\na game\n").unwrap();
     }
+    let output = bench(dir, &["scoreboard", ".", "--filter", "int8/quantize/table16"]);
+    assert!(
+        stderr(&output).contains("table.npy has 4 columns, but int8/quantize/table16 needs 16"),
+        "{output:?}"
+    );
+
+    let wide = dense_rows(Distribution::Gaussian, 100, 128, 1).unwrap();
+    for name in ["sentences.npy", "table.npy"] {
+        write_npy(&mut fs::File::create(dir.join(name)).unwrap(), wide.view()).unwrap();
+    }
     let (printed, record) = run(dir, &["scoreboard", "."]);
     assert_eq!(parts(&record, 0), ["conflicts", "int8", "kmeans", "search", "sparse"].into());
     assert_eq!(record.cases.iter().map(|case| &*case.workload).collect::<Vec<_>>(), listed("/"));
-    assert!(printed.contains("SKIPPED in the summary"), "{printed}");
+    assert!(printed.contains("SKIPPED against peers"), "{printed}");
 }
 
 #[test]
@@ -88,7 +98,7 @@ echo "{{\"error\": \"at level $FAISS_SIMD_LEVEL\"}}""#
     let (printed, _) =
         run(folder.path(), &[&ONE_CASE[..], &["--python", "./python", "--isa", "scalar"]].concat());
     assert!(
-        printed.ends_with("SKIPPED: absent: not installed\nSKIPPED: mock 1: at level NONE\n"),
+        printed.contains("SKIPPED: absent: not installed\nSKIPPED: mock 1: at level NONE\n"),
         "{printed}"
     );
 }

@@ -94,7 +94,9 @@ impl Python {
         struct Listing {
             peers: Vec<Listed>,
         }
-        let output = self.command(1).arg("list").stderr(Stdio::piped()).output()?;
+        let output = self.command(1).arg("list").stderr(Stdio::piped()).output().map_err(|error| {
+            std::io::Error::new(error.kind(), format!("--python {}: {error}", self.program.display()))
+        })?;
         if !output.status.success() {
             return Err(died(output.status, &output.stderr));
         }

@@ -116,7 +116,11 @@ impl<'a> Race<'a> {
         let mut outcome = self.outcome(name);
         match measured {
             Ok((samples, isa, verdict)) => outcome.case = Some(self.case(name, &isa, &samples, verdict)),
-            Err(error) => outcome.failure = Some(error.to_string()),
+            Err(error) => {
+                outcome.failure = Some(error.to_string());
+                // Each of our runs stays paired with one of a peer.
+                self.our_samples.truncate(earlier);
+            }
         }
         if let (Some(case), Some(verdict)) = (&outcome.case, self.our_verdict) {
             let ours = self.case(KERNELS, "-", &self.our_samples[earlier..], verdict);

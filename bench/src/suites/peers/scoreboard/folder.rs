@@ -122,6 +122,11 @@ fn dense(
     setting: &Setting,
     call: Call,
 ) -> Result<Box<dyn Workload>, BenchError> {
+    if let Some(dim) = setting.dim.filter(|&dim| dim > data.dim()) {
+        return Err(
+            io::Error::other(format!("{name} has {} columns, but {id} needs {dim}", data.dim())).into()
+        );
+    }
     let (rows, queries) = setting.input(data)?;
     let input = format!("{name}, {} x {} f32", rows.wide.rows(), rows.wide.dim());
     Ok(match call {

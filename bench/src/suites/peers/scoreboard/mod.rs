@@ -20,7 +20,7 @@ use super::workload::Workload;
 use super::{Comparison, PeerOptions, table};
 use crate::error::BenchError;
 use crate::harness::runner::{Bench, wrong};
-use crate::record::names::{BASELINE, EARLIER, KERNELS, RATIO};
+use crate::record::names::{BASELINE, EARLIER, KERNELS};
 use crate::record::ratios::{counts, is_ours};
 use crate::report;
 pub(crate) use earlier::serve;
@@ -80,6 +80,9 @@ pub(crate) fn run(
     }
     let summary = report::scoreboard::text(&run.bench.record) + &skipped_peers(&run.outcomes);
     run.print(&summary);
+    if run.bench.options.quick {
+        run.print("NOTE: --quick uses small inputs, so these ratios are not representative\n");
+    }
     Ok(())
 }
 
@@ -97,8 +100,12 @@ impl Comparison<'_> {
         if let Some(program) = &options.earlier {
             let scratch = tempfile::tempdir()?;
             let command = earlier::command(program, &options.folder, id, kernels, quick);
-            let build = earlier::start(command, scratch.path(), &workload.work())
-                .map_err(|error| io::Error::other(format!("--earlier {}: {error}", program.display())))?;
+            let build = earlier::start(command, scratch.path(), &workload.work()).map_err(|error| {
+                io::Error::other(format!(
+                    "--earlier {}: expected the path of a tensor-bench 0.1.3 or later; {error}",
+                    program.display()
+                ))
+            })?;
             let outcome = race.against(EARLIER, build)?;
             self.print(&table::row(outcome));
             if outcome.case.as_ref().is_some_and(|case| case.max_error > workload.tolerance()) {
@@ -116,12 +123,10 @@ impl Comparison<'_> {
     }
 }
 
-/// Records whether a peer's answer is good enough to be compared, and the ratio of the earlier build.
+/// Records whether a peer's answer is good enough to be compared.
 fn mark(outcome: &mut Outcome, workload: &dyn Workload) {
     let Some(case) = &mut outcome.case else { return };
-    if is_ours(case) {
-        case.params.extend(outcome.ratio.map(|ratio| (RATIO.to_owned(), ratio)));
-    } else if workload.allows_approximate_peers() || case.max_error <= ROUNDING || counts(case) {
+    if !is_ours(case) && (workload.allows_approximate_peers() || case.max_error <= ROUNDING || counts(case)) {
         case.params.insert(BASELINE.to_owned(), 1.0);
     }
 }
