@@ -13,7 +13,7 @@ from typing import Any
 import outputs
 from workspace import ROOT, Program, Workspace
 
-RELEASES = ["bc88793", "861618f"]
+RELEASES = ["bc88793", "861618f", "3cb09fd"]
 TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
 BUILT, FOLDER = TARGET / "debug", TARGET / "released"
 

@@ -47,6 +47,8 @@ class Crate:
         return (entry["kind"], *entry["path"])
 
     def path(self, path: Json) -> str:
+        if str(path["id"]) not in self.json["paths"]:  # hidden from the documentation
+            raise Private(path["path"])
         key = self.key(path["id"])
         name = "::".join(key[1:])
         if key in self.public:
