@@ -55,7 +55,7 @@ pub use storage::{dir, index, log, state_tree};
 pub use apply::active_codebook::CODEBOOK_KEY;
 pub use chain::TensorChain;
 pub use chain::block_builder::BlockBuilder;
-pub use chain::prune::{Pruning, Usage};
+pub use chain::retention::{Pruning, Usage};
 pub use codebook::validator::{
     PathError, RejectionReason, TransitionValidation, TransitionValidator, ValidationConfig,
 };

@@ -35,10 +35,10 @@ pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;
 pub use replica::genesis::InitError;
-pub use replica::prune::PruneError;
 pub use replica::restore::{
     RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at,
 };
+pub use replica::retention::PruneError;
 pub use replica::sharding::ShardingError;
 #[cfg(feature = "simulation")]
 pub use replica::simulation;

@@ -8,7 +8,7 @@ mod codebooks;
 mod contracts;
 mod documents;
 mod large_swap;
-pub(crate) mod prune;
+pub(crate) mod retention;
 mod transition_check;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -70,7 +70,7 @@ pub(crate) struct Running {
     transactions: TransactionManager,
     pub(crate) codebooks: Codebooks,
     pub(crate) vectors: VectorIndex,
-    count: Mutex<Option<prune::Count>>,
+    count: Mutex<Option<retention::Count>>,
     /// The sectors of the state tree at the earlier height that was proved last.
     pub(crate) past_sectors: Mutex<Option<(Height, Vec<PastNode>)>>,
 }

@@ -6,8 +6,6 @@
 //! effects durable.
 
 mod apply;
-mod backfill;
-mod bases;
 mod chain;
 mod checkpoint;
 mod control;
@@ -18,6 +16,7 @@ mod outcome;
 mod repair;
 #[cfg(test)]
 mod repair_tests;
+mod retention;
 mod routing;
 mod scrub;
 mod sessions;
@@ -27,10 +26,6 @@ mod tokens;
 pub mod two_phase;
 mod version;
 
-#[doc(hidden)]
-pub use backfill::Backfill;
-#[doc(hidden)]
-pub use bases::SharedBase;
 pub use chain::{MembershipChange, ReplicatedChain};
 pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use control::{ControlEntry, ControlOutcome, LogEntry};
@@ -40,6 +35,8 @@ pub use horizon::Horizon;
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
+#[doc(hidden)]
+pub use retention::{Backfill, SharedBase};
 pub use routing::{shard_of, tag_of};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use tensor_server::upstream::{Sharding, foreign_keys, pruning, shard_exports};
+use tensor_server::upstream::{Sharding, foreign_keys, retention, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(super) async fn start(
         error => Failure::new(Exit::Failed, error),
     })?;
     shard_exports::serve(&shards);
-    pruning::serve(&shards);
+    retention::serve(&shards);
     Ok(Sharding::new(shards, driver))
 }
 

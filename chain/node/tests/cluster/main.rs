@@ -6,6 +6,7 @@
 mod audit;
 mod bad_input;
 mod block_repair;
+mod clocks;
 mod compatibility;
 mod conditions;
 mod crdt_commands;

@@ -3,7 +3,7 @@
 
 pub mod crdt_files;
 pub mod foreign_keys;
-pub mod pruning;
+pub mod retention;
 pub mod shard_exports;
 pub mod shard_files;
 

@@ -11,7 +11,7 @@ use tensor_chain::{Height, NodeId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::raft::rpc::history::History;
+use crate::raft::rpc::retention::History;
 use crate::raft::runtime::blocking::blocking;
 
 /// Fewer missing bytes are replayed sooner than a base is made.

@@ -11,8 +11,8 @@ use tensor_chain::replicated::ReplicatedChain;
 use tokio::time::sleep;
 
 use crate::raft::log::store::Hold;
-use crate::raft::rpc::history::History;
 use crate::raft::rpc::outgoing_base::OutgoingBase;
+use crate::raft::rpc::retention::History;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;

@@ -1,9 +1,9 @@
 //! A chain's storage: the block log, which is the source of truth, and the index built from it.
 
 mod behind_log;
-mod history;
 mod open;
 mod options;
+mod retention;
 mod tree;
 
 use std::ops::ControlFlow;

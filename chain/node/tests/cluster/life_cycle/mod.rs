@@ -2,7 +2,6 @@
 //!
 //! The short tests take one step each. The long one takes all of them, in a seeded order of faults.
 
-mod clocks;
 mod steps;
 mod writers;
 

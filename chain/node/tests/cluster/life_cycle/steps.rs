@@ -8,8 +8,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::wire::ShardInfo;
 use tensor_shards::map::shard_of;
 
-use super::clocks::Clocks;
 use super::writers::{HASTY, STEADY, Writers, impatient};
+use crate::clocks::Clocks;
 use crate::process::{Cluster, Setup, await_that, await_within, client, seed, tensorchain};
 
 /// More log entries than a node keeps behind its snapshot.

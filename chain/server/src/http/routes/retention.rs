@@ -14,7 +14,7 @@ use crate::http::body::Json;
 use crate::service::Service;
 use crate::service::refusal::Refusal;
 use crate::service::shards::{await_map, needs_shard};
-use crate::upstream::pruning;
+use crate::upstream::retention;
 
 /// Returns the live keys, the size of the history and the horizon, as this node has them.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/usage", responses((status = 200, description = "The figures", body = wire::Usage))))]
@@ -57,5 +57,5 @@ pub(super) async fn prune(
         return Err(ShardError::NoSuchShard { shard, count }.into());
     }
     tracing::info!(?before, shard, dry_run, "admin request to prune");
-    Ok(Answer(pruning::prune(shards, shard, before, dry_run).await?))
+    Ok(Answer(retention::prune(shards, shard, before, dry_run).await?))
 }

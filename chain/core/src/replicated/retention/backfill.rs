@@ -6,11 +6,11 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::chain::ReplicatedChain;
 use crate::error::ChainError;
 use crate::ledger::base;
 use crate::model::block_check::check_contents;
 use crate::primitives::ids::Height;
+use crate::replicated::chain::ReplicatedChain;
 use crate::storage::error::StoreError;
 use crate::storage::index::{IndexOp, Keyspace};
 use crate::storage::log::records::frames_in;
@@ -120,7 +120,7 @@ impl ReplicatedChain {
     }
 
     /// Before the log jumps ahead: notes that nothing up to its tip has to be fetched, unless that is not so.
-    pub(super) fn note_fetched(&self) -> Result<(), ChainError> {
+    pub(in crate::replicated) fn note_fetched(&self) -> Result<(), ChainError> {
         let (store, tip) = (self.chain().store(), self.chain().height());
         if store.base().is_none_or(|base| base.is_horizon()) {
             store.write(vec![fetched(store.end_of(tip)?)])?;

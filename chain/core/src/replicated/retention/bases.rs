@@ -5,14 +5,14 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::chain::ReplicatedChain;
-use super::horizon::Horizon;
-use crate::chain::prune::Pruning;
+use crate::chain::retention::Pruning;
 use crate::error::ChainError;
 use crate::ledger::base;
 use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::hash::{Hash, sha256};
 use crate::primitives::ids::Height;
+use crate::replicated::chain::ReplicatedChain;
+use crate::replicated::horizon::Horizon;
 use crate::storage::error::StoreError;
 use crate::storage::log::{Base, HeldLog, LogError, PackedStart, SignedDigest};
 use crate::storage::tables::blocks;
@@ -172,7 +172,7 @@ impl ReplicatedChain {
     }
 
     /// Checks a base, and that it agrees with the blocks that are here.
-    pub(super) fn check_base(&self, base: &Arc<Base>) -> Result<(), ChainError> {
+    pub(in crate::replicated) fn check_base(&self, base: &Arc<Base>) -> Result<(), ChainError> {
         base::check(base)?;
         let height = self.chain().height().min(base.height());
         match !self.has_begun() || base.hash(height)? == self.chain().store().hash(height)? {
@@ -182,7 +182,7 @@ impl ReplicatedChain {
     }
 
     /// Jumps ahead to a checked base, unless the log has its block.
-    pub(super) fn install_base(&self, base: &Base) -> Result<(), ChainError> {
+    pub(in crate::replicated) fn install_base(&self, base: &Base) -> Result<(), ChainError> {
         if !self.has_begun() {
             let params = Decode::from_bytes(&base.params).map_err(StoreError::Params)?;
             self.begin(&params, &blocks::decode(&base.genesis_frame())?.stamp())?;
