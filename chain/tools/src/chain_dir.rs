@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::{Access, access};
-use tensor_chain::dir::{DataDir, DirError, holds_chain};
+use tensor_chain::dir::{DataDir, DirError, IDENTITY_FILE, holds_chain};
+use tensor_chain::identity::IdentityError;
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{ChainConfig, Parameters, StoreError, TensorChain, TensorStore};
+use tensor_chain::{ChainConfig, Identity, Parameters, StoreError, TensorChain, TensorStore};
 use tensor_kernels::Kernels;
 
 use crate::config::Config;
@@ -60,12 +61,25 @@ pub fn open(config: &Config) -> Result<TensorChain, Failure> {
 pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
     let dir = &config.data_dir;
     require_one_chain(config)?;
-    if !holds_chain(dir) || !is_read_only(dir) {
+    if !holds_chain(dir) {
         return open(config);
     }
-    notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
+    if is_read_only(dir) {
+        notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
+    } else if let Some(refusal) = key_refusal(dir) {
+        notice::warning(config, format_args!("{refusal}. Reading without it, with an index in memory"));
+    } else {
+        return open(config);
+    }
     let kernels = device::open(config)?;
     chain_in(TensorStore::open_read_only(dir)?, kernels, None)
+}
+
+/// Why the directory's private key may not be used. A read needs none.
+fn key_refusal(dir: &Path) -> Option<IdentityError> {
+    let file = Some(dir.join(IDENTITY_FILE)).filter(|file| file.exists())?;
+    let refusal = Identity::load_or_create(file).err()?;
+    matches!(refusal, IdentityError::FileMode { .. } | IdentityError::Io { .. }).then_some(refusal)
 }
 
 /// Refuses a directory with several shards unless one is chosen.

@@ -58,7 +58,7 @@ pub enum IdentityError {
         file: PathBuf,
     },
     /// The key file is accessible to users other than its owner.
-    #[error("{} has mode {mode:03o}: expected 600", file.display())]
+    #[error("{} has mode {mode:03o}: expected 600; run `chmod 600` on it, as the user that runs this program", file.display())]
     FileMode {
         /// The file.
         file: PathBuf,
@@ -93,6 +93,7 @@ impl Identity {
     }
 
     /// Loads the key pair from a file. If the file does not exist, generates a key pair and saves it with mode 600.
+    /// A file to which only its group has been given access gets that mode again.
     ///
     /// # Errors
     /// The file is accessible to other users or holds no valid key pair, an I/O error occurs, or the random number
@@ -110,7 +111,11 @@ impl Identity {
         let fail = |error: io::Error| io_error(path)(error.into());
         let mode = file.metadata().map_err(fail)?.permissions().mode() & 0o777;
         if mode & 0o077 != 0 {
-            return Err(IdentityError::FileMode { file: path.to_owned(), mode });
+            // Kubernetes gives the group access to a volume's files at every mount. Only the owner can take that back.
+            if mode & 0o007 != 0 || file.set_permissions(fs::Permissions::from_mode(0o600)).is_err() {
+                return Err(IdentityError::FileMode { file: path.to_owned(), mode });
+            }
+            tracing::warn!(file = %path.display(), "the private key had mode {mode:03o}; restored mode 600");
         }
         let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES + 1));
         file.take(FILE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(fail)?;
@@ -327,9 +332,9 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(Identity::load_or_create(&path).unwrap().node_id(), made.node_id());
 
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
         let refused = Identity::load_or_create(&path);
-        assert!(matches!(refused, Err(IdentityError::FileMode { mode: 0o640, .. })));
+        assert!(matches!(refused, Err(IdentityError::FileMode { mode: 0o644, .. })));
     }
 
     #[test]

@@ -40,9 +40,10 @@ pub(crate) const LONG_TRANSACTIONS_FORMAT: u32 = 5;
 pub(crate) const SEGMENTS_FORMAT: u32 = 7;
 /// From this format on, blocks may hold collections and documents.
 pub(crate) const DOCUMENTS_FORMAT: u32 = 8;
-const INDEX: &str = "index";
+pub(crate) const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
-pub(crate) const IDENTITY_FILE: &str = "identity.key";
+#[doc(hidden)]
+pub const IDENTITY_FILE: &str = "identity.key";
 
 /// An open data directory. It is locked against all other opens, from any process including this one, until dropped.
 #[derive(Debug)]

@@ -305,3 +305,23 @@ fn ready_tells_a_node_that_serves_from_one_that_waits_and_one_that_is_not_there(
     let both = format!("{here},{nowhere}");
     assert_eq!(ready(&["--no-leader"], &both), Some(4), "one of two");
 }
+
+/// Kubernetes does that to a volume with `fsGroup` at every mount.
+#[test]
+fn a_node_restarts_after_its_group_was_given_access_to_its_files() {
+    let mut cluster = Cluster::of(1, crate::process::Setup::default());
+    cluster.run(&["put", "key", "value"]);
+    let dir = cluster.nodes[0].dir.clone();
+    let chmod = |mode| {
+        assert!(std::process::Command::new("chmod").args(["-R", mode]).arg(&dir).status().unwrap().success())
+    };
+    cluster.terminate(0);
+    chmod("g+rwX");
+    cluster.start(0);
+    assert!(cluster.nodes[0].said().contains("mode 600"));
+    cluster.terminate(0);
+    chmod("o+r");
+    let ended = cluster.try_start(0, &[]).unwrap_err();
+    assert!(ended.said.contains("chmod 600"), "{ended:?}");
+    assert_eq!(tensorchain(&["get", "key", "--data-dir"]).arg(&dir).output().unwrap().stdout, b"value");
+}
