@@ -84,7 +84,8 @@ impl Shards {
     pub async fn delete(&self, shard: ShardId) -> Result<(), HostError> {
         check_number(shard)?;
         let mut hosting = self.0.hosting.lock().await;
-        if let Some(local) = self.local(shard) {
+        let local = self.local(shard);
+        if let Some(local) = &local {
             self.0.hosted.send_modify(|hosted| drop(hosted.remove(&shard)));
             hosting.deleted.insert(shard, Arc::downgrade(&local.replica().chain()));
             if let Err(error) = local.replica().shutdown().await {
@@ -92,6 +93,8 @@ impl Shards {
             }
         }
         self.with_files(move |data| {
+            // Closing its index reads and syncs files, which would keep a network thread from its heartbeats.
+            drop(local);
             let deleted = remove_deleted(data)?;
             ignore_absent(
                 fs::rename(shard_dir(data, shard), deleted).and_then(|()| sync(&data.join(SHARDS))),
