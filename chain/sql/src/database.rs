@@ -334,6 +334,17 @@ pub(crate) fn block_row(block: BlockSummary) -> Row {
     ]
 }
 
+/// A notice for whoever reads a shard's history from its start, if that has been pruned. A user who may not read whole
+/// blocks learns it from the history of `key`.
+pub(crate) async fn pruning_notice(database: &dyn Database, shard: u16, key: Option<&str>) -> Option<String> {
+    let mut refusal = database.blocks(shard, 0..=0, false).await.err()?;
+    if refusal.state == SqlState::INSUFFICIENT_PRIVILEGE {
+        refusal = database.history(key?, 1).await.err()?;
+    }
+    (refusal.state == SqlState::INVALID_PARAMETER_VALUE)
+        .then(|| format!("older rows are missing, because {refusal}"))
+}
+
 /// The shard of `ON SHARD`, which a statement about heights needs where there are several.
 pub(crate) fn choose_shard(named: Option<u64>, count: u16) -> Result<u16> {
     let refuse = |message: String| {

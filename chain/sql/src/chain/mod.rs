@@ -15,7 +15,7 @@ pub(crate) use grammar::parse;
 
 use self::argument::Argument;
 use self::report::{Fields, block_columns, columns};
-use crate::database::{Change, Content, Database, Question, Report, choose_shard};
+use crate::database::{Change, Content, Database, Question, Report, choose_shard, pruning_notice};
 use crate::error::{Error, Result, SqlState};
 use crate::table::Table;
 use crate::value::{Column, Row, Type, Value};
@@ -92,14 +92,18 @@ impl Statement {
     }
 
     /// What its user should know about the result.
-    pub(crate) const fn notice(&self) -> Option<&'static str> {
-        match self.kind {
+    pub(crate) async fn notice(&self, database: &dyn Database, values: &[Value]) -> Result<Option<String>> {
+        Ok(match &self.kind {
             Kind::Similar { by_transaction: false, .. } => Some(
                 "CHAIN SIMILAR compares the deltas of blocks, not stored vectors: a write without SET delta gets a \
-                 hash of its keys and values as its delta. To search stored vectors, use ORDER BY embedding <=> query",
+                 hash of its keys and values as its delta. To search stored vectors, use ORDER BY embedding <=> query".to_owned(),
             ),
+            Kind::History(key) => {
+                let key = key.text(values)?;
+                pruning_notice(database, database.shard_of(&key), Some(&key)).await
+            }
             _ => None,
-        }
+        })
     }
 
     /// Whether it commits a transaction of its own.

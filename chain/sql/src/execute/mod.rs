@@ -42,6 +42,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) is_alone: bool,
     /// Most rows that it may hold in memory.
     pub(crate) max_rows: usize,
+    /// What the user should know about the result.
+    pub(crate) notices: Vec<String>,
 }
 
 impl Scope<'_> {

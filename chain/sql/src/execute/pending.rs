@@ -28,6 +28,8 @@ pub(crate) struct Pending {
     /// The memory of the deltas that it has had, which savepoints may keep.
     delta_bytes: usize,
     memory: Option<Reservation>,
+    /// Whether its writes would be the same whatever it had read. It then commits like a `PUT`, and meets no conflict.
+    pub(super) is_blind: bool,
 }
 
 /// Operations in order, and the last one of each key.
@@ -140,7 +142,7 @@ impl Pending {
 
     /// Commits the writes. Without any there is nothing to check, and no receipt.
     pub(crate) async fn commit(self, database: &dyn Database) -> Result<Option<Receipt>> {
-        let Self { snapshot, writes, mut reads, read_bytes, delta, memory: _memory, .. } = self;
+        let Self { snapshot, writes, mut reads, read_bytes, delta, is_blind, memory: _memory, .. } = self;
         let Some(snapshot) = snapshot.filter(|_| !writes.operations.is_empty()) else { return Ok(None) };
         if read_bytes > MAX_BLOCK_BYTES {
             let message = "the keys that the transaction has read exceed 1 MiB, so it cannot write";
@@ -149,8 +151,10 @@ impl Pending {
         }
         // The keys that it writes are checked anyway.
         reads.retain(|key| writes.get(key).is_none());
-        let (begin, operations) =
-            (snapshot.heights.first().copied().map(Height), Arc::unwrap_or_clone(writes).operations);
+        let (begin, operations) = (
+            snapshot.heights.first().copied().filter(|_| !is_blind).map(Height),
+            Arc::unwrap_or_clone(writes).operations,
+        );
         let changeset = Changeset::new(begin, reads, operations, delta.map(Arc::unwrap_or_clone))?;
         database.commit(changeset, &snapshot).await.map(Some)
     }

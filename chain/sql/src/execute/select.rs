@@ -1,5 +1,6 @@
 //! Runs `SELECT`: finds the rows, then filters, counts or sorts, limits and projects them.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use super::search::IndexSearch;
 use super::sort::Sorter;
 use super::{PAGE_BYTES, Pages, Scope, one_page};
 use crate::budget::{Reservation, hold};
-use crate::database::{Snapshot, View, choose_shard};
+use crate::database::{Database, Snapshot, View, choose_shard, pruning_notice};
 use crate::error::{Error, Result, SqlState};
 use crate::expr::{Expr, fold_all, project};
 use crate::plan::{Select, SortKey};
@@ -111,6 +112,19 @@ impl Strategy {
             height => View::At(Snapshot { heights: vec![height] }),
         };
         Ok(State { database, view, writes })
+    }
+
+    /// The shards whose history it reads from the start, each with one of the keys that it names there.
+    fn whole_histories(&self, database: &dyn Database) -> Result<BTreeMap<u16, Option<&str>>> {
+        Ok(match &self.access {
+            Access::HistoryOf(keys, heights) if heights.contains(&0) => {
+                keys.iter().map(|key| (database.shard_of(key), Some(key.as_str()))).collect()
+            }
+            Access::Blocks(_, heights) if heights.contains(&0) => {
+                [(choose_shard(self.shard, database.shard_count())?, None)].into()
+            }
+            _ => BTreeMap::new(),
+        })
     }
 
     /// The rows that pass the filter. `inner` has those of the subquery.
@@ -222,6 +236,9 @@ pub(crate) async fn select(select: &Select, parameters: &[Value], scope: &mut Sc
         None => None,
     };
     let mut pages = strategy.rows(&state, inner)?;
+    for (shard, key) in strategy.whole_histories(&*state.database)? {
+        scope.notices.extend(pruning_notice(&*state.database, shard, key).await);
+    }
     if select.counts {
         let count = pages.try_fold(0, |count, rows| ready(Ok(count + rows.len()))).await?;
         return Ok(window(one_page(vec![vec![Value::from(count)]]), offset, wanted));

@@ -93,6 +93,12 @@ pub(crate) async fn insert(
         )),
         _ => None,
     };
+    // The keys are still read, to refuse one that is in the other table.
+    let new_row = [Expr::Column(KEY), Expr::Column(table.fields().len() + CONTENT)];
+    scope.pending.is_blind = scope.is_alone
+        && update
+            .as_ref()
+            .is_some_and(|(assignment, filter, _)| assignment[..] == new_row && *filter == Expr::TRUE);
     let (mut rest, mut written_keys) = (operations, BTreeSet::new());
     while !rest.is_empty() {
         let keys: Vec<_> = rest.iter().take(MAX_KEYS).map(|operation| operation.key().to_owned()).collect();

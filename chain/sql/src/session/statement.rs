@@ -108,11 +108,10 @@ impl Session {
         let (tag, pages, is_computed) = match plan {
             Plan::Query(Query::Select(select)) => {
                 let mut own = Pending::default();
-                (
-                    None,
-                    budget.spend(execute::select(select, parameters, &mut self.scope(&mut own))).await?,
-                    false,
-                )
+                let mut scope = self.scope(&mut own);
+                let pages = budget.spend(execute::select(select, parameters, &mut scope)).await?;
+                scope.notices.into_iter().for_each(|notice| self.inform(notice));
+                (None, pages, false)
             }
             Plan::Query(Query::Write(write)) => {
                 let (count, rows) = self.write(&Work::Statement(write, parameters), &mut budget).await?;
@@ -139,8 +138,8 @@ impl Session {
             }
             Plan::Chain(statement) => {
                 let pages = budget.spend(statement.run(self.database.clone(), parameters)).await?;
-                if let Some(notice) = statement.notice() {
-                    self.inform(notice.to_owned());
+                if let Some(notice) = budget.spend(statement.notice(&*self.database, parameters)).await? {
+                    self.inform(notice);
                 }
                 (Some(statement.tag().to_owned()), pages, false)
             }
@@ -161,7 +160,7 @@ impl Session {
     fn scope<'a>(&'a mut self, own: &'a mut Pending) -> Scope<'a> {
         let is_alone = self.transaction.is_none();
         let pending = self.transaction.as_mut().map_or(own, |transaction| &mut transaction.pending);
-        Scope { database: &self.database, pending, is_alone, max_rows: self.limits.rows }
+        Scope { database: &self.database, pending, is_alone, max_rows: self.limits.rows, notices: Vec::new() }
     }
 
     /// Returns the number of rows written, and those of `RETURNING`. Outside a transaction it commits.

@@ -150,3 +150,25 @@ async fn similar_blocks_come_with_a_notice_about_vectors() {
     let [notice] = &client.session.take_notices()[..] else { panic!("not one notice") };
     assert!(notice.message.contains("SET delta") && notice.message.contains("<=>"));
 }
+
+#[tokio::test]
+async fn a_history_whose_start_has_been_pruned_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let chain = tensor_chain::TensorChain::new(tensor_chain::TensorStore::open(&dir).unwrap(), "node");
+    chain.initialize().unwrap();
+    (0..4).for_each(|_| _ = chain.put("k", "v").unwrap());
+    let mut client = Client::on(chain.into());
+    for horizon in [0, 3] {
+        client.chain.prune(tensor_chain::Height(horizon), None).unwrap();
+        for (sql, is_whole) in [
+            ("CHAIN HISTORY 'k'", true),
+            ("SELECT * FROM history WHERE key = 'k'", true),
+            ("SELECT count(*) FROM history", true),
+            ("SELECT * FROM history WHERE height >= 3", false),
+        ] {
+            client.run(sql, &[]).await.unwrap();
+            let says = client.session.take_notices().iter().any(|notice| notice.message.contains("height 3"));
+            assert_eq!(says, is_whole && horizon > 0, "{sql}");
+        }
+    }
+}

@@ -135,3 +135,18 @@ async fn many_rows_are_deleted_in_steps() {
         DELETE FROM kv LIMIT 1000 => DELETE 1";
     client.check(script).await;
 }
+
+/// A write without a begin height cannot lose against others, however often they write its key.
+#[tokio::test]
+async fn an_upsert_that_only_sets_the_new_value_meets_no_conflict() {
+    let mut client = Client::new();
+    let cases =
+        [("excluded.value", false), ("kv.value", true), ("excluded.value WHERE kv.value = 'v'", true)];
+    for (assigned, can_conflict) in cases {
+        let upsert =
+            format!("INSERT INTO kv VALUES ('k', 'v') ON CONFLICT (key) DO UPDATE SET value = {assigned}");
+        assert_eq!(client.ask(&upsert, &[]).await, "INSERT 0 1");
+        let block = client.chain.get_block(client.chain.height()).unwrap().unwrap();
+        assert_eq!(block.changesets[0].begin_height().is_some(), can_conflict, "{assigned}");
+    }
+}
