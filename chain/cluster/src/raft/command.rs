@@ -31,7 +31,13 @@ impl Command {
         Self(Arc::new(Parts { bytes, unapplied: Mutex::new(Some(Arc::new(entry))) }))
     }
 
-    /// The entry, until it is [taken](Self::take).
+    /// An entry from this node's own log, which was decoded before it was stored. It is decoded again only to be
+    /// applied: most are read at a start or for a follower, and never are.
+    pub(super) fn stored(bytes: Vec<u8>) -> Self {
+        Self(Arc::new(Parts { bytes, unapplied: Mutex::new(None) }))
+    }
+
+    /// The entry of a new command, until it is [taken](Self::take).
     pub(super) fn unapplied(&self) -> Option<Arc<LogEntry>> {
         self.lock().clone()
     }
@@ -67,8 +73,7 @@ impl fmt::Display for Command {
             Some(LogEntry::Control(ControlEntry::Version(version))) => write!(f, "version {version}"),
             Some(LogEntry::Control(ControlEntry::Token(_))) => f.write_str("token change"),
             Some(LogEntry::TwoPhase(_)) => f.write_str("two-phase step"),
-            Some(_) => write!(f, "{} bytes", self.len()),
-            None => write!(f, "{} bytes, applied", self.len()),
+            _ => write!(f, "{} bytes", self.len()),
         }
     }
 }

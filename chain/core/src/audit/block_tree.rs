@@ -19,8 +19,8 @@ use crate::query::proof::KeyProof;
 
 /// The RFC 6962 tree over the block hashes of one chain. Always pass it the same chain.
 ///
-/// Each call first reads the blocks that the tree does not have yet, so the first one reads the whole log. Keep the tree
-/// to pay that once. It takes about one byte of memory per block, and a proof rereads fewer than 200 blocks.
+/// Each call first adds the hashes that the tree does not have yet, from the chain's index. Keep the tree
+/// to pay for that once. It takes about one byte of memory per block, and a proof rereads fewer than 200 hashes.
 #[derive(Debug, Default)]
 pub struct BlockTree {
     tree: Tree,
@@ -54,6 +54,13 @@ impl BlockTree {
         if last > ledger.tip().height {
             return Err(ChainError::BlockNotFound(last));
         }
+        if let Some(expected) = self.last.filter(|_| self.size() < size) {
+            let actual = chain.store().hash(Height(self.size() - 1))?;
+            if expected != actual {
+                let fault = BlockFault::InvalidHash { expected, actual };
+                return Err(ChainError::ValidationFailed { height: Height(self.size()), fault });
+            }
+        }
         while let Some(base) = chain.store().base().filter(|base| self.size() < size.min(base.height().0)) {
             for hash in base.hashes_from(Height(self.size()))? {
                 self.tree.push(leaf_hash(&hash.0));
@@ -61,14 +68,7 @@ impl BlockTree {
             }
         }
         for height in (self.size()..size).map(Height) {
-            let header = chain.store().header(height)?;
-            let (expected, actual) =
-                (self.last.unwrap_or_else(|| ledger.rules().params.hash()), header.prev_hash);
-            if expected != actual {
-                let fault = BlockFault::InvalidHash { expected, actual };
-                return Err(ChainError::ValidationFailed { height, fault });
-            }
-            let hash = header.hash();
+            let hash = chain.store().hash(height)?;
             self.tree.push(leaf_hash(&hash.0));
             self.last = Some(hash);
         }

@@ -16,11 +16,14 @@ use std::io::{self, Read, Write};
 use openraft::vote::RaftLeaderId;
 use raft_log::codeq::{Decode, Encode};
 
+use crate::raft::command::Command;
 use crate::raft::types::{LogId, Payload, RaftNode, TypeConfig, Vote, log_id, position};
 use tensor_chain::replicated::LogPosition;
 
 /// Most bytes of a body: far above any batch.
 const MAX_BODY_BYTES: usize = 16 << 20;
+/// The first byte of a body that is a [`Payload::Normal`].
+const COMMAND_TAG: u8 = 1;
 const FIELDS_BYTES: usize = 4 + 8 + 8;
 /// Bytes of a payload before its body.
 pub(in crate::raft) const HEAD_BYTES: usize = FIELDS_BYTES + 4 + 4;
@@ -141,7 +144,12 @@ impl Decode for PayloadRecord {
         if body_crc != crc32c::crc32c(&body) {
             return Err(entry());
         }
-        let payload = postcard::from_bytes(&body).map_err(|_| entry())?;
+        let payload = match body.split_first() {
+            Some((&COMMAND_TAG, rest)) => postcard::from_bytes(rest)
+                .map(|bytes: &[u8]| Payload::Normal(Command::stored(bytes.to_vec()))),
+            _ => postcard::from_bytes(&body),
+        };
+        let payload = payload.map_err(|_| entry())?;
         Ok(Self { place: RecordPosition(position), payload })
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn check(
         match entry.payload {
             Payload::Membership(latest) => membership = membership.or(Some(latest)),
             Payload::Normal(command) => {
-                if command.unapplied().zip(block.as_ref()).is_some_and(|(entry, block)| made(&entry, block)) {
+                if command.take().ok().zip(block.as_ref()).is_some_and(|(entry, block)| made(&entry, block)) {
                     return Ok(());
                 }
             }

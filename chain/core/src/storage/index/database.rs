@@ -34,6 +34,8 @@ const SEAL: &str = "SEAL";
 
 /// Bytes of journal before old parts are dropped: the least that fjall allows.
 const JOURNAL_BYTES: u64 = 64 << 20;
+/// A journal up to this fraction of the memtable is sooner read again than made a table.
+const JOURNAL_ONE_IN: usize = 32;
 /// A quarter of fjall's default, and so is the first level. The inputs of a merge stay on disk until the next one ends.
 const TABLE_BYTES: u64 = 16 << 20;
 #[cfg(test)]
@@ -189,6 +191,27 @@ impl Database {
             IndexError::Storage(error) => IndexError::Fsync(error),
             other => other,
         })
+    }
+}
+
+/// fjall decodes its whole journal at every opening, up to [`JOURNAL_BYTES`] and more, even the part that is in tables.
+/// So a long one is emptied once all of it is.
+impl Drop for Database {
+    fn drop(&mut self) {
+        let is_long =
+            self.seal.journal_bytes() > (StorageThresholds::get().index_bytes / JOURNAL_ONE_IN) as u64;
+        if is_long
+            && !*self.is_poisoned.get_mut()
+            && !std::thread::panicking()
+            && self.entries.l0_table_count() < MOST_UNMERGED_TABLES
+        {
+            match self.write_table(std::iter::empty()) {
+                Ok(()) => self.seal.empty_journals_first(),
+                Err(error) => {
+                    tracing::warn!(%error, "the index keeps its journal, so the next start takes longer")
+                }
+            }
+        }
     }
 }
 

@@ -300,6 +300,23 @@ mod tests {
         vec![key as u8; usize::from(key % 50)]
     }
 
+    #[test]
+    fn a_long_journal_is_not_read_again_after_a_close_and_later_writes_still_win() {
+        let dir = tempfile::tempdir().unwrap();
+        let put = |index: &DiskIndex, key: u8, value| {
+            index.write(vec![IndexOp::put(Keyspace::State, vec![key], value)]).unwrap()
+        };
+        let index = DiskIndex::open(&dir).unwrap();
+        (0..40).for_each(|key| put(&index, key, vec![key; 50_000]));
+        index.write(vec![IndexOp::delete(Keyspace::State, vec![0])]).unwrap();
+        drop(index);
+        assert_eq!(dir.path().join("fjall/0.jnl").metadata().unwrap().len(), 0);
+        put(&DiskIndex::open(&dir).unwrap(), 1, vec![7]);
+        let index = DiskIndex::open(&dir).unwrap();
+        let values = [0, 1, 39].map(|key| index.get(Keyspace::State, &[key]).unwrap());
+        assert_eq!(values, [None, Some(vec![7]), Some(vec![39; 50_000])]);
+    }
+
     fn fill(index: &DiskIndex) {
         for key in 0..KEYS {
             let key_bytes = key.to_be_bytes().to_vec();

@@ -6,6 +6,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -45,11 +46,41 @@ pub(super) struct SealOnDrop {
     files: PathBuf,
     seal: PathBuf,
     is_discarded: AtomicBool,
+    empties_journals: bool,
 }
 
 impl SealOnDrop {
     pub(super) const fn new(files: PathBuf, seal: PathBuf) -> Self {
-        Self { files, seal, is_discarded: AtomicBool::new(false) }
+        Self { files, seal, is_discarded: AtomicBool::new(false), empties_journals: false }
+    }
+
+    /// What the journals that the next opening would read take on the disk. A new one is sparse.
+    pub(super) fn journal_bytes(&self) -> u64 {
+        let kept = self.journals().into_iter().filter(|_| !self.is_discarded.load(Ordering::Relaxed));
+        kept.filter_map(|path| path.metadata().ok()).map(|file| 512 * file.blocks()).sum()
+    }
+
+    /// Has the journals emptied before the files are sealed. All that they hold must be in tables.
+    pub(super) const fn empty_journals_first(&mut self) {
+        self.empties_journals = true;
+    }
+
+    /// Oldest first.
+    fn journals(&self) -> Vec<PathBuf> {
+        let number = |path: &PathBuf| path.file_name()?.to_str()?.strip_suffix(".jnl")?.parse::<u64>().ok();
+        let paths = fs::read_dir(&self.files).into_iter().flatten().flatten().map(|entry| entry.path());
+        let mut journals: Vec<_> = paths.filter(|path| number(path).is_some()).collect();
+        journals.sort_by_key(number);
+        journals
+    }
+
+    /// The newest stays as an empty file: without any, fjall would not recover its sequence number from the tables.
+    fn empty_journals(&self) -> io::Result<()> {
+        let mut journals = self.journals();
+        let Some(newest) = journals.pop() else { return Ok(()) };
+        journals.iter().try_for_each(fs::remove_file)?;
+        sync_dir(&self.files)?;
+        File::create(newest)?.sync_all()
     }
 
     /// Has the files removed instead.
@@ -68,7 +99,8 @@ impl Drop for SealOnDrop {
             drop(self.files.parent().map(fs::remove_dir));
             return;
         }
-        let sealed = seal_of(&self.files).map_err(AtomicIoError::from);
+        let emptied = if self.empties_journals { self.empty_journals() } else { Ok(()) };
+        let sealed = emptied.and_then(|()| seal_of(&self.files)).map_err(AtomicIoError::from);
         if let Err(error) = sealed.and_then(|seal| atomic_write(&self.seal, &seal)) {
             tracing::warn!(index = %self.files.display(), %error, "index closed without a seal");
         }
