@@ -1,5 +1,8 @@
 //! What the other commands do on a pruned directory.
 
+use tensor_chain::audit::BlockTree;
+use tensor_chain::{TensorChain, TensorStore};
+
 use crate::workdir::Workdir;
 
 /// Six blocks, pruned to a height.
@@ -56,4 +59,33 @@ fn an_archive_that_lacks_blocks_is_named() {
     dir.ok("prune --before 5 --archive archive");
     assert!(dir.ok("verify --full --archive archive").1.contains("lacks blocks below height 3"));
     dir.fails("verify --full --archive mistyped", 2, "no folder");
+}
+
+#[test]
+fn a_codebook_is_trained_on_the_vectors_that_are_live_at_the_horizon() {
+    let dir = Workdir::new();
+    dir.ok("init --dim 2");
+    for (n, key) in ["a/1", "a/1", "a/2", "a/3", "b/1"].iter().enumerate() {
+        dir.ok(&format!("put {key} --vector [{n},1]"));
+    }
+    dir.ok("delete a/3");
+    for (horizon, vectors) in [(5, 4), (6, 3)] {
+        dir.ok(&format!("prune --before {horizon}"));
+        let trained = dir.json("codebook train -k 2");
+        assert!(trained["vectors"] == vectors && trained["scanned"]["kind"] == "keys", "{trained}");
+    }
+    assert_eq!(dir.json("codebook train -k 2 --prefix a/")["vectors"], 2);
+}
+
+/// Every node builds that tree when it starts.
+#[test]
+fn the_tree_of_block_hashes_is_built_without_reading_the_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let chain = TensorChain::new(TensorStore::open(&dir).unwrap(), "node");
+    chain.initialize().unwrap();
+    (0..4).for_each(|_| _ = chain.put("key", "value").unwrap());
+    let head = || *BlockTree::new().checkpoint(&chain).unwrap().head();
+    let expected = head();
+    std::fs::write(dir.path().join("blocks.log"), "").unwrap();
+    assert_eq!(head(), expected);
 }

@@ -8,14 +8,19 @@ use tensor_kernels::DeltaVector;
 use super::Error;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
+use crate::ledger::{past, read_limits};
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Operation;
+use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
 use crate::storage::error::MissingHistory;
+use crate::storage::log::base::BaseRow;
 
 /// The default kind is chosen from this many of the latest vectors.
 const KIND_SAMPLE: usize = 1_000;
+/// Vectors of the horizon that are in memory together.
+const VECTORS_AT_ONCE: usize = 256;
 /// Keys that configure the chain. A block that writes only these says nothing about the data.
 const SETTINGS_PREFIXES: [&str; 2] = ["_codebook:", "_contract:"];
 
@@ -108,7 +113,7 @@ impl TensorChain {
         }
         let kind = match scope.kind {
             Some(kind) => kind,
-            None => self.common_kind(from, to, &scope.prefix)?,
+            None => self.common_kind(from, to, scope)?,
         };
         Ok(Scanned { from, to, prefix: scope.prefix.clone(), kind })
     }
@@ -129,6 +134,57 @@ impl TensorChain {
         Ok(())
     }
 
+    /// Like [`scan`](Self::scan), and first the vectors that the keys of a pruned chain still held at its horizon.
+    pub(super) fn scan_with_live(
+        &self,
+        scope: &Scope,
+        scanned: &Scanned,
+        mut visit: impl FnMut(&[&DeltaVector]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if scanned.kind == VectorKind::Keys {
+            self.scan_horizon(scope, scanned.from, usize::MAX, &mut visit)?;
+        }
+        self.scan(scanned, |_, vectors| visit(vectors))
+    }
+
+    /// Calls `visit` with up to `limit` non-zero vectors that were written below the horizon and are live there, if the
+    /// scope starts at genesis.
+    fn scan_horizon(
+        &self,
+        scope: &Scope,
+        horizon: Height,
+        mut limit: usize,
+        mut visit: impl FnMut(&[&DeltaVector]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if limit == 0 || horizon == Height::GENESIS || scope.from > Some(Height::GENESIS) {
+            return Ok(());
+        }
+        let (ledger, store) = (self.ledger()?, self.store());
+        let _base_stays = ledger.lock_base();
+        store.require(horizon).map_err(ChainError::from)?;
+        let vector = |row: BaseRow| {
+            let vector = DeltaVector::from_bytes(&row.value.filter(|_| row.is_vector)?).ok()?;
+            (vector.dim() == ledger.embedding_dim() && !vector.is_zero()).then_some(vector)
+        };
+        for page in past::last_writes(store, horizon) {
+            let mut writes = page?.writes;
+            writes.retain(|(key, place)| place.height < horizon && is_data(key, &scope.prefix));
+            let mut vectors =
+                past::rows(store, writes)?.filter_map(|row| row.map(vector).transpose()).peekable();
+            while vectors.peek().is_some() {
+                read_limits::check()?;
+                let some =
+                    vectors.by_ref().take(limit.min(VECTORS_AT_ONCE)).collect::<Result<Vec<_>, _>>()?;
+                visit(&some.iter().collect::<Vec<_>>())?;
+                limit -= some.len();
+                if limit == 0 {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn blocks_between(
         &self,
         from: Height,
@@ -137,8 +193,8 @@ impl TensorChain {
         (from.0..=to.0).map(Height).map(|at| self.get_block(at)?.ok_or(ChainError::BlockNotFound(at)))
     }
 
-    fn common_kind(&self, from: Height, to: Height, prefix: &str) -> Result<VectorKind, ChainError> {
-        let (mut keys, mut deltas) = (0, 0);
+    fn common_kind(&self, from: Height, to: Height, scope: &Scope) -> Result<VectorKind, Error> {
+        let (mut keys, mut deltas, prefix) = (0, 0, &scope.prefix);
         for block in self.blocks_between(from, to).rev() {
             let block = block?;
             keys += vectors(&block, VectorKind::Keys, prefix).len();
@@ -147,6 +203,10 @@ impl TensorChain {
                 break;
             }
         }
+        self.scan_horizon(scope, from, KIND_SAMPLE.saturating_sub(keys + deltas), |vectors| {
+            keys += vectors.len();
+            Ok(())
+        })?;
         Ok(match (keys, deltas) {
             (0, 0) => VectorKind::Blocks,
             _ if keys >= deltas => VectorKind::Keys,
@@ -163,11 +223,12 @@ pub(super) fn stored_vector(operation: &Operation, dim: u32) -> Option<(&str, &D
     }
 }
 
+fn is_data(key: &str, prefix: &str) -> bool {
+    key.starts_with(prefix) && !SETTINGS_PREFIXES.iter().any(|settings| key.starts_with(settings))
+}
+
 fn vectors<'b>(block: &'b Block, kind: VectorKind, prefix: &str) -> Vec<Cow<'b, DeltaVector>> {
-    let is_selected = |operation: &Operation| {
-        let key = operation.key();
-        key.starts_with(prefix) && !SETTINGS_PREFIXES.iter().any(|settings| key.starts_with(settings))
-    };
+    let is_selected = |operation: &Operation| is_data(operation.key(), prefix);
     let mut vectors: Vec<_> = match kind {
         VectorKind::Keys => {
             let selected = block.transactions().filter(|operation| is_selected(operation));

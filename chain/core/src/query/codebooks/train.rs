@@ -114,7 +114,7 @@ impl TensorChain {
         options.check(dim)?;
         let scanned = self.resolve(scope)?;
         let mut sample = Reservoir::new(MAX_TRAINING_VECTORS.min(MAX_SAMPLE_COMPONENTS / dim), options.seed);
-        self.scan(&scanned, |_, vectors| {
+        self.scan_with_live(scope, &scanned, |vectors| {
             vectors.iter().for_each(|vector| sample.offer(vector));
             Ok(())
         })?;

@@ -62,7 +62,7 @@ impl TensorChain {
         let scanned = self.resolve(scope)?;
         let quantizer = Quantizer::new(&codebook, self.kernels()?)?;
         let mut entries = vec![Errors::default(); codebook.len()];
-        self.scan(&scanned, |_, vectors| {
+        self.scan_with_live(scope, &scanned, |vectors| {
             for fit in quantizer.fit(vectors)? {
                 entries[fit.entry] = entries[fit.entry].merge(Errors::one(fit.error));
             }
