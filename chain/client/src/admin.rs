@@ -159,19 +159,24 @@ impl Admin {
         stale: bool,
         take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ExportError> {
-        self.snapshot_after(stale, &[], take).await
+        self.snapshot_after(stale, &[], false, take).await
     }
 
-    /// Like [`snapshot_to`](Self::snapshot_to), without what a backup holds of each shard.
+    /// Like [`snapshot_to`](Self::snapshot_to), without what a backup holds of each shard. With `allow_partial`, a node
+    /// leaves out the history that it cannot give.
     #[doc(hidden)]
     pub async fn snapshot_after(
         &self,
         stale: bool,
         held: &[HeldLog],
+        allow_partial: bool,
         mut take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ExportError> {
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
-        let mut target = with_query("/v1/admin/snapshot", &[consistency.param()]);
+        let mut target = with_query(
+            "/v1/admin/snapshot",
+            &[consistency.param(), ("partial", allow_partial.then(|| "true".to_owned()))],
+        );
         if !held.is_empty() {
             let held: Vec<_> = held.iter().map(|held| format!("{}-{}", held.base, held.len)).collect();
             target =

@@ -295,6 +295,7 @@ impl<'e> Attempts<'e> {
         let now = Instant::now();
         // What cannot be sent again is waited for: a node says what became of it, or that it does not know.
         let attempt_deadline = match self.request {
+            Request { work_timeout: Some(timeout), .. } => now + *timeout,
             Request { is_search: true, .. } => now + SEARCH,
             // A change of members takes its time, and a second attempt would only wait for the first.
             request if request.is_repeatable() && !request.is_goal => {

@@ -35,6 +35,8 @@ pub(crate) struct Request {
     pub(crate) is_search: bool,
     /// Whether it names a state to reach, and succeeds if that is already reached.
     pub(crate) is_goal: bool,
+    /// How long a node that has taken it may work on it, whatever the client's timeouts are.
+    pub(crate) work_timeout: Option<std::time::Duration>,
 }
 
 impl Request {
@@ -51,6 +53,7 @@ impl Request {
             once_per_node: false,
             is_search: false,
             is_goal: false,
+            work_timeout: None,
         }
     }
 

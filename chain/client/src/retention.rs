@@ -1,5 +1,7 @@
 //! How much a chain holds, and pruning it.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use crate::admin::Admin;
@@ -24,13 +26,23 @@ impl Admin {
     /// concerns [the client's](Client::on_shard). The voters read all live values first, so allow for a long timeout.
     ///
     /// # Errors
-    /// The height is above the tip, too few voters sign, or a member is too old. The request can be repeated.
+    /// The height is above the tip, too few voters sign, one has no room, or a member is too old.
+    /// The request can be repeated.
     pub async fn prune(&self, before: At, dry_run: bool) -> Result<wire::Pruning, ClientError> {
+        self.prune_within(before, dry_run, None).await
+    }
+
+    pub(crate) async fn prune_within(
+        &self,
+        before: At,
+        dry_run: bool,
+        work_timeout: Option<Duration>,
+    ) -> Result<wire::Pruning, ClientError> {
         let before = match before {
             At::Height(height) => height.to_string(),
             At::Time(unix_ms) => rfc3339(unix_ms),
         };
         let body = json!({ "before": before, "shard": self.client.shard, "dry_run": dry_run });
-        self.client.json(&Request { is_goal: true, ..self.request("prune", &body) }).await
+        self.client.json(&Request { is_goal: true, work_timeout, ..self.request("prune", &body) }).await
     }
 }

@@ -470,10 +470,14 @@ pub struct Diagnosis {
     /// Whether a change of voters is between its two steps. Until the leader finishes it, a write needs a majority of
     /// the old voters as well as of the new.
     pub changing_voters: bool,
-    /// What is wrong with each damaged block that this node has found in its block log and not repaired yet.
+    /// What is wrong with each damaged block or base that this node has found and not repaired yet.
     pub damaged_blocks: Vec<String>,
     /// Number of damaged blocks that it has repaired since it started.
     pub repaired_blocks: u64,
+    /// For each shard in which this node has yet to fetch older blocks, their heights. Without shards, that is shard 0.
+    pub missing_heights: BTreeMap<u16, std::ops::Range<u64>>,
+    /// Why this node does not prune to its period, or does not bring its files to the horizon.
+    pub pruning_stalled: Option<String>,
 }
 
 impl Diagnosis {

@@ -52,6 +52,6 @@ pub use raft::simulation;
 pub use raft::{
     Cluster, ClusterWatch, InitError, LIBRARY_NOISE, LIBRARY_TARGET, PruneError, Replica, ReplicaConfig,
     ReplicaError, RestoreError, Restored, ShardingError, StatusWatch, Timing, TokenError, VersionReport,
-    check_export, check_export_at, migrate, restore, restore_at,
+    check_export, check_export_at, migrate, restore, restore_at, restore_backup,
 };
 pub use tensor_chain::replicated::NODE_VERSION;

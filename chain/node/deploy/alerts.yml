@@ -124,6 +124,11 @@ groups:
         for: 6h
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} still has files from below the horizon of shard {{ $labels.shard }}" }
+      - alert: TensorchainPruningFails
+        expr: tensorchain_pruning_stalled > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} cannot prune; its health check pruning_stalled says why" }
       - alert: TensorchainHistoryMissing
         expr: tensorchain_history_missing_blocks > 0
         for: 24h

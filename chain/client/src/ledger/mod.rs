@@ -3,6 +3,7 @@
 mod documents;
 mod error;
 mod reads;
+mod retention;
 mod rules;
 mod writes;
 
@@ -47,7 +48,7 @@ type Interrupt = fn() -> Result<(), Box<dyn std::error::Error + Send + Sync>>;
 #[derive(Clone)]
 pub struct Ledger {
     place: Place,
-    /// Kept so that only the first proof of a local chain reads its whole log.
+    /// Kept so that only the first proof of a local chain reads the hashes of all blocks.
     tree: Arc<Mutex<BlockTree>>,
     /// Lets the client retry an import's write whose response was lost.
     session: Option<Arc<Session>>,

@@ -1,6 +1,6 @@
 //! Counters and histograms that the parts of a replica share.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -17,6 +17,10 @@ pub(super) struct Counters {
     pub(super) repaired_blocks: AtomicU64,
     /// Whether the last attempt to repair the block log has left damage.
     pub(super) stays_damaged: AtomicBool,
+    /// Why this leader does not prune to its period.
+    pub(super) period_stall: Stall,
+    /// Why this node does not bring its files to the horizon.
+    pub(super) files_stall: Stall,
     /// When the leader was heard last.
     pub(super) leader_heard: Mutex<Option<Instant>>,
     /// Since when this node leads, if it does.
@@ -25,7 +29,27 @@ pub(super) struct Counters {
     pub(super) voters_changed: Mutex<Option<tokio::time::Instant>>,
 }
 
+/// The reason why a recurring task makes no progress, if there is one.
+#[derive(Debug, Default)]
+pub(super) struct Stall(Mutex<Option<String>>);
+
+impl Stall {
+    pub(super) fn get(&self) -> Option<String> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the previous reason.
+    pub(super) fn set(&self, reason: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), reason)
+    }
+}
+
 impl Counters {
+    pub(super) fn note_repaired_base(&self) {
+        self.repaired_blocks.fetch_add(1, Ordering::Relaxed);
+        tracing::warn!("repaired a damaged base; check this node's disk");
+    }
+
     pub(super) fn note_change_of_voters(&self) {
         *self.voters_changed.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(tokio::time::Instant::now());
@@ -47,6 +71,8 @@ impl Default for Counters {
             handovers: AtomicU64::new(0),
             repaired_blocks: AtomicU64::new(0),
             stays_damaged: AtomicBool::new(false),
+            period_stall: Stall::default(),
+            files_stall: Stall::default(),
             leader_heard: Mutex::default(),
             leads_since: Mutex::default(),
             voters_changed: Mutex::default(),

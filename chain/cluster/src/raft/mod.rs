@@ -36,7 +36,7 @@ pub use error::ReplicaError;
 pub use replica::Replica;
 pub use replica::genesis::InitError;
 pub use replica::restore::{
-    RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at,
+    RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at, restore_backup,
 };
 pub use replica::retention::PruneError;
 pub use replica::sharding::ShardingError;

@@ -110,6 +110,28 @@ pub fn audit_snapshot_blocks(
     audit_log((log, params), depth, kernels, trusted, checkpoint)
 }
 
+/// Like [`audit_snapshot_blocks`], for a backup whose blocks and base are in a folder.
+///
+/// # Errors
+/// Same as [`audit_dir`].
+#[doc(hidden)]
+pub fn audit_backup_blocks(
+    (folder, base): (&Path, Height),
+    tip: SnapshotTip,
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<&TrustedKeys>,
+    checkpoint: Option<&SignedCheckpoint>,
+) -> Result<DirAudit, AuditError> {
+    audit_log(
+        with_params(LogReader::open_backup(folder, base, tip.marker()))?,
+        depth,
+        kernels,
+        trusted,
+        checkpoint,
+    )
+}
+
 /// The chain of the blocks that follow a snapshot in a file. It reads none of them.
 ///
 /// # Errors

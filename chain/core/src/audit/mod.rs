@@ -41,8 +41,8 @@ pub use block_tree::{BlockTree, Unsigned};
 pub use checkpoint::{HeadSignature, SignedCheckpoint, TreeHead};
 pub use consistency::ConsistencyProof;
 pub use directory::{
-    DirAudit, Signer, audit_dir, audit_dir_with_archive, audit_snapshot_blocks, directory_key, replica_key,
-    snapshot_chain,
+    DirAudit, Signer, audit_backup_blocks, audit_dir, audit_dir_with_archive, audit_snapshot_blocks,
+    directory_key, replica_key, snapshot_chain,
 };
 pub use error::AuditError;
 pub use keys::{TrustedKeys, VerifierKey};

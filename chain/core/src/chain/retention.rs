@@ -1,5 +1,7 @@
 //! Pruning: gives up the history below a height. Also how much a chain holds.
 
+mod room;
+
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
@@ -17,8 +19,6 @@ use crate::storage::log::base::Unsigned;
 use crate::storage::log::{Base, LogError, SignedDigest};
 use crate::storage::tables::{blocks, state};
 
-/// What pruning needs free besides the base: room for its signatures and for the index's records of it.
-const SPARE_BYTES: u64 = 1 << 20;
 /// A count of the live keys that takes less is simply repeated.
 const QUICK_COUNT: Duration = Duration::from_millis(250);
 
@@ -111,8 +111,8 @@ impl TensorChain {
         let end = store.log().filter(|_| !store.is_in_memory()).map_or(0, |log| log.end());
         let blocks = store.files().map_or(end.saturating_sub(first), |files| files.bytes_below(end));
         let (horizon, first_height) = (store.horizon(), store.first_height());
-        let is_pruning =
-            self.is_short_of(horizon) || store.files().is_ok() && !self.ledger()?.is_cleared()?;
+        let is_pruning = store.is_replicated() && self.is_short_of(horizon)
+            || store.files().is_ok() && !self.ledger()?.is_cleared()?;
         let history_bytes = blocks + base.map_or(0, |base| base.len());
         Ok(Usage { live_keys, live_bytes, history_bytes, horizon, first_height, is_pruning })
     }
@@ -126,10 +126,15 @@ impl TensorChain {
     /// Says what [`prune`](Self::prune) would do. It reads all values that were live at that height, and changes nothing.
     ///
     /// # Errors
-    /// The height is above the tip, or storage cannot be read.
+    /// The height is above the tip, the disk has no room to finish, or storage cannot be read.
     pub fn plan_pruning(&self, before: Height) -> Result<Pruning, ChainError> {
         let _base_stays = self.ledger()?.lock_base();
-        Ok(self.plan(before)?.0)
+        let (pruning, base) = self.plan(before)?;
+        // A cluster asks its voters instead.
+        if let Some(base) = base.filter(|_| !self.store().is_replicated()) {
+            self.check_room(pruning.horizon, base.len, 0)?;
+        }
+        Ok(pruning)
     }
 
     /// The plan, and its base unless there is nothing to prune.
@@ -177,7 +182,7 @@ impl TensorChain {
     ///
     /// # Errors
     /// The height is above the tip; the chain is in memory, read-only or a cluster's; the archive holds other blocks; the
-    /// disk has no room for the live values; or an I/O error occurs.
+    /// disk has no room to finish, in which case the error names a horizon that would fit; or an I/O error occurs.
     pub fn prune(&self, before: Height, archive: Option<&Path>) -> Result<Pruning, ChainError> {
         self.refuse_replicated()?;
         let (ledger, store) = (self.ledger()?, self.store());
@@ -185,8 +190,11 @@ impl TensorChain {
             ChainError::refusal("".as_ref(), "only a chain in a writable directory can be pruned")
         })?;
         let _one_at_a_time = ledger.lock_base();
+        // What an interrupted call has left may be the room that this one needs.
+        self.clear_history()?;
         let (pruning, base) = self.plan(before)?;
         if let Some(base) = base {
+            self.check_room(pruning.horizon, base.len, 0)?;
             if let Some(archive) = archive {
                 if archive.canonicalize().ok() == dir.canonicalize().ok()
                     || archive.join(FORMAT_FILE).exists()
@@ -196,40 +204,19 @@ impl TensorChain {
                         "is a data directory; an archive needs a folder of its own",
                     ));
                 }
-                self.copy_log(&LogCopy::open(archive)?, self.log_end(self.height())?)?;
+                self.copy_log(&LogCopy::at(archive), self.log_end(self.height())?)?;
                 sweep_orphans(archive).map_err(|error| LogError::atomic(archive, error))?;
             }
-            self.replace_history(
-                pruning.horizon,
-                base.len,
-                &SignedDigest::sign(base.digest, store.identity()?),
-            )?;
+            let _turn = self.make_room(base.len)?;
+            self.replace_history(pruning.horizon, &SignedDigest::sign(base.digest, store.identity()?))?;
         }
         self.clear_history().map(|()| pruning)
     }
 
     /// Writes the base of a horizon, which must come to the signed digest, and switches to it.
-    pub(crate) fn replace_history(
-        &self,
-        horizon: Height,
-        base_len: u64,
-        signed: &SignedDigest,
-    ) -> Result<(), ChainError> {
+    pub(crate) fn replace_history(&self, horizon: Height, signed: &SignedDigest) -> Result<(), ChainError> {
         let running = self.running()?;
         let (ledger, files) = (&running.ledger, self.store().files()?);
-        let needed = base_len.saturating_add(SPARE_BYTES);
-        if free_bytes(files.dir()) < needed {
-            tracing::warn!(
-                "removing the vector index to make room for pruning; the next search builds it again"
-            );
-            running.vectors.clear();
-        }
-        let free = free_bytes(files.dir());
-        if free < needed {
-            let why = format!("pruning needs {needed} free bytes for the live values, and there are {free}");
-            let source = io::Error::new(io::ErrorKind::StorageFull, why);
-            return Err(LogError::NoSpace { file: files.dir().to_owned(), source }.into());
-        }
         // While the blocks are there; afterwards an index that is behind has to start over.
         running.vectors.update_used(ledger)?;
         let path = files.scratch_path();
@@ -248,14 +235,4 @@ impl TensorChain {
         let running = self.running()?;
         running.ledger.clear_below_base(|| running.vectors.update_used(&running.ledger))
     }
-}
-
-/// As much as one likes where the system does not say.
-#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux is asked"))]
-fn free_bytes(dir: &Path) -> u64 {
-    #[cfg(target_os = "linux")]
-    if let Ok(disk) = rustix::fs::statvfs(dir) {
-        return disk.f_bavail.saturating_mul(disk.f_frsize);
-    }
-    u64::MAX
 }

@@ -1,8 +1,10 @@
-//! A folder that collects the blocks of one chain: an incremental backup, or an archive of pruned blocks.
+//! A folder that collects the blocks of one chain: incremental backups, or an archive of pruned blocks.
 //!
-//! It has the files of a log. Each is written once, atomically, so an interrupted copy has only fewer of them.
+//! It has the files of a log, with any number of bases and gaps. A backup is a base and the blocks from there to a tip,
+//! and is read without the rest. A copy adds whatever the folder lacks or has damaged, so it can be repeated after any
+//! interruption, and it counts only once it has been read back.
 
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,141 +13,230 @@ use crate::ledger::base;
 use crate::model::block::Tip;
 use crate::model::block_check;
 use crate::model::genesis::ChainParams;
-use crate::primitives::atomic_io::{AtomicWriter, create_private_dir};
+use crate::primitives::atomic_io::create_private_dir;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
+use crate::storage::log::records::{Records, first_record, record_of};
 use crate::storage::log::segments::{remove_below, write_segments};
 use crate::storage::log::{
-    Base, BlockBytes, CleanMarker, Frame, HeldLog, LOG_FILE_NAME, LogError, LogReader, PackedStart,
+    Base, BlockBytes, CleanMarker, Damage, Frame, HeldLog, LogError, LogReader, PackedStart,
 };
 use crate::storage::tables::blocks;
 
 /// The blocks in a folder. Only one process may change it at a time, and that one removes temporary files that a crash left.
+///
+/// A base is named by its height, and 0 stands for none: the log then starts at genesis.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct LogCopy {
     dir: PathBuf,
-    /// The log, its last block, and where that ends.
-    log: Option<(LogReader, Tip, u64)>,
+}
+
+/// The part of a log that is to be copied.
+pub(crate) struct Source<'s> {
+    pub(crate) params: &'s [u8],
+    /// The base that the log stands on, unless the folder has it.
+    pub(crate) base: Option<Arc<Base>>,
+    /// The offset of the first block after the base that the folder may lack.
+    pub(crate) from: u64,
+    pub(crate) end: CleanMarker,
+    pub(crate) frames_from: &'s dyn Fn(u64) -> Box<dyn Iterator<Item = Result<Frame, LogError>> + 's>,
 }
 
 impl LogCopy {
-    /// Reads the last segment of a folder, which need not exist.
-    ///
-    /// # Errors
-    /// Its log is damaged or cannot be read.
-    pub fn open(dir: &Path) -> Result<Self, ChainError> {
-        let mut log = None;
-        if dir.join(LOG_FILE_NAME).exists() {
-            let reader = LogReader::open_read_only(dir)?;
-            let last = reader.frames_near(Height(u64::MAX)).last().ok_or(ChainError::EmptyChain)??;
-            log = Some((reader, Tip::of(&blocks::decode(&last)?), last.end));
-        }
-        Ok(Self { dir: dir.to_owned(), log })
-    }
-
-    /// What need not be sent to it.
+    /// Names a folder, which need not exist.
     #[must_use]
-    pub fn held(&self) -> HeldLog {
-        let base = |log: &LogReader| log.base().map_or(Height::GENESIS, |base| base.height());
-        self.log
-            .as_ref()
-            .map_or_else(HeldLog::default, |(log, _, len)| HeldLog { base: base(log), len: *len })
+    pub fn at(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
     }
 
-    /// Adds what it lacks of the log that a snapshot file has from byte `position` on, and that ends as `end` says.
+    /// The highest of its bases.
+    #[must_use]
+    pub fn last_base(&self) -> Height {
+        Base::heights_in(&self.dir).unwrap_or_default().pop().unwrap_or_default()
+    }
+
+    /// What need not be sent to it of a log that stands on a base. It reads all of that, and stops at any damage.
+    #[must_use]
+    pub fn held(&self, base: Height) -> HeldLog {
+        let sound = || {
+            let records = Records::of_segments(&self.dir).ok()?;
+            let first = match base {
+                Height::GENESIS => records.read(0).ok()?.len() as u64,
+                _ => Base::open_if_sound(&Base::path_in(&self.dir, base))?.block.end,
+            };
+            let last = records.frames(first..u64::MAX).map_while(Result::ok).last();
+            Some(HeldLog { base, len: last.map_or(first, |last| last.end) })
+        };
+        sound().unwrap_or_default()
+    }
+
+    /// Adds what it lacks of the log that a snapshot file has from byte `position` on. That log stands on `base`, and
+    /// ends as `end` says. Whether the folder then has all of it is for [`check`](Self::check) to say.
     ///
     /// # Errors
     /// That log does not continue this one, fails verification or cannot be written.
-    pub fn extend_from(&self, (file, position): (&Path, u64), end: CleanMarker) -> Result<(), ChainError> {
-        let source = LogReader::open_within(file, position, end)?;
-        let frames = |offset: u64| source.frames_from(offset.max(source.segment_start(0)));
-        self.extend(source.params(), source.base(), end, frames)
+    pub fn extend_from(
+        &self,
+        (file, position): (&Path, u64),
+        base: Height,
+        end: CleanMarker,
+    ) -> Result<(), ChainError> {
+        let log = LogReader::open_within(file, position, end)?;
+        let (params, from) = (log.params(), log.segment_start(u64::MAX).max(log.start()));
+        self.extend(
+            base,
+            &Source { params, base: log.base(), from, end, frames_from: &|at| Box::new(log.frames_from(at)) },
+        )
     }
 
-    /// The same for any log, of which `frames_from` gives the frames from an offset on; 0 stands for the first.
-    pub(crate) fn extend<F: Iterator<Item = Result<Frame, LogError>>>(
-        &self,
-        params: &[u8],
-        base: Option<Arc<Base>>,
-        end: CleanMarker,
-        frames_from: impl FnOnce(u64) -> F,
-    ) -> Result<(), ChainError> {
-        let (mut tip, mut len) = self.log.as_ref().map_or((None, 0), |(_, tip, len)| (Some(*tip), *len));
-        if self.log.as_ref().is_some_and(|(log, ..)| log.params() != params) {
+    /// The same for any log.
+    pub(crate) fn extend(&self, base: Height, source: &Source<'_>) -> Result<(), ChainError> {
+        let &Source { params, from, end, .. } = source;
+        create_private_dir(&self.dir).map_err(|error| LogError::atomic(&self.dir, error))?;
+        source.base.as_ref().map(base::check).transpose()?;
+        let chain = ChainParams::from_bytes(params).map_err(StoreError::Params)?;
+        self.check_ancestry(source)?;
+        let path = Base::path_in(&self.dir, base);
+        if let Some(base) = source.base.clone().or_else(|| Base::open(&path).ok().map(Arc::new)) {
+            self.merge(params, [Ok(base.genesis_frame())])?;
+            // The base before its block: it explains the gap there.
+            if source.base.is_some() && Base::open_if_sound(&path).is_none() {
+                base.copy_into(&self.dir)?;
+            }
+            self.merge(params, [Ok(base.block.clone())])?;
+        }
+        let (mut frames, mut next, mut tip) = ((source.frames_from)(from), from, None);
+        let mut checked = || {
+            let Some(frame) = (next < end.log_len).then(|| frames.next()).flatten().transpose()? else {
+                return Ok(None);
+            };
+            let (block, height) = (blocks::decode(&frame)?, frame.height);
+            tip.map_or(Ok(()), |tip| block_check::check_place(&block, Some(&tip), &chain))
+                .and_then(|()| block_check::check_contents(&block, &chain))
+                .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+            (next, tip) = (frame.end, Some(Tip::of(&block)));
+            Ok(Some(frame))
+        };
+        self.merge(params, std::iter::from_fn(|| checked().transpose()))
+    }
+
+    /// Checks that the source has the last sound block of the folder, and therefore all before it. Only then may its
+    /// blocks take the place of damaged ones.
+    fn check_ancestry(&self, source: &Source<'_>) -> Result<(), ChainError> {
+        let (records, header) = (Records::of_segments(&self.dir)?, first_record(source.params));
+        if records.read(0).is_ok_and(|own| own != header) {
             return Err(ChainError::refusal(&self.dir, "holds the blocks of another chain"));
         }
-        let diverged = || {
-            ChainError::refusal(
-                &self.dir,
-                "holds blocks that this chain does not have, as after a restore; use a new folder",
-            )
-        };
-        create_private_dir(&self.dir).map_err(|error| LogError::atomic(&self.dir, error))?;
-        let new_base = base.filter(|base| base.height() > self.held().base);
-        let block = new_base.as_ref().map(base::check).transpose()?;
-        if let Some((base, block)) = new_base.as_ref().zip(block).filter(|(base, _)| len < base.block.end) {
-            match tip {
-                Some(tip) if tip.height >= base.height() || base.hash(tip.height)? != tip.hash => {
-                    return Err(diverged());
+        let Some(last) = self.last_sound_frame(&records, header.len() as u64)? else { return Ok(()) };
+        let (hash, frame_at) =
+            (blocks::decode_header(&last)?.hash(), |offset| (source.frames_from)(offset).next());
+        let is_ancestor = match source.base.as_ref().filter(|base| last.height <= base.height()) {
+            _ if records.covers(source.end.log_len) => false,
+            Some(base) => base.hash(last.height)? == hash,
+            None if last.end >= source.end.log_len => hash == source.end.tip_hash,
+            None if last.end < source.from => false,
+            None => match frame_at(last.end) {
+                Some(Ok(next)) => blocks::decode_header(&next)?.prev_hash == hash,
+                // Another chain has no block that starts there.
+                None
+                | Some(Err(LogError::Corrupt { reason: Damage::FrameHeader | Damage::Truncated, .. })) => {
+                    false
                 }
-                Some(_) => {}
-                None => write_segments::<LogError>(&self.dir, params, [Ok(base.genesis_frame())])?,
-            }
-            // The base first: it explains the gap before its block.
-            self.add_base(base)?;
-            write_segments::<LogError>(&self.dir, params, [Ok(base.block.clone())])?;
-            (tip, len) = (Some(Tip::of(&block)), base.block.end);
-        }
-        let chain = ChainParams::from_bytes(params).map_err(StoreError::Params)?;
-        let frames = (len < end.log_len).then(|| frames_from(len)).into_iter().flatten();
-        let frames =
-            frames.take_while(|frame| !frame.as_ref().is_ok_and(|frame| frame.offset >= end.log_len));
-        let checked = frames.map(|frame| {
-            let is_first = |error: &LogError| matches!(error, LogError::Corrupt { offset, .. } if *offset == len && len > 0);
-            let frame = frame.map_err(|error| if is_first(&error) { diverged() } else { error.into() })?;
-            let (block, height) = (blocks::decode(&frame)?, frame.height);
-            block_check::check_place(&block, tip.as_ref(), &chain).map_err(|_| diverged())?;
-            block_check::check_contents(&block, &chain).map_err(|fault| ChainError::ValidationFailed { height, fault })?;
-            tip = Some(Tip::of(&block));
-            Ok::<_, ChainError>(frame)
-        });
-        write_segments(&self.dir, params, checked)?;
-        if tip.map(|tip| tip.hash) != Some(end.tip_hash) {
-            return Err(diverged());
-        }
-        new_base.map_or(Ok(()), |base| self.add_base(&base))
-    }
-
-    fn add_base(&self, base: &Arc<Base>) -> Result<(), ChainError> {
-        let path = Base::path_in(&self.dir, base.height());
-        let copy = || {
-            let mut file = AtomicWriter::new(&path)?;
-            io::copy(&mut base.reader(0), &mut file)?;
-            file.commit()
+                Some(Err(error)) => return Err(error.into()),
+            },
         };
-        Ok(if path.exists() { Ok(()) } else { copy() }.map_err(|error| LogError::atomic(&path, error))?)
+        if is_ancestor { Ok(()) } else { Err(self.diverged()) }
     }
 
-    /// Its log from a base, or from genesis if that is 0, up to `log_len`, packed for someone who holds `held`.
+    /// Reads on from the last place at which a block is known to start. Genesis does so at `first`.
+    fn last_sound_frame(&self, records: &Records, first: u64) -> Result<Option<Frame>, LogError> {
+        let mut bases = Base::heights_in(&self.dir)?.into_iter().rev();
+        let block = bases
+            .find_map(|height| Base::open(&Base::path_in(&self.dir, height)).ok())
+            .map(|base| base.block);
+        let lowest = block.as_ref().map_or(first, |block| block.end);
+        let starts =
+            records.ranges().into_iter().rev().map(|segment| segment.start).filter(|start| *start > lowest);
+        let last_from = |start| records.frames(start..u64::MAX).map_while(Result::ok).last();
+        Ok(starts.chain([lowest]).find_map(last_from).or(block))
+    }
+
+    /// Writes the frames that are missing into new segments, and puts those that are damaged back in their place.
+    fn merge(
+        &self,
+        params: &[u8],
+        frames: impl IntoIterator<Item = Result<Frame, ChainError>>,
+    ) -> Result<(), ChainError> {
+        let records = Records::of_segments(&self.dir)?;
+        if records.covers(0) && records.read(0).is_err() {
+            records.restore(0, &first_record(params))?;
+        }
+        let if_missing = |frame: Frame| match records.covers(frame.offset).then(|| records.read(frame.offset))
+        {
+            None => Ok(Some(frame)),
+            Some(Ok(own)) if own == record_of(&frame) => Ok(None),
+            Some(Ok(_)) => Err(self.diverged()),
+            Some(Err(error)) => {
+                tracing::warn!(%error, "replacing a damaged block of a backup; check that disk");
+                Ok(records.restore(frame.offset, &record_of(&frame)).map(|()| None)?)
+            }
+        };
+        write_segments(
+            &self.dir,
+            params,
+            frames.into_iter().filter_map(|frame| frame.and_then(if_missing).transpose()),
+        )
+    }
+
+    fn diverged(&self) -> ChainError {
+        ChainError::refusal(
+            &self.dir,
+            "holds blocks that this chain does not have, as after a restore; use a new folder",
+        )
+    }
+
+    /// Reads a backup's log back from the disk: the base's digest, and each block's checksum and link up to the tip.
+    /// The signatures were verified when they were added.
     ///
     /// # Errors
-    /// It lacks that base or those blocks.
-    pub fn pack(
-        &self,
-        base: Height,
-        held: HeldLog,
-        log_len: u64,
-    ) -> Result<(u64, Box<dyn Read>), ChainError> {
-        let log = self.log.as_ref().filter(|(.., len)| *len >= log_len);
-        let (log, ..) =
-            log.ok_or_else(|| ChainError::refusal(&self.dir, "lacks the blocks of this backup"))?;
-        let base =
-            (base > Height::GENESIS).then(|| Base::open(&Base::path_in(&self.dir, base))).transpose()?;
-        let PackedStart { bytes, len, from } =
-            PackedStart::new(log.params(), base.map(Arc::new).as_ref(), held, log_len);
-        Ok((len + log_len - from, Box::new(bytes.chain(log.bytes_from(from).take(log_len - from)))))
+    /// A part of it is missing or damaged.
+    pub fn check(&self, base: Height, end: CleanMarker) -> Result<(), ChainError> {
+        let (log, records) =
+            (LogReader::open_backup(&self.dir, base, end)?, Records::of_segments(&self.dir)?);
+        records.ranges().iter().for_each(|segment| records.evict(segment.start, segment.end - segment.start));
+        log.base().as_ref().map(Base::check_digest).transpose()?;
+        let mut last = None;
+        for frame in log.frames() {
+            let header = blocks::decode_header(&frame?)?;
+            if last.replace(header.hash()).is_some_and(|last| last != header.prev_hash) {
+                return Err(self.diverged());
+            }
+        }
+        if last == Some(end.tip_hash) { Ok(()) } else { Err(self.diverged()) }
+    }
+
+    /// What a backup's own file has in the place of its log, and the length of that.
+    ///
+    /// # Errors
+    /// The folder lacks that base or those blocks.
+    pub fn reference(&self, base: Height, end: CleanMarker) -> Result<(u64, impl Read + use<>), ChainError> {
+        let (log, all) = (LogReader::open_backup(&self.dir, base, end)?, HeldLog { base, len: end.log_len });
+        let PackedStart { bytes, len, .. } =
+            PackedStart::new(log.params(), log.base().as_ref(), all, end.log_len);
+        Ok((len, bytes))
+    }
+
+    /// Writes a backup's log into an empty directory.
+    ///
+    /// # Errors
+    /// A part of it is missing or damaged, or cannot be written.
+    pub fn unpack(&self, base: Height, end: CleanMarker, into: &Path) -> Result<(), ChainError> {
+        let log = LogReader::open_backup(&self.dir, base, end)?;
+        log.base().map(|base| base.copy_into(into)).transpose()?;
+        let genesis = log.base().map(|base| Ok(base.genesis_frame()));
+        Ok(write_segments(into, log.params(), genesis.into_iter().chain(log.frames()))?)
     }
 
     /// Removes the bases below this one, and the blocks that only those need.
@@ -153,15 +244,17 @@ impl LogCopy {
     /// # Errors
     /// It lacks that base, or a file cannot be removed.
     pub fn forget_below(&self, base: Height) -> Result<(), ChainError> {
-        let Some((log, ..)) = self.log.as_ref().filter(|_| base > Height::GENESIS) else { return Ok(()) };
-        let base = Base::open(&Base::path_in(&self.dir, base))?;
-        let (first, end) = (base.block.offset, log.segment_end(base.block.offset));
-        if log.segment_start(first) < first {
-            let is_kept = |frame: &Result<Frame, _>| !frame.as_ref().is_ok_and(|frame| frame.offset >= end);
-            write_segments(&self.dir, log.params(), log.frames_from(first).take_while(is_kept))?;
+        if base == Height::GENESIS {
+            return Ok(());
         }
-        write_segments::<LogError>(&self.dir, log.params(), [Ok(base.genesis_frame())])?;
+        let base = Base::open(&Base::path_in(&self.dir, base))?;
         Base::remove_in(&self.dir, |height| height >= base.height())?;
-        Ok(remove_below(&self.dir, first)?)
+        let records = Records::of_segments(&self.dir)?;
+        // Whole segments go first, which makes room for the copy of the one that has the base's block.
+        let boundary = records.ranges().into_iter().find(|segment| segment.contains(&base.block.offset));
+        remove_below(&self.dir, boundary.map_or(base.block.offset, |segment| segment.start))?;
+        records.split_at(&self.dir, &base)?;
+        write_segments::<LogError>(&self.dir, &base.params, [Ok(base.genesis_frame())])?;
+        Ok(remove_below(&self.dir, base.block.offset)?)
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::apply::{APPLIED, applied_op, apply_batch};
 use super::checkpoint::{Checkpoint, CheckpointVote};
 use super::control::Control;
+use super::download::Downloads;
 use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
 use super::finality::{Finality, MAX_CHECKPOINTS, VoterSet};
 use super::outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
@@ -52,6 +53,7 @@ pub struct ReplicatedChain {
     control: Mutex<Control>,
     /// As the index has it.
     locks: Mutex<Locks>,
+    pub(super) downloads: Downloads,
 }
 
 impl ReplicatedChain {
@@ -71,7 +73,14 @@ impl ReplicatedChain {
         let finality = finality.map_err(StoreError::Finality)?.unwrap_or_default();
         let control = Mutex::new(Control::load(chain.store().index())?);
         let locks = Mutex::new(Locks::load(chain.store().index())?);
-        let chain = Self { chain, config, finality: Mutex::new(finality), control, locks };
+        let chain = Self {
+            chain,
+            config,
+            finality: Mutex::new(finality),
+            control,
+            locks,
+            downloads: Downloads::default(),
+        };
         chain.enforce_horizon();
         Ok(chain)
     }

@@ -4,14 +4,14 @@ use super::apply::applied_op;
 use super::chain::ReplicatedChain;
 use super::control::ControlOutcome;
 use super::entry::LogPosition;
-use super::sessions;
+use super::{sessions, two_phase};
 use crate::error::ChainError;
 use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Keyspace};
-use crate::storage::log::SignedDigest;
+use crate::storage::log::{Base, SignedDigest};
 
 const HORIZON_KEY: &[u8] = b"z";
 
@@ -29,9 +29,20 @@ pub struct Horizon {
 
 impl Horizon {
     pub(super) fn load(index: &dyn Index) -> Result<Option<(u64, Self)>, StoreError> {
-        let Some(row) = index.get(Keyspace::Sessions, HORIZON_KEY)? else { return Ok(None) };
+        index.get(Keyspace::Sessions, HORIZON_KEY)?.map_or(Ok(None), |row| Self::in_row(HORIZON_KEY, &row))
+    }
+
+    pub(super) fn of_base(base: &Base) -> Self {
+        Self { height: base.height(), base_bytes: base.unsigned_len(), signed: base.signed.clone() }
+    }
+
+    /// The horizon and the index of its entry, if this row of the replicated state is theirs.
+    pub(super) fn in_row(key: &[u8], row: &[u8]) -> Result<Option<(u64, Self)>, StoreError> {
+        if key != HORIZON_KEY {
+            return Ok(None);
+        }
         let read = |reader: &mut Reader<'_>| Ok((reader.u64()?, Self::decode(reader)?));
-        read(&mut Reader::new(&row)).map(Some).map_err(StoreError::Session)
+        read(&mut Reader::new(row)).map(Some).map_err(StoreError::Session)
     }
 }
 
@@ -56,6 +67,7 @@ impl ReplicatedChain {
         // Well below the previous horizon, so that pruning to the tip costs no retry its answer.
         let old = Height(current.0.saturating_sub(BEGIN_WINDOW));
         let mut ops = sessions::prune(self.chain().store().index(), old)?;
+        ops.extend(two_phase::erase_values(self.chain().store().index())?);
         ops.push(applied_op(position));
         self.set_horizon(position.index, horizon.clone(), ops)?;
         tracing::info!(horizon = horizon.height.0, "raised the horizon");

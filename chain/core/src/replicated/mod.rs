@@ -9,6 +9,7 @@ mod apply;
 mod chain;
 mod checkpoint;
 mod control;
+mod download;
 mod entry;
 mod finality;
 mod horizon;
@@ -29,6 +30,8 @@ mod version;
 pub use chain::{MembershipChange, ReplicatedChain};
 pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use control::{ControlEntry, ControlOutcome, LogEntry};
+#[doc(hidden)]
+pub use download::{Download, MayOmit};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
 pub use finality::{Finality, VoterSet};
 pub use horizon::Horizon;
@@ -36,7 +39,7 @@ pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
 #[doc(hidden)]
-pub use retention::{Backfill, SharedBase};
+pub use retention::{Backfill, IncomingBase, SharedBase};
 pub use routing::{shard_of, tag_of};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};

@@ -17,8 +17,8 @@ use crate::storage::dir::DataDir;
 use crate::storage::error::StoreError;
 use crate::storage::log::records::{Records, content_of, durable_part, first_record};
 
-/// The folder of a data directory in which an operator can leave another replica's log.
-const SPARE_DIR: &str = "repair";
+/// The folder of a data directory in which an operator can leave another replica's log or base.
+pub(super) const SPARE_DIR: &str = "repair";
 
 /// The result of an attempt to repair a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl LogRepair {
 }
 
 fn spare_in(dir: &Path) -> Option<Records> {
-    Records::open(&dir.join(SPARE_DIR)).ok()
+    Records::of_segments(&dir.join(SPARE_DIR)).ok()
 }
 
 fn decode<T: Decode>(record: &[u8], offset: u64) -> Option<T> {

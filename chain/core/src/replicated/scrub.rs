@@ -26,7 +26,15 @@ impl ReplicatedChain {
         self.damaged().map(|damaged| damaged.lock().clone()).unwrap_or_default()
     }
 
-    /// Takes a record off that list.
+    /// What is wrong with those records, and with the base.
+    #[must_use]
+    pub fn damage(&self) -> Vec<String> {
+        let base = self.chain().store().base().filter(|base| base.is_damaged());
+        let base = base.map(|base| format!("{} is corrupt", base.place().0.display()));
+        base.into_iter().chain(self.damaged_records().into_values()).collect()
+    }
+
+    /// Takes a record off the list of damaged ones.
     pub fn mark_repaired(&self, offset: u64) {
         self.damaged().inspect(|damaged| damaged.forget(offset));
     }
@@ -118,13 +126,13 @@ impl ReplicatedChain {
         Ok(self.read_noting(&self.records()?, offset)?)
     }
 
-    fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {
+    pub(super) fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {
         let files = self.chain().store().files()?;
         Ok(records.read(offset).inspect_err(|error| files.note(offset, error))?)
     }
 
     /// The last offset, up to this one, at which the file header or an applied block starts.
-    fn record_around(&self, offset: u64) -> Result<u64, ChainError> {
+    pub(super) fn record_around(&self, offset: u64) -> Result<u64, ChainError> {
         let (store, tip) = (self.chain().store(), self.chain().ledger()?.tip().height);
         if let Some(genesis) =
             store.base().filter(|base| offset < base.block.offset).map(|base| base.genesis_frame())

@@ -35,7 +35,7 @@ use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::error::{MissingHistory, StoreError};
+use crate::storage::error::StoreError;
 use crate::storage::index::{Entries, IndexOp, Keyspace};
 use crate::storage::log::records::first_record;
 use crate::storage::log::{Base, BlockBytes, CleanMarker, LOG_FILE_NAME, LogError, LogReader};
@@ -161,6 +161,23 @@ impl SnapshotHeader {
         let header = Self::read(&mut snapshot)?;
         read_rows(snapshot, |_, _| Ok(()))?;
         Ok(header)
+    }
+}
+
+impl Horizon {
+    /// Reads exactly one snapshot, verifies its digest, and returns its horizon if it has one.
+    ///
+    /// # Errors
+    /// The snapshot is invalid, or reading fails.
+    #[doc(hidden)]
+    pub fn in_snapshot(snapshot: impl Read) -> Result<Option<Self>, SnapshotError> {
+        let (mut snapshot, mut found) = (Digesting { inner: snapshot, digest: Sha256::new() }, None);
+        SnapshotHeader::read(&mut snapshot)?;
+        read_rows(snapshot, |key, row| {
+            found = Self::in_row(&key, &row)?.or(found.take());
+            Ok(())
+        })?;
+        Ok(found.map(|(_, horizon)| horizon))
     }
 }
 
@@ -342,19 +359,9 @@ impl ReplicatedChain {
         }
         let last = last.ok_or(ChainError::NotInitialized)?;
         let tip = SnapshotTip { height: last.height, hash: blocks::decode(&last)?.hash(), log_len: last.end };
-        if let Some(base) = log.base().filter(|base| !base.is_horizon()) {
-            return Err(StoreError::from(MissingHistory::Fetching { first: base.height() }).into());
-        }
         self.check_base_in(dir)?;
         self.replay_to(tip, Some(dir))?;
-        if let Some(base) = log.base() {
-            let horizon = Horizon {
-                height: base.height(),
-                base_bytes: base.unsigned_len(),
-                signed: base.signed.clone(),
-            };
-            self.set_horizon(0, horizon, Vec::new())?;
-        }
+        self.adopt_base()?;
         Ok(tip)
     }
 

@@ -10,10 +10,11 @@ use tensor_chain::dir::holds_chain;
 use tensor_shards::groups::shards_in;
 use tensor_tools::output;
 
+use super::snapshot::Missing;
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::node::crdt_files::{KeysCopied, StoreCopy};
+use crate::node::crdt_files::{self, KeysCopied, StoreCopy};
 
 #[derive(Serialize)]
 struct Copied {
@@ -21,6 +22,8 @@ struct Copied {
     height: u64,
     #[serde(skip_serializing_if = "KeysCopied::is_none")]
     crdt_keys: KeysCopied,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
 }
 
 /// Arguments of `backup`.
@@ -46,15 +49,24 @@ pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     }
     let chain = chain_dir::open_for_reading(config)?;
     let is_update = incremental && holds_chain(&to);
-    let store = if is_update { StoreCopy::default() } else { StoreCopy::of_dir(&config.data_dir)? };
+    // An interrupted backup may have its blocks and no store yet.
+    let store = if is_update && crdt_files::exists_in(&to) {
+        StoreCopy::default()
+    } else {
+        StoreCopy::of_dir(&config.data_dir)?
+    };
     // Who can read the copy can read the chain.
     let usual = umask(Mode::RWXG | Mode::RWXO);
     let copied = if is_update { chain.update_backup(&to) } else { chain.backup(&to) };
     let copied = copied.map_err(Failure::from).and_then(|height| store.restore(&to).map(|()| height));
     umask(usual);
     let height = copied?;
+    let usage = chain.usage()?;
+    let missing =
+        Vec::from_iter(Missing::of(config.client.shard.unwrap_or(0), usage.horizon.0..usage.first_height.0));
+    missing.iter().for_each(|missing| missing.warn(config));
     chain_dir::close(chain)?;
     let (height, crdt_keys) = (height.0, store.keys());
     let text = format!("copied to {}: {} blocks{crdt_keys}", to.display(), height.saturating_add(1));
-    Ok(output::answer_as(config.output, &Copied { to, height, crdt_keys }, &text)?)
+    Ok(output::answer_as(config.output, &Copied { to, height, crdt_keys, missing }, &text)?)
 }

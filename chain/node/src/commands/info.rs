@@ -37,7 +37,7 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
             notice::info(&config.local(), "this is the tip of shard 0; `tensorchain shards` lists all");
         }
         let ledger = ledger.on_shard(config.client.shard.or(Some(0)));
-        let usage = match ledger.either(|chain| Ok(chain.usage()?.into()), |client| client.usage()) {
+        let usage = match ledger.usage() {
             Err(error) if error.is_old_node() => None,
             usage => Some(usage?),
         };

@@ -2,25 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::ChainError;
-use tensor_client::at::At;
-use tensor_client::{ClientConfig, wire};
+use tensor_chain::{Clock, SystemClock};
+use tensor_client::at::{At, rfc3339};
+use tensor_client::{Ledger, LedgerError, LedgerErrorKind, wire};
 use tensor_tools::progress::Progress;
 use tensor_tools::{notice, output};
 
-use super::{snapshot, source};
+use super::shards::is_sharded;
+use super::snapshot;
+use super::source::{self, Freshness};
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::node::backup_folder::BackupFolder;
 use crate::node::in_shard;
-
-/// The voters read all live values before they answer.
-const TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
 
 /// Arguments of `prune`.
 #[derive(Debug, Args)]
@@ -58,79 +57,99 @@ impl fmt::Display for Pruned {
     }
 }
 
+type Prunings = BTreeMap<u16, wire::Pruning>;
+
 pub(super) fn run(config: &Config, args: &PruneArgs) -> Result<(), Failure> {
-    let pruned = match source::client(config)? {
-        Some(_) => of_cluster(config, args)?,
-        None => Pruned { dry_run: args.dry_run, first: Some(of_dir(config, args)?), shards: BTreeMap::new() },
-    };
-    Ok(output::answer(config.output, &pruned)?)
-}
-
-fn of_dir(
-    config: &Config,
-    PruneArgs { before, archive, dry_run }: &PruneArgs,
-) -> Result<wire::Pruning, Failure> {
-    let chain = if *dry_run { chain_dir::open_for_reading(config)? } else { chain_dir::open(config)? };
-    let _progress = Progress::spinner(&config.local(), "pruning");
-    let before = before.horizon(&chain)?;
-    let pruning = if *dry_run { chain.plan_pruning(before) } else { chain.prune(before, archive.as_deref()) };
-    let pruning = pruning.map_err(|error| match error {
-        ChainError::Replicated => {
-            Failure::new(Exit::Usage, "this is a node's directory: start it, and prune with --endpoint")
-        }
-        error => error.into(),
-    })?;
-    chain_dir::close(chain).map(|()| pruning.into())
-}
-
-fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
     let &PruneArgs { before, dry_run, .. } = args;
-    // With the usual timeouts, so that a node that is not there is not waited for.
-    let cluster = source::connect(config, &config.endpoints, ClientConfig::default())?;
-    let count = cluster.ask(|client| client.shards())?.shards.len().max(1) as u16;
-    let shards = match config.client.shard {
-        None if count > 1 && matches!(before, At::Height(_)) => {
-            return Err(Failure::new(
-                Exit::Usage,
-                "each shard has its own heights: give a time, or name one with --shard N",
-            ));
-        }
-        None => 0..count,
-        Some(shard) => shard..shard.saturating_add(1),
-    };
-    // Nor a quorum, unless another shard's might be the one that is missing.
-    if shards.len() == usize::from(count) {
-        cluster.height()?;
+    if let At::Time(unix_ms) = before
+        && unix_ms > SystemClock.now_ms()
+    {
+        let time = rfc3339(unix_ms);
+        notice::warning(
+            &config.local(),
+            format_args!("{time} is in the future, so all history up to the tip is before it"),
+        );
     }
-    let timeouts = ClientConfig { attempt_timeout: TIMEOUT, deadline: TIMEOUT };
-    let ledger = source::admin(config, &source::connect(config, &config.endpoints, timeouts)?)?;
-    let prune = |shard, before, dry_run| {
-        let _progress = Progress::spinner(&config.local(), "pruning");
-        let ledger = ledger.on_shard(Some(shard));
-        let pruning = ledger.administer(|admin| admin.prune(before, dry_run)).map_err(Failure::from);
-        pruning.map_err(|failure| if count > 1 { in_shard(shard, &failure) } else { failure })
-    };
-    let mut horizons: BTreeMap<u16, At> = shards.map(|shard| (shard, before)).collect();
-    if let Some(archive) = args.archive.as_deref().filter(|_| !dry_run) {
-        // A time that is still to come must not reach beyond what the archive gets.
-        for (shard, before) in &mut horizons {
-            *before = At::Height(prune(*shard, *before, true)?.horizon);
-        }
-        snapshot::archive(config, archive)?;
+    let open = if dry_run { chain_dir::open_for_reading } else { chain_dir::open };
+    let ledger = source::open_with(config, Freshness::default(), || open(config))?;
+    if !dry_run && ledger.chain().is_some_and(|chain| chain.store().is_replicated()) {
+        let remedy = "this is a node's directory: start it, and prune with --endpoint. If its disk is too full \
+                      for it to start, free some space or replace the node";
+        return Err(Failure::new(Exit::Usage, remedy));
     }
-    let pruned = horizons.into_iter().map(|(shard, before)| Ok((shard, prune(shard, before, dry_run)?)));
-    let shards = pruned.collect::<Result<BTreeMap<_, _>, Failure>>()?;
-    if !dry_run && shards.values().any(|pruning| pruning.blocks > 0) {
+    let is_sharded = is_sharded(&ledger)?;
+    if is_sharded && config.client.shard.is_none() && matches!(before, At::Height(_)) {
+        return Err(Failure::new(
+            Exit::Usage,
+            "each shard has its own heights: give a time, or name one with --shard N",
+        ));
+    }
+    let pruner = Pruner { config, ledger: source::admin(config, &ledger)?, is_sharded };
+    let shards = match args.archive.as_deref().filter(|_| !dry_run) {
+        Some(archive) => pruner.with_archive(before, archive)?,
+        None => pruner.prune(config.client.shard, before, dry_run).map_err(|error| pruner.failure(error))?,
+    };
+    if !dry_run && ledger.chain().is_none() && shards.values().any(|pruning| pruning.blocks > 0) {
         // `info` describes one shard, and not always this node's replica of it.
-        let sign = if count > 1 { "its metric `tensorchain_pruning`" } else { "`tensorchain info`" };
+        let sign = if is_sharded { "its metric `tensorchain_pruning`" } else { "`tensorchain info`" };
         notice::info(
             &config.local(),
             format_args!("each node now removes its files; {sign} shows when it has"),
         );
     }
-    Ok(Pruned {
-        dry_run,
-        first: shards.values().next().copied(),
-        shards: if count > 1 { shards } else { BTreeMap::new() },
-    })
+    drop(pruner);
+    ledger.close()?;
+    let first = shards.values().next().copied();
+    Ok(output::answer(
+        config.output,
+        &Pruned { dry_run, first, shards: if is_sharded { shards } else { BTreeMap::new() } },
+    )?)
+}
+
+struct Pruner<'c> {
+    config: &'c Config,
+    ledger: Ledger,
+    is_sharded: bool,
+}
+
+impl Pruner<'_> {
+    fn prune(
+        &self,
+        shard: Option<u16>,
+        before: At,
+        dry_run: bool,
+    ) -> Result<Prunings, (Option<u16>, LedgerError)> {
+        let _progress = Progress::spinner(&self.config.local(), "pruning");
+        self.ledger.on_shard(shard).prune_shards(before, dry_run)
+    }
+
+    fn failure(&self, (shard, error): (Option<u16>, LedgerError)) -> Failure {
+        match shard.filter(|_| self.is_sharded) {
+            Some(shard) => in_shard(shard, &error.into()),
+            None => error.into(),
+        }
+    }
+
+    fn with_archive(&self, before: At, dir: &Path) -> Result<Prunings, Failure> {
+        if let Some(chain) = self.ledger.chain() {
+            let _progress = Progress::spinner(&self.config.local(), "pruning");
+            return Ok([(0, chain.prune(before.horizon(chain)?, Some(dir))?.into())].into());
+        }
+        // The heights are fixed first: a time that is still to come must not reach beyond what the archive gets.
+        let plans =
+            self.prune(self.config.client.shard, before, true).map_err(|error| self.failure(error))?;
+        let folder = BackupFolder::open(dir)?;
+        snapshot::archive(self.config, &folder)?;
+        let (is_new_mark, mut done) = (folder.mark_as_archive()?, Prunings::new());
+        for (shard, plan) in plans {
+            let pruned = self.prune(Some(shard), At::Height(plan.horizon), false);
+            let is_refused =
+                pruned.as_ref().is_err_and(|(_, error)| error.kind() == LedgerErrorKind::Invalid);
+            if is_refused && is_new_mark && done.is_empty() {
+                folder.unmark()?;
+            }
+            done.extend(pruned.map_err(|error| self.failure(error))?);
+        }
+        Ok(done)
+    }
 }

@@ -1,37 +1,33 @@
 //! `snapshot`: exports a cluster to one file or adds to a folder of backups, and restores a new cluster from it.
 
+mod download;
+
 use std::fmt;
-use std::io::{BufWriter, IntoInnerError, Write};
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Subcommand;
 use serde::Serialize;
-use tensor_chain::atomic_io::AtomicWriter;
-use tensor_chain::audit::{DirAudit, audit_snapshot_blocks};
-use tensor_chain::log::{HeldLog, LOG_FILE_NAME};
-use tensor_chain::{ChainId, VerifyDepth};
-use tensor_client::{ClientConfig, ExportError};
+use tensor_chain::audit::DirAudit;
+use tensor_chain::log::LOG_FILE_NAME;
+use tensor_chain::{BlockHash, ChainId, Height, VerifyDepth};
+use tensor_client::ExportError;
 use tensor_kernels::Kernels;
 use tensor_shards::map::ROOT;
 use tensor_tools::format::counted;
-use tensor_tools::interrupt::InTheMaking;
-use tensor_tools::output;
 use tensor_tools::progress::Progress;
+use tensor_tools::{notice, output};
 use tokio::runtime::Builder;
 
+use self::download::Wanted;
 use super::node::{AddressArgs, runtime};
-use super::{cluster, source};
 use crate::config::Config;
 use crate::device;
 use crate::exit::{Exit, Failure};
-use crate::node::backup_folder::{self, BackupFolder, Joined};
+use crate::node::backup_folder::{self, BackupFolder};
 use crate::node::crdt_files::{KeysCopied, SnapshotFile};
 use crate::node::restore::restore_from;
-
-/// How long a node may take until it begins to send: it writes a snapshot first.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Subcommands of `snapshot`.
 #[derive(Debug, Subcommand)]
@@ -94,8 +90,8 @@ impl fmt::Display for ShardCount {
 }
 
 #[derive(Serialize)]
-struct Saved<'f> {
-    file: &'f Path,
+struct Saved {
+    file: PathBuf,
     bytes: u64,
     height: u64,
     tip_hash: String,
@@ -103,6 +99,54 @@ struct Saved<'f> {
     shards: ShardCount,
     #[serde(skip_serializing_if = "KeysCopied::is_none")]
     crdt_keys: KeysCopied,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
+}
+
+impl Saved {
+    fn of(download: &SnapshotFile<'_>, file: &Path, height: Height, tip: BlockHash) -> Result<Self, Failure> {
+        Ok(Self {
+            file: file.to_owned(),
+            bytes: std::fs::metadata(download.path).map_err(ExportError::Io)?.len(),
+            height: height.0,
+            tip_hash: tip.to_string(),
+            shards: ShardCount::of(download),
+            crdt_keys: download.store.keys(),
+            missing: Missing::in_snapshot(download)?,
+        })
+    }
+}
+
+/// Heights that a copy lacks, because its node was still fetching them or could not read them.
+#[derive(Serialize)]
+pub(super) struct Missing {
+    shard: u16,
+    from: u64,
+    to: u64,
+}
+
+impl Missing {
+    pub(super) fn of(shard: u16, heights: Range<u64>) -> Option<Self> {
+        Some(Self { shard, from: heights.start, to: heights.last()? })
+    }
+
+    fn in_snapshot(file: &SnapshotFile<'_>) -> Result<Vec<Self>, Failure> {
+        Ok(backup_folder::missing_heights(file)?
+            .into_iter()
+            .filter_map(|(shard, heights)| Self::of(shard, heights))
+            .collect())
+    }
+
+    pub(super) fn warn(&self, config: &Config) {
+        let Self { shard, from, to } = self;
+        notice::warning(
+            &config.local(),
+            format_args!(
+                "this copy has all live data, but lacks the history at heights {from} to {to} of shard {shard}, \
+                 which its node was still fetching or could not read. Keep any earlier backup that has them"
+            ),
+        );
+    }
 }
 
 #[derive(Serialize)]
@@ -128,12 +172,14 @@ impl fmt::Display for RestoredNode<'_> {
 
 pub(super) fn run(config: &Config, command: SnapshotAction) -> Result<(), Failure> {
     match command {
-        SnapshotAction::Save { file, stale }
-            if file.is_dir() || file.as_os_str().as_encoded_bytes().ends_with(b"/") =>
-        {
-            add_to_folder(config, &file, stale, |saved| answer(config, saved))
+        SnapshotAction::Save { file, stale } => {
+            let wanted = Wanted { stale, allow_partial: true };
+            let saved = match file.is_dir() || file.as_os_str().as_encoded_bytes().ends_with(b"/") {
+                true => add_to_folder(config, &BackupFolder::open(&file)?, wanted)?,
+                false => save(config, &file, wanted)?,
+            };
+            answer(config, &saved)
         }
-        SnapshotAction::Save { file, stale } => save(config, &file, stale),
         SnapshotAction::Expire { folder, keep } => {
             if !folder.join(LOG_FILE_NAME).exists() {
                 return Err(Failure::new(
@@ -153,83 +199,55 @@ pub(super) fn run(config: &Config, command: SnapshotAction) -> Result<(), Failur
     }
 }
 
-/// Downloads a snapshot without what is `held`, into the temporary file of `file`.
-fn download(
-    config: &Config,
-    file: &Path,
-    stale: bool,
-    held: &[HeldLog],
-) -> Result<(AtomicWriter, InTheMaking), Failure> {
-    let timeouts = ClientConfig { attempt_timeout: SAVE_TIMEOUT, deadline: SAVE_TIMEOUT };
-    let ledger = source::admin(config, &source::connect(config, &cluster::endpoints(config), timeouts)?)?;
-    // A node that is not there is not waited for so long.
-    cluster::seen(config)?;
-    let failed = |error| Failure::of_file(file, &error);
-    let mut writer = AtomicWriter::private(file).map_err(failed)?;
-    let in_the_making = InTheMaking::new(writer.settle().map_err(failed)?);
-    let mut writer = BufWriter::new(writer);
-    let downloaded = ledger.administer(|admin| async {
-        match admin.snapshot_after(stale, held, |part| writer.write_all(part)).await {
-            Err(ExportError::Client(error)) => Err(error),
-            begun => Ok(begun),
-        }
-    });
-    downloaded?.map_err(|error| match error {
-        ExportError::Broken(_) => {
-            let hint = "a node breaks off at a damaged block, so see its log, then retry or ask another";
-            Failure::new(Exit::Failed, format!("{error}; {} was not written: {hint}", file.display()))
-        }
-        error => error.into(),
-    })?;
-    Ok((writer.into_inner().map_err(IntoInnerError::into_error).map_err(ExportError::Io)?, in_the_making))
+/// Adds the cluster's whole history to a folder.
+pub(super) fn archive(config: &Config, folder: &BackupFolder<'_>) -> Result<(), Failure> {
+    add_to_folder(config, folder, Wanted { stale: false, allow_partial: false }).map(drop)
 }
 
-/// Adds the cluster's blocks to a folder that is never expired.
-pub(super) fn archive(config: &Config, dir: &Path) -> Result<(), Failure> {
-    BackupFolder::open(dir)?.mark_as_archive()?;
-    add_to_folder(config, dir, false, |_| Ok(()))
-}
-
-fn add_to_folder(
-    config: &Config,
-    dir: &Path,
-    stale: bool,
-    report: impl FnOnce(&Saved<'_>) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let folder = BackupFolder::open(dir)?;
+fn add_to_folder(config: &Config, folder: &BackupFolder<'_>, wanted: Wanted) -> Result<Saved, Failure> {
     let file = &folder.next_backup();
-    let (mut writer, _in_the_making) = download(config, file, stale, &folder.held()?)?;
-    let _progress = Progress::spinner(&config.local(), "verifying");
-    let download = SnapshotFile::open(writer.settle().map_err(|error| Failure::of_file(file, &error))?)?;
-    let (tip, bytes) =
-        (folder.add(&download, file)?, std::fs::metadata(download.path).map_err(ExportError::Io)?.len());
-    let (shards, crdt_keys) = (ShardCount::of(&download), download.store.keys());
-    report(&Saved { file, bytes, height: tip.height.0, tip_hash: tip.hash.to_string(), shards, crdt_keys })
+    download::from_any_node(config, wanted, |node| {
+        let held = folder.held();
+        let mut download = node.download(file, &held)?;
+        if let Some(held) = folder.held_for(&SnapshotFile::open(&download.path)?, &held)? {
+            drop(download);
+            download = node.download(file, &held)?;
+        }
+        let _progress = Progress::spinner(&config.local(), "verifying");
+        let snapshot = SnapshotFile::open(&download.path)?;
+        let tip = folder.add(&snapshot, file)?;
+        Ok(Saved::of(&snapshot, file, tip.height, tip.hash)?)
+    })
 }
 
-fn answer(config: &Config, saved: &Saved<'_>) -> Result<(), Failure> {
-    let Saved { file, bytes, height, tip_hash, shards, crdt_keys } = saved;
+fn answer(config: &Config, saved: &Saved) -> Result<(), Failure> {
+    let Saved { file, bytes, height, tip_hash, shards, crdt_keys, missing } = saved;
+    missing.iter().for_each(|missing| missing.warn(config));
     let text =
         format!("saved to {}: {bytes} bytes, tip {height} {tip_hash}{shards}{crdt_keys}", file.display());
     Ok(output::answer_as(config.output, saved, &text)?)
 }
 
-fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
-    let (kernels, failed) = (device::open(config)?, |error| Failure::of_file(file, &error));
-    let (mut writer, _in_the_making) = download(config, file, stale, &[])?;
-    // What is no snapshot would only be found when it is needed, and must not replace one that is.
-    let written = writer.settle().map_err(failed)?;
-    let (DirAudit { report, chain, .. }, shards, crdt_keys) =
-        check(config, written, &kernels).map_err(|failure| {
-            let message = failure.message().unwrap_or_default();
-            let message = message.replace(&written.display().to_string(), "the download");
-            Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
-        })?;
-    keep_other_chain(file, chain)?;
-    writer.commit().map_err(failed)?;
-    let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
-    let (height, tip_hash) = (report.height.0, report.tip_hash.to_string());
-    answer(config, &Saved { file, bytes, height, tip_hash, shards, crdt_keys })
+fn save(config: &Config, file: &Path, wanted: Wanted) -> Result<Saved, Failure> {
+    let kernels = device::open(config)?;
+    download::from_any_node(config, wanted, |node| {
+        let download = node.download(file, &[])?;
+        // What is no snapshot would only be found when it is needed, and must not replace one that is.
+        let (DirAudit { report, chain, .. }, snapshot) =
+            check(config, &download.path, &kernels).map_err(|failure| {
+                let message = failure.message().unwrap_or_default();
+                let message = message.replace(&download.path.display().to_string(), "the download");
+                Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
+            })?;
+        keep_other_chain(file, chain)?;
+        let saved = Saved::of(&snapshot, file, report.height, report.tip_hash)?;
+        if !saved.missing.is_empty() && backup_folder::is_complete(file) {
+            let why = "was not replaced: it has history that no node can give now. Save to another file";
+            return Err(Failure::new(Exit::Failed, format!("{} {why}", file.display())).into());
+        }
+        download.writer.commit().map_err(|error| Failure::of_file(file, &error))?;
+        Ok(saved)
+    })
 }
 
 /// A wrong endpoint, or a cluster that was created anew, must not cost the only copy of another chain.
@@ -245,30 +263,27 @@ fn keep_other_chain(file: &Path, chain: ChainId) -> Result<(), Failure> {
 }
 
 /// Verifies every part of a file as `verify` does, and returns the audit of shard 0.
-fn check(
+fn check<'f>(
     config: &Config,
-    file: &Path,
+    file: &'f Path,
     kernels: &Kernels,
-) -> Result<(DirAudit, ShardCount, KeysCopied), Failure> {
+) -> Result<(DirAudit, SnapshotFile<'f>), Failure> {
     let _progress = Progress::spinner(&config.local(), "verifying");
     let snapshot = SnapshotFile::open(file)?;
-    let check = |shard| {
-        snapshot.check(shard, |blocks, tip| {
-            audit_snapshot_blocks(blocks, tip, VerifyDepth::Links, kernels.clone(), None, None)
-        })
-    };
+    let check = |shard| snapshot.check(shard, VerifyDepth::Links, kernels.clone(), None, None);
     snapshot.shards.iter().try_for_each(|section| check(section.shard).map(drop))?;
-    Ok((check(ROOT)?, ShardCount::of(&snapshot), snapshot.store.keys()))
+    Ok((check(ROOT)?, snapshot))
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {
     let addresses = addresses.advertised(&config.node);
     let kernels = device::open(config)?;
     let runtime = runtime(&mut Builder::new_current_thread())?;
-    let joined = backup_folder::join(file)?;
-    let snapshot = SnapshotFile::open(joined.as_ref().map_or(file, Joined::path))?;
+    let chosen = backup_folder::choose(file)?;
+    let snapshot = SnapshotFile::open(&chosen.path)?;
     let (restored, cluster) =
         runtime.block_on(restore_from(&snapshot, &config.data_dir, kernels, addresses))?;
+    Missing::in_snapshot(&snapshot)?.iter().for_each(|missing| missing.warn(config));
     let answer = RestoredNode {
         data_dir: &config.data_dir,
         node: restored.node.to_string(),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::audit::{DirAudit, audit_dir, audit_dir_with_archive, audit_snapshot_blocks};
+use tensor_chain::audit::{DirAudit, audit_dir, audit_dir_with_archive};
 use tensor_chain::log::Damage;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_shards::groups::shard_dir;
@@ -182,10 +182,8 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
             format!("--archive: there is no folder {}", archive.display()),
         ));
     }
-    let joined = dir.as_deref().map(backup_folder::join).transpose()?.flatten();
-    if let Some(file) =
-        joined.as_ref().map(backup_folder::Joined::path).or(dir.as_deref()).filter(|path| path.is_file())
-    {
+    let chosen = dir.as_deref().map(backup_folder::choose).transpose()?;
+    if let Some(file) = chosen.as_ref().map(|chosen| &chosen.path).filter(|path| path.is_file()) {
         if archive.is_some() {
             return Err(Failure::new(
                 Exit::Usage,
@@ -195,9 +193,7 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         let (kernels, trusted, checkpoint) = (device::open(config)?, trusted.as_ref(), checkpoint.as_ref());
         let snapshot = SnapshotFile::open(file)?;
         let verify_shard = |shard| {
-            let audit = snapshot.check(shard, |blocks, tip| {
-                audit_snapshot_blocks(blocks, tip, depth, kernels.clone(), trusted, checkpoint)
-            })?;
+            let audit = snapshot.check(shard, depth, kernels.clone(), trusted, checkpoint)?;
             Ok(summarize(&audit, says, trusted.is_some(), checkpoint.map_or(0, |signed| signed.head().size)))
         };
         return verify_snapshot(config, &snapshot, (&with, checkpoint.is_some()), verify_shard);

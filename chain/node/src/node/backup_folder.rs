@@ -2,27 +2,28 @@
 //!
 //! ```text
 //! <time>.snapshot        one backup: a snapshot file without its blocks and its base
-//! blocks*.log, base-*    those of shard 0, for all backups; each file is written once
+//! blocks*.log, base-*    those of shard 0, for all backups
 //! shards/N/              those of the other shards
 //! ARCHIVE                an empty file, if `prune --archive` has added to the folder
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use tensor_chain::atomic_io::{AtomicWriter, sweep_orphans, sync_dir};
+use tensor_chain::atomic_io::{AtomicWriter, atomic_write, sweep_orphans, sync_dir};
 use tensor_chain::dir::FORMAT_FILE;
 use tensor_chain::log::{HeldLog, LOG_FILE_NAME, PartialLog};
-use tensor_chain::replicated::SnapshotTip;
+use tensor_chain::replicated::{Horizon, SnapshotTip};
 use tensor_chain::{Height, LogCopy};
 use tensor_server::upstream::shard_files;
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{MAX_SHARDS, ROOT, ShardId};
-use tensor_tools::interrupt::InTheMaking;
 
 use super::crdt_files::SnapshotFile;
 use super::restore::of_snapshot;
@@ -73,16 +74,45 @@ impl<'p> BackupFolder<'p> {
         Ok(Self { dir, _lock: lock })
     }
 
-    /// Keeps [`keep`](Self::keep) from ever removing blocks here.
-    pub(crate) fn mark_as_archive(&self) -> Result<(), Failure> {
-        File::create(self.dir.join(ARCHIVE_MARK)).map(drop).map_err(|error| failed(self.dir, error))
+    /// Keeps [`keep`](Self::keep) from ever removing blocks here. Returns whether that is new.
+    pub(crate) fn mark_as_archive(&self) -> Result<bool, Failure> {
+        let mark = self.dir.join(ARCHIVE_MARK);
+        let is_new = !mark.exists();
+        atomic_write(&mark, &[]).map(|()| is_new).map_err(|error| Failure::of_file(&mark, &error))
     }
 
-    /// What it has of each shard.
-    pub(crate) fn held(&self) -> Result<Vec<HeldLog>, Failure> {
+    /// Takes that back, after a pruning that was refused.
+    pub(crate) fn unmark(&self) -> Result<(), Failure> {
+        fs::remove_file(self.dir.join(ARCHIVE_MARK)).map_err(|error| failed(self.dir, error))
+    }
+
+    fn log(&self, shard: ShardId) -> LogCopy {
+        LogCopy::at(&shard_dir(self.dir, shard))
+    }
+
+    /// What it has sound of each shard, from its highest base on.
+    pub(crate) fn held(&self) -> Vec<HeldLog> {
         let has = |shard: &ShardId| shard_dir(self.dir, *shard).join(LOG_FILE_NAME).exists();
         let count = (0..MAX_SHARDS).rfind(has).map_or(0, |last| last + 1);
-        (0..count).map(|shard| Ok(LogCopy::open(&shard_dir(self.dir, shard))?.held())).collect()
+        (0..count).map(|shard| self.log(shard)).map(|log| log.held(log.last_base())).collect()
+    }
+
+    /// The same from the bases of a download on, if one of those is lower than was assumed for it. That is so after a
+    /// restore from before a pruning, and at a node that has not pruned yet.
+    pub(crate) fn held_for(
+        &self,
+        download: &SnapshotFile<'_>,
+        assumed: &[HeldLog],
+    ) -> Result<Option<Vec<HeldLog>>, Failure> {
+        let mut held = assumed.to_vec();
+        for export in exports(download)? {
+            if let Some(held) =
+                held.get_mut(usize::from(export.shard)).filter(|held| export.base() < held.base)
+            {
+                *held = self.log(export.shard).held(export.base());
+            }
+        }
+        Ok((held != assumed).then_some(held))
     }
 
     /// The name for a backup that is taken now. It sorts after all others, whatever the clock says.
@@ -94,26 +124,77 @@ impl<'p> BackupFolder<'p> {
         backups_in(self.dir).pop().filter(|last| *last >= now).map_or(now, after)
     }
 
-    /// Verifies and takes the new blocks of a download, then writes the rest of it as a backup. Returns the tip of shard 0.
+    /// Verifies and takes the blocks of a download, reads back all that it relies on, and then writes the rest of it as
+    /// a backup. Returns the tip of shard 0.
     pub(crate) fn add(&self, download: &SnapshotFile<'_>, backup: &Path) -> Result<SnapshotTip, Failure> {
-        let exports = exports(download)?;
+        let shards = exports(download)?;
         // Shard 0 first, which tells whether it is the same cluster.
-        for export in exports.iter().rev() {
-            let copy = LogCopy::open(&shard_dir(self.dir, export.shard))?;
-            copy.extend_from((download.path, export.blocks), export.tip.marker())?;
+        for export in shards.iter().rev() {
+            let (log, end) = (self.log(export.shard), export.tip.marker());
+            log.extend_from((download.path, export.blocks), export.base(), end)?;
+            log.check(export.base(), end)?;
         }
-        let mut file = AtomicWriter::private(backup).map_err(|error| Failure::of_file(backup, &error))?;
-        repack(
-            download,
-            self.dir,
-            |export| HeldLog { base: export.base(), len: export.tip.log_len },
-            &mut file,
-        )?;
-        file.commit().map_err(|error| Failure::of_file(backup, &error))?;
-        Ok(exports[exports.len() - 1].tip)
+        let not_written = |error| Failure::of_file(backup, &error);
+        let mut file = AtomicWriter::private(backup).map_err(not_written)?;
+        self.write_without_logs(download.path, &shards, &mut file)?;
+        exports(&SnapshotFile::open(file.settle().map_err(not_written)?)?)?;
+        file.commit().map_err(not_written)?;
+        Ok(shards[shards.len() - 1].tip)
     }
 
-    /// Removes all backups but the newest, and the blocks that only those needed. Returns how many it removed.
+    /// Writes a snapshot file again, with references to this folder in the place of its logs.
+    fn write_without_logs(
+        &self,
+        file: &Path,
+        exports: &[Export],
+        out: &mut impl Write,
+    ) -> Result<(), Failure> {
+        let (mut lens, mut parts) = (Vec::new(), Vec::new());
+        for export in exports {
+            let (len, log) = self.log(export.shard).reference(export.base(), export.tip.marker())?;
+            let state = open_at(file, export.start).map_err(|error| failed(file, error))?;
+            lens.push(export.blocks - export.start + len);
+            parts.push(state.take(export.blocks - export.start).chain(log));
+        }
+        lens.pop();
+        let header = if lens.is_empty() { Vec::new() } else { shard_files::header(&lens) };
+        let written = out
+            .write_all(&header)
+            .and_then(|()| parts.iter_mut().try_for_each(|part| io::copy(part, out).map(drop)));
+        written.map_err(|error| failed(self.dir, error))
+    }
+
+    /// Reads backups back, and returns the lowest base that they need in each shard.
+    fn check(&self, backups: &[PathBuf]) -> Result<BTreeMap<ShardId, Height>, Failure> {
+        let mut sound = BTreeMap::<(ShardId, Height), u64>::new();
+        let mut check = |backup: &Path| -> Result<(), Failure> {
+            for export in exports(&SnapshotFile::open(backup)?)? {
+                let sound_len = sound.entry((export.shard, export.base())).or_default();
+                if *sound_len < export.tip.log_len {
+                    self.log(export.shard).check(export.base(), export.tip.marker())?;
+                    *sound_len = export.tip.log_len;
+                }
+            }
+            Ok(())
+        };
+        // The newest first: it has all blocks of the older ones with the same base.
+        for backup in backups.iter().rev() {
+            check(backup).map_err(|failure| {
+                let message = format!(
+                    "nothing was removed, because {} cannot be restored: {}. Save to this folder again, which \
+                     replaces damaged blocks that the cluster still has, or else delete that backup's file",
+                    backup.display(),
+                    failure.message().unwrap_or_default()
+                );
+                Failure::new(Exit::Mismatch, message)
+            })?;
+        }
+        // In descending order, so that the lowest base of a shard is the one that stays.
+        Ok(sound.into_keys().rev().collect())
+    }
+
+    /// Removes all backups but the newest, and the blocks that only those needed, once the others have been read back.
+    /// Returns how many it removed.
     pub(crate) fn keep(&self, newest: NonZeroUsize) -> Result<usize, Failure> {
         if self.dir.join(ARCHIVE_MARK).exists() {
             let why =
@@ -122,66 +203,58 @@ impl<'p> BackupFolder<'p> {
         }
         let backups = backups_in(self.dir);
         let (old, kept) = backups.split_at(backups.len().saturating_sub(newest.get()));
-        let mut bases = std::collections::BTreeMap::new();
-        for backup in kept {
-            for export in exports(&SnapshotFile::open(backup)?)? {
-                bases
-                    .entry(export.shard)
-                    .and_modify(|base| *base = export.base().min(*base))
-                    .or_insert(export.base());
-            }
+        let bases = self.check(kept)?;
+        if !kept.iter().any(|backup| is_complete(backup)) && old.iter().any(|backup| is_complete(backup)) {
+            let why = "nothing was removed, because only the older backups have the whole history. Save again once a \
+                       node has fetched it, or once it has been pruned";
+            return Err(Failure::new(Exit::Failed, why));
         }
         old.iter().try_for_each(|backup| fs::remove_file(backup).map_err(|error| failed(backup, error)))?;
         sync_dir(self.dir).map_err(|error| Failure::of_file(self.dir, &error))?;
         for (shard, base) in bases {
-            LogCopy::open(&shard_dir(self.dir, shard))?.forget_below(base)?;
+            self.log(shard).forget_below(base)?;
         }
         Ok(old.len())
     }
 }
 
-/// A backup of a folder as one whole snapshot file, which is removed with this.
-pub(crate) struct Joined {
-    path: PathBuf,
-    _file: AtomicWriter,
-    _in_the_making: InTheMaking,
-    /// A `save` would take the file for what a crash has left.
-    _folder: File,
+/// A path that is to be restored or verified. While this lives, nobody changes the folder of backups that it is in.
+pub(crate) struct Chosen {
+    pub(crate) path: PathBuf,
+    _lock: Option<File>,
 }
 
-impl Joined {
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
+/// Chooses the newest backup of a folder. Any other path stands for itself.
+pub(crate) fn choose(path: &Path) -> Result<Chosen, Failure> {
+    let dir = if path.is_dir() { Some(path.to_owned()) } else { folder_of(path) };
+    let Some(dir) = dir.filter(|dir| !dir.join(FORMAT_FILE).exists() && !backups_in(dir).is_empty()) else {
+        return Ok(Chosen { path: path.to_owned(), _lock: None });
+    };
+    let lock = File::open(&dir).and_then(|folder| folder.lock_shared().map(|()| folder));
+    let lock = lock.map_err(|error| failed(&dir, error))?;
+    Ok(Chosen { path: backups_in(path).pop().unwrap_or_else(|| path.to_owned()), _lock: Some(lock) })
 }
 
-/// Joins the newest backup of a folder, or the backup that is named, with its blocks. `None` for any other path. The file
-/// is made in the folder, or in the directory for temporary files if that is read-only.
-pub(crate) fn join(path: &Path) -> Result<Option<Joined>, Failure> {
-    let backup = if path.is_dir() && !path.join(FORMAT_FILE).exists() {
-        backups_in(path).pop()
-    } else {
-        Some(path.to_owned())
+/// The folder of a file, if that has blocks which a backup could refer to.
+pub(super) fn folder_of(file: &Path) -> Option<PathBuf> {
+    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    dir.join(LOG_FILE_NAME).exists().then(|| dir.to_owned())
+}
+
+/// The heights at or above the horizon that a snapshot file lacks, for each shard in which it is partial.
+pub(crate) fn missing_heights(file: &SnapshotFile<'_>) -> Result<Vec<(ShardId, Range<u64>)>, Failure> {
+    let missing = |export: Export| {
+        let state = open_at(file.path, if export.shard == ROOT { file.ledger_offset } else { export.start })?;
+        let horizon = Horizon::in_snapshot(BufReader::new(state))?.map_or(0, |horizon| horizon.height.0);
+        Ok((horizon < export.base().0).then_some((export.shard, horizon..export.base().0)))
     };
-    let Some(backup) =
-        backup.filter(|backup| backup.is_file() && backup.with_file_name(LOG_FILE_NAME).exists())
-    else {
-        return Ok(None);
-    };
-    let (snapshot, dir) = (SnapshotFile::open(&backup)?, backup.with_file_name("."));
-    if exports(&snapshot)?.iter().all(|export| export.partial.is_none_or(PartialLog::has_base)) {
-        return Ok(None);
-    }
-    let folder = File::open(&dir).and_then(|folder| folder.lock_shared().map(|()| folder));
-    let folder = folder.map_err(|error| failed(&dir, error))?;
-    let file = AtomicWriter::private(dir.join("joined"))
-        .or_else(|_| AtomicWriter::private(std::env::temp_dir().join("joined")));
-    let mut file = file.map_err(|error| Failure::of_file(&dir, &error))?;
-    let path = file.settle().map_err(|error| Failure::of_file(&dir, &error))?.to_owned();
-    let in_the_making = InTheMaking::new(&path);
-    repack(&snapshot, &dir, |_| HeldLog::default(), &mut file)?;
-    file.flush().map_err(|error| failed(&path, error))?;
-    Ok(Some(Joined { path, _file: file, _in_the_making: in_the_making, _folder: folder }))
+    let missing = exports(file)?.into_iter().map(missing).filter_map(Result::transpose);
+    missing.collect::<Result<_, _>>().map_err(|error| of_snapshot(file.path, error))
+}
+
+/// Whether a file is a snapshot that was saved with the whole history from its horizon on.
+pub(crate) fn is_complete(file: &Path) -> bool {
+    SnapshotFile::open(file).and_then(|file| missing_heights(&file)).is_ok_and(|missing| missing.is_empty())
 }
 
 /// The backups of a folder, oldest first.
@@ -214,33 +287,7 @@ fn exports(file: &SnapshotFile<'_>) -> Result<Vec<Export>, Failure> {
     others.chain([root]).map(export).collect::<Result<_, _>>().map_err(|error| of_snapshot(file.path, error))
 }
 
-/// Writes a snapshot file again, with the logs of a folder as far as they are not `held`.
-fn repack(
-    file: &SnapshotFile<'_>,
-    dir: &Path,
-    held: impl Fn(&Export) -> HeldLog,
-    out: &mut impl Write,
-) -> Result<(), Failure> {
-    let (mut lens, mut parts) = (Vec::new(), Vec::new());
-    for export in exports(file)? {
-        let (len, log) = LogCopy::open(&shard_dir(dir, export.shard))?.pack(
-            export.base(),
-            held(&export),
-            export.tip.log_len,
-        )?;
-        let state = open_at(file.path, export.start).map_err(|error| failed(file.path, error))?;
-        lens.push(export.blocks - export.start + len);
-        parts.push(state.take(export.blocks - export.start).chain(log));
-    }
-    lens.pop();
-    let header = if lens.is_empty() { Vec::new() } else { shard_files::header(&lens) };
-    let written = out
-        .write_all(&header)
-        .and_then(|()| parts.iter_mut().try_for_each(|part| io::copy(part, out).map(drop)));
-    written.map_err(|error| failed(dir, error))
-}
-
-fn open_at(path: &Path, position: u64) -> io::Result<File> {
+pub(super) fn open_at(path: &Path, position: u64) -> io::Result<File> {
     let mut file = File::open(path)?;
     file.seek(SeekFrom::Start(position)).map(|_| file)
 }

@@ -22,6 +22,11 @@ pub(crate) fn open(data_dir: &Path) -> Result<Store, Failure> {
     Store::open(&data_dir.join(DIR_NAME)).map_err(|error| failure(&error))
 }
 
+/// Whether a data directory has a store, sound or not.
+pub(crate) fn exists_in(data_dir: &Path) -> bool {
+    !matches!(store::export_dir(&data_dir.join(DIR_NAME)), Ok(None))
+}
+
 /// The message and exit code of a store's error.
 pub(crate) fn failure(error: &StoreError) -> Failure {
     let exit = match error {

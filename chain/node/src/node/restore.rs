@@ -1,22 +1,24 @@
 //! Creates a new cluster's first data directory, atomically, from a snapshot or an embedded chain.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::{settle_dir, sync_dir};
+use tensor_chain::atomic_io::{atomic_write, settle_dir, sync_dir};
 use tensor_chain::dir::{DataDir, FORMAT_FILE};
 use tensor_chain::replicated::SnapshotError;
-use tensor_chain::{ChainConfig, ChainId, StoreError, VerifyDepth, VerifyReport, verify_dir_with};
+use tensor_chain::{ChainConfig, ChainId, LogCopy, StoreError, VerifyDepth, VerifyReport, verify_dir_with};
 use tensor_cluster::api::Peer;
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
 use tensor_shards::groups::shard_dir;
+use tensor_shards::map::{ROOT, ShardId};
 use tensor_tools::interrupt::InTheMaking;
 
+use super::backup_folder::folder_of;
 use super::crdt_files::{self, SnapshotFile};
 use super::{cluster_id, in_shard};
 use crate::exit::{Exit, Failure};
@@ -47,9 +49,10 @@ pub(crate) async fn restore_from(
     let building = begin(dir, "restore")?;
     let chain = ChainConfig { kernels: Some(kernels), ..ChainConfig::new("tensorchain") };
     let at = |node| Peer { node, peer_address, http_address };
-    let restored = tensor_cluster::restore_at(
+    let restored = tensor_cluster::restore_backup(
         snapshot.path,
         snapshot.ledger_offset,
+        blocks_beside(snapshot.path, ROOT),
         &building.path,
         chain.clone(),
         at.clone(),
@@ -63,6 +66,11 @@ pub(crate) async fn restore_from(
     }
     snapshot.store.restore(&building.path)?;
     Ok((restored, finish(building, dir)?))
+}
+
+/// A shard's blocks in the folder of a snapshot file, if that has any.
+fn blocks_beside(snapshot: &Path, shard: ShardId) -> Option<LogCopy> {
+    folder_of(snapshot).map(|folder| LogCopy::at(&shard_dir(&folder, shard)))
 }
 
 /// Makes `me`, whose data directory is `data`, the only voter of a shard. The map follows once the node runs.
@@ -79,7 +87,8 @@ async fn restore_shard(
     let key_of = |dir: &Path| DataDir::open(dir).map(|dir| dir.identity_path()).map_err(io::Error::other);
     let key = key_of(&dir)?;
     fs::copy(key_of(data)?, &key)?;
-    tensor_cluster::restore(&export, &dir, chain, |_| me).await?;
+    tensor_cluster::restore_backup(&export, 0, blocks_beside(snapshot, section.shard), &dir, chain, |_| me)
+        .await?;
     Ok(fs::remove_file(key).and_then(|()| fs::remove_file(export))?)
 }
 
@@ -139,6 +148,9 @@ fn something_in(dir: &Path) -> io::Result<Option<OsString>> {
     names.find(|name| name.as_ref().map_or(true, |name| name != "lost+found")).transpose()
 }
 
+/// The file in which a [`Building`] lists its entries before it moves them one by one.
+const MOVING: &str = "MOVING";
+
 /// A directory in the making; gone with whatever is in it unless it is moved.
 struct Building {
     path: PathBuf,
@@ -182,10 +194,25 @@ impl Building {
                 && fs::File::open(entry.path()).is_ok_and(|lock| lock.try_lock().is_ok())
             {
                 tracing::warn!(dir = %entry.path().display(), "removing what an interrupted attempt left");
-                fs::remove_dir_all(entry.path())?;
+                Self::remove(&entry.path())?;
             }
         }
         Ok(())
+    }
+
+    /// Removes one, with the files that it had already moved into the directory around it, unless those were all.
+    fn remove(building: &Path) -> io::Result<()> {
+        let is_unfinished =
+            building.join(FORMAT_FILE).exists() && !building.with_file_name(FORMAT_FILE).exists();
+        if is_unfinished && let Ok(names) = fs::read_to_string(building.join(MOVING)) {
+            for name in names.lines().filter(|name| !name.contains('/')) {
+                if !building.join(name).exists() {
+                    fs::rename(building.with_file_name(name), building.join(name))?;
+                }
+            }
+            fs::remove_file(building.join(MOVING))?;
+        }
+        fs::remove_dir_all(building)
     }
 
     /// Puts it in its place for good.
@@ -199,6 +226,7 @@ impl Building {
             .collect::<io::Result<Vec<_>>>()?;
         // Without this file the others are no data directory: it goes last.
         names.sort_by_key(|name| name == FORMAT_FILE);
+        atomic_write(self.path.join(MOVING), names.join(OsStr::new("\n")).as_encoded_bytes())?;
         for name in names {
             if name == FORMAT_FILE {
                 sync_dir(dir).map_err(io::Error::other)?;
@@ -212,7 +240,7 @@ impl Building {
 impl Drop for Building {
     fn drop(&mut self) {
         // Not there any more where it was moved.
-        let _ = fs::remove_dir_all(&self.path);
+        let _ = Self::remove(&self.path);
     }
 }
 
@@ -221,6 +249,11 @@ impl Drop for Building {
 pub fn of_snapshot(file: &Path, error: RestoreError) -> Failure {
     let exit = match &error {
         RestoreError::Io(io) if io.kind() == ErrorKind::StorageFull => Exit::NoSpace,
+        RestoreError::Snapshot(SnapshotError::Chain(error))
+            if Failure::from(error.clone()).exit() == Exit::NoSpace =>
+        {
+            Exit::NoSpace
+        }
         RestoreError::Io(_) | RestoreError::Chain(_) => Exit::Failed,
         RestoreError::Snapshot(_)
         | RestoreError::CutShort

@@ -4,13 +4,18 @@ use std::fs::File;
 use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use tensor_chain::ChainId;
-use tensor_chain::audit::{AuditError, DirAudit, snapshot_chain};
+use tensor_chain::audit::{
+    DirAudit, SignedCheckpoint, TrustedKeys, audit_backup_blocks, audit_snapshot_blocks, snapshot_chain,
+};
 use tensor_chain::log::PartialLog;
 use tensor_chain::replicated::{SnapshotHeader, SnapshotTip};
+use tensor_chain::{ChainId, VerifyDepth};
 use tensor_cluster::RestoreError;
+use tensor_kernels::Kernels;
+use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
 
+use super::backup_folder::{folder_of, open_at};
 use super::crdt_files::SnapshotFile;
 use crate::exit::{Exit, Failure};
 use crate::node::in_shard;
@@ -28,11 +33,15 @@ impl SnapshotFile<'_> {
         snapshot_chain((self.path, blocks), tip).ok()
     }
 
-    /// Verifies a shard's state, then has `audit` verify its blocks, given their place and the tip.
+    /// Verifies a shard's state and then its blocks, as [`audit_dir`](tensor_chain::audit::audit_dir) does. Those of a
+    /// backup in a folder are read from there.
     pub(crate) fn check(
         &self,
         shard: ShardId,
-        audit: impl FnOnce((&Path, u64), SnapshotTip) -> Result<DirAudit, AuditError>,
+        depth: VerifyDepth,
+        kernels: Kernels,
+        trusted: Option<&TrustedKeys>,
+        checkpoint: Option<&SignedCheckpoint>,
     ) -> Result<DirAudit, Failure> {
         let (offset, len) = match self.shards.iter().find(|section| section.shard == shard) {
             Some(section) => (section.offset, Some(section.len)),
@@ -46,7 +55,21 @@ impl SnapshotFile<'_> {
         };
         let state = check_state(self.path, offset, len).map_err(|error| of_snapshot(self.path, error));
         let checked = state.and_then(|(blocks, tip)| {
-            audit((self.path, blocks), tip).map_err(|error| match Failure::from(error) {
+            let partial = open_at(self.path, blocks)
+                .and_then(PartialLog::read)
+                .map_err(|error| of_snapshot(self.path, error.into()))?;
+            let audit = match folder_of(self.path).zip(partial.filter(|log| !log.has_base())) {
+                Some((folder, log)) => audit_backup_blocks(
+                    (&shard_dir(&folder, shard), log.base),
+                    tip,
+                    depth,
+                    kernels,
+                    trusted,
+                    checkpoint,
+                ),
+                None => audit_snapshot_blocks((self.path, blocks), tip, depth, kernels, trusted, checkpoint),
+            };
+            audit.map_err(|error| match Failure::from(error) {
                 // As in a restore: code 20 is for a data directory.
                 damage if damage.exit() == Exit::Corruption => {
                     Failure::new(Exit::Mismatch, damage.message().unwrap_or_default())

@@ -235,14 +235,14 @@ fn a_fault_in_one_of_three_costs_no_write() {
 }
 
 /// A file system of a few megabytes that lasts as long as this, in which programs can be run.
-struct SmallDisk {
+pub struct SmallDisk {
     holder: Child,
-    mounted: PathBuf,
+    pub mounted: PathBuf,
 }
 
 impl SmallDisk {
     /// `None` where this machine does not let one be mounted.
-    fn mount(at: &Path, megabytes: u32) -> Option<Self> {
+    pub fn mount(at: &Path, megabytes: u32) -> Option<Self> {
         fs::create_dir_all(at).unwrap();
         let script =
             format!("mount -t tmpfs -o size={megabytes}m none {} && echo mounted && cat", at.display());
@@ -260,14 +260,14 @@ impl SmallDisk {
     }
 
     /// The program to start a node through so that it sees the file system.
-    fn inside(&self) -> Vec<String> {
+    pub fn inside(&self) -> Vec<String> {
         let pid = self.holder.id().to_string();
         let words = ["nsenter", "--user", "--mount", "--preserve-credentials", "--target", &pid];
         words.map(str::to_owned).into()
     }
 
     /// Takes room until so many kibibytes are left.
-    fn fill(&self, left_kib: u64) {
+    pub fn fill(&self, left_kib: u64) {
         let disk = rustix::fs::statvfs(&self.mounted).unwrap();
         let kib = (disk.f_bavail * disk.f_frsize / 1024).saturating_sub(left_kib);
         // Writes that are still in flight may take the space first.
@@ -276,7 +276,7 @@ impl SmallDisk {
         }
     }
 
-    fn make_room(&self) {
+    pub fn make_room(&self) {
         fs::remove_file(self.mounted.join("ballast")).unwrap();
     }
 }
@@ -318,7 +318,7 @@ fn pruning_cures_a_disk_that_is_over_its_limit() {
 
 #[test]
 #[ignore = "slow tier"]
-fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
+fn pruning_without_room_says_what_it_needs_and_succeeds_when_there_is() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };
     let cluster = Cluster::of_one_through(&disk.inside(), &parent.path().join("disk/node"), alone());
@@ -327,9 +327,9 @@ fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
     put("a secret");
     let tip = ["covered", "kept"].map(put)[1];
     disk.fill(400);
-    cluster.run(&["prune", "--before", &tip.to_string()]);
-    let has_said = || cluster.nodes[0].said().contains("pruning the Raft log needs 1048576 free bytes");
-    await_that("the node says what it needs", has_said);
+    let prune = ["prune", "--before", &tip.to_string()];
+    let refusal = cluster.try_run(&prune).unwrap_err();
+    assert!(refusal.contains("free bytes"), "{refusal}");
     assert_eq!(node.wait(node.client().get("key")).unwrap().value.as_deref(), Some(&b"kept"[..]));
 
     let has_secret =
@@ -337,6 +337,7 @@ fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
     let is_kept = || files_below(&disk.mounted.join("node/raft")).iter().any(has_secret);
     assert!(is_kept());
     disk.make_room();
+    cluster.run(&prune);
     await_that("the Raft log is pruned", || !is_kept());
     assert_eq!(node.wait(node.client().get("key")).unwrap().value.as_deref(), Some(&b"kept"[..]));
 }

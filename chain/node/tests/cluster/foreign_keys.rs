@@ -106,3 +106,23 @@ fn verify_names_them_on_a_node_that_holds_only_shard_0_and_says_what_a_kill_hide
         "{code:?} {said}"
     );
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn repair_revives_no_key_whose_deletion_was_pruned() {
+    let (mut cluster, key) =
+        (Cluster::initialized_with(&["--shards", "3"], 1, Setup::default()), "{alice}/key");
+    for command in [&["put", key, "own"][..], &["delete", key], &["put", "{alice}/later", "1"]] {
+        cluster.run(command);
+    }
+    cluster.run(&["prune", "--before", "3", "--shard", "2"]);
+    cluster.terminate(0);
+    write_to_shard_0(&cluster, vec![Operation::Put { key: key.to_owned(), data: b"lost".to_vec() }]);
+    cluster.start(0);
+    // It may just as well be the only copy, so it is not discarded either.
+    let repair = ["cluster", "repair-keys", "--discard", "--endpoint", &cluster.endpoint(0)];
+    let said = String::from_utf8(tensorchain(&repair).output().unwrap().stdout).unwrap();
+    assert!(said.contains("has been pruned") && cluster.try_run(&["get", key]).is_err(), "{said}");
+    cluster.run(&["delete", key]);
+    cluster.run(&repair[..3]);
+}

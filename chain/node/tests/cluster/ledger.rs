@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 
 use serde_json::json;
 use tensor_chain::audit::{Statement, TrustedKeys};
+use tensor_client::at::At;
 use tensor_client::text::Data;
 use tensor_client::wire::{
     Add, ContractQuery, DeltaQuery, NearestQuery, Refused, Rule, Scope, TrainQuery, Vector, VectorKind,
@@ -63,6 +64,18 @@ fn suite(ledger: &Ledger, is_sharded: bool) {
     vectors(ledger);
     contract(ledger);
     codebook(ledger);
+    retention(ledger, shard);
+}
+
+fn retention(ledger: &Ledger, shard: Option<u16>) {
+    let (all, tip) = (ledger.on_shard(None), ledger.height().unwrap());
+    let plan = ledger.plan_pruning(At::Height(2)).unwrap();
+    assert_eq!((plan[&shard.unwrap_or(0)].horizon, ledger.usage().unwrap().horizon), (2, 0));
+    assert_eq!(ledger.prune(At::Height(2)).unwrap(), plan);
+    assert_eq!(ledger.keys("", Some(1)).unwrap_err().refused(), Some(Refused::Pruned { horizon: 2 }));
+    assert_eq!(all.prune(At::Height(tip + 1)).unwrap_err().kind(), Kind::Invalid);
+    assert_eq!(all.prune("2999-01-01".parse().unwrap()).unwrap().len(), 1 + usize::from(shard.is_some()));
+    assert_eq!(ledger.usage().unwrap().horizon, tip);
 }
 
 fn values(ledger: &Ledger) {

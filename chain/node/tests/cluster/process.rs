@@ -106,6 +106,19 @@ impl Cluster {
         cluster
     }
 
+    /// The one node of a new cluster that is restored from a backup.
+    pub fn restored(backup: &Path, setup: Setup) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, peer, http) = (dir.path().join("0"), reserve_address(), reserve_address());
+        let restored = restore(backup, &data, (&peer, &http)).output().unwrap();
+        assert!(restored.status.success(), "{restored:?}");
+        let mut cluster = Self { nodes: Vec::new(), network: Network::new(), setup, dir };
+        let node = Node::launch(&mut cluster.command(&data, &peer, &http), &data, &cluster.log_of(0));
+        cluster.nodes.push(node.unwrap());
+        cluster.leader();
+        cluster
+    }
+
     /// Has one more node join, which does not vote yet. Returns which it is.
     pub fn join(&mut self) -> usize {
         let ticket = self.run(&["cluster", "ticket"]);
@@ -416,7 +429,7 @@ impl Drop for Node {
 }
 
 /// The same command, run by another program.
-fn through_program(command: Command, through: &[String]) -> Command {
+pub fn through_program(command: Command, through: &[String]) -> Command {
     let Some((program, args)) = through.split_first() else { return command };
     let mut outer = Command::new(program);
     outer.args(args).arg(command.get_program()).args(command.get_args());
@@ -428,6 +441,13 @@ fn through_program(command: Command, through: &[String]) -> Command {
 pub fn tensorchain(args: &[&str]) -> Command {
     let program = std::env::var_os("CLUSTER_PROGRAM");
     built(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_tensorchain").into()).as_ref(), args)
+}
+
+/// The command that restores a backup for a node with these addresses.
+pub fn restore(backup: &Path, dir: &Path, (peer, http): (&str, &str)) -> Command {
+    let mut command = tensorchain(&["snapshot", "restore", "--listen-peer", peer, "--listen-http", http]);
+    command.arg(backup).arg("--data-dir").arg(dir);
+    command
 }
 
 fn built(program: &Path, args: &[&str]) -> Command {

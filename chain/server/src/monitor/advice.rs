@@ -43,6 +43,18 @@ pub(crate) fn damaged_blocks(diagnosis: &Diagnosis) -> Option<String> {
     Some(format!("damaged blocks: bring up a member that has sound copies, or replace this node; {first}"))
 }
 
+/// Names the first heights that a node lacks, and how to give them up.
+pub(crate) fn missing_history(diagnosis: &Diagnosis) -> Option<String> {
+    let (shard, heights) = diagnosis.missing_heights.first_key_value()?;
+    Some(format!(
+        "this node is still fetching the heights {} to {} of shard {shard}, so it is no copy of them. If no \
+         member has them any more, give them up with `tensorchain prune --before {} --shard {shard}`",
+        heights.start,
+        heights.end - 1,
+        heights.end
+    ))
+}
+
 /// Names the members whose logs have reverted, and the remedy.
 pub(crate) fn reverted_members(diagnosis: &Diagnosis) -> Option<String> {
     let nodes: Vec<_> =

@@ -47,6 +47,8 @@ enum Measure {
     ShardsWithoutLeader,
     ShardsDegraded,
     VotersChanging,
+    HistoryMissing,
+    PruningStalled,
 }
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
@@ -57,7 +59,7 @@ pub const LOG_REVERTED_CHECK: &str = "log_reverted";
 pub const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 25] = [
+const MEASURES: [Measure; 27] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::Removed,
@@ -83,6 +85,8 @@ const MEASURES: [Measure; 25] = [
     Measure::Partitioned,
     Measure::ShardsDegraded,
     Measure::VotersChanging,
+    Measure::HistoryMissing,
+    Measure::PruningStalled,
 ];
 
 /// What is known of a node when it is judged.
@@ -139,6 +143,8 @@ impl Measure {
             Self::ShardsWithoutLeader => "shards_without_leader",
             Self::ShardsDegraded => "shards_degraded",
             Self::VotersChanging => "voters_changing",
+            Self::HistoryMissing => "history_missing_blocks",
+            Self::PruningStalled => "pruning_stalled",
         }
     }
 
@@ -147,7 +153,7 @@ impl Measure {
             Self::QuorumMissing => "no leader is known, or it is out of contact",
             Self::Removed => "1 if the members refuse this node because it has been removed",
             Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
-            Self::BlocksDamaged => "damaged blocks on this node that are not repaired yet",
+            Self::BlocksDamaged => "damaged blocks and bases on this node that are not repaired yet",
             Self::MembersReverted => "members that have lost log entries which they acknowledged",
             Self::RoundTrip => "longest round trip to a voter, as a fraction of what the timing allows",
             Self::ReplicationQueueDepth => "committed entries not yet applied on this node",
@@ -169,6 +175,8 @@ impl Measure {
             Self::ShardsWithoutLeader => "shards on this node that are out of contact with a leader",
             Self::ShardsDegraded => "shards led by this node whose voters are too few, silent or changing",
             Self::VotersChanging => "1 while a change of voters is half done and needs the old majority too",
+            Self::HistoryMissing => "older blocks that this node has yet to fetch",
+            Self::PruningStalled => "1 if this node cannot prune its files, or cannot follow `keep_history`",
         }
     }
 
@@ -178,6 +186,8 @@ impl Measure {
             Self::LogReverted => diagnosis.log_reverted.then(|| advice::LOG_REVERTED.to_owned()),
             Self::BlocksDamaged => advice::damaged_blocks(diagnosis),
             Self::MembersReverted => advice::reverted_members(diagnosis),
+            Self::HistoryMissing => advice::missing_history(diagnosis),
+            Self::PruningStalled => diagnosis.pruning_stalled.clone(),
             Self::RoundTrip => advice::round_trip(diagnosis),
             _ => None,
         }
@@ -207,6 +217,7 @@ impl Measure {
             Self::CertificateUsed => (crate::tls::OVERDUE, 1.0),
             // The node still serves the other shards.
             Self::ShardsWithoutLeader => (1.0, f64::INFINITY),
+            Self::HistoryMissing | Self::PruningStalled => (1.0, f64::INFINITY),
             Self::ShardsDegraded | Self::VotersChanging => (1.0, f64::INFINITY),
         };
         Bounds { warning, critical }
@@ -247,6 +258,14 @@ impl Measure {
             Self::ShardsWithoutLeader => seen.shards_without_leader.map(|count| count as f64),
             Self::ShardsDegraded => seen.shards_degraded.map(|count| count as f64),
             Self::VotersChanging => Some(f64::from(u8::from(seen.diagnosis.changing_voters))),
+            Self::HistoryMissing => Some(
+                seen.diagnosis
+                    .missing_heights
+                    .values()
+                    .map(|heights| heights.end - heights.start)
+                    .sum::<u64>() as f64,
+            ),
+            Self::PruningStalled => Some(f64::from(u8::from(seen.diagnosis.pruning_stalled.is_some()))),
             Self::KernelFaults => Some(faults(seen.fallbacks) as f64),
             Self::MembersFailed => {
                 Some(view?.members.iter().filter(|member| member.state == State::Failed).count() as f64)
@@ -397,7 +416,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 25] = [
+        let table: [(Measure, &[(f64, Band)]); 27] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
@@ -426,6 +445,8 @@ mod tests {
             (Measure::Partitioned, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::ShardsDegraded, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
             (Measure::VotersChanging, &[(0.0, Healthy), (1.0, Warning)]),
+            (Measure::HistoryMissing, &[(0.0, Healthy), (1.0, Warning), (1e9, Warning)]),
+            (Measure::PruningStalled, &[(0.0, Healthy), (1.0, Warning)]),
         ];
         for ((measure, cases), expected) in table.iter().zip(MEASURES) {
             assert_eq!(*measure, expected, "each measure has its line");

@@ -33,13 +33,20 @@ impl Service {
         self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
     }
 
-    /// The diagnosis of shard 0, with the damage and the reverted logs of all replicas on this node.
+    /// The diagnosis of shard 0, with the damage, the missing history and the reverted logs of all replicas on this
+    /// node.
     pub(crate) fn diagnosis(&self) -> Diagnosis {
         let mut diagnosis = self.upstream.diagnosis();
         let hosted = self.sharded().map(|sharding| sharding.shards.hosted()).unwrap_or_default();
-        for (_, local) in hosted.iter().filter(|(shard, _)| **shard != ROOT) {
+        for (shard, local) in hosted.iter().filter(|(shard, _)| **shard != ROOT) {
             let other = local.replica().diagnosis();
             diagnosis.damaged_blocks.extend(other.damaged_blocks);
+            diagnosis
+                .missing_heights
+                .extend(other.missing_heights.into_values().map(|heights| (*shard, heights)));
+            diagnosis.pruning_stalled = diagnosis
+                .pruning_stalled
+                .or(other.pruning_stalled.map(|why| format!("shard {shard}: {why}")));
             diagnosis.repaired_blocks += other.repaired_blocks;
             diagnosis.log_reverted |= other.log_reverted;
             diagnosis.reverted_members.extend(other.reverted_members);

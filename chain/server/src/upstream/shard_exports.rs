@@ -5,7 +5,8 @@
 //! would after a crash.
 //!
 //! A request to [`Topic::Backup`] is one byte, to start an export, or the export's id and an offset, to read a part. A start
-//! may go on with the height of a base and the length of a log, which are then left out.
+//! may go on with the height of a base and the length of a log, which are then left out, and then with the byte 1
+//! if a partial export will do.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -13,14 +14,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::Stream;
 use futures_util::future::{try_join, try_join_all};
-use futures_util::stream::try_unfold;
+use futures_util::stream::{FuturesUnordered, try_unfold};
+use futures_util::{Stream, StreamExt};
 use tensor_chain::encoding::{DecodeError, Reader};
 use tensor_chain::log::HeldLog;
+use tensor_chain::replicated::MayOmit;
 use tensor_chain::{Height, NodeId};
 use tensor_cluster::Replica;
-use tensor_cluster::api::{AdminError, Export, Peer};
+use tensor_cluster::api::{AdminError, Export, Member, Peer};
 use tensor_shards::cut::CutError;
 use tensor_shards::groups::{Call, Shards, Topic};
 use tensor_shards::map::ShardId;
@@ -55,12 +57,15 @@ pub(crate) async fn start_all(
     sharding: &Sharding,
     stale: bool,
     held: &[HeldLog],
+    allow_partial: bool,
 ) -> Result<(Export, Vec<RemoteExport>), AdminError> {
     let shards = &sharding.shards;
     let held = |shard: ShardId| held.get(usize::from(shard)).copied().unwrap_or_default();
     let start = || {
-        let others = try_join_all((1..shards.count()).map(|shard| start(shards, shard, stale, held(shard))));
-        try_join(export(shards.root().replica(), stale, held(0)), others)
+        let others = try_join_all(
+            (1..shards.count()).map(|shard| start(shards, shard, stale, held(shard), allow_partial)),
+        );
+        try_join(export(shards.root().replica(), stale, held(0), allow_partial), others)
     };
     if stale {
         return start().await;
@@ -76,13 +81,28 @@ pub(crate) async fn start_all(
     Err(failed("transactions across shards could not be paused for long enough; retry under less load"))
 }
 
-async fn export(replica: &Replica, stale: bool, held: HeldLog) -> Result<Export, AdminError> {
+/// What a partial export may leave out. With a quorum, damage is to be repaired instead, so only a stale one skips
+/// that.
+pub(crate) const fn may_omit(stale: bool, allow_partial: bool) -> MayOmit {
+    match (allow_partial, stale) {
+        (false, _) => MayOmit::Nothing,
+        (true, false) => MayOmit::Unfetched,
+        (true, true) => MayOmit::Damaged,
+    }
+}
+
+async fn export(
+    replica: &Replica,
+    stale: bool,
+    held: HeldLog,
+    allow_partial: bool,
+) -> Result<Export, AdminError> {
     if !stale {
         let index = replica.read_barrier().await.map_err(failed)?;
         // An export covers what the status shows, which can trail the barrier.
         replica.watch().until(|status| status.applied >= Some(index)).await.ok_or(AdminError::Stopped)?;
     }
-    replica.export_after(held).await
+    replica.export_after(held, may_omit(stale, allow_partial)).await
 }
 
 async fn start(
@@ -90,13 +110,41 @@ async fn start(
     shard: ShardId,
     stale: bool,
     held: HeldLog,
+    allow_partial: bool,
 ) -> Result<RemoteExport, AdminError> {
-    let mut request = vec![u8::from(stale)];
-    request.extend(
-        [held.base.0, held.len].iter().filter(|_| held.len > 0).flat_map(|number| number.to_le_bytes()),
-    );
-    let response = shards.call(shard, Topic::Backup, request.into(), START_TIMEOUT).await;
-    let response = response.map_err(failed)?;
+    let request = |is_partial: bool| {
+        let mut request = vec![u8::from(stale)];
+        // Release 0.1.1 knows only the first byte.
+        if held.len > 0 || is_partial {
+            request.extend(
+                [held.base.0, held.len].into_iter().flat_map(u64::to_le_bytes).chain([is_partial.into()]),
+            );
+        }
+        Bytes::from(request)
+    };
+    let mut response =
+        shards.call(shard, Topic::Backup, request(false), START_TIMEOUT).await.map_err(failed)?;
+    // That replica may be damaged or still fetching. One with the whole history is better than one without.
+    let members = shards.root().replica().status().members;
+    for is_partial in [false].into_iter().chain(allow_partial.then_some(true)) {
+        if response.first() != Some(&STARTED) {
+            let ask = |member: &Member| {
+                let (peer, request) = (member.peer.clone(), request(is_partial));
+                Box::pin(async move {
+                    let response =
+                        shards.call_node(&peer, shard, Topic::Backup, request, START_TIMEOUT).await;
+                    response.ok().filter(|response| response.first() == Some(&STARTED))
+                })
+            };
+            let mut others: FuturesUnordered<_> = members.iter().map(ask).collect();
+            while let Some(other) = others.next().await {
+                if let Some(started) = other {
+                    response = started;
+                    break;
+                }
+            }
+        }
+    }
     let mut reader = Reader::new(&response);
     if reader.u8() != Ok(STARTED) {
         let cause = String::from_utf8_lossy(response.get(1..).unwrap_or_default());
@@ -104,7 +152,7 @@ async fn start(
     }
     let mut decode = || Ok::<_, DecodeError>((NodeId(reader.array()?), reader.u64()?, reader.u64()?));
     let (node, id, len) = decode().map_err(failed)?;
-    let host = shards.root().replica().status().members.into_iter().find(|member| member.peer.node == node);
+    let host = members.into_iter().find(|member| member.peer.node == node);
     Ok(RemoteExport { shard, host: host.ok_or(AdminError::NodeNotFound { node })?.peer, id, len })
 }
 
@@ -151,7 +199,7 @@ impl OpenExports {
         let stale = reader.u8().ok()?;
         let held = HeldLog { base: Height(reader.u64().unwrap_or(0)), len: reader.u64().unwrap_or(0) };
         let local = shards.serving(shard)?;
-        let response = match export(local.replica(), stale != 0, held).await {
+        let response = match export(local.replica(), stale != 0, held, reader.u8() == Ok(1)).await {
             Ok(export) => {
                 // Random, so that no id from before a restart names another export.
                 let (id, len) = (getrandom::u64().ok()?, export.len);

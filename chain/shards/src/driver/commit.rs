@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use futures_util::future::FutureExt;
+use tensor_chain::Rejection;
 use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
 use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write, WriteError};
@@ -95,10 +96,21 @@ impl Driver {
         let (outcome, votes) = self.reach_decision(caller, &mut tx, &split.parts).boxed().await?;
         let finishing = tokio::spawn(self.clone().finish(tx.clone(), outcome.decision(&tx)));
         let mut outcomes = BTreeMap::new();
-        if all_receipts && outcome.is_committed() {
+        let compared_in = match &outcome {
+            Outcome::Aborted(Refusal::Rejected(Rejection::LongValueDiffers { key })) => {
+                Some(self.0.shards.shard_of(key))
+            }
+            _ => None,
+        };
+        if all_receipts && outcome.is_committed() || compared_in.is_some() {
             outcomes = finishing.await.unwrap_or_default();
         }
         if let Outcome::Aborted(refusal) = outcome {
+            // Only the key's own shard has the values of a failed compare-and-swap.
+            let refusal = match compared_in.and_then(|shard| outcomes.remove(&shard)) {
+                Some(Outcome::Aborted(own @ Refusal::Rejected(Rejection::ValueDiffers { .. }))) => own,
+                _ => refusal,
+            };
             return Err(votes.err().filter(is_disk_full).unwrap_or_else(|| refused(refusal)));
         }
         outcomes.insert(tx.decider(), outcome);

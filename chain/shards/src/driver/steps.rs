@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, join_all};
+use tensor_chain::Rejection;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::two_phase::{Decision, Outcome, Step, StepOutcome, Tx};
+use tensor_chain::verdict::Refusal;
 use tensor_cluster::api::{Role, SubmitError};
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep};
@@ -52,7 +54,7 @@ impl Driver {
                 self.ask(tx.decider(), &request, STEP_TIMEOUT).await.ok().flatten()
             }
             Decision::Abort(_) => {
-                let step = Step::Decide { tx: tx.clone(), decision };
+                let step = Step::Decide { tx: tx.clone(), decision: without_values(decision) };
                 self.propose(tx.decider(), Caller::Trusted, &step).await.ok()
             }
         };
@@ -72,7 +74,14 @@ impl Driver {
     }
 
     pub(super) async fn finish_in(&self, shard: ShardId, tx: &Tx, decision: Decision) -> Option<Outcome> {
-        match self.propose(shard, Caller::Trusted, &Step::Finish { tx: tx.clone(), decision }).await {
+        match self
+            .propose(
+                shard,
+                Caller::Trusted,
+                &Step::Finish { tx: tx.clone(), decision: without_values(decision) },
+            )
+            .await
+        {
             Ok(StepOutcome::Ended(outcome)) => return Some(outcome),
             Ok(other) => {
                 tracing::error!(tx = %tx.id, shard, error = %unexpected(other), "cannot finish a transaction")
@@ -97,6 +106,16 @@ impl Driver {
 
     fn has_stopped(&self) -> bool {
         self.0.shards.root().replica().status().role == Role::Stopped
+    }
+}
+
+/// A value must stay in its own shard, or pruning that shard would not erase it.
+fn without_values(decision: Decision) -> Decision {
+    match decision {
+        Decision::Abort(Refusal::Rejected(Rejection::ValueDiffers { key, .. })) => {
+            Decision::Abort(Rejection::LongValueDiffers { key }.into())
+        }
+        other => other,
     }
 }
 

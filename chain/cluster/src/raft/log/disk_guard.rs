@@ -1,8 +1,11 @@
 //! Refuses writes before the disk is full, because running out of space in the log stops the node. Reads
 //! continue, and writes resume when space is freed.
+//!
+//! The limit applies to the writes that a node accepts. What other members send may go beyond it, up to a reserve that
+//! lets the node run, restart and prune.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -15,12 +18,28 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// How far below the limit a warning is worth its while, in percent of the disk.
 const MARGIN_PERCENT: u8 = 15;
 
+/// The reserve is half of the space above the limit, or of this percentage of the disk if that is less.
+const RESERVE_FROM_PERCENT: u8 = 5;
+/// While there is ample room, fewer bytes are taken without asking the disk.
+const UNCHECKED_BYTES: u64 = 64 << 10;
+
 /// How full the disk of a data directory is, and from when on that is too full.
 #[derive(Debug)]
 pub(in crate::raft) struct DiskGuard {
     dir: PathBuf,
     limit_percent: u8,
     used_percent: AtomicU8,
+    /// Whether the reserve has been logged since the disk was last below its limit.
+    has_warned: AtomicBool,
+}
+
+/// What data from another member is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::raft) enum Purpose {
+    /// It adds to the history, and must leave the whole reserve.
+    Growth,
+    /// It replaces the history, and may use three quarters of the reserve.
+    Pruning,
 }
 
 /// Free disk space, relative to the limit at which writes are refused.
@@ -35,7 +54,8 @@ pub(in crate::raft) enum DiskHeadroom {
 impl DiskGuard {
     pub(in crate::raft) fn new(config: &ReplicaConfig) -> Self {
         let (dir, limit_percent) = (config.dir.clone(), config.disk_limit_percent);
-        let guard = Self { dir, limit_percent, used_percent: AtomicU8::new(0) };
+        let guard =
+            Self { dir, limit_percent, used_percent: AtomicU8::new(0), has_warned: AtomicBool::new(false) };
         guard.sample();
         guard
     }
@@ -50,6 +70,27 @@ impl DiskGuard {
                 Err(SubmitError::DiskFull { used_percent, limit_percent: self.limit_percent })
             }
         }
+    }
+
+    /// Whether so many bytes from another member leave the reserve free.
+    pub(in crate::raft) fn admits(&self, bytes: u64, purpose: Purpose) -> bool {
+        if bytes < UNCHECKED_BYTES && self.room() == DiskHeadroom::Ample {
+            return true;
+        }
+        let Ok(disk) = rustix::fs::statvfs(&self.dir) else { return true };
+        let percent = 100_u8.saturating_sub(self.limit_percent).min(RESERVE_FROM_PERCENT);
+        let usable = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_add(disk.f_bavail);
+        let reserve = usable.saturating_mul(disk.f_frsize) / 200 * u64::from(percent);
+        let kept = if purpose == Purpose::Pruning { reserve / 4 } else { reserve };
+        // Some file systems report no size at all.
+        let admits = usable == 0 || disk.f_bavail.saturating_mul(disk.f_frsize) >= kept.saturating_add(bytes);
+        if !admits && !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::error!(
+                dir = %self.dir.display(), used_percent = self.sample(), bytes, reserve,
+                "DISK FULL: this node keeps its reserve and falls behind; prune the cluster or free some space"
+            );
+        }
+        admits
     }
 
     /// Looks at the disk again and again, and says when it becomes another matter.
@@ -69,6 +110,7 @@ impl DiskGuard {
                         %dir, used_percent, limit_percent, "DISK FULL: writes are refused until space is freed"
                     ),
                 }
+                self.has_warned.fetch_and(room == DiskHeadroom::None, Ordering::Relaxed);
                 before = room;
             }
             tokio::time::sleep(SAMPLE_INTERVAL).await;

@@ -334,6 +334,17 @@ impl Hold {
         None
     }
 
+    /// Checks that [`end_file`](Self::end_file) would not run out of space.
+    pub(in crate::raft) fn check_room_to_end_file(&self) -> io::Result<()> {
+        let Some(log) = self.log.upgrade() else { return Ok(()) };
+        let dir = log.lock().unwrap_or_else(PoisonError::into_inner).config().wal.dir.clone();
+        if rustix::fs::statvfs(&dir).is_ok_and(|disk| disk.f_bavail * disk.f_frsize < ROOM_TO_END_A_FILE) {
+            let needed = format!("{dir}: pruning the Raft log needs {ROOM_TO_END_A_FILE} free bytes");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, needed));
+        }
+        Ok(())
+    }
+
     /// Ends the newest file, so that purging up to the returned index removes every entry from the disk. The library ends
     /// a file only when it is full, so it is filled with the smallest record that changes nothing: the commit index again.
     pub(in crate::raft) fn end_file(&self) -> io::Result<Option<u64>> {
@@ -341,11 +352,7 @@ impl Hold {
         const AT_ONCE: usize = 128;
         let Some(log) = self.log.upgrade() else { return Ok(None) };
         let lock = || log.lock().unwrap_or_else(PoisonError::into_inner);
-        let dir = lock().config().wal.dir.clone();
-        if rustix::fs::statvfs(&dir).is_ok_and(|disk| disk.f_bavail * disk.f_frsize < ROOM_TO_END_A_FILE) {
-            let needed = format!("{dir}: pruning the Raft log needs {ROOM_TO_END_A_FILE} free bytes");
-            return Err(io::Error::new(io::ErrorKind::StorageFull, needed));
-        }
+        self.check_room_to_end_file()?;
         let file = lock().stat().open_chunk.chunk_id;
         loop {
             let mut log = lock();

@@ -10,7 +10,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError,
 use openraft::raft::Precondition;
 use tensor_chain::NodeId;
 use tensor_chain::log::HeldLog;
-use tensor_chain::replicated::BASES;
+use tensor_chain::replicated::{BASES, MayOmit};
 use tokio::time::Instant;
 
 use crate::api::{AdminError, Export, Member, Peer, Role, SubmitError};
@@ -310,15 +310,15 @@ impl Replica {
     /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more than a
     /// minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
-        self.export_after(HeldLog::default()).await
+        self.export_after(HeldLog::default(), MayOmit::Nothing).await
     }
 
-    /// Like [`export`](Self::export), without what a backup holds already.
+    /// Like [`export`](Self::export), without what a backup holds already, and if need be without what it may omit.
     ///
     /// # Errors
     /// As [`export`](Self::export).
     #[doc(hidden)]
-    pub async fn export_after(&self, held: HeldLog) -> Result<Export, AdminError> {
+    pub async fn export_after(&self, held: HeldLog, may_omit: MayOmit) -> Result<Export, AdminError> {
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
         let nothing = || failed("the chain has no genesis block yet".to_owned());
         let wanted = self.status().applied.ok_or_else(nothing)?;
@@ -337,7 +337,7 @@ impl Replica {
             }
         }
         let (snapshots, chain) = (Arc::clone(self.snapshots()), Arc::clone(&self.inner.chain));
-        let export = tokio::task::spawn_blocking(move || snapshots.export(&chain, held)).await;
+        let export = tokio::task::spawn_blocking(move || snapshots.export(&chain, held, may_omit)).await;
         match export.map_err(|error| failed(error.to_string()))? {
             Ok(export) => export.ok_or_else(nothing),
             Err(error) => Err(failed(error.to_string())),

@@ -11,10 +11,12 @@ use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
+use tokio::time::sleep;
 use tracing::Instrument;
 
 use crate::link::PeerService;
 use crate::raft::counters::Counters;
+use crate::raft::log::disk_guard::{DiskGuard, Purpose};
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::joining::Joining;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
@@ -22,10 +24,14 @@ use crate::raft::rpc::reversion::LostEntry;
 use crate::raft::rpc::validation::is_snapshot;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
+use crate::raft::snapshot::files::Part;
 use crate::raft::state_machine::{StateMachine, describe};
 use crate::raft::tasks::checkpoints::append;
 use crate::raft::tasks::health_monitor::HealthMonitor;
-use crate::raft::types::{LogId, RaftNode, TypeConfig, Vote};
+use crate::raft::types::{Entry, LogId, Payload, RaftNode, TypeConfig, Vote};
+
+/// How long a request waits before it is refused for lack of space. The leader would send it again at once.
+const FULL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Answers by asking the consensus library.
 #[derive(Clone)]
@@ -63,7 +69,38 @@ fn question(raft: &Raft<TypeConfig, StateMachine>, from: NodeId, frame: &[u8]) -
     sound.then_some(request)
 }
 
+/// Whether the disk has room for entries that came in a frame of this length. Those without writes always get in, so
+/// that a full node still takes part in a pruning and in a change of members.
+fn has_room_for(disk: &DiskGuard, entries: &[Entry], frame_len: usize) -> bool {
+    let writes = |entry: &LogEntry| {
+        matches!(entry, LogEntry::Chain(ReplicatedEntry::Batch(_)) | LogEntry::TwoPhase(_))
+    };
+    let has_writes = |entry: &Entry| match &entry.payload {
+        Payload::Normal(command) => command.unapplied().is_none_or(|entry| writes(&entry)),
+        _ => false,
+    };
+    // A write goes to the Raft log and to the block log.
+    !entries.iter().any(has_writes) || disk.admits(2 * frame_len as u64, Purpose::Growth)
+}
+
 impl Service {
+    /// Whether the disk has room for what a request brings in a frame of this length.
+    fn has_room_for(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
+        let disk = &self.monitor.disk;
+        match request {
+            Request::Append(request) => has_room_for(disk, &request.entries, frame_len),
+            Request::Chunk { part: Part::Blocks, .. } => {
+                let (received, has_base) = self.snapshots.receiving.blocks_from(from);
+                disk.admits(
+                    received + 2 * frame_len as u64,
+                    if has_base { Purpose::Pruning } else { Purpose::Growth },
+                )
+            }
+            Request::Chunk { .. } => disk.admits(frame_len as u64, Purpose::Pruning),
+            _ => true,
+        }
+    }
+
     /// The answer; `None` where the question makes no sense or this node has stopped.
     async fn answer(&self, from: NodeId, request: Request) -> Option<Response> {
         match request {
@@ -176,7 +213,11 @@ impl PeerService for Service {
     fn call(&self, from: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
         let service = self.clone();
         Box::pin(async move {
-            let request = question(&service.raft, from, &request)?;
+            let (frame_len, request) = (request.len(), question(&service.raft, from, &request)?);
+            if !service.has_room_for(from, &request, frame_len) {
+                sleep(FULL_PAUSE).await;
+                return None;
+            }
             let span = tracing::debug_span!("answer", %from, request = request.name());
             let answer = service.answer(from, request).instrument(span).await?;
             encode(&answer).ok()
@@ -190,7 +231,8 @@ impl PeerService for Service {
         let span = tracing::debug_span!("follow", %from);
         let has_entries = Arc::new(AtomicBool::new(false));
         let saw_entries = Arc::clone(&has_entries);
-        let joining = self.joining.clone();
+        let mut has_room = true;
+        let (joining, disk) = (self.joining.clone(), Arc::clone(&self.monitor.disk));
         let appends = requests
             .map(move |frame| match span.in_scope(|| question(&raft, from, &frame)) {
                 Some(Request::Append(request)) if speaks_for_itself(from, &request.vote) => {
@@ -199,12 +241,15 @@ impl PeerService for Service {
                     }
                     joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
                     saw_entries.fetch_or(!request.entries.is_empty(), Ordering::SeqCst);
-                    Some(request)
+                    // Once one is dropped, so are the rest, until the leader times out and starts again. If the stream
+                    // ended instead, the leader would keep the entries in flight and could never purge its log.
+                    has_room = has_room && has_room_for(&disk, &request.entries, frame.len());
+                    Some(has_room.then_some(request))
                 }
                 _ => None,
             })
             .take_while(|request| std::future::ready(request.is_some()))
-            .filter_map(std::future::ready);
+            .filter_map(|request| std::future::ready(request.flatten()));
         let answers = self.raft.stream_append(appends.boxed());
         let (raft, lost) = (self.raft.clone(), Arc::clone(&self.lost));
         answers

@@ -17,7 +17,7 @@ use tensor_chain::log::PartialLog;
 use tensor_chain::replicated::{
     ControlEntry, LogPosition, NODE_VERSION, ReplicatedChain, SnapshotError, SnapshotHeader,
 };
-use tensor_chain::{ChainConfig, ChainError, Height, NodeId, TensorStore};
+use tensor_chain::{ChainConfig, ChainError, Height, LogCopy, NodeId, TensorStore};
 
 use crate::api::Peer;
 use crate::raft::error::FirstFailure;
@@ -134,8 +134,24 @@ pub async fn restore_at(
     chain: ChainConfig,
     at: impl FnOnce(NodeId) -> Peer + Send + 'static,
 ) -> Result<Restored, RestoreError> {
+    restore_backup(file, offset, None, dir, chain, at).await
+}
+
+/// Like [`restore_at`]. If the export is one backup of a folder, its blocks come from `folder`.
+///
+/// # Errors
+/// As [`restore`].
+#[doc(hidden)]
+pub async fn restore_backup(
+    file: &Path,
+    offset: u64,
+    folder: Option<LogCopy>,
+    dir: &Path,
+    chain: ChainConfig,
+    at: impl FnOnce(NodeId) -> Peer + Send + 'static,
+) -> Result<Restored, RestoreError> {
     let (from, into) = (file.to_owned(), dir.to_owned());
-    create(dir, move || rebuild(&from, offset, &into, chain, at)).await
+    create(dir, move || rebuild(&from, offset, folder, &into, chain, at)).await
 }
 
 /// Copies the embedded chain in `source` into an empty directory, as the only voter of a new cluster that continues
@@ -180,6 +196,7 @@ fn open(dir: &Path, config: ChainConfig) -> Result<ReplicatedChain, ChainError> 
 fn rebuild(
     file: &Path,
     offset: u64,
+    folder: Option<LogCopy>,
     dir: &Path,
     chain: ChainConfig,
     at: impl FnOnce(NodeId) -> Peer,
@@ -192,10 +209,17 @@ fn rebuild(
     fs::create_dir(&received)?;
     let mut input = read_from(file, offset)?;
     SnapshotHeader::check(&mut input)?;
-    PartialLog::unpack(input, &received)?;
+    let partial = PartialLog::read(read_from(file, input.stream_position()?)?)?;
+    match folder.zip(partial.filter(|log| !log.has_base())) {
+        Some((folder, log)) => {
+            folder.unpack(log.base, tip.marker(), &received).map_err(SnapshotError::Chain)?
+        }
+        None => PartialLog::unpack(input, &received)?,
+    }
     chain.check_base_in(&received)?;
     chain.install_snapshot(read_from(file, offset)?, Some(&received))?;
     fs::remove_dir_all(&received)?;
+    chain.adopt_base()?;
     found_cluster(&chain, dir, position, tip.height, at)
 }
 

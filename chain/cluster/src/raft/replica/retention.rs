@@ -14,6 +14,8 @@ use crate::raft::runtime::blocking::blocking;
 
 /// A period is kept to within this fraction, because each pruning rewrites the live data.
 const SLACK_ONE_IN: u64 = 8;
+/// Blocks that are dated no further ahead than this are not reported.
+const TOLERATED_SKEW_MS: u64 = 60_000;
 
 /// Why a cluster was not pruned.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -33,20 +35,29 @@ pub enum PruneError {
         "pruning needs cluster version {BASES}: upgrade and start every member, or remove those that are gone"
     )]
     ClusterTooOld,
+    /// A voter has too little free space to finish. The text names a horizon that would fit, if one was found.
+    #[error("nothing was pruned: {0}")]
+    NoRoom(String),
 }
 
 impl Replica {
     /// Says what [`prune`](Self::prune) would give up, and free on this node.
     ///
     /// # Errors
-    /// The height is above the tip, or this node cannot read it.
+    /// The height is above the tip, this node cannot read it, or a voter has no room.
     pub async fn plan_pruning(&self, before: Height) -> Result<Pruning, PruneError> {
         let chain = self.chain();
-        Ok(blocking(move || chain.plan_pruning(before)).await.map_err(|_| SubmitError::Stopped)??)
+        let pruning =
+            blocking(move || chain.plan_pruning(before)).await.map_err(|_| SubmitError::Stopped)??;
+        if pruning.blocks > 0 {
+            self.check_voters_room(&pruning).await?;
+        }
+        Ok(pruning)
     }
 
     /// Gives up the history below a height, as [`TensorChain::prune`](tensor_chain::TensorChain::prune) does. Only the
-    /// leader can, and a full disk does not refuse it. A quorum of the voters first signs the state at that height, which
+    /// leader can, even on a disk that is over its limit, if each voter that responds has the room to finish.
+    /// A quorum of the voters first signs the state at that height, which
     /// takes as long as reading it. On `Ok` the horizon is committed; each node then removes its files in the background.
     ///
     /// # Errors
@@ -77,6 +88,7 @@ impl Replica {
             return self.plan_pruning(before).await;
         };
         horizon.signed = others.add_to(horizon.signed).map_err(PruneError::NotSigned)?;
+        self.check_voters_room(&pruning).await?;
         match propose_entry(self.raft(), ControlEntry::Prune(horizon).into(), self.write_timeout())
             .await?
             .control
@@ -86,27 +98,64 @@ impl Replica {
         }
     }
 
-    /// Prunes what is older than `period`, once the oldest replaced value is an eighth older than that. Returns `None`
-    /// until then, and on a node that does not lead.
+    async fn check_voters_room(&self, pruning: &Pruning) -> Result<(), PruneError> {
+        let checked = self.inner.history.check_room(pruning.horizon, pruning.base_bytes, self.peer_timeout());
+        checked.await.map_err(PruneError::NoRoom)
+    }
+
+    /// Prunes what is older than `period` by the clocks of a quorum, once the oldest replaced value is an eighth older
+    /// than that. Returns `None` until then, and on a node that does not lead. [`diagnosis`](Self::diagnosis) says what
+    /// holds it up.
     ///
     /// # Errors
     /// As [`prune`](Self::prune).
     pub async fn keep_history(&self, period: Duration) -> Result<Option<Pruning>, PruneError> {
-        let (chain, period) = (self.chain(), u64::try_from(period.as_millis()).unwrap_or(u64::MAX));
+        let (stall, period) =
+            (&self.counters().period_stall, u64::try_from(period.as_millis()).unwrap_or(u64::MAX));
         if !self.leads() || !self.inner.chain.has_begun() {
+            stall.set(None);
             return Ok(None);
         }
-        let kept_from = self.inner.config.chain.clock.now_ms().saturating_sub(period);
+        let agreed = self.inner.history.quorum_time(self.peer_timeout()).await;
+        let now_ms = agreed.unwrap_or_else(|| self.inner.config.chain.clock.now_ms());
+        let pruned = match self.due_horizon(now_ms, period).await {
+            Ok(Some(before)) if agreed.is_some() => self.prune(before).await.map(Some),
+            Ok(Some(_)) => Err(PruneError::NotSigned(
+                "too few voters have confirmed the history's age; start or upgrade the others".to_owned(),
+            )),
+            not_due => not_due.map(|_| None),
+        };
+        let ahead_ms = self.chain().tip().timestamp_ms.saturating_sub(now_ms);
+        match &pruned {
+            // A change of leader or a lost quorum, which other checks report.
+            Err(PruneError::Submit(_)) => {}
+            Err(error) => drop(stall.set(Some(error.to_string()))),
+            // A pruning takes its time, so the tip may well be later than `now_ms`.
+            Ok(None) if ahead_ms > (period / SLACK_ONE_IN).max(TOLERATED_SKEW_MS) => {
+                let reason = format!(
+                    "a wrong clock has dated the latest blocks {} s in the future, so `keep_history` keeps them \
+                     that much longer; set the clock, and prune by height until then",
+                    ahead_ms / 1_000
+                );
+                if stall.set(Some(reason.clone())).is_none() {
+                    tracing::warn!("{reason}");
+                }
+            }
+            Ok(_) => drop(stall.set(None)),
+        }
+        pruned
+    }
+
+    /// The horizon that keeps a period before `now_ms`, if it is time to prune.
+    async fn due_horizon(&self, now_ms: u64, period_ms: u64) -> Result<Option<Height>, PruneError> {
+        let (chain, kept_from) = (self.chain(), now_ms.saturating_sub(period_ms));
         let due = move || {
             let oldest = chain.get_block(Height(chain.horizon().0 + 1))?;
             let is_due = oldest.is_some_and(|oldest| {
-                oldest.header.timestamp_ms < kept_from.saturating_sub(period / SLACK_ONE_IN)
+                oldest.header.timestamp_ms < kept_from.saturating_sub(period_ms / SLACK_ONE_IN)
             });
             if is_due { chain.height_at_time(kept_from) } else { Ok(None) }
         };
-        match blocking(due).await.map_err(|_| SubmitError::Stopped)?? {
-            Some(before) => self.prune(before).await.map(Some),
-            None => Ok(None),
-        }
+        Ok(blocking(due).await.map_err(|_| SubmitError::Stopped)??)
     }
 }

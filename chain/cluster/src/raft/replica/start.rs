@@ -35,7 +35,7 @@ use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::replica::{start_repair, truncation};
 use crate::raft::rpc::network::Network;
 use crate::raft::rpc::outgoing_base::OutgoingBase;
-use crate::raft::rpc::retention::History;
+use crate::raft::rpc::retention::{History, Sources};
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
@@ -96,11 +96,35 @@ impl Replica {
         link: Arc<dyn PeerLink>,
         sibling: Option<Sibling>,
     ) -> Result<Self, ReplicaError> {
+        let counters = Arc::<Counters>::default();
+        let attempt =
+            || Self::open_sound(config.clone(), Arc::clone(&link), sibling.clone(), Arc::clone(&counters));
+        match attempt().await {
+            Err(error) if start_repair::is_repairable(&error) => {
+                tracing::error!(%error, "the block log is damaged");
+                let known_id = sibling.as_ref().map(|sibling| sibling.identity.node_id());
+                let me = known_id.or_else(|| start_repair::node_in(&config.dir));
+                if let Err(cause) = start_repair::repair(&config.dir, me, &link, &counters).await {
+                    tracing::error!(cause, "cannot repair a damaged block");
+                    return Err(error);
+                }
+                attempt().await
+            }
+            opened => opened,
+        }
+    }
+
+    /// Fails at any damage that opening the files or replaying the Raft log meets.
+    async fn open_sound(
+        config: ReplicaConfig,
+        link: Arc<dyn PeerLink>,
+        sibling: Option<Sibling>,
+        counters: Arc<Counters>,
+    ) -> Result<Self, ReplicaError> {
         let mut raft_config = config.raft().map_err(ReplicaError::Config)?;
         let session_offset = session_offset(&config)?;
-        let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
+        let failure = FirstFailure::default();
         let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
-        let known_id = sibling.as_ref().map(|sibling| sibling.identity.node_id());
         let open = move || -> Result<_, ReplicaError> {
             let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
             let is_sibling = sibling.is_some();
@@ -133,25 +157,18 @@ impl Replica {
             ))
         };
         let lost = |error: JoinError| ReplicaError::Raft(error.to_string());
-        let (node, chain, snapshots, log, genesis, joining) =
-            match blocking(open.clone()).await.map_err(lost)? {
-                Err(error) if start_repair::is_repairable(&error) => {
-                    tracing::error!(%error, "the block log is damaged");
-                    let me = known_id.or_else(|| start_repair::node_in(&config.dir));
-                    if let Err(cause) = start_repair::repair(&config.dir, me, &link, &counters).await {
-                        tracing::error!(cause, "cannot repair a damaged block");
-                        return Err(error);
-                    }
-                    blocking(open).await.map_err(lost)??
-                }
-                opened => opened?,
-            };
+        let (node, chain, snapshots, log, genesis, joining) = blocking(open).await.map_err(lost)??;
         Arc::make_mut(&mut raft_config).enable_elect = joining.is_none();
         let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
         let reverted = Arc::<RevertedFollowers>::default();
-        let history = Arc::new(History::new(node, &chain, &link));
+        let sources = Sources {
+            chain: Arc::downgrade(&chain),
+            log: hold.clone(),
+            clock: Arc::downgrade(&config.chain.clock),
+        };
+        let history = Arc::new(History::new(node, sources, &link));
         let base = Arc::new(OutgoingBase::new(snapshots.dir(), Arc::clone(&history)));
         let network = Network {
             base: Arc::clone(&base),
@@ -233,6 +250,9 @@ impl Replica {
             base,
             snapshots: Arc::clone(&snapshots),
             log: hold.clone(),
+            disk: Arc::clone(&disk),
+            counters: Arc::clone(&counters),
+            purged_for: None,
             every: config.look_every,
         };
         tasks.spawn(stop_on_panic("retention", retention.run(), raft.clone()));

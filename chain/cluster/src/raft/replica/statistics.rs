@@ -20,10 +20,14 @@ impl Replica {
     pub fn diagnosis(&self) -> Diagnosis {
         let inner = &self.inner;
         let changing_voters = self.is_joint();
+        let (shard, missing) =
+            (inner.chain.shard().map_or(0, |shard| shard.number), inner.chain.missing_heights());
         Diagnosis {
             timing: inner.config.timing,
             changing_voters,
-            damaged_blocks: inner.chain.damaged_records().into_values().collect(),
+            damaged_blocks: inner.chain.damage(),
+            missing_heights: (!missing.is_empty()).then_some((shard, missing)).into_iter().collect(),
+            pruning_stalled: inner.counters.files_stall.get().or_else(|| inner.counters.period_stall.get()),
             repaired_blocks: inner.counters.repaired_blocks.load(Ordering::Relaxed),
             round_trips: inner.round_trips.current(),
             log_reverted: inner.lost.exists(),

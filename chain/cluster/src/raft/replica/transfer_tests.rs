@@ -14,11 +14,12 @@ use tensor_chain::{ChainConfig, Changeset, NodeId, Operation, TensorStore};
 
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
+use crate::raft::log::store::LogStore;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::network::Network;
 use crate::raft::rpc::outgoing_base::OutgoingBase;
-use crate::raft::rpc::retention::History;
+use crate::raft::rpc::retention::{History, Sources};
 use crate::raft::snapshot::Snapshots;
 use crate::raft::snapshot::files::Part;
 use crate::raft::snapshot::receiver::Held;
@@ -110,8 +111,14 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let target = RaftNode([2; 32]);
     let confirmations = Arc::new(Confirmations::new(peer_timeout));
     let peer_link: Arc<dyn PeerLink> = Arc::<Breaking>::clone(&link);
+    let log = LogStore::open(&dir.path().join("raft"), Arc::default(), Default::default()).unwrap();
+    let sources = Sources {
+        chain: Arc::downgrade(&sender),
+        log: log.hold(),
+        clock: std::sync::Weak::<tensor_chain::SystemClock>::new(),
+    };
     let mut network = Network {
-        base: Arc::new(OutgoingBase::new(dir.path(), Arc::new(History::new(SENDER, &sender, &peer_link)))),
+        base: Arc::new(OutgoingBase::new(dir.path(), Arc::new(History::new(SENDER, sources, &peer_link)))),
         link: peer_link,
         node,
         chain: Arc::downgrade(&sender),

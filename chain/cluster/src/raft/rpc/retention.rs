@@ -1,4 +1,5 @@
-//! Requests to [`ServiceId::History`]: signatures of a base, and the older history for a node that started from one.
+//! Requests to [`ServiceId::History`]: the voters' clocks, room and signatures for a pruning, and the history that a
+//! node lacks.
 //!
 //! A node that cannot give what is asked refuses, like a release without this service.
 
@@ -14,12 +15,13 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::SignedDigest;
 use tensor_chain::replicated::{Backfill, ReplicatedChain};
-use tensor_chain::{Height, NodeId};
+use tensor_chain::{Clock, Height, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::Peer;
 use crate::link::{Channel, PeerLink, PeerService};
 use crate::multiplexer::{ServiceId, ServiceLink};
+use crate::raft::log::store::Hold;
 use crate::raft::rpc::messages::{decode, encode};
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::files::CHUNK_BYTES;
@@ -43,12 +45,24 @@ enum Question {
     Base { height: u64, position: u64 },
     /// The first whole frames between two offsets.
     Blocks { from: u64, to: u64 },
+    /// The node's wall clock, in milliseconds since 1970-01-01 UTC.
+    Clock,
+    /// Why the node has no room to prune to a height; empty if it has.
+    Room { height: u64, base_bytes: u64 },
 }
 
-/// One node's side of both asking and answering. It does not keep the directory in use.
+/// What a node answers from. It does not keep the directory in use.
+#[derive(Clone)]
+pub(in crate::raft) struct Sources {
+    pub(in crate::raft) chain: Weak<ReplicatedChain>,
+    pub(in crate::raft) log: Hold,
+    pub(in crate::raft) clock: Weak<dyn Clock>,
+}
+
+/// One node's side of both asking and answering.
 pub(in crate::raft) struct History {
     node: NodeId,
-    chain: Weak<ReplicatedChain>,
+    sources: Sources,
     link: ServiceLink,
     /// Set once Raft has started.
     pub(in crate::raft) metrics: OnceLock<openraft::alias::WatchReceiverOf<TypeConfig, Metrics>>,
@@ -61,10 +75,6 @@ pub(in crate::raft) struct Cosignatures {
 }
 
 impl Cosignatures {
-    fn is_quorum(&self, signers: &BTreeSet<NodeId>) -> bool {
-        self.voters.iter().all(|voters| 2 * voters.intersection(signers).count() > voters.len())
-    }
-
     /// Adds those of the same digest to this node's signature.
     ///
     /// # Errors
@@ -79,7 +89,7 @@ impl Cosignatures {
         }
         let (signers, voters) =
             (own.signers().into_iter().collect(), self.voters.first().map_or(0, BTreeSet::len));
-        match self.is_quorum(&signers) {
+        match is_quorum(&self.voters, &signers) {
             true => Ok(own),
             false => Err(format!("only {} of {voters} voters have signed the same base", signers.len())),
         }
@@ -87,9 +97,9 @@ impl Cosignatures {
 }
 
 impl History {
-    pub(in crate::raft) fn new(node: NodeId, chain: &Arc<ReplicatedChain>, link: &Arc<dyn PeerLink>) -> Self {
+    pub(in crate::raft) fn new(node: NodeId, sources: Sources, link: &Arc<dyn PeerLink>) -> Self {
         let link = ServiceLink { id: ServiceId::History, link: Arc::clone(link) };
-        Self { node, chain: Arc::downgrade(chain), link, metrics: OnceLock::new() }
+        Self { node, sources, link, metrics: OnceLock::new() }
     }
 
     /// All members, and the voters: two sets of them while they change.
@@ -104,9 +114,32 @@ impl History {
 
     async fn ask(&self, member: &Peer, channel: Channel, question: Question) -> Option<Bytes> {
         match member.node == self.node {
-            true => answer(Weak::clone(&self.chain), question).await,
+            true => answer(self.sources.clone(), question).await,
             false => self.link.call(member, channel, encode(&question).ok()?).await.ok(),
         }
+    }
+
+    /// Asks for work whose time grows with the data. There is no deadline while the member responds.
+    async fn ask_at_length(&self, member: &Peer, question: Question) -> Option<Bytes> {
+        let is_there =
+            || async move { self.ask(member, Channel::Urgent, Question::IsFetching).await.is_some() };
+        while_alive(self.ask(member, Channel::Bulk, question), is_there).await?
+    }
+
+    /// The answers of the voters other than `skipped` that respond in time, including this node.
+    async fn ask_voters(
+        &self,
+        question: Question,
+        skipped: Option<NodeId>,
+        within: Duration,
+    ) -> Vec<(Peer, Bytes)> {
+        let (mut members, voters) = self.members();
+        members.retain(|member| Some(member.node) != skipped && votes(&voters, member));
+        let ask = |voter: Peer| async move {
+            let answer = timeout(within, self.ask(&voter, Channel::Urgent, question)).await.ok()??;
+            Some((voter, answer))
+        };
+        join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
 
     /// Asks the voters other than this node and `skipped` to sign a base, until enough have or none is left.
@@ -122,10 +155,7 @@ impl History {
         });
         let question = Question::Sign { height: height.0, horizon: horizon.0 };
         let ask = |voter: Peer| async move {
-            let voter = &voter;
-            let is_there =
-                || async move { self.ask(voter, Channel::Urgent, Question::IsFetching).await.is_some() };
-            let signed = while_alive(self.ask(voter, Channel::Bulk, question), is_there).await??;
+            let signed = self.ask_at_length(&voter, question).await?;
             SignedDigest::from_bytes(&signed)
                 .ok()
                 .filter(|signed| signed.signers() == [voter.node] && signed.signatures.len() == 1)
@@ -137,7 +167,7 @@ impl History {
                 given.iter().filter(|signed| Some(signed.digest) == given.last().map(|last| last.digest));
             same.flat_map(SignedDigest::signers).chain([self.node]).collect()
         };
-        while !cosigned.is_quorum(&agreeing(&cosigned.given)) {
+        while !is_quorum(&cosigned.voters, &agreeing(&cosigned.given)) {
             let Some(signed) = pending.next().await else { break };
             cosigned.given.extend(signed);
         }
@@ -146,15 +176,8 @@ impl History {
 
     /// A voter other than `leaving` that says in time that it is still fetching older blocks.
     pub(in crate::raft) async fn fetching_voter(&self, leaving: NodeId, within: Duration) -> Option<NodeId> {
-        let (mut members, voters) = self.members();
-        members.retain(|member| member.node != leaving && votes(&voters, member));
-        let ask = |voter: Peer| async move {
-            let voter = &voter;
-            let answer =
-                timeout(within, self.ask(voter, Channel::Urgent, Question::IsFetching)).await.ok()??;
-            (answer[..] == [1]).then_some(voter.node)
-        };
-        join_all(members.into_iter().map(ask)).await.into_iter().flatten().next()
+        let mut answers = self.ask_voters(Question::IsFetching, Some(leaving), within).await.into_iter();
+        answers.find(|(_, answer)| answer[..] == [1]).map(|(voter, _)| voter.node)
     }
 
     /// Gets about `budget` bytes of what is wanted from the first member that has them, starting with the `first`th.
@@ -168,35 +191,81 @@ impl History {
         others.retain(|member| member.node != self.node);
         let first = first.checked_rem(others.len())?;
         others.rotate_left(first);
-        for member in &others {
-            let mut fetched = None::<Vec<u8>>;
-            loop {
-                let len = fetched.as_ref().map_or(0, Vec::len);
-                let question = match wanted {
-                    _ if len >= budget => break,
-                    Backfill::Base { height, position } => {
-                        Question::Base { height: height.0, position: position + len as u64 }
-                    }
-                    Backfill::Blocks { from, to } if from + (len as u64) < to => {
-                        Question::Blocks { from: from + len as u64, to }
-                    }
-                    Backfill::Blocks { .. } => break,
-                };
-                let Ok(Some(chunk)) = timeout(TIMEOUT, self.ask(member, Channel::Bulk, question)).await
-                else {
-                    break;
-                };
-                fetched.get_or_insert_default().extend(&chunk);
-                if chunk.is_empty() {
-                    break;
+        fetch_from(&self.link, &others, wanted, budget).await
+    }
+
+    /// The latest time that the clocks of a quorum have reached, in milliseconds since 1970-01-01 UTC. No minority with
+    /// wrong clocks can move it into the future.
+    pub(in crate::raft) async fn quorum_time(&self, within: Duration) -> Option<u64> {
+        let (answers, voters) = (self.ask_voters(Question::Clock, None, within).await, self.members().1);
+        let clocks: Vec<(NodeId, u64)> =
+            answers.iter().filter_map(|(voter, answer)| Some((voter.node, decode(answer)?))).collect();
+        let reached_by =
+            |time: u64| clocks.iter().filter(|(_, clock)| *clock >= time).map(|(node, _)| *node).collect();
+        clocks.iter().map(|(_, time)| *time).filter(|time| is_quorum(&voters, &reached_by(*time))).max()
+    }
+
+    /// Checks that each voter which responds has the room to prune to a height.
+    ///
+    /// # Errors
+    /// What those without room say.
+    pub(in crate::raft) async fn check_room(
+        &self,
+        height: Height,
+        base_bytes: u64,
+        within: Duration,
+    ) -> Result<(), String> {
+        let ask = |(voter, _): (Peer, Bytes)| async move {
+            let answer = self.ask_at_length(&voter, Question::Room { height: height.0, base_bytes }).await?;
+            (!answer.is_empty())
+                .then(|| format!("node {:.12}: {}", voter.node.to_string(), String::from_utf8_lossy(&answer)))
+        };
+        let present = self.ask_voters(Question::IsFetching, None, within).await;
+        let refusals: Vec<_> = join_all(present.into_iter().map(ask)).await.into_iter().flatten().collect();
+        if refusals.is_empty() { Ok(()) } else { Err(refusals.join("; ")) }
+    }
+}
+
+/// Gets about `budget` bytes of what is wanted from the first of these members that has them.
+pub(in crate::raft) async fn fetch_from(
+    link: &ServiceLink,
+    members: &[Peer],
+    wanted: Backfill,
+    budget: usize,
+) -> Option<Vec<u8>> {
+    for member in members {
+        let mut fetched = None::<Vec<u8>>;
+        loop {
+            let len = fetched.as_ref().map_or(0, Vec::len);
+            let question = match wanted {
+                _ if len >= budget => break,
+                Backfill::Base { height, position } => {
+                    Question::Base { height: height.0, position: position + len as u64 }
                 }
-            }
-            if fetched.is_some() {
-                return fetched;
+                Backfill::Blocks { from, to } if from + (len as u64) < to => {
+                    Question::Blocks { from: from + len as u64, to }
+                }
+                Backfill::Blocks { .. } => break,
+            };
+            let Ok(Ok(chunk)) =
+                timeout(TIMEOUT, link.call(member, Channel::Bulk, encode(&question).ok()?)).await
+            else {
+                break;
+            };
+            fetched.get_or_insert_default().extend(&chunk);
+            if chunk.is_empty() {
+                break;
             }
         }
-        None
+        if fetched.is_some() {
+            return fetched;
+        }
     }
+    None
+}
+
+fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+    voters.iter().all(|voters| 2 * voters.intersection(nodes).count() > voters.len())
 }
 
 fn votes(voters: &[BTreeSet<NodeId>], member: &Peer) -> bool {
@@ -223,14 +292,14 @@ pub(in crate::raft) async fn while_alive<T, F: Future<Output = bool>>(
     }
 }
 
-async fn answer(chain: Weak<ReplicatedChain>, question: Question) -> Option<Bytes> {
+async fn answer(Sources { chain, log, clock }: Sources, question: Question) -> Option<Bytes> {
     match question {
         Question::IsFetching => {
-            let chain = chain.upgrade()?;
-            let is_fetching = chain.base().is_some_and(|base| base.heights().0 > chain.chain().horizon());
+            let is_fetching = !chain.upgrade()?.missing_heights().is_empty();
             return Some(vec![u8::from(is_fetching)].into());
         }
-        Question::Sign { height, .. } => {
+        Question::Clock => return encode(&clock.upgrade()?.now_ms()).ok(),
+        Question::Sign { height, .. } | Question::Room { height, .. } => {
             let began = Instant::now();
             while chain.upgrade()?.chain().height().0 < height && began.elapsed() < BLOCK_WAIT {
                 sleep(BLOCK_PAUSE).await;
@@ -254,7 +323,15 @@ async fn answer(chain: Weak<ReplicatedChain>, question: Question) -> Option<Byte
                 .read(position, CHUNK_BYTES)
                 .ok(),
             Question::Blocks { from, to } => chain.read_records(from, to, CHUNK_BYTES).ok(),
-            Question::IsFetching => None,
+            Question::Room { height, base_bytes } => {
+                // The Raft log is purged first.
+                let chain = chain
+                    .check_room(Height(height), base_bytes, log.figures().bytes)
+                    .map_err(|error| error.to_string());
+                let room = log.check_room_to_end_file().map_err(|error| error.to_string()).and(chain);
+                Some(room.err().unwrap_or_default().into_bytes())
+            }
+            Question::IsFetching | Question::Clock => None,
         }
     };
     blocking(read).await.ok()?.map(Bytes::from)
@@ -262,8 +339,8 @@ async fn answer(chain: Weak<ReplicatedChain>, question: Question) -> Option<Byte
 
 impl PeerService for History {
     fn call(&self, _: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
-        let chain = Weak::clone(&self.chain);
-        Box::pin(async move { answer(chain, decode(&request)?).await })
+        let sources = self.sources.clone();
+        Box::pin(async move { answer(sources, decode(&request)?).await })
     }
 
     fn stream(&self, _: NodeId, _: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes> {

@@ -1,10 +1,10 @@
 //! The files of a snapshot, and reading them in chunks.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{OnceLock, Weak};
+use std::sync::OnceLock;
 
 use tensor_chain::atomic_io::AtomicIoError;
 use tensor_chain::log::LOG_FILE_NAME;
@@ -110,31 +110,6 @@ fn blocks_chunk(chain: &ReplicatedChain, offset: u64, len: u64) -> io::Result<Ve
         return Ok(Vec::new());
     }
     chain.read_log(offset..len.min(offset + CHUNK_BYTES as u64)).map_err(io::Error::other)
-}
-
-/// The bytes of a block log from `offset` up to `len`. Reading fails at a damaged block, or once the replica is gone.
-pub(in crate::raft) struct CheckedBlocks {
-    chain: Weak<ReplicatedChain>,
-    len: u64,
-    offset: u64,
-    chunk: io::Cursor<Vec<u8>>,
-}
-
-impl CheckedBlocks {
-    pub(in crate::raft) fn new(chain: Weak<ReplicatedChain>, offset: u64, len: u64) -> Self {
-        Self { chain, len, offset, chunk: io::Cursor::default() }
-    }
-}
-
-impl Read for CheckedBlocks {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.chunk.position() == self.chunk.get_ref().len() as u64 {
-            let chain = self.chain.upgrade().ok_or_else(stopped)?;
-            self.chunk = io::Cursor::new(blocks_chunk(&chain, self.offset, self.len)?);
-            self.offset += self.chunk.get_ref().len() as u64;
-        }
-        self.chunk.read(buffer)
-    }
 }
 
 pub(in crate::raft) fn stopped() -> io::Error {

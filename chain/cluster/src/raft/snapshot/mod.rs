@@ -20,10 +20,12 @@ use std::time::Duration;
 
 use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans, sync_dir};
 use tensor_chain::log::HeldLog;
-use tensor_chain::replicated::{LogPosition, ReplicatedChain, SnapshotDraft, SnapshotHeader};
+use tensor_chain::replicated::{
+    Horizon, LogPosition, MayOmit, ReplicatedChain, SnapshotDraft, SnapshotHeader,
+};
 
 use crate::api::Export;
-use crate::raft::snapshot::files::{CheckedBlocks, STATE, SnapshotFiles, damaged, in_file};
+use crate::raft::snapshot::files::{STATE, SnapshotFiles, damaged, in_file};
 use crate::raft::snapshot::receiver::Receiving;
 
 const INSTALLING: &str = "installing";
@@ -124,21 +126,32 @@ impl Snapshots {
 
     /// The newest snapshot and the blocks that it stands on as one run of bytes, without what is `held`. `None` before the
     /// chain begins.
-    pub(super) fn export(&self, chain: &Arc<ReplicatedChain>, held: HeldLog) -> io::Result<Option<Export>> {
+    pub(super) fn export(
+        &self,
+        chain: &Arc<ReplicatedChain>,
+        held: HeldLog,
+        may_omit: MayOmit,
+    ) -> io::Result<Option<Export>> {
         // Said now, while there is a response to say it in.
-        if let Some((_, damage)) = chain.damaged_records().pop_first() {
+        if let Some(damage) = chain.damage().first().filter(|_| may_omit != MayOmit::Damaged) {
             return Err(io::Error::other(format!("this node has a damaged block; ask another: {damage}")));
         }
         let Some(SnapshotFiles { header, state, .. }) = self.current()? else { return Ok(None) };
         let Some((position, tip)) = header.position.zip(header.tip) else { return Ok(None) };
-        let (state, start) = (File::open(state)?, chain.pack(held, tip.log_len).map_err(io::Error::other)?);
-        let blocks = CheckedBlocks::new(Arc::downgrade(chain), start.from, tip.log_len);
+        let (state, log) =
+            (File::open(state)?, chain.download(held, tip, may_omit).map_err(io::Error::other)?);
         Ok(Some(Export {
             log_index: position.index,
             height: tip.height,
-            len: state.metadata()?.len() + start.len + tip.log_len - start.from,
-            bytes: Box::new(state.chain(start.bytes).chain(blocks)),
+            len: state.metadata()?.len() + log.len,
+            bytes: Box::new(state.chain(log.bytes)),
         }))
+    }
+
+    /// The horizon in the newest snapshot.
+    pub(super) fn horizon(&self) -> io::Result<Option<Horizon>> {
+        let Some((_, state)) = self.states()?.pop() else { return Ok(None) };
+        Horizon::in_snapshot(BufReader::new(File::open(&state)?)).map_err(|error| in_file(&state, error))
     }
 
     /// How long ago the newest snapshot was made, as far as its file says.

@@ -10,6 +10,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -159,6 +160,14 @@ impl Receiving {
         let whole = self.dir.join(format!("{WHOLE}{}", self.whole.fetch_add(1, Ordering::Relaxed)));
         fs::rename(&dir, &whole)?;
         Ok(SnapshotFiles::received(header, ReceivedDir(whole)))
+    }
+
+    /// The bytes of the blocks that have come from a node, which installing copies, and whether a base came with them.
+    pub(in crate::raft) fn blocks_from(&self, from: NodeId) -> (u64, bool) {
+        let dir = self.received_from(from);
+        let has_base =
+            fs::read_dir(&dir).into_iter().flatten().flatten().any(|entry| is_of(&entry.path(), "base-"));
+        (fs::metadata(dir.join(LOG_FILE_NAME)).map_or(0, |sparse| 512 * sparse.blocks()), has_base)
     }
 
     pub(in crate::raft) fn received_from(&self, from: NodeId) -> PathBuf {

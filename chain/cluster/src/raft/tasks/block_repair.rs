@@ -2,7 +2,7 @@
 //!
 //! A request to [`ServiceId::Blocks`] is an offset of the block log, as a little-endian u64. The response is the record
 //! that starts there; a node that lacks a sound one refuses, like a release without this service. The response to an empty
-//! request is one byte, which is 1 if the node knows of damage to its own log.
+//! request is one byte, which is 1 if the node knows of damage to its own log or base.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -38,7 +38,7 @@ impl PeerService for BlockService {
         let respond = move || {
             let chain = chain.upgrade()?;
             if request.is_empty() {
-                return Some(vec![u8::from(!chain.damaged_records().is_empty())]);
+                return Some(vec![u8::from(!chain.damage().is_empty())]);
             }
             let offset = u64::from_le_bytes(request[..].try_into().ok()?);
             chain.read_record(offset).ok().filter(|record| record.len() <= MAX_FRAME_BYTES)

@@ -35,8 +35,10 @@ impl TensorStore {
     }
 
     pub(crate) fn horizon(&self) -> Height {
+        // The backup of a node that was still fetching has nobody to fetch from.
+        let is_alone = !self.is_replicated() && !self.is_in_memory();
         self.base()
-            .map_or(Height::GENESIS, |base| base.horizon)
+            .map_or(Height::GENESIS, |base| if is_alone { base.height() } else { base.horizon })
             .max(Height(self.horizon.load(Ordering::Acquire)))
     }
 

@@ -1,11 +1,9 @@
 //! Fetches what a node that started from a base lacks: the blocks from the horizon up to that base, and the horizon's
 //! own base. Each block must have the hash that the node's base lists for it.
 
-use std::fs::{self, OpenOptions};
-use std::io::Write;
-use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::incoming_base::IncomingBase;
 use crate::error::ChainError;
 use crate::ledger::base;
 use crate::model::block_check::check_contents;
@@ -49,13 +47,18 @@ impl ReplicatedChain {
         // Between a base and the rest of its snapshot the horizon is not known yet.
         let is_installed = |own: &Arc<Base>| own.height() <= ledger.tip().height && own.horizon <= height;
         let Some(own) = store.base().filter(is_lacking).filter(is_installed) else { return Ok(None) };
-        let (path, mut lower) = (self.fetched_path(height)?, None);
-        if let Some(horizon) = &horizon {
-            let position = fs::metadata(&path).map_or(0, |file| file.len());
-            lower = (position > horizon.base_bytes).then(|| Base::open(&path).ok()).flatten().map(Arc::new);
-            if lower.is_none() {
-                return Ok(Some(Backfill::Base { height, position }));
+        let dir = store.files()?.dir();
+        let (incoming, mut lower) = (horizon.map(|horizon| IncomingBase::new(dir, &horizon)), None);
+        if let Some(incoming) = &incoming {
+            if let Some(missing) = incoming.missing()? {
+                return Ok(Some(missing));
             }
+            let base = incoming
+                .open()
+                .ok_or_else(|| ChainError::refusal(&incoming.path(), "cannot be read back"))?;
+            // A node that fell behind for lack of space needs their room. Its own base has replaced them.
+            store.files()?.remove_segments_below(base.block.offset)?;
+            lower = Some(base);
         }
         let first = lower.as_ref().map_or(own.genesis_frame().end, |lower| lower.block.offset);
         let record = store.index().get(Keyspace::Meta, FETCHED)?;
@@ -63,23 +66,19 @@ impl ReplicatedChain {
         if from < own.block.offset {
             return Ok(Some(Backfill::Blocks { from, to: own.block.offset }));
         }
-        if let Some((lower, horizon)) = lower.as_ref().zip(horizon) {
-            let is_signed =
-                |()| if lower.signed == horizon.signed { Ok(()) } else { Err(lower.corrupt().into()) };
-            self.check_base(lower).and_then(is_signed).inspect_err(|_| drop(fs::remove_file(&path)))?;
+        if let Some((lower, incoming)) = lower.as_ref().zip(incoming.as_ref()) {
+            incoming.check(lower)?;
             base::index_rows(store.index(), lower, false)?;
-            fs::File::open(&path)
-                .and_then(|file| file.sync_all())
-                .map_err(|source| LogError::Fsync { file: path.clone(), source })?;
         }
+        let path = incoming.map(|incoming| incoming.path());
         store.sync()?;
         let _no_append = ledger.writable_head()?;
-        store.files()?.replace_base(lower.map(|_| (path.as_path(), height)))?;
+        store.files()?.replace_base(path.as_deref().map(|path| (path, height)))?;
         tracing::info!(horizon = height.0, "has the whole history");
         Ok(None)
     }
 
-    /// Adds what another node has sent for a [`Backfill`]. No bytes of a base mean that what came so far is not one.
+    /// Adds what another node has sent for a [`Backfill`].
     ///
     /// # Errors
     /// It is not what is missing, or cannot be written.
@@ -90,10 +89,11 @@ impl ReplicatedChain {
         let from = match wanted {
             Backfill::Blocks { from, .. } => from,
             Backfill::Base { height, .. } => {
-                let path = self.fetched_path(height)?;
-                let append = || OpenOptions::new().append(true).create(true).open(&path)?.write_all(bytes);
-                let done = if bytes.is_empty() { fs::remove_file(&path) } else { append() };
-                return Ok(done.map_err(|error| LogError::io(&path, error))?);
+                // If the horizon has risen meanwhile, these bytes are of no use.
+                let Some((_, horizon)) = self.horizon().filter(|(_, now)| now.height == height) else {
+                    return Ok(());
+                };
+                return IncomingBase::new(store.files()?.dir(), &horizon).append(bytes);
             }
         };
         let frames = frames_in(bytes, from).ok_or(LogError::NoSuchOffset { offset: from })?;
@@ -126,10 +126,6 @@ impl ReplicatedChain {
             store.write(vec![fetched(store.end_of(tip)?)])?;
         }
         Ok(())
-    }
-
-    fn fetched_path(&self, height: Height) -> Result<PathBuf, StoreError> {
-        Ok(self.chain().store().files()?.dir().join(format!("base.{height}.part")))
     }
 }
 

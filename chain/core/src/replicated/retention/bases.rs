@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::incoming_base::IncomingBase;
 use crate::chain::retention::Pruning;
 use crate::error::ChainError;
 use crate::ledger::base;
@@ -14,7 +16,7 @@ use crate::primitives::ids::Height;
 use crate::replicated::chain::ReplicatedChain;
 use crate::replicated::horizon::Horizon;
 use crate::storage::error::StoreError;
-use crate::storage::log::{Base, HeldLog, LogError, PackedStart, SignedDigest};
+use crate::storage::log::{Base, LogError, SignedDigest};
 use crate::storage::tables::blocks;
 
 /// An open base, to be sent to another node.
@@ -33,6 +35,12 @@ impl SharedBase {
     #[must_use]
     pub fn log_end(&self) -> u64 {
         self.0.block.end
+    }
+
+    /// Whether a read has met damage.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.0.is_damaged()
     }
 
     /// What tells its bytes from those of any other, signatures included.
@@ -105,7 +113,11 @@ impl ReplicatedChain {
         ledger.write_base((height, horizon), path, |base| sign(base.digest)).map(SharedBase)
     }
 
-    fn hold_base(&self, height: Height, horizon: Height) -> Result<impl Sized + '_, ChainError> {
+    pub(in crate::replicated) fn hold_base(
+        &self,
+        height: Height,
+        horizon: Height,
+    ) -> Result<impl Sized + '_, ChainError> {
         let ledger = self.chain().ledger()?;
         let held = ledger.lock_base();
         if height > ledger.tip().height || horizon > height {
@@ -117,7 +129,24 @@ impl ReplicatedChain {
         Ok(held)
     }
 
-    /// Whether the files hold something below the horizon.
+    /// Checks that this node has the room to prune to a height, whose base has this length, once `reclaimed` more bytes
+    /// are free. A node that does not have that height gets its base from another, and cannot say.
+    ///
+    /// # Errors
+    /// It has no room. The error names a lower horizon that would fit, if it finds one.
+    pub fn check_room(&self, height: Height, base_len: u64, reclaimed: u64) -> Result<(), ChainError> {
+        let _base_stays = self.chain().ledger()?.lock_base();
+        let has_height = height <= self.chain().height() && self.chain().store().require(height).is_ok();
+        if has_height { self.chain().check_room(height, base_len, reclaimed) } else { Ok(()) }
+    }
+
+    /// The heights at or above the horizon that this node has yet to fetch.
+    #[must_use]
+    pub fn missing_heights(&self) -> Range<u64> {
+        self.chain().horizon().0..self.chain().store().first_height().0
+    }
+
+    /// Whether the files hold something below the horizon that no download needs.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -125,34 +154,70 @@ impl ReplicatedChain {
         let Some((ledger, (_, horizon))) = self.chain().ledger().ok().zip(self.horizon()) else {
             return Ok(false);
         };
-        Ok(self.chain().is_short_of(horizon.height) || !ledger.is_cleared()?)
+        Ok(self.chain().is_short_of(horizon.height) || !ledger.is_cleared()? && !self.is_pinned())
     }
 
-    /// Removes it. A snapshot must cover its entry: the log is not replayed from
-    /// earlier any more.
+    /// The base of a horizon, if damage may keep this node from making it. The others remove their copies of the
+    /// damaged blocks when they prune, so their base is all that is left to fetch.
+    #[must_use]
+    pub fn base_to_fetch(&self, horizon: &Horizon) -> Option<IncomingBase> {
+        let is_needed = self.chain().is_short_of(horizon.height) && !self.damage().is_empty();
+        self.chain().store().locked_dir().filter(|_| is_needed).map(|dir| IncomingBase::new(dir, horizon))
+    }
+
+    /// Switches to the base of a horizon, which is made unless it has been fetched, and removes what is below it.
+    /// Returns false if a download delays the removal. A snapshot must cover the horizon's entry: the log is not
+    /// replayed from earlier any more.
     ///
     /// # Errors
     /// The disk has no room for the base, this node's differs from the signed one, or an I/O error occurs.
-    pub fn prune_files(&self, horizon: &Horizon) -> Result<(), ChainError> {
-        let _one_at_a_time = self.chain().ledger()?.lock_base();
-        if self.chain().is_short_of(horizon.height) {
-            self.chain().replace_history(horizon.height, horizon.base_bytes, &horizon.signed)?;
+    pub fn prune_files(&self, horizon: &Horizon) -> Result<bool, ChainError> {
+        let (chain, ledger) = (self.chain(), self.chain().ledger()?);
+        let (_one_at_a_time, mut _turn) = (ledger.lock_base(), None);
+        if chain.is_short_of(horizon.height) {
+            let incoming = IncomingBase::new(chain.store().files()?.dir(), horizon);
+            if let Some(fetched) = incoming.open() {
+                incoming.check(&fetched)?;
+                ledger.prune_to(&incoming.path(), horizon.height)?;
+            } else {
+                _turn = chain.make_room(horizon.base_bytes)?;
+                chain.replace_history(horizon.height, &horizon.signed)?;
+            }
         }
-        self.chain().clear_history()
+        if self.is_pinned() { Ok(false) } else { chain.clear_history().map(|()| true) }
     }
 
-    /// The start of the log up to `log_len` as a snapshot file has it, for someone who holds `held`.
+    /// Replaces a damaged base by a sound copy of it that the operator has left in `repair/`, if there is one.
     ///
     /// # Errors
-    /// This node lacks part of its history, or has pruned beyond `log_len`.
-    pub fn pack(&self, held: HeldLog, log_len: u64) -> Result<PackedStart, ChainError> {
-        let store = self.chain().store();
-        store.start_at(Height::GENESIS)?;
-        let (log, base) = (store.log().ok_or(StoreError::NoLog)?, store.base());
-        if base.as_ref().is_some_and(|base| base.block.end > log_len) {
-            return Err(ChainError::refusal("snapshot".as_ref(), "the chain was pruned meanwhile; retry"));
+    /// The copy cannot be written.
+    pub fn take_spare_base(&self) -> Result<(), ChainError> {
+        let damaged = || self.chain().store().base().filter(|own| own.is_damaged());
+        let Some(ledger) = damaged().and(self.chain().ledger().ok()) else { return Ok(()) };
+        let (_one_at_a_time, files) = (ledger.lock_base(), ledger.store().files()?);
+        let Some(own) = damaged() else { return Ok(()) };
+        let incoming = IncomingBase::new(files.dir(), &Horizon::of_base(&own));
+        if let Some(spare) = incoming.missing()?.map_or_else(|| incoming.open(), |_| None) {
+            incoming.check(&spare)?;
+            let _no_append = ledger.writable_head()?;
+            files.replace_base(Some((&incoming.path(), own.height())))?;
         }
-        Ok(PackedStart::new(log.params(), base.as_ref(), held, log_len))
+        Ok(())
+    }
+
+    /// Makes the base of a new cluster's first node its horizon, since nobody has the blocks below.
+    ///
+    /// # Errors
+    /// The base cannot be read, or an I/O error occurs.
+    pub fn adopt_base(&self) -> Result<(), ChainError> {
+        let current = self.horizon().map_or(Height::GENESIS, |(_, horizon)| horizon.height);
+        let Some(base) = self.chain().store().base().filter(|base| base.height() > current) else {
+            return Ok(());
+        };
+        // That of a node which was still fetching has more in it than a horizon's, and is made again.
+        let horizon = self.plan_horizon(base.height())?.1.unwrap_or_else(|| Horizon::of_base(&base));
+        self.set_horizon(0, horizon.clone(), Vec::new())?;
+        if base.is_horizon() { Ok(()) } else { self.prune_files(&horizon).map(drop) }
     }
 
     /// Checks a base that has been received whole into a file, and gives it its name in the same directory.

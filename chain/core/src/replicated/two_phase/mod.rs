@@ -28,5 +28,6 @@ pub use crate::model::verdict::AbortCause;
 pub(super) use locks::Locks;
 pub use locks::{MAX_PENDING, MAX_PENDING_BYTES};
 pub use query::{Ended, Pending, PendingState, ShardStatus};
+pub(super) use rows::erase_values;
 pub use step::{Decision, MAX_FORGOTTEN, Outcome, Step, StepOutcome, TwoPhaseEntry};
 pub use tx::{MAX_SHARDS, Part, ShardId, Tx, TxId};

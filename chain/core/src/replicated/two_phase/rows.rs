@@ -13,9 +13,12 @@ use std::ops::ControlFlow;
 
 use super::locks::{Holder, Intent, Locks};
 use super::query::{Ended, Pending, PendingState};
+use super::step::Outcome;
 use super::tx::{Part, TxId};
 use crate::model::block::{decode_list, encode_list};
 use crate::model::changeset::Changeset;
+use crate::model::rejection::Rejection;
+use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -98,6 +101,22 @@ pub(super) fn ended_from(
     first.extend(after.map(|_| 0));
     let rows = scan(index, ENDED, Some(&first), limit)?;
     rows.iter().map(|row| Ended::from_bytes(row).map_err(StoreError::Session)).collect()
+}
+
+/// Takes the values out of the outcomes of failed compare-and-swaps, so that pruning erases them too. No verdict
+/// depends on them, so members of earlier releases, which keep them, make the same blocks.
+pub(in crate::replicated) fn erase_values(index: &dyn Index) -> Result<Vec<IndexOp>, StoreError> {
+    let mut ops = Vec::new();
+    index.scan(Keyspace::Sessions, &[ENDED], None, &mut |_, row| {
+        if let Ok(ended) = Ended::from_bytes(row)
+            && let Outcome::Aborted(Refusal::Rejected(Rejection::ValueDiffers { key, .. })) = ended.outcome
+        {
+            let outcome = Outcome::Aborted(Rejection::LongValueDiffers { key }.into());
+            ops.extend(put_ended(&Ended { outcome, ..ended }));
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(ops)
 }
 
 pub(super) fn put_balance(balance: u128) -> IndexOp {

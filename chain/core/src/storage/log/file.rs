@@ -158,7 +158,7 @@ impl FileLog {
     pub fn open(dir: impl AsRef<Path>) -> Result<(Self, Option<TornTail>), LogError> {
         let dir = dir.as_ref();
         let reader = LogReader::open_read_only(dir)?;
-        if let Some(base) = reader.base().filter(|_| reader.segments.at(u64::MAX).position > 0) {
+        if let Some(base) = reader.base().filter(|base| reader.segments.at(base.block.offset).position > 0) {
             write_segments::<LogError>(dir, reader.params(), [Ok(base.block.clone())])?;
             return Self::open(dir);
         }

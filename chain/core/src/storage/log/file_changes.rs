@@ -3,14 +3,16 @@
 //! The caller must keep others from appending and from making such changes meanwhile, except where it says otherwise.
 
 use std::fs::{self, File, OpenOptions};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::file::WriterState;
 use super::reader::FILE_NAME;
+use super::records::Records;
 use super::segments::{self, Segment, write_segments};
-use super::{Base, BlockBytes, BlockLog, FileLog, Frame, LogError, Scan};
+use super::{Base, BlockBytes, BlockLog, FileLog, Frame, LogError};
 use crate::primitives::atomic_io::sync_dir;
 use crate::primitives::ids::Height;
 use crate::storage::thresholds::StorageThresholds;
@@ -88,25 +90,49 @@ impl FileLog {
     pub(crate) fn remove_below_base(&self) -> Result<(), LogError> {
         let Some(base) = self.base() else { return Ok(()) };
         let first = base.block.offset;
-        let boundary = self.segments.at(first).bytes;
-        if boundary.start < first {
-            let kept = Scan::new(self, first)
-                .take_while(|frame| !frame.as_ref().is_ok_and(|frame| frame.offset >= boundary.end));
-            write_segments(&self.dir, self.params(), kept)?;
-        }
-        self.changing(|_| {
-            // Before `blocks.log` is cut, so that no reader looks there for the blocks that have moved.
-            self.segments.reload(&self.dir, first, Some(Arc::clone(&base)))?;
-            write_segments::<LogError>(&self.dir, self.params(), [Ok(base.genesis_frame())])?;
-            self.segments.reload(&self.dir, first, Some(Arc::clone(&base)))
+        // In this order, so that the copy of the boundary segment has the room of the others.
+        self.remove_segments_below(first)?;
+        Records::of(self)?.split_at(&self.dir, &base).inspect_err(|error| {
+            if let LogError::Corrupt { offset, .. } = error {
+                self.note(*offset, error);
+            }
         })?;
+        self.cut(&base, first)?;
         for name in segments::names_in(&self.dir)?
             .filter(|name| name.starts_with(&format!("{FILE_NAME}.torn-")) || name.starts_with("base."))
         {
             fs::remove_file(self.dir.join(name)).map_err(|error| LogError::io(&self.dir, error))?;
         }
-        self.damaged().inspect(|damaged| damaged.lock().retain(|offset, _| *offset >= first));
         Base::remove_in(&self.dir, |height| height >= base.height())?;
+        self.sync_dir()
+    }
+
+    /// The offsets of the segment that has an offset; none if that is in a gap.
+    pub(crate) fn segment_around(&self, offset: u64) -> Range<u64> {
+        match self.segments.at(offset).bytes {
+            last if self.is_in_last_segment(offset) => last.start..self.end(),
+            closed if closed.contains(&offset) => closed,
+            _ => offset..offset,
+        }
+    }
+
+    /// Removes the segments that end at or below an offset, which is at most that of the base. Others may append
+    /// meanwhile.
+    pub(crate) fn remove_segments_below(&self, offset: u64) -> Result<(), LogError> {
+        let first = self.segment_around(offset).start;
+        let base = self.base().filter(|base| self.bytes_below(first) > base.genesis_frame().end);
+        base.map_or(Ok(()), |base| self.cut(&base, first))
+    }
+
+    /// Removes the segments that start below an offset, and keeps only genesis of them.
+    fn cut(&self, base: &Arc<Base>, first: u64) -> Result<(), LogError> {
+        self.changing(|_| {
+            // Before `blocks.log` is cut, so that no reader looks there for the blocks that have moved.
+            self.segments.reload(&self.dir, first, Some(Arc::clone(base)))?;
+            write_segments::<LogError>(&self.dir, self.params(), [Ok(base.genesis_frame())])?;
+            self.segments.reload(&self.dir, first, Some(Arc::clone(base)))
+        })?;
+        self.damaged().inspect(|damaged| damaged.lock().retain(|offset, _| *offset >= first));
         segments::remove_below(&self.dir, first)
     }
 

@@ -95,10 +95,23 @@ impl LogReader {
             partial.map_or((0, header), |log| (log.from, header.saturating_add(log.skipped)));
         let base = (header + start < blocks).then(|| Base::open_within(path, Some(header + start..blocks)));
         let base = base.transpose()?.map(Arc::new);
-        let mut segments = vec![Segment::new(from..end, Height::GENESIS, path.to_owned(), blocks)];
-        segments.extend(base.as_deref().filter(|base| base.block.end == from).map(Segment::in_base));
+        let segments = vec![Segment::new(from..end, Height::GENESIS, path.to_owned(), blocks)];
         let (segments, marker) = (Arc::new(Segments::new(segments, base)), Some(expected));
         Ok(Self { segments, path: path.to_owned(), params, start: start.min(end), end, marker, synced: None })
+    }
+
+    /// Opens the log of one backup in a folder: from the base of a height, or from genesis if that is 0, up to
+    /// `expected`. Damage to what only other backups need does not affect it.
+    pub(crate) fn open_backup(dir: &Path, base: Height, expected: CleanMarker) -> Result<Self, LogError> {
+        let (path, end) = (dir.join(FILE_NAME), expected.log_len);
+        let base = (base > Height::GENESIS).then(|| Base::open(&Base::path_in(dir, base))).transpose()?;
+        let params = match &base {
+            Some(base) => base.params.clone(),
+            None => read_params(&File::open(&path).map_err(|error| LogError::io(&path, error))?, &path, 0)?,
+        };
+        let start = ((FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64).min(end);
+        let segments = Arc::new(Segments::between(dir, base.map(Arc::new), end)?);
+        Ok(Self { segments, path, params, start, end, marker: Some(expected), synced: None })
     }
 
     /// This log with the blocks below its base from an archive: from genesis, or else from the archive's earliest base
@@ -123,11 +136,6 @@ impl LogReader {
     /// Where the segment with an offset starts.
     pub(crate) fn segment_start(&self, offset: u64) -> u64 {
         self.segments.at(offset).bytes.start
-    }
-
-    /// Where that segment ends.
-    pub(crate) fn segment_end(&self, offset: u64) -> u64 {
-        self.segments.at(offset).bytes.end
     }
 
     /// Its bytes from an offset on, unchecked.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::frame::{
     CRC_BYTES, FILE_PREFIX_BYTES, FRAME_HEADER_BYTES, FrameHeader, file_header, parse_file_prefix,
 };
-use super::segments::{Segment, Segments};
+use super::segments::{Segment, Segments, segments_in, write_segments};
 use super::{Base, CleanMarker, Damage, FileLog, Frame, LogError, synced};
 
 /// More damaged records than this are noted only once others have been repaired.
@@ -55,6 +56,11 @@ pub(crate) fn first_record(params: &[u8]) -> Vec<u8> {
     file_header(params)
 }
 
+/// The record of a frame.
+pub(crate) fn record_of(frame: &Frame) -> Vec<u8> {
+    [&FrameHeader::new(frame.height, &frame.payload).to_bytes(frame.offset)[..], &frame.payload].concat()
+}
+
 /// How much of a closed log must be sound, and its marker if it was closed cleanly.
 pub(crate) fn durable_part(dir: &Path) -> Result<(u64, Option<CleanMarker>), LogError> {
     let marker = CleanMarker::read(dir)?;
@@ -71,6 +77,55 @@ pub(crate) struct Records {
 impl Records {
     pub(crate) fn open(dir: &Path) -> Result<Self, LogError> {
         Ok(Self { segments: Arc::new(Segments::of_dir(dir)?) })
+    }
+
+    /// Those in the segments of a folder, whatever state its bases are in.
+    pub(crate) fn of_segments(dir: &Path) -> Result<Self, LogError> {
+        Ok(Self { segments: Arc::new(Segments::new(segments_in(dir)?, None)) })
+    }
+
+    /// The offsets of each segment, ascending.
+    pub(crate) fn ranges(&self) -> Vec<Range<u64>> {
+        self.segments.ranges()
+    }
+
+    /// Whether a segment has a byte at this offset, damaged or not.
+    pub(crate) fn covers(&self, offset: u64) -> bool {
+        self.segments.at(offset).bytes.contains(&offset)
+    }
+
+    /// The frames that start within a range of offsets. It stops after an error.
+    pub(crate) fn frames(&self, mut offsets: Range<u64>) -> impl Iterator<Item = Result<Frame, LogError>> {
+        std::iter::from_fn(move || {
+            let offset = (!offsets.is_empty()).then_some(offsets.start)?;
+            let frame = self.read(offset).and_then(|mut record| {
+                let header = record.first_chunk().and_then(|header| FrameHeader::parse(header, offset));
+                let header = header.ok_or(LogError::NoSuchOffset { offset })?;
+                record.drain(..FRAME_HEADER_BYTES);
+                Ok(Frame { offset, end: offset + header.frame_len(), height: header.height, payload: record })
+            });
+            offsets.start = frame.as_ref().map_or(offsets.end, |frame| frame.end);
+            Some(frame)
+        })
+    }
+
+    /// Makes the segment that has the block of a base unnecessary, if it starts before that block: copies its part from
+    /// there on into a new one, and reads that back from the disk.
+    pub(crate) fn split_at(&self, dir: &Path, base: &Base) -> Result<(), LogError> {
+        let (first, boundary) = (base.block.offset, self.segments.at(base.block.offset).bytes);
+        if boundary.start >= first || boundary.end <= first {
+            return Ok(());
+        }
+        let kept = [Ok(base.block.clone())].into_iter().chain(self.frames(base.block.end..boundary.end));
+        write_segments(dir, &base.params, kept)?;
+        let mut segments = segments_in(dir)?;
+        segments.retain(|segment| segment.bytes.start >= first);
+        if segments.is_empty() {
+            return Err(self.segments.corrupt(first, Some(base.height()), Damage::Truncated));
+        }
+        let written = Self { segments: Arc::new(Segments::new(segments, None)) };
+        written.evict(first, boundary.end - first);
+        written.frames(first..boundary.end).try_for_each(|frame| frame.map(drop))
     }
 
     /// Those of an open log, whose files may change.

@@ -62,7 +62,7 @@ pub(super) fn names_in(dir: &Path) -> Result<impl Iterator<Item = String>, LogEr
     Ok(entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok()))
 }
 
-/// Every segment of a directory, in no order.
+/// Every segment of a directory, in no order. A missing `blocks.log` counts as an empty one.
 pub(super) fn segments_in(dir: &Path) -> Result<Vec<Segment>, LogError> {
     let place = |name: String| {
         let (height, offset) = name.strip_prefix("blocks-")?.strip_suffix(".log")?.split_once('-')?;
@@ -74,7 +74,10 @@ pub(super) fn segments_in(dir: &Path) -> Result<Vec<Segment>, LogError> {
         let len = fs::metadata(&path).map_err(|error| LogError::io(&path, error))?.len();
         Ok(Segment::new(offset..offset.saturating_add(len), height, path, 0))
     };
-    let first = segment((Height::GENESIS, 0))?;
+    let first = match dir.join(FILE_NAME) {
+        path if path.exists() => segment((Height::GENESIS, 0))?,
+        path => Segment::new(0..0, Height::GENESIS, path, 0),
+    };
     [Ok(first)].into_iter().chain(names_in(dir)?.filter_map(place).map(segment)).collect()
 }
 
@@ -148,9 +151,16 @@ struct Listing {
 
 impl Listing {
     fn new(mut segments: Vec<Segment>, base: Option<Arc<Base>>) -> Self {
-        // A crash may have come between a new base and the segment for its block.
+        // A crash may have come between a new base and the segment for its block. Release 0.1.2 then added later
+        // blocks.
         let end = segments.iter().map(|segment| segment.bytes.end).max();
-        segments.extend(base.as_deref().filter(|base| end <= Some(base.block.offset)).map(Segment::in_base));
+        let lacks_block = |Base { block, .. }: &&Base| {
+            end <= Some(block.offset)
+                || segments.iter().any(|segment| segment.bytes.start == block.end)
+                    && !segments.iter().any(|segment| segment.bytes.contains(&block.offset))
+        };
+        let stand_in = base.as_deref().filter(lacks_block).map(Segment::in_base);
+        segments.extend(stand_in);
         segments.sort_by_key(|segment| (segment.bytes.start, Reverse(segment.bytes.end)));
         segments.dedup_by(|later, earlier| {
             later.bytes.start < earlier.bytes.end && later.bytes.end <= earlier.bytes.end
@@ -173,6 +183,31 @@ impl Segments {
         let segments = segments_in(dir)?;
         let base = Base::heights_in(dir)?.pop().map(|height| Base::open(&Base::path_in(dir, height)));
         Ok(Self::new(segments, base.transpose()?.map(Arc::new)))
+    }
+
+    /// Those of a directory that lead from a base, or from genesis, up to the offset `end`.
+    pub(super) fn between(dir: &Path, base: Option<Arc<Base>>, end: u64) -> Result<Self, LogError> {
+        let (mut all, from) =
+            (Listing::new(segments_in(dir)?, None), base.as_ref().map_or(0, |base| base.block.end));
+        let mut segments = Vec::from_iter(base.as_deref().map(Segment::in_base));
+        for mut segment in all.segments.split_off(all.number_at(from)) {
+            let bytes = segment.bytes.start.max(from)..segment.bytes.end.min(end);
+            if !bytes.is_empty() || segments.is_empty() {
+                (segment.position, segment.bytes) = (bytes.start - segment.bytes.start, bytes);
+                segments.push(segment);
+            }
+        }
+        let found = Self(RwLock::new(Listing { segments, base }));
+        found.check_gaps()?;
+        match found.at(u64::MAX).bytes.end {
+            last if last == end => Ok(found),
+            last => Err(found.corrupt(last, None, Damage::Truncated)),
+        }
+    }
+
+    /// The offsets of each segment, ascending.
+    pub(super) fn ranges(&self) -> Vec<Range<u64>> {
+        self.read().segments.iter().map(|segment| segment.bytes.clone()).collect()
     }
 
     /// Takes note of the directory's files from the offset `from` on, and of the first. Nothing may be added meanwhile.

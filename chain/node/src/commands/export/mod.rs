@@ -155,7 +155,7 @@ fn write_chain(
     height: u64,
     add: impl FnMut(Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let horizon = writes.horizon()?;
+    let (horizon, first) = writes.first_heights()?;
     if height < horizon {
         return Err(ReadError::Pruned { horizon }.into());
     }
@@ -169,7 +169,7 @@ fn write_chain(
     let is_wanted = |operation| kind != ExportKind::Vectors || operation == OperationName::Embed;
     state::read(
         writes,
-        (horizon, height),
+        (first.clamp(horizon, height), height),
         is_wanted,
         |what, total| Progress::new(&config.local(), what, total),
         add,

@@ -83,11 +83,11 @@ impl Writes<'_> {
         Ok(())
     }
 
-    /// The first height whose state can be read.
-    pub(super) fn horizon(&self) -> Result<u64, Failure> {
-        match self.ledger.either(|chain| Ok(chain.usage()?.into()), |client| client.usage()) {
-            Err(error) if error.is_old_node() => Ok(0),
-            usage => Ok(usage?.horizon),
+    /// The horizon, and the first height that the node has. That is higher while it is fetching older blocks.
+    pub(super) fn first_heights(&self) -> Result<(u64, u64), Failure> {
+        match self.ledger.usage() {
+            Err(error) if error.is_old_node() => Ok((0, 0)),
+            usage => Ok(usage.map(|usage| (usage.horizon, usage.first_height))?),
         }
     }
 

@@ -1,6 +1,14 @@
 //! Clusters that are pruned, nodes that start from a base, and backups that grow.
 
+mod backups;
+mod damage;
+mod period;
+mod readers;
+mod rescue;
+mod room;
+
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -79,6 +87,38 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
 
 fn bytes_in(dir: &Path) -> u64 {
     files_below(dir).iter().filter_map(|file| dir.join(file).metadata().ok()).map(|file| file.len()).sum()
+}
+
+/// Inverts a byte in place, where a running node sees it too.
+fn flip(file: &Path, position: u64) {
+    let (file, mut byte) = (fs::File::options().read(true).write(true).open(file).unwrap(), [0]);
+    file.read_exact_at(&mut byte, position).unwrap();
+    file.write_all_at(&[!byte[0]], position).unwrap();
+}
+
+/// Damages the value of a height in a file.
+fn flip_value(file: &Path, height: u64) {
+    let (bytes, start) = (fs::read(file).unwrap(), &value(height)[..13]);
+    flip(file, bytes.windows(start.len()).position(|part| part == start).unwrap() as u64);
+}
+
+/// Prunes, and waits for the files of the running nodes.
+fn prune(cluster: &Cluster, horizon: u64) {
+    cluster.run(&["prune", "--before", &horizon.to_string()]);
+    await_horizon(cluster, horizon);
+}
+
+/// Adds a backup to a folder, and returns its file.
+fn save_into(cluster: &Cluster, folder: &Path) -> PathBuf {
+    let saved = cluster.run(&["snapshot", "save", &format!("{}/", folder.display()), "--output", "json"]);
+    serde_json::from_str::<Value>(&saved).unwrap()["file"].as_str().unwrap().into()
+}
+
+/// What a node says of a health check that it fails.
+fn failed_check(node: &Node, name: &str) -> Option<String> {
+    let (_, health) = send(&node.http, "GET", "/health", &[], "");
+    let is_failed = |check: &&Value| check["name"] == name && check["band"] != "healthy";
+    Some(health["checks"].as_array()?.iter().find(is_failed)?["what"].to_string())
 }
 
 /// Has the leader take a snapshot of all that it has.

@@ -221,7 +221,8 @@ pub(super) async fn remove(
         && let Some(voter) = sharding.shards.root().replica().fetching_voter(node).await
     {
         let reason = format!(
-            "node {voter} is still fetching the history; repeat this when `tensorchain info` shows that it has all"
+            "node {voter} is still fetching the history; repeat this when `tensorchain info` shows that it has all. \
+             If no member has it any more, prune as `tensorchain cluster status` says"
         );
         return Err(Problem::AdminRefused { reason }.into());
     }

@@ -33,6 +33,10 @@ pub(super) struct ExportParams {
     /// For `snapshot save` into a folder: what it holds of each shard, which is then left out. The height of its base and
     /// the length of its log, such as `0-4096,12-8192`.
     held: Option<String>,
+    /// Lets a node leave out the older blocks that it is still fetching, and in a stale copy a history that is damaged.
+    /// The copy then has all live data, and a cluster that is restored from it has a higher horizon.
+    #[serde(default)]
+    partial: bool,
 }
 
 fn parse_held(text: &str) -> Option<Vec<HeldLog>> {
@@ -54,18 +58,27 @@ pub(super) async fn export(
     let held = params.held.as_deref().map_or(Some(Vec::new()), parse_held);
     let held = held.ok_or_else(|| invalid("held", "expected HEIGHT-LENGTH for each shard"))?;
     service.read_point(params.consistency).await?;
+    let stale = matches!(params.consistency, Consistency::Stale);
     let (root, shards_len, shards) =
         match service.upstream.sharding().filter(|sharding| sharding.shards.count() > 1) {
             None => {
-                let export = match service.upstream.sharding().zip(held.first()) {
-                    Some((sharding, held)) => sharding.shards.root().replica().export_after(*held).await?,
+                let export = match service.upstream.sharding().filter(|_| params.partial || !held.is_empty())
+                {
+                    Some(sharding) => {
+                        let held = held.first().copied().unwrap_or_default();
+                        sharding
+                            .shards
+                            .root()
+                            .replica()
+                            .export_after(held, shard_exports::may_omit(stale, params.partial))
+                            .await?
+                    }
                     None => service.upstream.export().await?,
                 };
                 (export, 0, stream::empty().boxed())
             }
             Some(sharding) => {
-                let stale = matches!(params.consistency, Consistency::Stale);
-                let (root, others) = shard_exports::start_all(sharding, stale, &held).await?;
+                let (root, others) = shard_exports::start_all(sharding, stale, &held, params.partial).await?;
                 let lens: Vec<_> = others.iter().map(|export| export.len).collect();
                 let (header, shards) = (shard_files::header(&lens), sharding.shards.clone());
                 let len = header.len() as u64 + lens.iter().sum::<u64>();

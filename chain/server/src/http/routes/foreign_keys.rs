@@ -35,11 +35,13 @@ enum Copied {
     Yes,
     /// Its own shard has a history of it, and nothing says which of the two is later.
     Contested,
+    /// Its own shard may have deleted it in a block that has been pruned.
+    Unknown,
     Refused(Problem),
 }
 
-/// Moves each key that is in the wrong shard to its own, unless that shard has ever written or deleted it, and lists the
-/// rest. Repeat it after a failure.
+/// Moves each key that is in the wrong shard to its own, unless that shard has ever written or deleted it or has been
+/// pruned, and lists the rest. Repeat it after a failure.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/admin/repair-keys", request_body = RepairBody,
     responses((status = 200, description = "What became of the keys", body = wire::RepairedKeys))))]
 pub(super) async fn repair_keys(
@@ -70,6 +72,11 @@ pub(super) async fn repair_keys(
                 continue;
             }
             Copied::Contested => "its own shard has also written or deleted it".to_owned(),
+            Copied::Unknown => {
+                "its own shard has been pruned, and may have deleted it: put or delete the key, then \
+                                repeat this with --discard"
+                    .to_owned()
+            }
             Copied::Refused(problem) => format!("its own shard refuses it: {problem}"),
         };
         let mut left = wire::LeftKey::default();
@@ -85,8 +92,11 @@ async fn copy(service: &Service, sharding: &Sharding, operation: Operation) -> R
     if own.written.is_some() && operation.written().as_deref() == Some(&own.value[..]) {
         return Ok(Copied::Yes);
     }
-    if own.written.is_some() || has_history(sharding, operation.key()).await? {
+    if own.written.is_some() || has_history(sharding, operation.key(), 0).await? == Some(true) {
         return Ok(Copied::Contested);
+    }
+    if has_history(sharding, operation.key(), 1).await?.is_none() {
+        return Ok(Copied::Unknown);
     }
     // With a begin height, so that it loses against a client that writes the key meanwhile.
     let changeset = Changeset::new(Some(own.point.height), BTreeSet::new(), vec![operation], None);
@@ -98,23 +108,27 @@ async fn copy(service: &Service, sharding: &Sharding, operation: Operation) -> R
     }
 }
 
-async fn has_history(sharding: &Sharding, key: &str) -> Result<bool, Refusal> {
+/// Whether a key's own shard has changed it from a height on; `None` if that height has been pruned. 0 is the horizon.
+async fn has_history(sharding: &Sharding, key: &str, from: u64) -> Result<Option<bool>, Refusal> {
     let encoded = utf8_percent_encode(key, NON_ALPHANUMERIC).to_string();
     let question = Question::Http(Relayed {
         route: "/v1/history/{key}".to_owned(),
         method: "GET".to_owned(),
-        target: format!("/v1/history/{encoded}?limit=1"),
+        target: format!("/v1/history/{encoded}?limit=1&from={from}"),
         segment: key.into(),
         content_type: None,
         waits_for: Some(key.to_owned()),
     });
     let shard = sharding.shards.shard_of(key);
     let ((status, _), body) = calls::ask_with_bytes::<Head>(sharding, shard, &question, &[]).await?;
+    if status == StatusCode::GONE {
+        return Ok(None);
+    }
     if status != StatusCode::OK {
         return Err(failed(format!("shard {shard} gave no history: {}", String::from_utf8_lossy(&body))));
     }
     let history: wire::TimedHistory = serde_json::from_slice(&body).map_err(failed)?;
-    Ok(!history.changes.is_empty() || history.next.is_some())
+    Ok(Some(!history.changes.is_empty() || history.next.is_some()))
 }
 
 /// Deletes a key from shard 0, and returns it.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json as Answer;
 use axum::extract::State;
 use serde::Deserialize;
+use tensor_chain::{Clock, SystemClock};
 use tensor_client::at::At;
 use tensor_client::wire::{self, Problem};
 use tensor_shards::groups::ShardError;
@@ -43,7 +44,7 @@ pub(super) struct PruneBody {
 #[cfg_attr(test, utoipa::path(post, path = "/v1/admin/prune", request_body = PruneBody, responses(
     (status = 200, description = "What is lost and freed", body = wire::Pruning),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
-    (status = 409, description = "Too few voters signed, or a member is too old", body = wire::ProblemBody))))]
+    (status = 409, description = "Too few voters signed, one has no room to finish, or a member is too old", body = wire::ProblemBody))))]
 pub(super) async fn prune(
     State(service): State<Arc<Service>>,
     Json(PruneBody { before, shard, dry_run }): Json<PruneBody>,
@@ -57,5 +58,8 @@ pub(super) async fn prune(
         return Err(ShardError::NoSuchShard { shard, count }.into());
     }
     tracing::info!(?before, shard, dry_run, "admin request to prune");
+    if matches!(before, At::Time(unix_ms) if unix_ms > SystemClock.now_ms()) && !dry_run {
+        tracing::warn!(?before, shard, "pruning to a time in the future, which gives up all history");
+    }
     Ok(Answer(retention::prune(shards, shard, before, dry_run).await?))
 }

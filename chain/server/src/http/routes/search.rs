@@ -67,9 +67,25 @@ pub(super) struct HistoryParams {
     consistency: Consistency,
 }
 
+/// One page of the operations on a key, oldest first, with their times.
+#[derive(Debug, serde::Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = TimedHistory))]
+pub(super) struct HistoryPage {
+    /// The key.
+    key: String,
+    /// The operations.
+    changes: Vec<wire::TimedChange>,
+    /// If there are more operations, the `from` value of the next page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<u64>,
+    /// The horizon, if the history was requested from its start and the operations below that height have been pruned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pruned_below: Option<u64>,
+}
+
 /// Lists all operations on a key, one page at a time.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
-    responses((status = 200, description = "A page of its history", body = wire::TimedHistory,
+    responses((status = 200, description = "A page of its history", body = HistoryPage,
         headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn history(
     State(service): State<Arc<Service>>,
@@ -78,9 +94,13 @@ pub(super) async fn history(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let HistoryParams { from, limit, .. } = params;
-    let history =
-        service.look_up(move |chain| answers::timed_history(chain, &key, Height(from), limit)).await?;
-    Ok(as_of(point, history))
+    let history = service.look_up(move |chain| {
+        let wire::TimedHistory { key, changes, next } =
+            answers::timed_history(chain, &key, Height(from), limit)?;
+        let pruned_below = Some(chain.horizon().0).filter(|horizon| from == 0 && *horizon > 0);
+        Ok(HistoryPage { key, changes, next, pruned_below })
+    });
+    Ok(as_of(point, history.await?))
 }
 
 #[derive(Debug, Deserialize)]

@@ -181,6 +181,10 @@ impl Replica {
             ("blocks_repaired", "Damaged blocks that were replaced by sound copies"),
             self.diagnosis.repaired_blocks,
         )?;
+        out.gauge(
+            ("pruning_stalled", "1 if this node cannot prune its files, or cannot follow keep_history"),
+            usize::from(self.diagnosis.pruning_stalled.is_some()),
+        )?;
         out.counter(("wal_fsyncs", "Number of Raft log fsyncs"), statistics.log_syncs)?;
         out.gauge(("wal_size_bytes", "Size of the Raft log files"), statistics.log_bytes)?;
         out.gauge(

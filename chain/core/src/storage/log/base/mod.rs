@@ -33,6 +33,7 @@ pub(crate) use writer::{BaseWriter, Unsigned, write_signed};
 
 use super::frame::{FRAME_HEADER_BYTES, FrameHeader, file_header};
 use super::{Damage, Frame, LogError};
+use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::encoding::{Decode, DecodeError, Reader};
 use crate::primitives::ids::{BlockHash, Height};
 
@@ -58,6 +59,7 @@ pub struct Base {
     /// The first key of each part with rows, and its position.
     directory: Vec<(Box<str>, u64)>,
     window: Range<u64>,
+    directory_position: u64,
     digested: u64,
     scrubbed: AtomicU64,
 }
@@ -189,6 +191,7 @@ impl Base {
                 signed,
                 directory,
                 window,
+                directory_position: position,
                 digested,
                 scrubbed: 0.into(),
             }),
@@ -222,6 +225,22 @@ impl Base {
     /// Its file, and where in that it starts.
     pub(crate) fn place(&self) -> (&Path, u64) {
         (&self.bytes.path, self.bytes.within.start)
+    }
+
+    /// Copies it into a directory, atomically, in place of any base of its height.
+    pub(crate) fn copy_into(self: &Arc<Self>, dir: &Path) -> Result<(), LogError> {
+        let path = Self::path_in(dir, self.height());
+        let copy = || {
+            let mut file = AtomicWriter::new(&path)?;
+            io::copy(&mut self.reader(0), &mut file)?;
+            file.commit()
+        };
+        copy().map_err(|error| LogError::atomic(&path, error))
+    }
+
+    /// Opens a base and checks every byte of it; `None` if it is missing or damaged.
+    pub(crate) fn open_if_sound(path: &Path) -> Option<Arc<Self>> {
+        Self::open(path).ok().map(Arc::new).filter(|base| base.check_digest().is_ok())
     }
 
     /// Whether a read has met damage.
@@ -288,6 +307,9 @@ impl Base {
         let from = self.scrubbed.load(Ordering::Relaxed);
         let mut position = from.max(FILE_PREFIX_BYTES);
         super::records::evict(&self.bytes.file, position, budget);
+        if from == 0 {
+            self.check_ends()?;
+        }
         while position <= self.digested && position - from < budget {
             position = self.bytes.part(position)?.1;
         }
@@ -295,8 +317,19 @@ impl Base {
         Ok(())
     }
 
-    /// Checks that its bytes are those that were signed.
+    /// Checks the first and the last bytes, which belong to no part and are otherwise read only at a start.
+    fn check_ends(&self) -> Result<(), LogError> {
+        let last = self.len() - 8;
+        if self.bytes.read(0, FILE_PREFIX_BYTES)? != [&MAGIC[..], &VERSION.to_le_bytes()].concat() {
+            return Err(self.corrupt());
+        }
+        let is_sound = self.bytes.read(last, 8)? == self.directory_position.to_le_bytes();
+        if is_sound { Ok(()) } else { Err(self.bytes.corrupt(last)) }
+    }
+
+    /// Checks that its bytes on the disk are those that were signed.
     pub(crate) fn check_digest(self: &Arc<Self>) -> Result<(), LogError> {
+        super::records::evict(&self.bytes.file, self.bytes.within.start, self.len());
         let mut digest = writer::Digesting(io::sink(), Sha256::new());
         let mut bytes = io::BufReader::with_capacity(1 << 18, self.reader(0).take(self.digested));
         io::copy(&mut bytes, &mut digest)

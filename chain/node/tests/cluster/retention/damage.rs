@@ -1,0 +1,87 @@
+//! Damage to a base, and to the blocks from which one is to be made.
+
+use std::fs;
+
+use super::{
+    assert_history, await_horizon, failed_check, flip, flip_value, prune, setup, usage, verify, write,
+};
+use crate::process::{Cluster, await_that};
+
+#[test]
+#[ignore = "slow tier"]
+fn a_node_that_cannot_make_the_horizons_base_fetches_it() {
+    let mut cluster = Cluster::of(1, setup());
+    let follower = cluster.join();
+    let dir = cluster.nodes[follower].dir.clone();
+    for (tip, file, restarts) in [(4, "blocks.log", false), (5, "base-4", false), (6, "base-5", true)] {
+        write(&cluster, if tip == 4 { 1 } else { tip }..=tip);
+        cluster.await_same_state();
+        // A folder in the place of the file holds it back until the leader has removed its own copy.
+        fs::create_dir(dir.join("base.new")).unwrap();
+        let failures = || cluster.nodes[follower].said().matches("base.new").count();
+        let before = failures();
+        cluster.run(&["prune", "--before", &tip.to_string()]);
+        await_that("the follower has tried", || failures() > before);
+        await_that("the leader has pruned", || usage(&cluster.endpoint(0)).is_some_and(|now| !now.pruning));
+        if restarts {
+            cluster.kill(follower);
+            flip(&dir.join(file), 0);
+        }
+        flip_value(&dir.join(file), 3);
+        fs::remove_dir(dir.join("base.new")).unwrap();
+        if restarts {
+            cluster.start(follower);
+        }
+        await_horizon(&cluster, tip);
+        assert_history(&cluster.endpoint(follower), tip..=tip);
+        cluster.await_status(0);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_sole_node_reports_a_damaged_base_and_takes_a_supplied_one() {
+    let mut cluster = Cluster::of(1, setup());
+    write(&cluster, 1..=4);
+    prune(&cluster, 4);
+    let (base, spare) = (cluster.nodes[0].dir.join("base-4"), cluster.nodes[0].dir.join("repair/base-4"));
+    let sound = fs::read(&base).unwrap();
+    fs::create_dir(spare.parent().unwrap()).unwrap();
+    for position in [sound.len() / 2, sound.len() - 1] {
+        flip(&base, position as u64);
+        let is_named = |what: String| what.contains("base-4");
+        await_that("the damage is reported", || {
+            failed_check(&cluster.nodes[0], "blocks_damaged").is_some_and(is_named)
+        });
+        cluster.await_status(3);
+        fs::write(&spare, &sound).unwrap();
+        cluster.await_status(0);
+        assert!(fs::read(&base).unwrap() == sound);
+        fs::remove_file(&spare).unwrap();
+    }
+    // The write waits for a repair in vain, and is replayed at the next start.
+    flip_value(&base, 2);
+    assert!(cluster.try_run(&["cas", "key-2", "new", "--expected", "old"]).is_err());
+    assert_eq!(cluster.await_end(0).status.code(), Some(20));
+    fs::write(&spare, &sound).unwrap();
+    cluster.start(0);
+    assert_history(&cluster.endpoint(0), 4..=4);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_node_starts_with_damage_at_either_end_of_its_base() {
+    let mut cluster = Cluster::of(1, setup());
+    let follower = cluster.join();
+    write(&cluster, 1..=6);
+    prune(&cluster, 4);
+    let base = cluster.nodes[follower].dir.join("base-4");
+    // The magic number, the version, the block and the position of the directory.
+    for position in [0, 8, 100, base.metadata().unwrap().len() - 1] {
+        cluster.terminate(follower);
+        flip(&base, position);
+        cluster.start(follower);
+        assert_history(&cluster.endpoint(follower), 4..=6);
+    }
+    assert_eq!(verify(&cluster.nodes[follower].dir, &[])["height"], 6);
+}
