@@ -1,5 +1,5 @@
-/* Preloaded into the nodes: shifts the wall clock of one process. The file that CLOCK_SHIFT names holds its id and the
- * seconds, and can change at any time. */
+/* Preloaded into the nodes: shifts the wall clock of one process. The file that CLOCK_SHIFT names holds its id, or -1
+ * for all, and the seconds, and can change at any time. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -28,6 +28,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     /* The allocator reads the clock before any constructor has run. */
     if (!real_clock) return syscall(SYS_clock_gettime, clock, time);
     int failed = real_clock(clock, time);
-    if (!failed && clock == CLOCK_REALTIME && shift->process == process) time->tv_sec += shift->seconds;
+    if (!failed && clock == CLOCK_REALTIME && (shift->process == process || shift->process == -1))
+        time->tv_sec += shift->seconds;
     return failed;
 }

@@ -28,6 +28,11 @@ impl Clocks {
         [("LD_PRELOAD", path("clocks.so")), ("CLOCK_SHIFT", path("shift"))]
     }
 
+    /// Makes the clocks of all processes with this environment wrong by so much.
+    pub fn shift_all(&self, seconds: i32) {
+        self.shift(u32::MAX, seconds);
+    }
+
     /// Makes one process's clock wrong by so much, and all others right.
     pub fn shift(&self, pid: u32, seconds: i32) {
         self.shift.write_all_at(&[pid.to_ne_bytes(), seconds.to_ne_bytes()].concat(), 0).unwrap();

@@ -6,6 +6,7 @@ mod period;
 mod readers;
 mod rescue;
 mod room;
+mod seams;
 
 use std::fs;
 use std::os::unix::fs::FileExt;
