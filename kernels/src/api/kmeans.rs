@@ -1,5 +1,6 @@
 //! k-means with all its options, and the use of its centroids on other rows.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use rayon::prelude::*;
@@ -10,7 +11,7 @@ use crate::backend::Engine;
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
-    SparsePoints, fit, for_metric, quick_squared_distance, random_rows,
+    SparsePoints, copy_rows, fit, for_metric, quick_squared_distance, random_rows, require_memory,
 };
 use crate::run::{Fallback, Run};
 use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
@@ -44,13 +45,16 @@ impl Kernels {
     /// ```
     ///
     /// # Errors
-    /// [`Metric::Dot`]; an option outside its documented range; given centroids of another shape.
+    /// [`Metric::Dot`]; an option outside its documented range; given centroids of another shape;
+    /// [`KernelError::OutOfMemory`].
     pub fn kmeans_fit(
         &self,
         rows: KMeansRows<'_>,
         options: &KMeansFitOptions<'_>,
     ) -> Result<Run<KMeans>, KernelError> {
         options.check(rows.rows())?;
+        // The list of the rows that take part, their weights, and the keys by which a sample is drawn.
+        require_memory("k-means", rows.rows().saturating_mul(32))?;
         if matches!(options.init, KMeansInit::Sampled) && options.k > 0 {
             return self.kmeans_from_samples(rows, options);
         }
@@ -117,6 +121,28 @@ impl Kernels {
         .transpose()
     }
 
+    /// The assignments of [`kmeans_predict`](Self::kmeans_predict) without their distances, which is faster.
+    ///
+    /// Agreement: exact. Shape: `rows × dim`, `k × dim` → one centroid a row. Cost: O(rows · k · dim).
+    ///
+    /// ```
+    /// use tensor_kernels::{Codebook, DenseView, Kernels, Metric};
+    /// let book = Codebook::new(Metric::L2, 2, 1, vec![0.0, 10.0])?;
+    /// let rows = DenseView::new(&[9.0, 1.0, 5.0], 3, 1)?;
+    /// assert_eq!(Kernels::detect()?.kmeans_labels(&book, rows.into())?.value, [1, 0, 0]);
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`kmeans_predict`](Self::kmeans_predict).
+    pub fn kmeans_labels(&self, book: &Codebook, rows: KMeansRows<'_>) -> Result<Run<Vec<u32>>, KernelError> {
+        self.run_watched(|engine, watch| {
+            watch.begin(rows.rows() as u64);
+            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.labels(book)
+        })?
+        .transpose()
+    }
+
     /// Writes the Euclidean distance of each row from each centroid to `out`, row-major. For a codebook by cosine, both
     /// are normalised first.
     ///
@@ -178,10 +204,16 @@ pub(super) fn train_on(
 }
 
 /// Calls `work` with the rows `kept`, which ascend, as f32.
-fn with_view<T>(rows: SearchRows<'_>, kept: &[usize], work: impl FnOnce(DenseView<'_>) -> T) -> T {
-    match rows {
-        SearchRows::F32(view) if kept.len() == view.rows() => work(view),
-        _ => work(rows.view_of(&rows.gather(kept.iter().copied()))),
+fn with_view<T, E: From<KernelError>>(
+    rows: SearchRows<'_>,
+    kept: &[usize],
+    work: impl FnOnce(DenseView<'_>) -> Result<T, E>,
+) -> Result<T, E> {
+    match (rows, kept) {
+        (SearchRows::F32(view), &[first, .., last]) if last - first + 1 == kept.len() => {
+            work(view.slice(first, kept.len()))
+        }
+        _ => work(rows.view_of(&copy_rows(rows, kept)?)),
     }
 }
 
@@ -238,7 +270,7 @@ impl<'a> Job<'a> {
         if kept.len() < all.len() && !trained.codebook.is_empty() {
             trained.inertia += all.filter(|&row| is_zero[row]).map(|row| f64::from(weight(row))).sum::<f64>();
             let centroids = trained.codebook.centroids().to_vec();
-            trained.assignments = Self { centroids, ..self }.predict()?.assignments;
+            trained.assignments = Self { centroids, ..self }.labels(&trained.codebook)?;
         }
         Ok(trained)
     }
@@ -250,8 +282,8 @@ impl<'a> Job<'a> {
         is_zero: &[bool],
     ) -> Result<Vec<usize>, KernelError> {
         let has_weight = |row: usize| options.weights.is_none_or(|weights| weights[row] > 0.0);
-        let kept: Vec<usize> =
-            (0..self.rows.rows()).filter(|&row| has_weight(row) && !is_zero[row]).collect();
+        let mut kept = Vec::with_capacity(self.rows.rows());
+        kept.extend((0..self.rows.rows()).filter(|&row| has_weight(row) && !is_zero[row]));
         let got = options.k.min(kept.len()).saturating_mul(self.rows.dim());
         if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
             let what = "values in the centroids of sparse rows (k × dimension)";
@@ -289,9 +321,35 @@ impl<'a> Job<'a> {
         })
     }
 
+    /// The nearest of the job's centroids, which come from `book`.
+    fn labels(&self, book: &Codebook) -> Result<Vec<u32>, KernelError> {
+        let mut labels = Vec::with_capacity(self.rows.rows());
+        for batch in self.batches() {
+            labels.extend(match (self.rows, self.metric, self.engine) {
+                // These rows need no preparation, so they are read only once.
+                (KMeansRows::Dense(SearchRows::F32(rows)), Metric::L2, Engine::Simd(_)) => {
+                    self.engine.nearest_entries(book, rows.slice(batch.start, batch.len()), self.watch)
+                }
+                _ => self.with_points(&Vec::from_iter(batch.clone()), None, |points| {
+                    Ok(points.assign(&self.centroids))
+                })?,
+            });
+            self.watch.check()?;
+            self.watch.advance(batch.len() as u64);
+        }
+        self.zero_rows().for_each(|row| labels[row] = 0);
+        Ok(labels)
+    }
+
+    /// The rows without a direction. They tie with all unit vectors, and the rounding of those must not decide.
+    fn zero_rows(&self) -> impl Iterator<Item = usize> {
+        let is_zero = (self.metric == Metric::Cosine).then(|| self.rows.without_direction(self.metric));
+        is_zero.into_iter().flatten().enumerate().filter_map(|(row, is_zero)| is_zero.then_some(row))
+    }
+
     fn predict(&self) -> Result<KMeansPrediction, KernelError> {
         let mut found = KMeansPrediction { assignments: Vec::new(), squared_distances: Vec::new() };
-        for batch in self.batches() {
+        for batch in self.batches().map(Vec::from_iter) {
             self.with_points(&batch, None, |points| {
                 let assignments = points.assign(&self.centroids);
                 self.watch.check()?;
@@ -301,8 +359,7 @@ impl<'a> Job<'a> {
             })?;
             self.watch.advance(batch.len() as u64);
         }
-        // A zero row ties with all unit vectors; the rounding of their norms must not decide.
-        for (row, _) in self.rows.without_direction(self.metric).into_iter().enumerate().filter(|row| row.1) {
+        for row in self.zero_rows() {
             (found.assignments[row], found.squared_distances[row]) = (0, 1.0);
         }
         Ok(found)
@@ -311,7 +368,7 @@ impl<'a> Job<'a> {
     fn transform(&self, out: &mut [f64]) -> Result<(), KernelError> {
         let dim = self.rows.dim();
         let k = self.centroids.len() / dim;
-        for (batch, out) in self.batches().zip(out.chunks_mut(BATCH * k)) {
+        for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
             let mut fill = |square: &(dyn Fn(usize, usize) -> f64 + Sync)| {
                 out.par_chunks_mut(k).enumerate().filter(|_| !self.watch.is_cancelled()).for_each(
                     |(row, out)| {
@@ -325,7 +382,7 @@ impl<'a> Job<'a> {
                     fill(&points.squared_distances(&self.centroids));
                 }
                 KMeansRows::Dense(rows) => {
-                    let values = rows.gather(batch.iter().copied());
+                    let values = copy_rows(rows, &batch)?;
                     let points = DensePoints::new(rows.view_of(&values), self.metric)?;
                     fill(&|row, id| {
                         quick_squared_distance(points.row(row), &self.centroids[id * dim..][..dim])
@@ -338,9 +395,9 @@ impl<'a> Job<'a> {
         Ok(())
     }
 
-    fn batches(&self) -> impl Iterator<Item = Vec<usize>> {
+    fn batches(&self) -> impl Iterator<Item = Range<usize>> {
         let rows = self.rows.rows();
-        (0..rows).step_by(BATCH).map(move |first| (first..rows.min(first + BATCH)).collect())
+        (0..rows).step_by(BATCH).map(move |first| first..rows.min(first + BATCH))
     }
 
     /// Calls `work` with the rows `kept`, which ascend, prepared for the engine.

@@ -14,7 +14,8 @@ use crate::platform::isa::Level;
 use crate::shared::kd_tree::TreeSearch;
 use crate::shared::sparse_search::{self, Goal, SparseCorpus};
 use crate::types::{
-    FloatSlice, KernelError, Metric, Neighbor, SearchRows, SearchSpec, SearchStats, SparseBatch, Watch,
+    Codebook, DenseView, FloatSlice, KernelError, Metric, Neighbor, SearchRows, SearchSpec, SearchStats,
+    SparseBatch, Watch,
 };
 use crate::{scalar, simd};
 
@@ -130,11 +131,24 @@ impl Engine {
     pub(crate) fn kmeans_points<'a>(&self, points: DensePoints<'a>, watch: &Watch) -> Box<FloatPoints<'a>> {
         let watch = watch.clone();
         match self.simd() {
-            Some(level) => Box::new(simd::kmeans::Rows::pack(level, points, watch)),
-            None if self.level() == CpuLevel::Portable => {
-                Box::new(simd::kmeans::portable::Rows::new(points, watch))
+            Some(level) if points.dim() <= simd::coding::MAX_DIM => {
+                Box::new(simd::kmeans::Rows::new(level, points, watch))
             }
-            None => Box::new(scalar::kmeans::Rows::new(points, watch)),
+            None if self.level() != CpuLevel::Portable => Box::new(scalar::kmeans::Rows::new(points, watch)),
+            _ => Box::new(simd::kmeans::portable::Rows::new(points, watch)),
+        }
+    }
+
+    /// The entries of [`quantize`](Self::quantize) without their scores, for a codebook that is not empty. It leaves
+    /// the progress to its caller.
+    pub(crate) fn nearest_entries(&self, book: &Codebook, rows: DenseView<'_>, watch: &Watch) -> Vec<u32> {
+        match self {
+            Self::Simd(level) => simd::nearest::labels(*level, book.metric(), book.view(), rows, watch),
+            _ => self
+                .quantize(book, rows, Watch::NONE)
+                .iter()
+                .map(|near| near.map_or(0, |near| near.row))
+                .collect(),
         }
     }
 }

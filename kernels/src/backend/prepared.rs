@@ -121,8 +121,7 @@ impl Centroids {
             values.clear();
             (first..count.min(first + batch)).for_each(|row| rows(row, &mut values));
             let view = SearchRows::from(self.book.view()).view_of(&values);
-            let nearest = engine.quantize(&self.book, view, Watch::NONE);
-            lists.extend(nearest.into_iter().map(|near| near.map_or(0, |near| near.row)));
+            lists.extend(engine.nearest_entries(&self.book, view, Watch::NONE));
             watch.advance(view.rows() as u64);
         }
         Ok(lists)

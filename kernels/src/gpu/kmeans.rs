@@ -23,7 +23,7 @@ use super::memory::{Lease, buffer_size};
 use super::submit::Dispatch;
 use super::tile_rows::{Secret, TileRows, WORD_BYTES, WeightedSums};
 use crate::kmeans::{
-    Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, nearest_code, train_codes,
+    Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, Seeds, nearest_code, train_codes,
 };
 use crate::platform::isa::Level;
 use crate::run::Fallback;
@@ -198,7 +198,6 @@ fn tile_rows<'a>(rows: usize, dim: usize, row: impl Fn(usize) -> &'a [i8] + Sync
 
 impl Points for Rows<'_> {
     type Value = i8;
-    type Weight = u32;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
@@ -209,12 +208,8 @@ impl Points for Rows<'_> {
         self.cpu.gather(rows)
     }
 
-    fn seeds(&self, k: usize, seed: u64) -> Vec<usize> {
-        self.ask(|| seeding::seeds(self, k, seed)).unwrap_or_default()
-    }
-
-    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        self.cpu.distances(candidates, nearest, out, sums);
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        self.ask(|| seeding::seeds(self, k, seed)).unwrap_or_default().into()
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {

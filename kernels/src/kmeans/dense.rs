@@ -1,8 +1,12 @@
 //! k-means on f32 rows: options, result, and the code that the backends share.
 
+use rayon::prelude::*;
+
 use super::fit::weight_of;
 use super::nearest::squared_distance;
-use crate::types::{Codebook, DenseView, KernelError, Metric};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::memory::is_available;
+use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows};
 
 /// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
 ///
@@ -55,11 +59,13 @@ pub struct KMeans {
 
 /// Where scaling takes the greatest component.
 const SCALED_EXPONENT: i32 = 40;
+/// Rows whose norms are summed side by side, since each sum waits for its last addition.
+const TOGETHER: usize = 4;
 
 /// The rows of one training run: as given for `L2`, normalised for `Cosine`.
 pub(crate) struct DensePoints<'a> {
     view: DenseView<'a>,
-    normalized: Option<Vec<f32>>,
+    normalized: Option<AlignedBuf<f32>>,
     metric: Metric,
     weights: Option<&'a [f32]>,
     /// The product is a power of two: see [`DensePoints::scaled`].
@@ -70,30 +76,26 @@ impl<'a> DensePoints<'a> {
     /// Prepares `view` for a metric.
     ///
     /// # Errors
-    /// [`KernelError::UnsupportedMetric`] for `Dot`, under which a longer centroid is always nearer.
+    /// [`KernelError::UnsupportedMetric`] for `Dot`, under which a longer centroid is always nearer;
+    /// [`KernelError::OutOfMemory`].
     pub(crate) fn new(view: DenseView<'a>, metric: Metric) -> Result<Self, KernelError> {
         let normalized = match metric {
             Metric::L2 => None,
-            Metric::Cosine => Some(normalized_rows(&view)),
+            Metric::Cosine => Some(normalized_rows(view)?),
             Metric::Dot => return Err(KernelError::UnsupportedMetric { operation: "kmeans", got: metric }),
         };
         let mut points = Self { view, normalized, metric, weights: None, factors: [1.0; 2] };
-        points.factors = factors_for((0..points.rows()).flat_map(|row| points.row(row)));
+        points.factors = factors_of(points.view());
         Ok(points)
     }
 
     /// As [`new`](Self::new) for `Cosine` or `L2`, but normalises finite `values` in place instead of copying them.
     pub(crate) fn in_place(values: &'a mut [f32], dim: usize, metric: Metric) -> Self {
         if metric == Metric::Cosine {
-            let mut wide = Vec::with_capacity(dim);
-            for row in values.chunks_exact_mut(dim) {
-                wide.clear();
-                wide.extend(row.iter().map(|&x| f64::from(x)));
-                normalize(&wide, row);
-            }
+            in_parts(values, dim, |_, rows| normalize_rows(rows, dim));
         }
-        let (view, factors) =
-            (DenseView::from_checked(values, values.len() / dim, dim), factors_for(values.iter()));
+        let view = DenseView::from_checked(values, values.len() / dim, dim);
+        let factors = factors_of(view);
         Self { view, normalized: None, metric, weights: None, factors }
     }
 
@@ -149,14 +151,27 @@ impl<'a> DensePoints<'a> {
         self.factors
     }
 
-    /// The exponent of the power of two that takes the greatest component of all rows into [1, 2).
-    pub(crate) fn unit_exponent(&self) -> i32 {
-        self.factors.into_iter().map(libm::ilogbf).sum::<i32>() - SCALED_EXPONENT
+    /// The exponent of their product.
+    pub(crate) fn exponent(&self) -> i32 {
+        self.factors.into_iter().map(libm::ilogbf).sum()
     }
 
-    /// What takes the square of a scaled length to one where the greatest component lies in [1, 2).
-    pub(crate) fn unscaled_square() -> f32 {
-        libm::ldexpf(1.0, -2 * SCALED_EXPONENT)
+    pub(crate) const fn metric(&self) -> Metric {
+        self.metric
+    }
+
+    pub(crate) const fn weights(&self) -> Option<&'a [f32]> {
+        self.weights
+    }
+
+    #[inline(always)]
+    pub(crate) fn weight(&self, row: usize) -> f64 {
+        weight_of(self.weights, row)
+    }
+
+    /// The sum of the weights of some rows, in their order.
+    pub(crate) fn mass(&self, rows: &[u32]) -> f64 {
+        self.weights.map_or(rows.len() as f64, |_| rows.iter().map(|&row| self.weight(row as usize)).sum())
     }
 
     /// The mean of the rows `members` (at least one) as a centroid: sums in f64 in ascending row, divided
@@ -171,8 +186,7 @@ impl<'a> DensePoints<'a> {
     /// The centroid of the rows `members`, given their [`sum`](Self::sum).
     #[inline(always)]
     pub(crate) fn round_sum(&self, members: &[u32], sums: &mut [f64], centroid: &mut [f32]) {
-        let mass = members.iter().map(|&row| weight_of(self.weights, row as usize)).sum();
-        round_mean(self.metric, sums, mass, centroid);
+        round_mean(self.metric, sums, self.mass(members), centroid);
     }
 
     /// The weighted sum of the rows `members` in f64, in ascending row.
@@ -180,16 +194,10 @@ impl<'a> DensePoints<'a> {
     pub(crate) fn sum(&self, members: &[u32], sums: &mut [f64]) {
         sums.fill(0.0);
         for &row in members {
-            self.add_row(row as usize, sums);
-        }
-    }
-
-    /// One step of [`sum`](Self::sum).
-    #[inline(always)]
-    pub(crate) fn add_row(&self, row: usize, sums: &mut [f64]) {
-        let weight = weight_of(self.weights, row);
-        for (sum, &x) in sums.iter_mut().zip(self.row(row)) {
-            *sum += weight * f64::from(x);
+            let weight = self.weight(row as usize);
+            for (sum, &x) in sums.iter_mut().zip(self.row(row as usize)) {
+                *sum += weight * f64::from(x);
+            }
         }
     }
 
@@ -268,7 +276,9 @@ pub(crate) fn on_directions<E: From<KernelError>>(
     if count == rows.rows() || rows.dim() == 0 {
         return train(rows);
     }
-    let kept: Vec<f32> = rows.iter().filter(has_direction).flatten().copied().collect();
+    require_memory("a copy of the rows", count * rows.dim() * size_of::<f32>())?;
+    let mut kept = Vec::with_capacity(count * rows.dim());
+    rows.iter().filter(has_direction).for_each(|row| kept.extend_from_slice(row));
     let mut trained = train(DenseView::new(&kept, count, rows.dim())?)?;
     if !trained.codebook.is_empty() {
         let mut ids = trained.assignments.iter().copied();
@@ -279,17 +289,57 @@ pub(crate) fn on_directions<E: From<KernelError>>(
     Ok(trained)
 }
 
-/// Each row divided by its norm; zero rows stay zero.
-fn normalized_rows(view: &DenseView<'_>) -> Vec<f32> {
-    let mut rows = vec![0.0; view.rows() * view.dim()];
-    let mut wide = vec![0.0; view.dim()];
-    for (row, out) in view.iter().zip(rows.chunks_exact_mut(view.dim().max(1))) {
-        for (wide, &x) in wide.iter_mut().zip(row) {
-            *wide = f64::from(x);
-        }
-        normalize(&wide, out);
+/// Refuses a call that would end the process for lack of memory.
+pub(crate) fn require_memory(what: &'static str, bytes: usize) -> Result<(), KernelError> {
+    if is_available(bytes) { Ok(()) } else { Err(KernelError::OutOfMemory { what, bytes }) }
+}
+
+/// Some rows as f32, if there is memory for them.
+pub(crate) fn copy_rows(rows: SearchRows<'_>, kept: &[usize]) -> Result<Vec<f32>, KernelError> {
+    require_memory("a copy of the rows", kept.len().saturating_mul(rows.dim() * size_of::<f32>()))?;
+    Ok(rows.gather(kept.iter().copied()))
+}
+
+/// Each row divided by its norm, if there is memory for them.
+fn normalized_rows(view: DenseView<'_>) -> Result<AlignedBuf<f32>, KernelError> {
+    let (len, dim) = (view.rows() * view.dim(), view.dim().max(1));
+    let refusal = KernelError::OutOfMemory { what: "the normalised rows", bytes: len * size_of::<f32>() };
+    let mut values = AlignedBuf::try_zeroed(len).ok_or(refusal)?;
+    in_parts(&mut values, dim, |first, rows| {
+        (first..).zip(rows.chunks_exact_mut(dim)).for_each(|(row, out)| out.copy_from_slice(view.row(row)));
+        normalize_rows(rows, dim);
+    });
+    Ok(values)
+}
+
+/// Calls `work` for every [`TOGETHER`] rows with the number of the first; in parallel if this is a pool's thread.
+fn in_parts(values: &mut [f32], dim: usize, work: impl Fn(usize, &mut [f32]) + Sync) {
+    let part = |(part, rows)| work(part * TOGETHER, rows);
+    if is_worth_threads(values.len()) {
+        values.par_chunks_mut(TOGETHER * dim).enumerate().for_each(part);
+    } else {
+        values.chunks_mut(TOGETHER * dim).enumerate().for_each(part);
     }
-    rows
+}
+
+/// Whether a pass over so many values is shared out. Outside a pool that would start rayon's global one.
+fn is_worth_threads(values: usize) -> bool {
+    values >= 1 << 18 && rayon::current_thread_index().is_some()
+}
+
+/// [`normalize`] for up to [`TOGETHER`] rows in place. Zero rows become positive zeros.
+fn normalize_rows(values: &mut [f32], dim: usize) {
+    let rows: [&[f32]; TOGETHER] =
+        std::array::from_fn(|row| &values[(row * dim).min(values.len() - dim)..][..dim]);
+    let mut squares = [0.0; TOGETHER];
+    for column in 0..dim {
+        for (sum, row) in squares.iter_mut().zip(rows) {
+            *sum += f64::from(row[column]) * f64::from(row[column]);
+        }
+    }
+    for (row, norm) in values.chunks_exact_mut(dim).zip(squares.map(f64::sqrt)) {
+        row.iter_mut().for_each(|x| *x = if norm > 0.0 { (f64::from(*x) / norm) as f32 } else { 0.0 });
+    }
 }
 
 /// `values / ‖values‖`, the norm in f64 in ascending order, the quotient rounded once to f32. The zero vector has no
@@ -302,6 +352,28 @@ fn normalize(values: &[f64], out: &mut [f32]) {
             *out = (x / norm) as f32;
         }
     }
+}
+
+/// The greatest magnitude of some finite values; 0 of none.
+pub(crate) fn greatest_magnitude(values: &[f32]) -> f32 {
+    let greater = |greatest: f32, x: &f32| if x.abs() < greatest { greatest } else { x.abs() };
+    let ((blocks, rest), mut lanes) = (values.as_chunks::<16>(), [0.0; 16]);
+    for block in blocks {
+        lanes.iter_mut().zip(block).for_each(|(lane, x)| *lane = greater(*lane, x));
+    }
+    lanes.iter().chain(rest).fold(0.0, greater)
+}
+
+/// [`factors_for`] all components of these rows.
+fn factors_of(rows: DenseView<'_>) -> [f32; 2] {
+    let greatest = match rows.contiguous() {
+        Some(all) if is_worth_threads(all.len()) => {
+            all.par_chunks(1 << 16).map(greatest_magnitude).reduce(|| 0.0, f32::max)
+        }
+        Some(all) => greatest_magnitude(all),
+        None => rows.iter().map(greatest_magnitude).fold(0.0, f32::max),
+    };
+    factors_for([greatest].iter())
 }
 
 /// Two factors of the power of two that takes the greatest magnitude into [2^40, 2^41); of 1 where all are zero.

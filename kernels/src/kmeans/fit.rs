@@ -3,15 +3,14 @@
 use super::draws::Draws;
 use super::lloyd::{self, Clusters, Trained};
 use super::nearest::squared_distance;
-use super::seeding::{BLOCK, TASK, seed_rows, trials};
-use super::{FloatPoints, KMeans, KMeansFitOptions, KMeansInit};
+use super::{FloatPoints, KMeans, KMeansFitOptions, KMeansInit, require_memory};
 use crate::types::{Codebook, KernelError};
 
 /// Trains on `points`. The weights in `options` are theirs and positive; `given` holds the centroids of
 /// [`KMeansInit::Given`], prepared for the metric.
 ///
 /// # Errors
-/// [`KernelError::Cancelled`].
+/// [`KernelError::Cancelled`], [`KernelError::OutOfMemory`].
 pub(crate) fn fit(
     points: &FloatPoints<'_>,
     dim: usize,
@@ -30,6 +29,9 @@ pub(crate) fn fit(
     if k == 0 || points.rows() == 0 {
         return Ok(best);
     }
+    // The driver holds labels, moves and deviations of the rows, and up to four copies of the centroids.
+    let own_bytes = points.rows().saturating_mul(48).saturating_add(k.saturating_mul(dim).saturating_mul(16));
+    require_memory("k-means", own_bytes.saturating_add(points.working_bytes(k)))?;
     // A unit of progress is one centroid that is chosen or moved.
     let watch = points.watch();
     let units = (k as u64).saturating_mul((options.max_iterations as u64).saturating_add(1));
@@ -41,25 +43,28 @@ pub(crate) fn fit(
     let mut seeds = Draws::new(options.seed);
     for run in 0..runs {
         let seed = if run == 0 { options.seed } else { seeds.bits() };
-        let first = match (options.init, options.weights) {
-            (KMeansInit::Given(_), _) => given.to_vec(),
-            (KMeansInit::Random, weights) => points.gather(&random_rows(points.rows(), weights, k, seed)),
+        let (first, assignments) = match options.init {
+            KMeansInit::Given(_) => (given.to_vec(), None),
+            KMeansInit::Random => {
+                (points.gather(&random_rows(points.rows(), options.weights, k, seed)), None)
+            }
             // A sample is drawn before this is called, if one is of use.
-            (KMeansInit::PlusPlus | KMeansInit::Sampled, None) => points.gather(&seed_rows(points, k, seed)),
-            (KMeansInit::PlusPlus | KMeansInit::Sampled, Some(weights)) => {
-                points.gather(&weighted_rows(points, weights, k, seed))
+            KMeansInit::PlusPlus | KMeansInit::Sampled => {
+                let seeds = points.seeds(k, seed);
+                (points.gather(&seeds.rows), seeds.assignments)
             }
         };
         let found = first.len() / dim;
-        let mut trained = lloyd::iterate(points, first, found, options.max_iterations, is_settled);
+        let mut trained =
+            lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
         watch.check()?;
         watch.advance((k as u64).saturating_mul((options.max_iterations - trained.iterations) as u64));
         let inertia = total(&points.deviations(&trained.centroids, &trained.assignments), options.weights);
         if run == 0 || inertia < best.inertia {
-            if trained.converged && !is_given {
+            if trained.converged && !is_given && trained.sizes.contains(&0) {
                 drop_empty(&mut trained, dim);
             }
-            let Trained { centroids, assignments, iterations, converged } = trained;
+            let Trained { centroids, assignments, iterations, converged, .. } = trained;
             let codebook = Codebook::new(options.metric, centroids.len() / dim, dim, centroids)?;
             best = KMeans { codebook, assignments, iterations, inertia, converged };
         }
@@ -81,21 +86,21 @@ pub(super) fn weight_of(weights: Option<&[f32]>, row: usize) -> f64 {
 /// The mean variance of the columns: the inertia of a single cluster, per component and unit of weight.
 fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f64 {
     let (together, mut centre) = (vec![0; points.rows()], vec![0.0; dim]);
-    points.update(&Clusters::group(&together, 1), &[true], &mut centre);
-    let mass: f64 = (0..points.rows()).map(|row| weight_of(weights, row)).sum();
+    points.update(&Clusters::single(points.rows()), &[true], &mut centre);
+    let mass =
+        weights.map_or(points.rows() as f64, |weights| weights.iter().map(|&weight| f64::from(weight)).sum());
     total(&points.deviations(&centre, &together), weights) / (mass * dim as f64)
 }
 
 /// Removes centroids without rows. After convergence, these are the ones for which no distinct row was left.
 fn drop_empty(trained: &mut Trained<f32>, dim: usize) {
     let k = trained.centroids.len() / dim;
-    let clusters = Clusters::group(&trained.assignments, k);
-    let mut kept = 0;
-    for id in (0..k).filter(|&id| !clusters.members(id).is_empty()) {
+    let (mut new_ids, mut kept) = (vec![0; k], 0);
+    for id in (0..k).filter(|&id| trained.sizes[id] > 0) {
         trained.centroids.copy_within(id * dim..(id + 1) * dim, kept * dim);
-        clusters.members(id).iter().for_each(|&row| trained.assignments[row as usize] = kept as u32);
-        kept += 1;
+        (new_ids[id], kept) = (kept as u32, kept + 1);
     }
+    trained.assignments.iter_mut().for_each(|id| *id = new_ids[*id as usize]);
     trained.centroids.truncate(kept * dim);
 }
 
@@ -104,56 +109,10 @@ pub(crate) fn random_rows(rows: usize, weights: Option<&[f32]>, k: usize, seed: 
     let mut draws = Draws::new(seed);
     let mut keys: Vec<(f64, usize)> =
         (0..rows).map(|row| (-libm::log(1.0 - draws.unit()) / weight_of(weights, row), row)).collect();
-    keys.sort_by(|a, b| a.0.total_cmp(&b.0));
-    keys[..k].iter().map(|&(_, row)| row).collect()
-}
-
-/// [`seed_rows`] with each row's D² multiplied by its weight. `k` is at least 1.
-fn weighted_rows(points: &FloatPoints<'_>, weights: &[f32], k: usize, seed: u64) -> Vec<usize> {
-    let (rows, watch) = (points.rows(), points.watch());
-    let mut draws = Draws::new(seed);
-    let mut nearest = vec![f32::INFINITY; rows];
-    nearest.resize(rows.next_multiple_of(BLOCK), 0.0);
-    let (mut chosen, mut distances) = (Vec::new(), Vec::new());
-    let mut candidates = draw(&mut draws, weights.iter().map(|&weight| weight.into()), 1);
-    while chosen.len() < k && !candidates.is_empty() && !watch.is_cancelled() {
-        let count = candidates.len();
-        distances.resize(nearest.len() * count, 0.0);
-        points.distances(&candidates, &nearest, &mut distances, &mut vec![0.0; rows.div_ceil(TASK) * count]);
-        let distance =
-            |row: usize, trial: usize| distances[(row / BLOCK * count + trial) * BLOCK + row % BLOCK];
-        let mut potentials = vec![0.0; count];
-        for (row, &weight) in weights.iter().enumerate() {
-            for (trial, sum) in potentials.iter_mut().enumerate() {
-                *sum += f64::from(weight) * f64::from(nearest[row].min(distance(row, trial)));
-            }
-        }
-        let winner = (0..count).min_by(|&a, &b| potentials[a].total_cmp(&potentials[b])).unwrap_or(0);
-        for (row, nearest) in nearest[..rows].iter_mut().enumerate() {
-            *nearest = nearest.min(distance(row, winner));
-        }
-        chosen.push(candidates[winner]);
-        watch.advance(1);
-        let masses =
-            weights.iter().zip(&nearest).map(|(&weight, &square)| f64::from(weight) * f64::from(square));
-        candidates = draw(&mut draws, masses, trials(k));
+    let order = |a: &(f64, usize), b: &(f64, usize)| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1));
+    if k < rows {
+        keys.select_nth_unstable_by(k, order);
     }
-    chosen
-}
-
-/// `count` rows with replacement, in proportion to their masses; none if all masses are 0.
-fn draw(draws: &mut Draws, masses: impl Iterator<Item = f64>, count: usize) -> Vec<usize> {
-    let mut total = 0.0;
-    let through: Vec<f64> = masses
-        .map(|mass| {
-            total += mass;
-            total
-        })
-        .collect();
-    let one = |_| {
-        // The product rounds to less than the total, so some row is found, and it has mass.
-        let drawn = draws.unit() * total;
-        through.partition_point(|&sum| sum <= drawn)
-    };
-    (0..if total > 0.0 { count } else { 0 }).map(one).collect()
+    keys[..k].sort_unstable_by(order);
+    keys[..k].iter().map(|&(_, row)| row).collect()
 }

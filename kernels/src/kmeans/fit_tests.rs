@@ -47,6 +47,7 @@ fn fitted(rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> KMeans {
     for rows in [rows.into(), (&batch).into()] {
         let found = kernels.kmeans_predict(&expected.codebook, rows).unwrap().value;
         assert_eq!(found.assignments, expected.assignments);
+        assert_eq!(kernels.kmeans_labels(&expected.codebook, rows).unwrap().value, expected.assignments);
         let terms = found.squared_distances.iter().enumerate();
         let inertia = terms.map(|(row, square)| fit::weight_of(options.weights, row) * square).sum();
         assert!(close(inertia, expected.inertia), "{inertia} {}", expected.inertia);

@@ -10,6 +10,8 @@ use super::Points;
 pub(crate) struct Trained<V> {
     pub(crate) centroids: Vec<V>,
     pub(crate) assignments: Vec<u32>,
+    /// The number of rows of each centroid.
+    pub(crate) sizes: Vec<usize>,
     pub(crate) iterations: usize,
     pub(crate) converged: bool,
 }
@@ -17,58 +19,114 @@ pub(crate) struct Trained<V> {
 /// Clusters the rows into at most `k`. Empty where there are no rows or `k` is 0.
 pub(crate) fn train<P: Points>(points: &P, k: usize, max_iterations: usize, seed: u64) -> Trained<P::Value> {
     let seeds = points.seeds(k, seed);
-    iterate(points, points.gather(&seeds), seeds.len(), max_iterations, |_, _| false)
+    iterate(
+        points,
+        points.gather(&seeds.rows),
+        seeds.assignments,
+        seeds.rows.len(),
+        max_iterations,
+        |_, _| false,
+    )
 }
 
-/// Iterates from `k` centroids. It has converged when no row moves, when the centroids repeat, or when no cluster is
-/// empty and `is_settled` accepts the step from the old centroids to the new.
+/// Iterates from `k` centroids, and from the nearest one of each row if that is known. It has converged when no row
+/// moves, when the centroids repeat, or when no cluster is empty and `is_settled` accepts the step from the old
+/// centroids to the new.
 pub(crate) fn iterate<P: Points + ?Sized>(
     points: &P,
     centroids: Vec<P::Value>,
+    assignments: Option<Vec<u32>>,
     k: usize,
     max_iterations: usize,
     is_settled: impl Fn(&[P::Value], &[P::Value]) -> bool,
 ) -> Trained<P::Value> {
-    let mut trained = Trained { centroids, assignments: Vec::new(), iterations: 0, converged: k == 0 };
+    let mut trained =
+        Trained { centroids, assignments: Vec::new(), sizes: Vec::new(), iterations: 0, converged: k == 0 };
     if k == 0 {
         return trained;
     }
-    trained.assignments = points.assign(&trained.centroids);
+    trained.assignments = assignments.unwrap_or_else(|| points.assign(&trained.centroids));
     let watch = points.watch();
-    let mut before: Option<Clusters> = None;
+    let (mut rounds, mut sizes) = (points.rounds(k), sizes(&trained.assignments, k));
     let (mut previous, mut checkpoint) = (Vec::new(), Vec::new());
     while !trained.converged && trained.iterations < max_iterations && !watch.is_cancelled() {
-        let mut clusters = Clusters::group(&trained.assignments, k);
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
-        let refilled = fill_empty(&clusters, &mut trained.assignments, deviations);
-        if refilled {
-            clusters = Clusters::group(&trained.assignments, k);
-        }
-        // The mean of the same rows is the same; late rounds move few rows.
-        let same = |id| before.as_ref().is_some_and(|before| before.members(id) == clusters.members(id));
-        let changed: Vec<bool> = (0..k).map(|id| !same(id) && !clusters.members(id).is_empty()).collect();
+        let refills = fill_empty(&mut sizes, &mut trained.assignments, deviations);
         previous.clone_from(&trained.centroids);
-        points.update(&clusters, &changed, &mut trained.centroids);
-        before = Some(clusters);
-        let assignments = if refilled {
-            points.assign(&trained.centroids)
-        } else {
-            points.reassign(&trained.centroids, &changed, &trained.assignments)
-        };
+        let moves = rounds.run(&previous, &mut trained.centroids, &mut trained.assignments, &refills);
+        for moved in &moves {
+            sizes[moved.from as usize] -= 1;
+            sizes[moved.to as usize] += 1;
+        }
         // Normalising rounds, so a centroid can miss its only row, lose it, and be refilled with it for ever. Centroids
         // determine the next iteration, so a repeat is such a cycle; Brent's checkpoints find those of any length.
         let repeats = trained.centroids == previous || trained.centroids == checkpoint;
-        let settled =
-            is_settled(&previous, &trained.centroids) && Clusters::group(&assignments, k).are_filled();
-        trained.converged = assignments == trained.assignments || repeats || settled;
-        trained.assignments = assignments;
+        let settled = !sizes.contains(&0) && is_settled(&previous, &trained.centroids);
+        trained.converged = moves.is_empty() || repeats || settled;
         trained.iterations += 1;
         if trained.iterations.is_power_of_two() {
             std::mem::swap(&mut checkpoint, &mut previous);
         }
         watch.advance(k as u64);
     }
-    trained
+    Trained { sizes, ..trained }
+}
+
+/// A row that changes its cluster.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Move {
+    pub(crate) row: u32,
+    pub(crate) from: u32,
+    pub(crate) to: u32,
+}
+
+/// The rounds of one run, and whatever a backend remembers between them.
+pub(crate) trait Rounds<V> {
+    /// Moves each centroid that has members from `old` to their mean, and then each row to its nearest centroid.
+    /// Returns the rows' moves in any order. `refills` are the caller's changes to `labels` since the last round.
+    fn run(&mut self, old: &[V], centroids: &mut [V], labels: &mut [u32], refills: &[Move]) -> Vec<Move>;
+}
+
+/// Rounds that compare every row with every centroid.
+pub(super) struct Plain<'a, P: ?Sized> {
+    points: &'a P,
+    k: usize,
+    /// The clusters whose means the centroids are.
+    before: Option<Clusters>,
+}
+
+impl<'a, P: ?Sized> Plain<'a, P> {
+    pub(super) const fn new(points: &'a P, k: usize) -> Self {
+        Self { points, k, before: None }
+    }
+}
+
+impl<P: Points + ?Sized> Rounds<P::Value> for Plain<'_, P> {
+    fn run(
+        &mut self,
+        _: &[P::Value],
+        centroids: &mut [P::Value],
+        labels: &mut [u32],
+        _: &[Move],
+    ) -> Vec<Move> {
+        let clusters = Clusters::group(labels, self.k);
+        // The mean of the same rows is the same; late rounds move few rows.
+        let same = |id| self.before.as_ref().is_some_and(|before| before.members(id) == clusters.members(id));
+        let changed: Vec<bool> =
+            (0..self.k).map(|id| !same(id) && !clusters.members(id).is_empty()).collect();
+        self.points.update(&clusters, &changed, centroids);
+        self.before = Some(clusters);
+        let rows = (0..).zip(labels).zip(self.points.assign(centroids));
+        let moves = rows.map(|((row, label), to)| Move { row, from: std::mem::replace(label, to), to });
+        moves.filter(|moved| moved.from != moved.to).collect()
+    }
+}
+
+/// The number of rows in each of `k` clusters.
+fn sizes(assignments: &[u32], k: usize) -> Vec<usize> {
+    let mut sizes = vec![0; k];
+    assignments.iter().for_each(|&id| sizes[id as usize] += 1);
+    sizes
 }
 
 /// The rows of each cluster, ascending.
@@ -97,18 +155,14 @@ impl Clusters {
         Self { offsets, rows }
     }
 
+    /// One cluster of all rows.
+    pub(super) fn single(rows: usize) -> Self {
+        Self { offsets: vec![0, rows], rows: (0..rows as u32).collect() }
+    }
+
     /// Where each cluster starts and the last one ends, and the rows.
     pub(crate) fn into_parts(self) -> (Vec<usize>, Vec<u32>) {
         (self.offsets, self.rows)
-    }
-
-    /// Number of clusters, empty ones included.
-    fn len(&self) -> usize {
-        self.offsets.len() - 1
-    }
-
-    fn are_filled(&self) -> bool {
-        self.offsets.is_sorted_by(|a, b| a < b)
     }
 
     /// The rows of cluster `id`, ascending.
@@ -118,17 +172,16 @@ impl Clusters {
 }
 
 /// Gives each empty cluster, in ascending order, the row farthest from its own centroid (ties to the lowest
-/// row) among those whose cluster keeps a member, and returns whether any row moved. A row that lies on
+/// row) among those whose cluster keeps a member, and returns those moves. A row that lies on
 /// its centroid stays: with nothing far to take, the cluster stays empty and its centroid where it was.
 fn fill_empty<D: Copy + PartialOrd + Default>(
-    clusters: &Clusters,
+    sizes: &mut [usize],
     assignments: &mut [u32],
     deviations: impl FnOnce(&[u32]) -> Vec<D>,
-) -> bool {
-    let mut sizes: Vec<usize> = (0..clusters.len()).map(|id| clusters.members(id).len()).collect();
-    let empty: Vec<u32> = (0..).zip(&sizes).filter(|&(_, &size)| size == 0).map(|(id, _)| id).collect();
+) -> Vec<Move> {
+    let empty: Vec<u32> = (0..).zip(&*sizes).filter(|&(_, &size)| size == 0).map(|(id, _)| id).collect();
     if empty.is_empty() {
-        return false;
+        return Vec::new();
     }
     let deviations = deviations(assignments);
     let mut farthest: Vec<usize> =
@@ -136,7 +189,7 @@ fn fill_empty<D: Copy + PartialOrd + Default>(
     // A stable sort: equal deviations stay in ascending row. Deviations are finite, so all compare.
     farthest.sort_by(|&a, &b| deviations[b].partial_cmp(&deviations[a]).unwrap_or(Ordering::Equal));
     let mut empty = empty.into_iter().peekable();
-    let mut moved = false;
+    let mut moves = Vec::new();
     for row in farthest {
         let Some(&id) = empty.peek() else { break };
         let donor = assignments[row] as usize;
@@ -144,11 +197,11 @@ fn fill_empty<D: Copy + PartialOrd + Default>(
             sizes[donor] -= 1;
             sizes[id as usize] = 1;
             assignments[row] = id;
-            moved = true;
+            moves.push(Move { row: row as u32, from: donor as u32, to: id });
             empty.next();
         }
     }
-    moved
+    moves
 }
 
 #[cfg(test)]
@@ -158,8 +211,8 @@ mod tests {
     /// Assignments after filling the empty ones of `k` clusters, where they changed.
     fn filled(assignments: &[u32], k: usize, deviations: &[u32]) -> Option<Vec<u32>> {
         let mut assignments = assignments.to_vec();
-        let clusters = Clusters::group(&assignments, k);
-        fill_empty(&clusters, &mut assignments, |_| deviations.to_vec()).then_some(assignments)
+        let moves = fill_empty(&mut sizes(&assignments, k), &mut assignments, |_| deviations.to_vec());
+        (!moves.is_empty()).then_some(assignments)
     }
 
     #[test]

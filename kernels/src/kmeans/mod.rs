@@ -17,31 +17,33 @@ mod seeding;
 mod sparse;
 #[cfg(test)]
 mod tests;
+mod weighted_seeding;
 
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
-pub(crate) use dense::{DensePoints, for_metric, on_directions};
+pub(crate) use dense::{
+    DensePoints, copy_rows, for_metric, greatest_magnitude, on_directions, require_memory,
+};
 pub use dense::{KMeans, KMeansOptions};
 pub(crate) use fit::{fit, random_rows};
-pub(crate) use lloyd::Clusters;
+pub(crate) use lloyd::{Clusters, Move, Rounds};
 pub(crate) use nearest::{nearest, quick_squared_distance};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
-#[cfg(feature = "gpu")]
-pub(crate) use seeding::trials;
-pub(crate) use seeding::{BLOCK, TASK, Weight, potential, potentials, seed_rows};
+pub(crate) use seeding::{
+    BLOCK, SeedDistances, Seeds, TASK, Weight, draw_rows, potential, potentials, seed_rows, trials,
+};
 pub(crate) use sparse::SparsePoints;
+pub(crate) use weighted_seeding::{draw_by_mass, float_seeds};
 
 use crate::types::Watch;
 
 /// Rows of f32, dense or sparse, on any backend.
-pub(crate) type FloatPoints<'a> = dyn Points<Value = f32, Weight = f32, Deviation = f64> + 'a;
+pub(crate) type FloatPoints<'a> = dyn Points<Value = f32, Deviation = f64> + 'a;
 
 /// Rows to be clustered, as the driver sees them. A list of centroids is row-major and not empty.
 pub(crate) trait Points {
     /// One component of a row or centroid.
     type Value: Copy + PartialEq;
-    /// The squared distance that seeding draws by.
-    type Weight: Weight;
     /// The squared distance of a row from its own centroid, as reported.
     type Deviation: Copy + PartialOrd + Default;
 
@@ -56,46 +58,21 @@ pub(crate) trait Points {
         Watch::default()
     }
 
-    /// The rows to begin with, as [`seed_rows`] chooses them by [`distances`](Self::distances).
-    fn seeds(&self, k: usize, seed: u64) -> Vec<usize>
-    where
-        Self: Sized,
-    {
-        seed_rows(self, k, seed)
+    /// The memory that training `k` centroids takes beyond the driver's own, in bytes.
+    fn working_bytes(&self, _k: usize) -> usize {
+        0
     }
 
-    /// Squared distances of all rows from the rows `candidates`, in blocks of [`BLOCK`] rows: row `i` from
-    /// `candidates[t]` is `out[(i / BLOCK · candidates.len() + t) · BLOCK + i % BLOCK]`. What lies behind the
-    /// last row is left unspecified, and so is by how much a distance is not below `nearest` of its row.
-    ///
-    /// `sums` gets, for each [`TASK`] of rows and each candidate, their [`potentials`].
-    fn distances(
-        &self,
-        candidates: &[usize],
-        nearest: &[Self::Weight],
-        out: &mut [Self::Weight],
-        sums: &mut [<Self::Weight as Weight>::Sum],
-    );
+    /// The rows to begin with, as [`seed_rows`] or [`float_seeds`] chooses them.
+    fn seeds(&self, k: usize, seed: u64) -> Seeds;
 
-    /// [`distances`](Self::distances) for a caller that keeps only the candidate with the least total of `sums`. One
-    /// that provably has a greater total may be given infinite sums and no distances.
-    fn distances_of_best(
-        &self,
-        candidates: &[usize],
-        nearest: &[Self::Weight],
-        out: &mut [Self::Weight],
-        sums: &mut [<Self::Weight as Weight>::Sum],
-    ) {
-        self.distances(candidates, nearest, out, sums);
+    /// The rounds of one run with `k` centroids. By default each one calls `update` and `assign`.
+    fn rounds(&self, k: usize) -> Box<dyn Rounds<Self::Value> + '_> {
+        Box::new(lloyd::Plain::new(self, k))
     }
 
     /// The nearest centroid of each row, exactly; ties to the lowest.
     fn assign(&self, centroids: &[Self::Value]) -> Vec<u32>;
-
-    /// The same, given the nearest centroid of each row before the `moved` ones did.
-    fn reassign(&self, centroids: &[Self::Value], _moved: &[bool], _old: &[u32]) -> Vec<u32> {
-        self.assign(centroids)
-    }
 
     /// Replaces the centroid of each `changed` cluster, which has members, by their mean.
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [Self::Value]);

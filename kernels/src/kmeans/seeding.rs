@@ -12,6 +12,39 @@ pub(crate) const BLOCK: usize = 16;
 /// Rows whose D² are summed together: whole blocks.
 pub(crate) const TASK: usize = 1024;
 
+/// The rows to begin with, in the order chosen.
+#[derive(Debug, Default)]
+pub(crate) struct Seeds {
+    pub(crate) rows: Vec<usize>,
+    /// The nearest seed of each row, if seeding has found that too.
+    pub(crate) assignments: Option<Vec<u32>>,
+}
+
+impl From<Vec<usize>> for Seeds {
+    fn from(rows: Vec<usize>) -> Self {
+        Self { rows, assignments: None }
+    }
+}
+
+/// Rows that are seeded by [`seed_rows`], from the distances of all of them.
+pub(crate) trait SeedDistances: Points {
+    /// The squared distance that seeding draws by.
+    type Weight: Weight;
+
+    /// Squared distances of all rows from the rows `candidates`, in blocks of [`BLOCK`] rows: row `i` from
+    /// `candidates[t]` is `out[(i / BLOCK · candidates.len() + t) · BLOCK + i % BLOCK]`. What lies behind the
+    /// last row is left unspecified, and so is by how much a distance is not below `nearest` of its row.
+    ///
+    /// `sums` gets, for each [`TASK`] of rows and each candidate, their [`potentials`].
+    fn distances(
+        &self,
+        candidates: &[usize],
+        nearest: &[Self::Weight],
+        out: &mut [Self::Weight],
+        sums: &mut [<Self::Weight as Weight>::Sum],
+    );
+}
+
 /// A squared distance and the exact or stated way to sum it.
 pub(crate) trait Weight: Copy + PartialOrd + Default {
     /// Holds the sum over all rows.
@@ -69,7 +102,7 @@ impl Weight for u32 {
 }
 
 /// At most `k` rows to begin with, in the order chosen; fewer where the rest coincide with them (D² = 0).
-pub(crate) fn seed_rows<P: Points + ?Sized>(points: &P, k: usize, seed: u64) -> Vec<usize> {
+pub(crate) fn seed_rows<P: SeedDistances>(points: &P, k: usize, seed: u64) -> Vec<usize> {
     let rows = points.rows();
     let k = k.min(rows);
     if k == 0 {
@@ -83,7 +116,7 @@ pub(crate) fn seed_rows<P: Points + ?Sized>(points: &P, k: usize, seed: u64) -> 
     let watch = points.watch();
     while chosen.len() < k && !watch.is_cancelled() {
         watch.advance(1);
-        let Some(candidates) = search.draw(&mut draws) else { break };
+        let Some(candidates) = draw_rows(&mut draws, &search.nearest, &search.sums, trials(k)) else { break };
         let winner = search.choose_from(&candidates);
         chosen.push(candidates[winner]);
     }
@@ -119,11 +152,45 @@ pub(crate) fn potentials<W: Weight>(nearest: &[W], distances: &[W], sums: &mut [
     }
 }
 
-/// The state of the search, reused from centroid to centroid.
-struct Search<'a, P: Points + ?Sized> {
-    points: &'a P,
-    /// Draws per centroid.
+/// Draws the candidates for the next centroid, given each row's D² and each task's sum; `None` where all are 0.
+pub(crate) fn draw_rows<W: Weight>(
+    draws: &mut Draws,
+    nearest: &[W],
+    sums: &[W::Sum],
     trials: usize,
+) -> Option<Vec<usize>> {
+    let nothing = Default::default();
+    let last = sums.iter().rposition(|&sum| sum > nothing)?;
+    let mut total = nothing;
+    let through: Vec<_> = sums
+        .iter()
+        .map(|&sum| {
+            total = W::join(total, sum);
+            total
+        })
+        .collect();
+    let find = |drawn| {
+        // Should rounding leave a draw at the end, it falls to the last row that has weight.
+        let task = through.partition_point(|&sum| sum <= drawn).min(last);
+        let mut sum = if task == 0 { nothing } else { through[task - 1] };
+        let mut found = task * TASK;
+        for (row, &weight) in nearest.iter().enumerate().skip(task * TASK).take(TASK) {
+            if weight > W::default() {
+                found = row;
+                sum = W::add(sum, weight);
+                if sum > drawn {
+                    break;
+                }
+            }
+        }
+        found
+    };
+    Some((0..trials).map(|_| find(W::draw(draws, total))).collect())
+}
+
+/// The state of the search, reused from centroid to centroid.
+struct Search<'a, P: SeedDistances> {
+    points: &'a P,
     /// D² of each row; zero behind the last row, so that the padding is never drawn and adds nothing.
     nearest: Vec<P::Weight>,
     /// Σ D² of each task.
@@ -133,7 +200,7 @@ struct Search<'a, P: Points + ?Sized> {
     potentials: Vec<<P::Weight as Weight>::Sum>,
 }
 
-impl<'a, P: Points + ?Sized> Search<'a, P> {
+impl<'a, P: SeedDistances> Search<'a, P> {
     fn new(points: &'a P, trials: usize) -> Self {
         let rows = points.rows();
         let (padded, tasks) = (rows.next_multiple_of(BLOCK), rows.div_ceil(TASK));
@@ -141,44 +208,11 @@ impl<'a, P: Points + ?Sized> Search<'a, P> {
         nearest.resize(padded, P::Weight::default());
         Self {
             points,
-            trials,
             nearest,
             sums: vec![Default::default(); tasks],
             distances: vec![P::Weight::default(); padded * trials],
             potentials: vec![Default::default(); tasks * trials],
         }
-    }
-
-    /// Draws the candidates for the next centroid; `None` where every D² is 0.
-    fn draw(&self, draws: &mut Draws) -> Option<Vec<usize>> {
-        let nothing = Default::default();
-        let last = self.sums.iter().rposition(|&sum| sum > nothing)?;
-        let mut total = nothing;
-        let through: Vec<_> = self
-            .sums
-            .iter()
-            .map(|&sum| {
-                total = P::Weight::join(total, sum);
-                total
-            })
-            .collect();
-        let find = |drawn| {
-            // Should rounding leave a draw at the end, it falls to the last row that has weight.
-            let task = through.partition_point(|&sum| sum <= drawn).min(last);
-            let mut sum = if task == 0 { nothing } else { through[task - 1] };
-            let mut found = task * TASK;
-            for (row, &weight) in self.nearest.iter().enumerate().skip(task * TASK).take(TASK) {
-                if weight > P::Weight::default() {
-                    found = row;
-                    sum = P::Weight::add(sum, weight);
-                    if sum > drawn {
-                        break;
-                    }
-                }
-            }
-            found
-        };
-        Some((0..self.trials).map(|_| find(P::Weight::draw(draws, total))).collect())
     }
 
     /// Takes the candidate that leaves the least sum of D² (ties to the first) into account and returns
@@ -187,7 +221,7 @@ impl<'a, P: Points + ?Sized> Search<'a, P> {
         let trials = candidates.len();
         let distances = &mut self.distances[..self.nearest.len() * trials];
         let potentials = &mut self.potentials[..self.sums.len() * trials];
-        self.points.distances_of_best(candidates, &self.nearest, distances, potentials);
+        self.points.distances(candidates, &self.nearest, distances, potentials);
 
         let total = |trial: usize| {
             potentials.iter().skip(trial).step_by(trials).copied().fold(Default::default(), P::Weight::join)

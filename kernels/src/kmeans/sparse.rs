@@ -12,7 +12,7 @@ use rayon::prelude::*;
 use super::dense::{factors_for, round_mean};
 use super::fit::weight_of;
 use super::nearest::squared_distance;
-use super::{BLOCK, Clusters, Points, TASK, potentials};
+use super::{BLOCK, Clusters, Points, SeedDistances, Seeds, TASK, float_seeds, potentials};
 use crate::exact::Dyadic;
 use crate::types::{Metric, SparseBatch, Watch};
 
@@ -99,7 +99,6 @@ impl<'a> SparsePoints<'a> {
 
 impl Points for SparsePoints<'_> {
     type Value = f32;
-    type Weight = f32;
     type Deviation = f64;
 
     fn rows(&self) -> usize {
@@ -118,32 +117,8 @@ impl Points for SparsePoints<'_> {
         self.watch.clone()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        let trials = candidates.len();
-        let index = Postings::new(self.dim, candidates.iter().map(|&row| self.scaled(row)));
-        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
-        tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate().for_each(
-            |(task, ((nearest, out), sums))| {
-                out.fill(f32::INFINITY);
-                let mut dots = vec![0.0; trials];
-                for (i, row) in (task * TASK..self.rows()).take(TASK).enumerate() {
-                    let norm = index.dots(self.scaled(row), &mut dots);
-                    for (trial, &candidate) in candidates.iter().enumerate() {
-                        // A chain of m terms is below D² ≤ 2(‖x‖² + ‖c‖²) by at most (m + 2)·2⁻²⁴ of it, plus what underflows.
-                        // Twice that covers the rounding here too.
-                        let norms = norm + index.norms[trial];
-                        let terms = (self.row(row).0.len() + self.row(candidate).0.len() + 8) as f64;
-                        let slack =
-                            terms * (2.0 * f64::from(f32::EPSILON) * norms + f64::from(f32::MIN_POSITIVE));
-                        if norms - 2.0 * dots[trial] - slack < f64::from(nearest[i]) {
-                            out[(i / BLOCK * trials + trial) * BLOCK + i % BLOCK] =
-                                self.fused_squared_distance(row, candidate);
-                        }
-                    }
-                }
-                potentials(nearest, out, sums);
-            },
-        );
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        float_seeds(self, self.weights, k, seed)
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
@@ -183,6 +158,38 @@ impl Points for SparsePoints<'_> {
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
         let square = self.squared_distances(centroids);
         assignments.par_iter().enumerate().map(|(row, &id)| square(row, id as usize)).collect()
+    }
+}
+
+impl SeedDistances for SparsePoints<'_> {
+    type Weight = f32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
+        let trials = candidates.len();
+        let index = Postings::new(self.dim, candidates.iter().map(|&row| self.scaled(row)));
+        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
+        tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate().for_each(
+            |(task, ((nearest, out), sums))| {
+                out.fill(f32::INFINITY);
+                let mut dots = vec![0.0; trials];
+                for (i, row) in (task * TASK..self.rows()).take(TASK).enumerate() {
+                    let norm = index.dots(self.scaled(row), &mut dots);
+                    for (trial, &candidate) in candidates.iter().enumerate() {
+                        // A chain of m terms is below D² ≤ 2(‖x‖² + ‖c‖²) by at most (m + 2)·2⁻²⁴ of it, plus what underflows.
+                        // Twice that covers the rounding here too.
+                        let norms = norm + index.norms[trial];
+                        let terms = (self.row(row).0.len() + self.row(candidate).0.len() + 8) as f64;
+                        let slack =
+                            terms * (2.0 * f64::from(f32::EPSILON) * norms + f64::from(f32::MIN_POSITIVE));
+                        if norms - 2.0 * dots[trial] - slack < f64::from(nearest[i]) {
+                            out[(i / BLOCK * trials + trial) * BLOCK + i % BLOCK] =
+                                self.fused_squared_distance(row, candidate);
+                        }
+                    }
+                }
+                potentials(nearest, out, sums);
+            },
+        );
     }
 }
 

@@ -163,6 +163,19 @@ impl Level {
         matches!(self.cpu_level(), CpuLevel::Avx2 | CpuLevel::Avx512)
     }
 
+    /// The proof value of AVX2, which every level has.
+    #[cfg(target_arch = "x86_64")]
+    #[inline(always)]
+    pub(crate) fn avx2(self) -> pulp::x86::V3 {
+        match self {
+            Self::Avx2(token) | Self::AvxVnni(token, _) => token,
+            Self::Avx512(token)
+            | Self::CascadeLake(token, _)
+            | Self::Avx512Vnni(token, _)
+            | Self::Amx(token, _) => *token,
+        }
+    }
+
     /// The proof value of AVX-512, where the level has it.
     #[cfg(target_arch = "x86_64")]
     pub(crate) const fn avx512(self) -> Option<pulp::x86::V4> {

@@ -3,6 +3,7 @@
 pub(crate) mod aligned;
 pub(crate) mod cpu_level;
 pub(crate) mod isa;
+pub(crate) mod memory;
 pub(crate) mod pool;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod tokens;

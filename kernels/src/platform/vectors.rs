@@ -10,21 +10,12 @@ use wide::{i16x8, u16x8};
 
 use super::isa::Level;
 
-#[cfg(target_arch = "x86_64")]
-#[inline(always)]
-fn avx2(level: Option<Level>) -> Option<pulp::x86::V3> {
-    match level? {
-        Level::Avx2(token) | Level::AvxVnni(token, _) => Some(token),
-        wider => wider.avx512().map(|token| *token),
-    }
-}
-
 /// Asks for the line `ahead` bytes behind `at`.
 #[inline(always)]
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
 pub(crate) fn prefetch<T>(level: Option<Level>, at: &T, ahead: usize) {
     #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = avx2(level) {
+    if let Some(simd) = level.map(Level::avx2) {
         simd.sse._mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead));
     }
 }
@@ -40,7 +31,7 @@ pub(crate) fn add_bytes(
     block: usize,
 ) -> ([i16; 64], i16) {
     #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = avx2(level) {
+    if let Some(simd) = level.map(Level::avx2) {
         let (f, high) = (simd.avx2, simd.avx._mm256_set1_epi16(-256));
         let mut totals: [__m256i; 4] = cast(*sums);
         for &(codes, factor) in columns {
@@ -93,7 +84,7 @@ pub(crate) fn near_points<const D: usize>(
     }
     let mut near = 0;
     #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = avx2(level) {
+    if let Some(simd) = level.map(Level::avx2) {
         let (f, mut wanted) = (simd.avx, 0);
         for (step, sums) in sums.as_chunks_mut::<4>().0.iter_mut().enumerate() {
             let mut sum: __m256d = f._mm256_setzero_pd();
@@ -130,7 +121,7 @@ pub(crate) fn near_points<const D: usize>(
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
 pub(crate) fn count_lower(level: Option<Level>, all: &[i32], keys: &[i32; 16]) -> [u32; 16] {
     #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = avx2(level) {
+    if let Some(simd) = level.map(Level::avx2) {
         let (keys, mut counts): ([__m256i; 2], _) = (cast(*keys), [simd.avx._mm256_setzero_si256(); 2]);
         for &other in all {
             for (count, keys) in counts.iter_mut().zip(keys) {

@@ -1,6 +1,8 @@
 //! k-means on f32 rows: one row and one centroid at a time.
 
-use crate::kmeans::{BLOCK, Clusters, DensePoints, Points, TASK, nearest, potentials};
+use crate::kmeans::{
+    BLOCK, Clusters, DensePoints, Points, SeedDistances, Seeds, TASK, float_seeds, nearest, potentials,
+};
 use crate::types::Watch;
 
 /// Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
@@ -11,7 +13,6 @@ pub(crate) struct Rows<'a> {
 
 impl Points for Rows<'_> {
     type Value = f32;
-    type Weight = f32;
     type Deviation = f64;
 
     fn rows(&self) -> usize {
@@ -26,18 +27,8 @@ impl Points for Rows<'_> {
         self.watch.clone()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        for row in (0..self.rows()).take_while(|_| !self.watch.is_cancelled()) {
-            for (trial, &candidate) in candidates.iter().enumerate() {
-                let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
-                out[slot] = self.fused_squared_distance(row, candidate);
-            }
-        }
-        let trials = candidates.len();
-        let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
-        for ((nearest, distances), sums) in tasks {
-            potentials(nearest, distances, sums);
-        }
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        float_seeds(self, self.points.weights(), k, seed)
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
@@ -58,6 +49,24 @@ impl Points for Rows<'_> {
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
         assignments.iter().enumerate().map(|(row, &id)| self.points.deviation(row, id, centroids)).collect()
+    }
+}
+
+impl SeedDistances for Rows<'_> {
+    type Weight = f32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
+        for row in (0..self.rows()).take_while(|_| !self.watch.is_cancelled()) {
+            for (trial, &candidate) in candidates.iter().enumerate() {
+                let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
+                out[slot] = self.fused_squared_distance(row, candidate);
+            }
+        }
+        let trials = candidates.len();
+        let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
+        for ((nearest, distances), sums) in tasks {
+            potentials(nearest, distances, sums);
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! k-means on integer codes: one row and one centroid at a time.
 
 use crate::kmeans::{
-    BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, nearest_code, potentials,
-    squared_distance, train_codes,
+    BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, SeedDistances, Seeds, TASK,
+    nearest_code, potentials, seed_rows, squared_distance, train_codes,
 };
 use crate::types::KernelError;
 
@@ -22,7 +22,6 @@ pub(crate) struct Rows<'a>(pub(crate) CodePoints<'a>);
 
 impl Points for Rows<'_> {
     type Value = i8;
-    type Weight = u32;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
@@ -33,18 +32,8 @@ impl Points for Rows<'_> {
         rows.iter().flat_map(|&row| self.0.row(row)).copied().collect()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        for row in 0..self.rows() {
-            for (trial, &candidate) in candidates.iter().enumerate() {
-                let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
-                out[slot] = squared_distance(self.0.row(row), self.0.row(candidate));
-            }
-        }
-        let trials = candidates.len();
-        let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
-        for ((nearest, distances), sums) in tasks {
-            potentials(nearest, distances, sums);
-        }
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        seed_rows(self, k, seed).into()
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
@@ -62,5 +51,23 @@ impl Points for Rows<'_> {
 
     fn deviations(&self, centroids: &[i8], assignments: &[u32]) -> Vec<u32> {
         assignments.iter().enumerate().map(|(row, &id)| self.0.deviation(row, id, centroids)).collect()
+    }
+}
+
+impl SeedDistances for Rows<'_> {
+    type Weight = u32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
+        for row in 0..self.rows() {
+            for (trial, &candidate) in candidates.iter().enumerate() {
+                let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
+                out[slot] = squared_distance(self.0.row(row), self.0.row(candidate));
+            }
+        }
+        let trials = candidates.len();
+        let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
+        for ((nearest, distances), sums) in tasks {
+            potentials(nearest, distances, sums);
+        }
     }
 }

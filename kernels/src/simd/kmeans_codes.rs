@@ -3,12 +3,12 @@
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use super::kmeans::Potentials;
 use super::tile::{self, BytePanels, ByteRows, Dots, SIDE, Sink};
 use crate::kmeans::{
-    BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, train_codes,
+    BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, SeedDistances, Seeds, TASK,
+    potentials, seed_rows, train_codes,
 };
-use crate::platform::isa::Level;
+use crate::platform::isa::{Level, compiled_for};
 use crate::types::KernelError;
 
 /// Panels of one task.
@@ -102,7 +102,6 @@ fn distance(x: u32, c: u32, dot: i32) -> u32 {
 
 impl Points for Rows<'_> {
     type Value = i8;
-    type Weight = u32;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
@@ -113,17 +112,8 @@ impl Points for Rows<'_> {
         rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        let codes = self.gather(candidates);
-        let centroids = Centroids::pack(&codes, self.points.dim());
-        let trials = candidates.len();
-        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
-        let tasks = tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate();
-        tasks.for_each(|(task, ((nearest, out), sums))| {
-            let mut sink = Distances { rows: self, centroids: &centroids, task, out };
-            self.products(task, &centroids, &mut sink);
-            self.level.dispatch(Potentials { nearest, distances: out, sums });
-        });
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        seed_rows(self, k, seed).into()
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
@@ -155,6 +145,27 @@ impl Points for Rows<'_> {
     fn deviations(&self, centroids: &[i8], assignments: &[u32]) -> Vec<u32> {
         let rows = assignments.par_iter().enumerate();
         rows.map(|(row, &id)| self.points.deviation(row, id, centroids)).collect()
+    }
+}
+
+impl SeedDistances for Rows<'_> {
+    type Weight = u32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
+        let codes = self.gather(candidates);
+        let centroids = Centroids::pack(&codes, self.points.dim());
+        let trials = candidates.len();
+        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
+        let tasks = tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate();
+        tasks.for_each(|(task, ((nearest, out), sums))| {
+            let mut sink = Distances { rows: self, centroids: &centroids, task, out };
+            self.products(task, &centroids, &mut sink);
+            compiled_for(
+                Some(self.level),
+                #[inline(always)]
+                || potentials(nearest, out, sums),
+            );
+        });
     }
 }
 

@@ -16,50 +16,6 @@ pub(super) type Lanes = [[f32; ROWS]; DEPTH];
 /// `[row][dimension]`.
 pub(super) type Part<'a> = [&'a [f32; DEPTH]; ROWS];
 
-/// Sixteen pairs of vectors of one length.
-pub(super) type Pairs<'a> = [(&'a [f32], &'a [f32]); ROWS];
-
-/// Pairs, sixteen dimensions at a time.
-pub(super) struct Parts<'a> {
-    pairs: &'a Pairs<'a>,
-    dim: usize,
-    /// What is left of each side behind the last whole part, and zeros.
-    rests: [[[f32; DEPTH]; ROWS]; 2],
-}
-
-impl<'a> Parts<'a> {
-    #[inline(always)] // so that this and all below are compiled for the level of the caller
-    pub(super) fn new(pairs: &'a Pairs<'a>) -> Self {
-        let dim = pairs[0].0.len();
-        let mut rests = [[[0.0; DEPTH]; ROWS]; 2];
-        for (row, (x, y)) in pairs.iter().enumerate().filter(|_| !dim.is_multiple_of(DEPTH)) {
-            for (rests, side) in rests.iter_mut().zip([x, y]) {
-                let (_, rest) = side[..dim].as_chunks::<DEPTH>();
-                rests[row][..rest.len()].copy_from_slice(rest);
-            }
-        }
-        Self { pairs, dim, rests }
-    }
-
-    /// Number of parts; they ascend in dimension.
-    #[inline(always)]
-    pub(super) fn len(&self) -> usize {
-        self.dim.div_ceil(DEPTH)
-    }
-
-    /// Both sides of one part.
-    #[inline(always)]
-    pub(super) fn get(&self, part: usize) -> [Part<'_>; 2] {
-        let [mut x, mut y] = [self.rests[0].each_ref(), self.rests[1].each_ref()];
-        if part < self.dim / DEPTH {
-            for (row, pair) in self.pairs.iter().enumerate() {
-                (x[row], y[row]) = (&pair.0.as_chunks().0[part], &pair.1.as_chunks().0[part]);
-            }
-        }
-        [x, y]
-    }
-}
-
 /// One lane a row.
 #[inline(always)]
 pub(super) fn transposed(level: Level, rows: Part<'_>) -> Lanes {

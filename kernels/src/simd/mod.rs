@@ -2,22 +2,26 @@
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
+pub(crate) mod coding;
 pub(crate) mod conflict_matrix;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;
+mod f32x8;
 pub(crate) mod half;
 pub(crate) mod int8;
 mod intersect;
 pub(crate) mod kmeans;
 pub(crate) mod kmeans_codes;
 mod lanes;
-mod nearest;
+pub(crate) mod nearest;
 pub(crate) mod pairs;
 mod portable;
 pub(crate) mod prepared_pair;
 pub(crate) mod quantize;
 pub(crate) mod roofs;
 mod rounding;
+#[cfg(test)]
+mod samples;
 pub(crate) mod score_matrix;
 mod scores;
 pub(crate) mod search;

@@ -1,50 +1,77 @@
-//! The scores of given pairs, sixteen side by side, with the same bits as a search returns.
+//! The score of each row with its centroid, eight side by side, with the same bits as a search returns.
 
-use super::lanes::{Pairs, Parts, ROWS, transposed};
+use super::f32x8::{Cpu, EightRows};
+use super::stream::prefetch;
 use crate::exact::cosine_score;
 use crate::platform::isa::Level;
-use crate::types::Metric;
+use crate::types::{DenseView, Metric};
 
-/// The score of each pair of a query and a row, as a search returns it. All have the same dimension.
-#[inline(always)] // so that the loops are compiled for the level of the caller
-pub(super) fn scores(level: Level, metric: Metric, pairs: &Pairs<'_>) -> [f64; ROWS] {
-    match metric {
-        Metric::Dot => sums(level, pairs, |q, r| [q * r])[0],
-        Metric::L2 => sums(level, pairs, |q, r| [(q - r) * (q - r)])[0].map(f64::sqrt),
-        Metric::Cosine => {
-            let [dots, queries, rows] = sums(level, pairs, |q, r| [q * r, q * q, r * r]);
-            let mut scores = [0.0; ROWS];
-            for n in 0..ROWS {
-                scores[n] = cosine_score(dots[n], queries[n], rows[n]);
-            }
-            scores
-        }
-    }
+/// Rows, and the centroid of each.
+#[derive(Clone, Copy)]
+pub(super) struct LabelledRows<'a> {
+    pub(super) rows: DenseView<'a>,
+    pub(super) centroids: DenseView<'a>,
+    pub(super) labels: &'a [u32],
 }
 
-/// Σ of each of the `terms` in f64 in ascending dimension. Zeros behind the last one leave a sum as it is,
-/// because none is ever −0.
-#[inline(always)]
-fn sums<const T: usize>(
-    level: Level,
-    pairs: &Pairs<'_>,
-    terms: impl Fn(f64, f64) -> [f64; T],
-) -> [[f64; ROWS]; T] {
-    let mut sums = [[0.0; ROWS]; T];
-    let parts = Parts::new(pairs);
-    for part in 0..parts.len() {
-        let [queries, rows] = parts.get(part);
-        let (queries, rows) = (transposed(level, queries), transposed(level, rows));
-        for (queries, rows) in queries.iter().zip(&rows) {
-            for lane in 0..ROWS {
-                let terms = terms(f64::from(queries[lane]), f64::from(rows[lane]));
-                for (sums, term) in sums.iter_mut().zip(terms) {
-                    sums[lane] += term;
-                }
+impl LabelledRows<'_> {
+    pub(super) fn scores(self, level: Level, metric: Metric, out: &mut [f64]) {
+        match metric {
+            Metric::Dot => self.sums(level, out, |x, c| [x * c], |[dot]| dot),
+            Metric::Cosine => {
+                self.sums(level, out, |x, c| [x * c, x * x, c * c], |[dot, x, c]| cosine_score(dot, x, c))
+            }
+            Metric::L2 => {
+                self.squared_distances(level, out);
+                out.iter_mut().for_each(|square| *square = square.sqrt());
             }
         }
     }
-    sums
+
+    pub(super) fn squared_distances(self, level: Level, out: &mut [f64]) {
+        self.sums(level, out, |x, c| [(x - c) * (x - c)], |[square]| square);
+    }
+
+    /// Writes what `finish` makes of the sums of the `terms`, in f64 in ascending dimension. Zeros behind the last one
+    /// leave a sum as it is, because none is ever −0.
+    fn sums<const T: usize>(
+        self,
+        level: Level,
+        out: &mut [f64],
+        terms: impl Fn(f64, f64) -> [f64; T],
+        finish: impl Fn([f64; T]) -> f64,
+    ) {
+        let (Self { rows, centroids, labels }, cpu, dim) = (self, Cpu::of(level), self.rows.dim());
+        cpu.run(
+            #[inline(always)]
+            move || {
+                for (first, out) in (0usize..).step_by(8).zip(out.chunks_mut(8)) {
+                    let row = |lane: usize| (first + lane).min(labels.len() - 1);
+                    let x = EightRows::new(dim, |lane| rows.row(row(lane)));
+                    let c = EightRows::new(dim, |lane| centroids.row(labels[row(lane)] as usize));
+                    let (mut sums, next) = ([[0.0; 8]; T], rows.row(row(8)));
+                    for quad in 0..dim.div_ceil(4) {
+                        prefetch(next, 128 * quad);
+                        prefetch(next, 128 * quad + 64);
+                        for (x, c) in cpu.columns(&x, quad).iter().zip(&cpu.columns(&c, quad)) {
+                            let (x, c) = (x.to_array(), c.to_array());
+                            for lane in 0..8 {
+                                for (sums, term) in sums.iter_mut().zip(terms(x[lane].into(), c[lane].into()))
+                                {
+                                    sums[lane] += term;
+                                }
+                            }
+                        }
+                    }
+                    // Seen as whole arrays, the sums are kept in vectors.
+                    let sums = std::hint::black_box(sums);
+                    for (lane, out) in out.iter_mut().enumerate() {
+                        *out = finish(std::array::from_fn(|term| sums[term][lane]));
+                    }
+                }
+            },
+        );
+    }
 }
 
 #[cfg(test)]
@@ -53,22 +80,11 @@ mod tests {
 
     use super::*;
     use crate::exact::Refiner;
-    use crate::types::{DenseView, Wanted};
-
-    struct Scores<'a>(Level, Metric, &'a Pairs<'a>);
-
-    impl pulp::WithSimd for Scores<'_> {
-        type Output = [f64; ROWS];
-
-        #[inline(always)]
-        fn with_simd<S: pulp::Simd>(self, _: S) -> Self::Output {
-            scores(self.0, self.1, self.2)
-        }
-    }
+    use crate::types::Wanted;
 
     proptest! {
         #[test]
-        fn are_those_of_the_judge(
+        fn are_those_of_the_refiner(
             (dim, data) in (1usize..70).prop_flat_map(|dim| {
                 let value = prop_oneof![4 => -1.0f32..1.0, 1 => Just(0.0), 1 => any::<f32>().prop_filter("finite", |x| x.is_finite())];
                 (Just(dim), prop::collection::vec(value, 4 * dim))
@@ -82,13 +98,17 @@ mod tests {
             let rows: Vec<&[f32]> = data.chunks(dim).collect();
             for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
                 // All pairs of four rows.
-                let pairs: Pairs<'_> = std::array::from_fn(|lane| (rows[lane / 4], rows[lane % 4]));
+                let pairs: [_; 16] = std::array::from_fn(|lane| (rows[lane / 4], rows[lane % 4]));
                 let expected = pairs.map(|(query, row)| {
                     let refiner = Refiner::new(metric, DenseView::new(row, 1, dim).unwrap().into(), query);
                     refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score.to_bits()
                 });
                 for level in Level::all() {
-                    let got = level.dispatch(Scores(level, metric, &pairs)).map(f64::to_bits);
+                    let (values, labels) = (pairs.map(|pair| pair.0).concat(), &[0, 1, 2, 3].repeat(4));
+                    let rows = DenseView::new(&values, 16, dim).unwrap();
+                    let (centroids, mut got) = (DenseView::new(&data, 4, dim).unwrap(), [0.0; 16]);
+                    LabelledRows { rows, centroids, labels }.scores(level, metric, &mut got);
+                    let got = got.map(f64::to_bits);
                     prop_assert_eq!(got, expected, "{} {}", level.cpu_level(), metric);
                 }
             }

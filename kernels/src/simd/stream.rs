@@ -105,7 +105,7 @@ pub(super) fn finish() {
 #[inline(always)]
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the prefetch is an intrinsic on a pointer"))]
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
-pub(super) fn prefetch<T>(at: &T, ahead: usize) {
+pub(super) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};

@@ -68,6 +68,11 @@ impl<'a> DenseView<'a> {
         (self.stride == self.dim).then(|| &self.data[..self.rows * self.dim])
     }
 
+    /// At least one row, from `first` on.
+    pub(crate) fn slice(&self, first: usize, rows: usize) -> Self {
+        Self { data: &self.data[self.start(first)..self.start(first + rows - 1) + self.dim], rows, ..*self }
+    }
+
     /// Where row `row` begins in the data as given.
     pub(super) const fn start(&self, row: usize) -> usize {
         row * self.stride
@@ -78,6 +83,7 @@ impl<'a> DenseView<'a> {
     /// # Panics
     /// If `row >= rows()`.
     #[must_use]
+    #[inline]
     pub fn row(&self, row: usize) -> &'a [f32] {
         &self.data[self.start(row)..][..self.dim]
     }

@@ -217,6 +217,14 @@ pub enum KernelError {
         /// The operating system's reason.
         reason: String,
     },
+    /// The system refused memory that the call needs. Nothing was changed.
+    #[error("not enough memory for {what}: {bytes} more bytes are needed")]
+    OutOfMemory {
+        /// What the memory was for.
+        what: &'static str,
+        /// How much was asked for.
+        bytes: usize,
+    },
 }
 
 fn list(levels: &[impl ToString]) -> String {

@@ -10,7 +10,9 @@ use super::super::fault::Fault;
 use super::super::nearest::{Filter, Part, Shortlist, Source};
 use super::super::quantize::on_cpu;
 use super::super::tile_rows::Secret;
-use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansFitOptions, Points, fit, for_metric, nearest};
+use crate::kmeans::{
+    Clusters, DensePoints, KMeans, KMeansFitOptions, Points, Seeds, fit, for_metric, nearest,
+};
 use crate::platform::isa::Level;
 use crate::simd::kmeans::Rows as CpuRows;
 use crate::types::{Codebook, DenseView, KernelError, Metric, Watch};
@@ -34,8 +36,7 @@ pub(in crate::gpu) fn kmeans(
     let k = options.k.min(points.rows()).max(given.len() / dim);
     let ranges = filter.parts(points.rows(), k).take_while(|_| !watch.is_cancelled());
     let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;
-    let rows =
-        Rows { level, cpu: CpuRows::pack(level, points, watch), filter, parts, fault: OnceLock::new() };
+    let rows = Rows { level, cpu: CpuRows::new(level, points, watch), filter, parts, fault: OnceLock::new() };
     let trained = fit(&rows, dim, options, &given);
     rows.fault.into_inner().map_or(Ok(trained), Err)
 }
@@ -92,7 +93,6 @@ impl Rows<'_> {
 
 impl Points for Rows<'_> {
     type Value = f32;
-    type Weight = f32;
     type Deviation = f64;
 
     fn rows(&self) -> usize {
@@ -107,8 +107,12 @@ impl Points for Rows<'_> {
         self.cpu.watch()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        self.cpu.distances(candidates, nearest, out, sums);
+    fn working_bytes(&self, k: usize) -> usize {
+        self.cpu.working_bytes(k)
+    }
+
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        self.cpu.seeds(k, seed)
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {

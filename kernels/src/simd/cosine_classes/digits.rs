@@ -30,7 +30,7 @@ use std::ops::Range;
 use pulp::{Simd, WithSimd};
 
 use super::super::rounding::{AHEAD, BLOCK, ROUNDER, greatest_magnitude, to_bytes};
-use super::super::tile::{Aligned, BytePanels, ByteRows, Next, SIDE, pack_both_sides};
+use super::super::tile::{Aligned, BytePanels, ByteRows, SIDE, pack_both_sides};
 use crate::exact::SquaredNorm;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -160,7 +160,7 @@ impl Digits {
         let at = |(number, digit)| self.digits * number + digit;
         let mut left = self.rows.block(at(block));
         left.rows = SIDE.min(self.len - block.0 * SIDE); // the layers are filled up to whole blocks
-        left.times(level, self.panels.panel(at(panel)), Next::OtherPanel, &mut out.0);
+        left.times(level, self.panels.panel(at(panel)), &mut out.0);
     }
 }
 
@@ -359,7 +359,7 @@ mod tests {
                 }
                 scales[0]
             });
-            assert_eq!((left.rows(), scales[0].fine_error), (2 * SIDE, scales[0].coarse_error.powi(2) / 2.0));
+            assert_eq!((left.blocks(), scales[0].fine_error), (2, scales[0].coarse_error.powi(2) / 2.0));
         }
     }
 }

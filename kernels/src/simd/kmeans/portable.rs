@@ -1,6 +1,6 @@
 //! k-means at the portable level. Distances are computed in vectors, and the rest is the reference backend's.
 //!
-//! For f32 rows they are a filter with the error bound of [`Bound`]: a separate rounding of each square is made up for
+//! For f32 rows they are a filter with the error bound of [`Rounding`]: a separate rounding of each square is made up for
 //! by the first addition, which is exact. For codes they are exact.
 
 use std::ops::Range;
@@ -8,12 +8,12 @@ use std::ops::Range;
 use rayon::prelude::*;
 use wide::{f32x4, f64x4, u32x4};
 
-use super::float::Bound;
 use crate::kmeans::{
-    BLOCK, Clusters, CodePoints, DensePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, Weight, nearest,
-    potentials, train_codes,
+    BLOCK, Clusters, CodePoints, DensePoints, KMeansCodes, KMeansCodesOptions, Points, SeedDistances, Seeds,
+    TASK, Weight, float_seeds, nearest, potentials, seed_rows, train_codes,
 };
 use crate::scalar;
+use crate::simd::coding::Rounding;
 use crate::simd::portable::{CodeDistance, Distance, GROUP, Group, Padded, depth};
 use crate::types::{KernelError, Watch};
 
@@ -59,7 +59,6 @@ impl<'a> Rows<'a> {
 
 impl Points for Rows<'_> {
     type Value = f32;
-    type Weight = f32;
     type Deviation = f64;
 
     fn rows(&self) -> usize {
@@ -74,29 +73,14 @@ impl Points for Rows<'_> {
         self.0.watch()
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        let (seeds, bound) = (self.scaled(&self.gather(candidates)), Bound::new(self.0.points.dim()));
-        in_tasks(self.rows(), candidates.len(), nearest, out, sums, |rows, out| {
-            self.in_groups(rows.clone(), |first, group| {
-                group.with_each(&seeds, 0, |trial, distances| {
-                    let out = &mut out[slot(first, trial, candidates.len())..];
-                    for ((row, distance), out) in (first..rows.end).zip(distances.to_array()).zip(out) {
-                        // The fused sum obeys the same bound, so it would not be below `nearest` either.
-                        *out = if bound.surely_less(nearest[row], distance) {
-                            f32::INFINITY
-                        } else {
-                            self.0.fused_squared_distance(row, candidates[trial])
-                        };
-                    }
-                });
-            });
-        });
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        float_seeds(self, self.0.points.weights(), k, seed)
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         let (points, scaled) = (&self.0.points, self.scaled(centroids));
-        // These sums round no more often than one chain of this length. The bound's absolute term has a margin of 2⁹.
-        let bound = Bound::new(depth(points.dim()));
+        // These sums round no more often than one chain of this length.
+        let bound = Rounding::of_chain(depth(points.dim()));
         let mut ids = vec![0; self.rows()];
         ids.par_chunks_mut(TASK).enumerate().for_each(|(task, ids)| {
             self.in_groups(task * TASK..task * TASK + ids.len(), |first, group| {
@@ -133,6 +117,29 @@ impl Points for Rows<'_> {
             out.iter_mut().zip(squared_distances(pairs)).for_each(|(out, sum)| *out = sum);
         });
         deviations
+    }
+}
+
+impl SeedDistances for Rows<'_> {
+    type Weight = f32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
+        let (seeds, bound) = (self.scaled(&self.gather(candidates)), Rounding::of_chain(self.0.points.dim()));
+        in_tasks(self.rows(), candidates.len(), nearest, out, sums, |rows, out| {
+            self.in_groups(rows.clone(), |first, group| {
+                group.with_each(&seeds, 0, |trial, distances| {
+                    let out = &mut out[slot(first, trial, candidates.len())..];
+                    for ((row, distance), out) in (first..rows.end).zip(distances.to_array()).zip(out) {
+                        // The fused sum obeys the same bound, so it would not be below `nearest` either.
+                        *out = if bound.surely_less(nearest[row], distance) {
+                            f32::INFINITY
+                        } else {
+                            self.0.fused_squared_distance(row, candidates[trial])
+                        };
+                    }
+                });
+            });
+        });
     }
 }
 
@@ -177,7 +184,6 @@ impl Codes<'_> {
 
 impl Points for Codes<'_> {
     type Value = i8;
-    type Weight = u32;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
@@ -188,15 +194,8 @@ impl Points for Codes<'_> {
         self.0.gather(rows)
     }
 
-    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        let (seeds, trials) = (self.widened(&self.gather(candidates)), candidates.len());
-        in_tasks(self.rows(), trials, nearest, out, sums, |rows, out| {
-            self.in_groups(rows, |first, group| {
-                group.with_each(&seeds, 0, |trial, distances| {
-                    out[slot(first, trial, trials)..][..GROUP].copy_from_slice(distances.as_array());
-                });
-            });
-        });
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        seed_rows(self, k, seed).into()
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
@@ -221,6 +220,21 @@ impl Points for Codes<'_> {
 
     fn deviations(&self, centroids: &[i8], assignments: &[u32]) -> Vec<u32> {
         self.0.deviations(centroids, assignments)
+    }
+}
+
+impl SeedDistances for Codes<'_> {
+    type Weight = u32;
+
+    fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
+        let (seeds, trials) = (self.widened(&self.gather(candidates)), candidates.len());
+        in_tasks(self.rows(), trials, nearest, out, sums, |rows, out| {
+            self.in_groups(rows, |first, group| {
+                group.with_each(&seeds, 0, |trial, distances| {
+                    out[slot(first, trial, trials)..][..GROUP].copy_from_slice(distances.as_array());
+                });
+            });
+        });
     }
 }
 

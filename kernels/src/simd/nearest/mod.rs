@@ -1,241 +1,166 @@
-//! A certified int8 filter for the centroids that can be nearest to a row.
+//! The nearest centroid of each row, exactly, with ties to the lowest.
 //!
-//! Rows and centroids are rounded to bytes, all products are made by tiles, and what rounding can have hidden
-//! is bounded per row. Most rows are left with one centroid, which then is the nearest; the caller
-//! decides among the few of the others exactly. So the answer is exact at the speed of bytes.
-//!
-//! # The bound
-//! A row counts as y = σx − μ and a centroid as a = σc − μ, with a power of two σ and a common centre μ,
-//! neither of which changes what is nearest. The nearest centroid has the greatest key K = y·a + β, with β
-//! = −‖a‖²/2 for Euclidean distance and β = 0 where only directions count (a then has norm 1). With the
-//! rounded vectors ŷ = s·q and â = t·p (q and p of bytes, s of the row, t of the centroid):
-//!
-//! |y·a − ŷ·â| = |ŷ·(a − â) + (y − ŷ)·a| ≤ N·ρ + R·A, where N = ‖ŷ‖, R ≥ ‖y − ŷ‖, ρ ≥ ‖a − â‖, A ≥ ‖a‖.
-//!
-//! With u = 2^-24 and B ≥ |β|, let E = N·(ρ + 8u(A + ρ)) + R·A + 8u·B, raised by 2^-20 of itself. The filter computes
-//! v = fma(q·p, s·t, β + E). The integer q·p is exact. Rounding it, s·t, the terms of β + E and v costs at most
-//! 3.1u·N(A + ρ) + 5.1u·B + 6u·E, so K ≤ v ≤ K + 2E. What remains of E covers the rounding of a threshold v − 2E.
-//! Hence every centroid that can be nearest reaches that threshold of the centroid with the greatest v.
-//!
-//! All values lie within 2^52 of zero, so that squares of norms stay below 2^122 and nothing overflows; what
-//! is lost below 2^-126 is far less than 2^-60, which is added to R and E. A row or centroid outside that
-//! range makes E infinite: then nothing is ruled out.
+//! A filter leaves most rows one candidate: f32 products for short rows ([`narrow`]), byte products for longer ones
+//! ([`wide`]). Bounds in f32 and then exact arithmetic decide among a few candidates. The rows for which a filter fails
+//! go to the general search.
 
-mod centroids;
-mod farther;
-mod points;
-
-use pulp::{Simd, WithSimd};
-
-use super::tile::{self, Dots, Next, SIDE};
-use crate::platform::isa::Level;
-pub(crate) use centroids::ByteCentroids;
-use centroids::{Centroid, RowTerms};
-pub(crate) use farther::{Gain, perhaps_gains, perhaps_nearer};
-pub(crate) use points::{BytePoints, Frame, unit_exponent};
-
-/// Unit roundoff of f32.
-const U: f64 = f32::EPSILON as f64 / 2.0;
-/// Beside values of 1 this is nothing; it covers whatever underflowed.
-const TINY: f64 = 1.0 / (1u64 << 60) as f64;
-/// Vectors of rows whose greatest keys are in registers at once.
-const TOGETHER: usize = 2;
-/// Centroids that are looked at one by one where one of them is a candidate.
-const GROUP: usize = 8;
-/// Greatest component that is taken part in the filter, after scaling.
-const GREATEST: f32 = (1u64 << 52) as f32;
-
-/// The candidates of one panel of rows.
-#[derive(Debug, Default)]
-pub(crate) struct Candidates {
-    /// Whether only one centroid is left of each row, by bits.
-    decided: u32,
-    /// That one.
-    only: [u32; SIDE],
-    /// How many are left of each of the other rows.
-    counts: [u32; SIDE],
-    /// Row of the panel and centroid for all of those, ascending by centroid.
-    all: Vec<(u8, u32)>,
-}
-
-/// What is known of the nearest centroid of one row.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
-    /// It can only be this one.
-    Decided(u32),
-    /// It is one of so many.
-    OneOf(u32),
-}
-
-impl Candidates {
-    /// What is known of row `lane` of the panel.
-    #[inline(always)]
-    pub(crate) fn of(&self, lane: usize) -> Found {
-        if self.decided >> lane & 1 != 0 {
-            Found::Decided(self.only[lane])
-        } else {
-            Found::OneOf(self.counts[lane])
-        }
-    }
-
-    /// The centroids left for a row that is not decided, ascending.
-    pub(crate) fn ids(&self, lane: usize) -> impl Iterator<Item = u32> {
-        self.all.iter().filter(move |&&(of, _)| usize::from(of) == lane).map(|&(_, id)| id)
-    }
-
-    #[inline(always)]
-    fn note(&mut self, id: u32, keys: &[f32; SIDE], thresholds: &[f32; SIDE]) {
-        let mut reached = 0u32;
-        for lane in 0..SIDE {
-            reached |= u32::from(keys[lane] >= thresholds[lane]) << lane;
-        }
-        while reached != 0 {
-            let lane = reached.trailing_zeros();
-            reached &= reached - 1;
-            self.counts[lane as usize] += 1;
-            self.all.push((lane as u8, id)); // below 32
-        }
-    }
-}
-
-/// The filter of one list of centroids, with its scratch, for one thread.
-pub(crate) struct Filter<'a> {
-    level: Level,
-    centroids: &'a ByteCentroids,
-    keys: Vec<[f32; SIDE]>,
-    found: Candidates,
-    /// What multiplying blocks needs.
-    _tiles: tile::Prepared,
-}
-
-impl<'a> Filter<'a> {
-    pub(crate) fn new(level: Level, centroids: &'a ByteCentroids) -> Self {
-        let keys = vec![[0.0; SIDE]; centroids.rows().blocks() * SIDE];
-        Self { level, centroids, keys, found: Candidates::default(), _tiles: tile::prepare(level) }
-    }
-
-    /// The candidates of the rows of panel `panel`.
-    pub(crate) fn candidates(&mut self, points: &BytePoints, panel: usize) -> &Candidates {
-        self.level.dispatch(Sift { filter: self, points, panel });
-        &self.found
-    }
-}
-
-struct Sift<'f, 'a> {
-    filter: &'f mut Filter<'a>,
-    points: &'f BytePoints,
-    panel: usize,
-}
-
-impl WithSimd for Sift<'_, '_> {
-    type Output = ();
-
-    #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) {
-        let Filter { level, centroids, ref mut keys, ref mut found, .. } = *self.filter;
-        let terms = self.points.terms(self.panel);
-        let rows = centroids.row_terms(terms);
-        let panel = self.points.panels().panel(self.panel);
-        let mut two = GreatestTwo::default();
-        let mut dots = tile::Aligned::default();
-        for (block, keys) in keys.as_chunks_mut().0.iter_mut().enumerate() {
-            centroids.rows().block(block).times(level, panel, Next::SamePanel, &mut dots.0);
-            upper_keys(&dots.0, &rows, centroids.of_block(block), keys);
-            two.take(simd, (block * SIDE) as u32, keys);
-        }
-
-        // Only the greatest key of a decided row reaches the threshold.
-        let mut thresholds = [f32::INFINITY; SIDE];
-        found.decided = 0;
-        for (lane, out) in thresholds.iter_mut().enumerate() {
-            let threshold = two.greatest[lane] - centroids.slack(terms, lane, two.ids[lane]);
-            let decided = two.second[lane] < threshold;
-            found.decided |= u32::from(decided) << lane;
-            *out = if decided { f32::INFINITY } else { threshold };
-        }
-        found.only = two.ids;
-        found.all.clear();
-        found.counts = [0; SIDE];
-        if found.decided == u32::MAX {
-            return;
-        }
-        for (first, keys) in (0u32..).step_by(GROUP).zip(keys[..centroids.len()].chunks(GROUP)) {
-            let mut greatest = [f32::NEG_INFINITY; SIDE];
-            for keys in keys {
-                for (greatest, &key) in
-                    S::as_mut_simd_f32s(&mut greatest).0.iter_mut().zip(S::as_simd_f32s(keys).0)
-                {
-                    *greatest = simd.max_f32s(*greatest, key);
-                }
-            }
-            let mut reached = false;
-            for lane in 0..SIDE {
-                reached |= greatest[lane] >= thresholds[lane];
-            }
-            if reached {
-                for (id, keys) in (first..).zip(keys) {
-                    found.note(id, keys, &thresholds);
-                }
-            }
-        }
-    }
-}
-
-/// Turns the products of a block into v, the upper bounds of its keys.
-#[inline(always)]
-fn upper_keys(dots: &Dots, rows: &RowTerms, centroids: &[Centroid], keys: &mut [[f32; SIDE]; SIDE]) {
-    for ((keys, dots), &Centroid { scale, offset, error }) in keys.iter_mut().zip(dots).zip(centroids) {
-        let fixed = offset + error.fixed;
-        for lane in 0..SIDE {
-            let raised = rows.residuals[lane].mul_add(error.by_residual, fixed);
-            let raised = rows.norms[lane].mul_add(error.by_norm, raised);
-            keys[lane] = (dots[lane] as f32).mul_add(rows.scales[lane] * scale, raised);
-        }
-    }
-}
-
-/// The greatest key of each row of a panel and whose it is, and the second greatest.
-struct GreatestTwo {
-    greatest: [f32; SIDE],
-    second: [f32; SIDE],
-    ids: [u32; SIDE],
-}
-
-impl Default for GreatestTwo {
-    fn default() -> Self {
-        let least = [f32::NEG_INFINITY; SIDE];
-        Self { greatest: least, second: least, ids: [0; SIDE] }
-    }
-}
-
-impl GreatestTwo {
-    /// Takes the keys of a block into account, whose centroids begin with `first`.
-    #[inline(always)]
-    fn take<S: Simd>(&mut self, simd: S, first: u32, keys: &[[f32; SIDE]; SIDE]) {
-        // What is known of some rows stays in registers while all centroids of the block pass.
-        let (greatest, _) = S::as_mut_simd_f32s(&mut self.greatest);
-        let (second, _) = S::as_mut_simd_f32s(&mut self.second);
-        let (ids, _) = S::as_mut_simd_u32s(&mut self.ids);
-        let known = greatest.as_chunks_mut::<TOGETHER>().0.iter_mut();
-        let known = known.zip(second.as_chunks_mut::<TOGETHER>().0).zip(ids.as_chunks_mut::<TOGETHER>().0);
-        for (part, ((all_greatest, all_second), all_ids)) in known.enumerate() {
-            let (mut greatest, mut second, mut ids) = (*all_greatest, *all_second, *all_ids);
-            let mut id = simd.splat_u32s(first);
-            for keys in keys {
-                let keys = &S::as_simd_f32s(keys).0.as_chunks::<TOGETHER>().0[part];
-                for at in 0..TOGETHER {
-                    let key = keys[at];
-                    let greater = simd.less_than_f32s(greatest[at], key);
-                    second[at] = simd.max_f32s(second[at], simd.min_f32s(greatest[at], key));
-                    greatest[at] = simd.max_f32s(greatest[at], key);
-                    ids[at] = simd.select_u32s(greater, id, ids[at]);
-                }
-                id = simd.add_u32s(id, simd.splat_u32s(1));
-            }
-            (*all_greatest, *all_second, *all_ids) = (greatest, second, ids);
-        }
-    }
-}
-
+pub(super) mod costs;
+pub(super) mod narrow;
+pub(crate) mod single;
 #[cfg(test)]
 mod tests;
+mod wide;
+
+use std::borrow::Cow;
+
+use rayon::prelude::*;
+
+use self::narrow::FloatCentroids;
+use super::coding::{Frame, MAX_DIM, Panels};
+use super::f32x8::Cpu;
+use super::search::{CorpusView, search};
+use crate::exact::Refiner;
+use crate::kmeans::nearest;
+use crate::platform::isa::Level;
+use crate::types::{DenseView, Metric, SearchRows, SearchSpec, Wanted, Watch};
+
+/// With more candidates than this, and than a quarter of the centroids, the general search is faster.
+const MANY: usize = 16;
+/// The label of a row that still has to be decided.
+pub(super) const UNDECIDED: u32 = u32::MAX;
+
+/// The nearest of at least one centroid for each row. After a cancellation the remaining labels are 0.
+pub(crate) fn labels(
+    level: Level,
+    metric: Metric,
+    centroids: DenseView<'_>,
+    rows: DenseView<'_>,
+    watch: &Watch,
+) -> Vec<u32> {
+    let (nearest, mut labels) = (Nearest::new(level, metric, centroids, rows), vec![0; rows.rows()]);
+    let len = nearest.task_rows();
+    let tasks = labels.par_chunks_mut(len).enumerate().filter(|_| !watch.is_cancelled());
+    tasks.for_each(|(task, out)| nearest.label(rows.slice(task * len, out.len()), out));
+    labels
+}
+
+/// Centroids that are prepared for many rows.
+pub(super) struct Nearest<'a> {
+    level: Level,
+    metric: Metric,
+    centroids: DenseView<'a>,
+    /// What the filters compare rows with: the centroids, or for the cosine their directions.
+    targets: Cow<'a, [f32]>,
+    frame: Frame,
+    filter: Option<Filter>,
+}
+
+enum Filter {
+    Narrow(FloatCentroids),
+    Wide(Panels),
+}
+
+impl<'a> Nearest<'a> {
+    /// Prepares at least one centroid for rows like these.
+    pub(super) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
+        let (k, dim) = (centroids.rows(), centroids.dim());
+        let targets = match centroids.contiguous() {
+            _ if metric == Metric::Cosine => Cow::Owned(directions(centroids)),
+            Some(values) => Cow::Borrowed(values),
+            None => centroids.iter().flatten().copied().collect(),
+        };
+        let view = DenseView::from_checked(&targets, k, dim);
+        let frame = Frame::for_centroids(view, rows, metric == Metric::L2);
+        let filter = (dim <= MAX_DIM).then(|| {
+            if costs::labels_in_f32(level, dim, k) {
+                return Filter::Narrow(FloatCentroids::new(&frame, view.iter()));
+            }
+            let mut panels = Panels::zeroed(k, dim);
+            panels.update(level, &frame, &|id| Some(view.row(id)));
+            panels.add_tiles(level);
+            Filter::Wide(panels)
+        });
+        Self { level, metric, centroids, targets, frame, filter }
+    }
+
+    /// Rows of one task: few enough to stay in the second-level cache.
+    pub(super) fn task_rows(&self) -> usize {
+        ((1 << 16) / self.frame.dim()).clamp(128, 1024).next_multiple_of(32)
+    }
+
+    /// Writes the nearest centroid of each row.
+    pub(super) fn label(&self, rows: DenseView<'_>, out: &mut [u32]) {
+        match &self.filter {
+            Some(Filter::Narrow(centroids)) => narrow::label(self, centroids, rows, out),
+            Some(Filter::Wide(panels)) => wide::label(self, panels, rows, out),
+            None => out.fill(UNDECIDED),
+        }
+        decide_rest(rows, out, |rest| {
+            let corpus = CorpusView { rows: self.centroids.into(), coded: None };
+            let spec = SearchSpec::new(self.metric, Some(1), None);
+            let (found, _) = search(self.level, corpus, rest.into(), spec, Watch::NONE);
+            found.iter().map(|found| found.first().map_or(0, |nearest| nearest.row)).collect()
+        });
+    }
+
+    /// The nearest of some ascending candidates. `lower` is scratch.
+    #[inline(always)]
+    fn refine(&self, cpu: Cpu, x: &[f32], candidates: &[u32], lower: &mut Vec<f32>) -> u32 {
+        let mut reach = f32::INFINITY;
+        lower.clear();
+        for &id in candidates {
+            let [low, high] = self.frame.interval(cpu, x, &self.targets[id as usize * x.len()..][..x.len()]);
+            lower.push(low);
+            reach = reach.min(high);
+        }
+        let (mut count, mut last) = (0, 0);
+        for (&id, &low) in candidates.iter().zip(&*lower) {
+            (count, last) = (count + usize::from(low <= reach), if low <= reach { id } else { last });
+        }
+        if count == 1 {
+            return last;
+        }
+        self.decide(x, candidates.iter().zip(&*lower).filter(|&(_, &low)| low <= reach).map(|(&id, _)| id))
+    }
+
+    /// The same in exact arithmetic.
+    #[inline(always)]
+    fn decide(&self, x: &[f32], candidates: impl Iterator<Item = u32>) -> u32 {
+        if self.metric == Metric::L2 {
+            return nearest(x, &self.targets, candidates);
+        }
+        let refiner = Refiner::new(self.metric, self.centroids.into(), x);
+        let candidates = candidates.map(|id| refiner.candidate(id, &mut [])).collect();
+        refiner.nearest(candidates, Wanted::Top(1)).first().map_or(0, |nearest| nearest.row)
+    }
+}
+
+/// Replaces the labels that are [`UNDECIDED`] by those that `decide` finds for copies of their rows.
+pub(super) fn decide_rest(
+    rows: DenseView<'_>,
+    labels: &mut [u32],
+    decide: impl Fn(DenseView<'_>) -> Vec<u32>,
+) {
+    /// Values that are copied at a time.
+    const COPIED: usize = 1 << 20;
+    if !labels.contains(&UNDECIDED) {
+        return;
+    }
+    let rest: Vec<usize> = (0..labels.len()).filter(|&row| labels[row] == UNDECIDED).collect();
+    let rows = SearchRows::from(rows);
+    for part in rest.chunks(COPIED.div_ceil(rows.dim())) {
+        let found = decide(rows.view_of(&rows.gather(part.iter().copied())));
+        part.iter().zip(found).for_each(|(&row, label)| labels[row] = label);
+    }
+}
+
+/// Each row divided by its norm, with a relative error below 1.1u in each component. Zero rows stay zero.
+fn directions(rows: DenseView<'_>) -> Vec<f32> {
+    let mut values = Vec::with_capacity(rows.rows() * rows.dim());
+    for row in rows.iter() {
+        let norm = row.iter().fold(0.0, |sum, &x| sum + f64::from(x) * f64::from(x)).sqrt();
+        let inverse = if norm > 0.0 { norm.recip() } else { 0.0 };
+        values.extend(row.iter().map(|&x| (f64::from(x) * inverse) as f32));
+    }
+    values
+}

@@ -6,11 +6,10 @@
 //! 3. [`sift`] adds one band after the other to a lower bound of each distance, until no row of the panel is near enough.
 //! 4. A [`worker`] measures the rows that are left with their finer codes, and hands shortlists to the usual refinement.
 //!
-//! [`scan`] leads queries through their lists, [`self_search`] all rows through each other, and [`points`] the rows of k-means
-//! through its centroids. The projection and the order of the rows affect speed only. A [`trial`] says whether they pay.
+//! [`scan`] leads queries through their lists, and [`self_search`] all rows through each other. The projection and the
+//! order of the rows affect speed only. A [`trial`] says whether they pay.
 
 pub(crate) mod codes;
-pub(crate) mod points;
 pub(crate) mod projection;
 pub(crate) mod scan;
 pub(crate) mod self_search;

@@ -10,69 +10,13 @@ use std::arch::asm;
 use std::cell::Cell;
 use std::marker::PhantomData;
 
-use super::{Block, Dots, Next, SIDE};
+use super::{Block, Dots, SIDE};
 use crate::platform::tokens::Amx;
 
 /// Bytes of one tile row.
 const WIDTH: usize = 64;
 /// Rows of one tile.
 const HEIGHT: usize = 16;
-
-/// The products of a block with a panel that is loaded by a given instruction.
-macro_rules! times {
-    ($name:ident, $load:literal) => {
-        #[inline(always)]
-        fn $name(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-            let (stride, steps) = (left.stride, left.stride / WIDTH);
-            assert!(stride == steps * WIDTH && left.codes.len() == SIDE * stride && panel.len() == SIDE * stride);
-            // SAFETY: the processor has the instructions and the system allows them (`self`). Rows are read at
-            // `codes + row · stride + 64 · step` for row < 32 and step < stride / 64: inside 32 · stride bytes.
-            // The panel is read at `panel + 2048 · step + 128 · quad + 64 · half` for quad < 16: inside
-            // 32 · stride bytes. Starts are 32 rows of 64 bytes, read; sums are 32 rows of 128 bytes, written.
-            unsafe {
-                asm!(
-                    "tileloadd tmm0, [{starts} + {width}]",
-                    "tileloadd tmm1, [{starts} + {width}]",
-                    "tileloadd tmm2, [{starts} + {width} + 1024]",
-                    "tileloadd tmm3, [{starts} + {width} + 1024]",
-                    "test {steps}, {steps}",
-                    "jz 3f",
-                    "2:",
-                    "tileloadd tmm4, [{upper} + {stride}]",
-                    concat!($load, " tmm6, [{panel} + {double}]"),
-                    concat!($load, " tmm7, [{panel} + {double} + 64]"),
-                    "tdpbsud tmm0, tmm4, tmm6",
-                    "tileloadd tmm5, [{lower} + {stride}]",
-                    "tdpbsud tmm1, tmm4, tmm7",
-                    "tdpbsud tmm2, tmm5, tmm6",
-                    "tdpbsud tmm3, tmm5, tmm7",
-                    "add {upper}, 64",
-                    "add {lower}, 64",
-                    "add {panel}, 2048",
-                    "dec {steps}",
-                    "jnz 2b",
-                    "3:",
-                    "tilestored [{out} + {double}], tmm0",
-                    "tilestored [{out} + {double} + 64], tmm1",
-                    "tilestored [{out} + {double} + 2048], tmm2",
-                    "tilestored [{out} + {double} + 2112], tmm3",
-                    starts = in(reg) left.starts.as_ptr(),
-                    upper = inout(reg) left.codes.as_ptr() => _,
-                    lower = inout(reg) left.codes.as_ptr().add(HEIGHT * stride) => _,
-                    panel = inout(reg) panel.as_ptr() => _,
-                    steps = inout(reg) steps => _,
-                    out = in(reg) dots.as_mut_ptr(),
-                    stride = in(reg) stride,
-                    width = in(reg) WIDTH,
-                    double = in(reg) 2 * WIDTH,
-                    out("tmm0") _, out("tmm1") _, out("tmm2") _, out("tmm3") _,
-                    out("tmm4") _, out("tmm5") _, out("tmm6") _, out("tmm7") _,
-                    options(nostack),
-                );
-            }
-        }
-    };
-}
 
 impl Amx {
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
@@ -94,17 +38,58 @@ impl Amx {
     }
 
     /// The products of a block with one panel. The thread's tiles must be configured.
+    ///
+    /// The panel is loaded with a hint to leave the first-level cache to the block: 15 to 20 % faster where both do not fit it.
     #[inline(always)]
-    pub(super) fn times(self, left: Block<'_>, panel: &[u8], next: Next, dots: &mut Dots) {
-        match next {
-            Next::SamePanel => self.times_kept(left, panel, dots),
-            Next::OtherPanel => self.times_passing(left, panel, dots),
+    pub(super) fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
+        let (stride, steps) = (left.stride, left.stride / WIDTH);
+        assert!(stride == steps * WIDTH && left.codes.len() == SIDE * stride && panel.len() == SIDE * stride);
+        // SAFETY: the processor has the instructions and the system allows them (`self`). Rows are read at
+        // `codes + row · stride + 64 · step` for row < 32 and step < stride / 64: inside 32 · stride bytes.
+        // The panel is read at `panel + 2048 · step + 128 · quad + 64 · half` for quad < 16: inside
+        // 32 · stride bytes. Starts are 32 rows of 64 bytes, read; sums are 32 rows of 128 bytes, written.
+        unsafe {
+            asm!(
+                "tileloadd tmm0, [{starts} + {width}]",
+                "tileloadd tmm1, [{starts} + {width}]",
+                "tileloadd tmm2, [{starts} + {width} + 1024]",
+                "tileloadd tmm3, [{starts} + {width} + 1024]",
+                "test {steps}, {steps}",
+                "jz 3f",
+                "2:",
+                "tileloadd tmm4, [{upper} + {stride}]",
+                "tileloaddt1 tmm6, [{panel} + {double}]",
+                "tileloaddt1 tmm7, [{panel} + {double} + 64]",
+                "tdpbsud tmm0, tmm4, tmm6",
+                "tileloadd tmm5, [{lower} + {stride}]",
+                "tdpbsud tmm1, tmm4, tmm7",
+                "tdpbsud tmm2, tmm5, tmm6",
+                "tdpbsud tmm3, tmm5, tmm7",
+                "add {upper}, 64",
+                "add {lower}, 64",
+                "add {panel}, 2048",
+                "dec {steps}",
+                "jnz 2b",
+                "3:",
+                "tilestored [{out} + {double}], tmm0",
+                "tilestored [{out} + {double} + 64], tmm1",
+                "tilestored [{out} + {double} + 2048], tmm2",
+                "tilestored [{out} + {double} + 2112], tmm3",
+                starts = in(reg) left.starts.as_ptr(),
+                upper = inout(reg) left.codes.as_ptr() => _,
+                lower = inout(reg) left.codes.as_ptr().add(HEIGHT * stride) => _,
+                panel = inout(reg) panel.as_ptr() => _,
+                steps = inout(reg) steps => _,
+                out = in(reg) dots.as_mut_ptr(),
+                stride = in(reg) stride,
+                width = in(reg) WIDTH,
+                double = in(reg) 2 * WIDTH,
+                out("tmm0") _, out("tmm1") _, out("tmm2") _, out("tmm3") _,
+                out("tmm4") _, out("tmm5") _, out("tmm6") _, out("tmm7") _,
+                options(nostack),
+            );
         }
     }
-
-    times!(times_kept, "tileloadd");
-    // With a hint to leave the first-level cache to the block: 15 to 20 % faster where both do not fit it.
-    times!(times_passing, "tileloaddt1");
 }
 
 #[repr(align(64))]

@@ -126,7 +126,7 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
                         prefetch(line, 0);
                     }
                 }
-                left.times(self.level, self.corpus.panel(panel), Next::OtherPanel, &mut dots.0);
+                left.times(self.level, self.corpus.panel(panel), &mut dots.0);
                 self.sink.take(simd, block, panel, &dots.0);
             }
         }
@@ -137,15 +137,6 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
 #[derive(Clone, Default)]
 #[repr(align(64))]
 pub(super) struct Aligned(pub(super) Dots);
-
-/// What is multiplied after a block and a panel, and so worth keeping in the nearest cache.
-#[derive(Clone, Copy)]
-pub(super) enum Next {
-    /// Other blocks with the same panel.
-    SamePanel,
-    /// The same block with other panels.
-    OtherPanel,
-}
 
 /// A block of at most 32 rows, padded with rows of zeros to 32.
 #[derive(Clone, Copy)]
@@ -170,14 +161,10 @@ impl Block<'_> {
     /// The products with one panel, on a thread that holds [`prepare`]'s guard. Only the first `rows` rows of `dots`
     /// are sure to be written.
     #[inline(always)]
-    #[cfg_attr(
-        not(target_arch = "x86_64"),
-        expect(unused_variables, reason = "only tiles care what is next")
-    )]
-    pub(super) fn times(self, level: Level, panel: &[u8], next: Next, dots: &mut Dots) {
+    pub(super) fn times(self, level: Level, panel: &[u8], dots: &mut Dots) {
         match level {
             #[cfg(target_arch = "x86_64")]
-            Level::Amx(_, amx) if self.rows > FEW => amx.times(self, panel, next, dots),
+            Level::Amx(_, amx) if self.rows > FEW => amx.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
             Level::Amx(_, amx) => amx.ice_lake().vnni().times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
@@ -345,11 +332,8 @@ mod tests {
 
         #[inline(always)]
         fn with_simd<S: Simd>(self, _: S) {
-            for next in [Next::SamePanel, Next::OtherPanel] {
-                *self.3 = [[0; SIDE]; SIDE];
-                self.1.times(self.0, self.2, next, self.3);
-                assert_eq!(*self.3, [[60; SIDE]; SIDE], "{}", self.0.cpu_level());
-            }
+            self.1.times(self.0, self.2, self.3);
+            assert_eq!(*self.3, [[60; SIDE]; SIDE], "{}", self.0.cpu_level());
         }
     }
 

@@ -60,10 +60,6 @@ impl ByteRows {
         self.splits[row / SIDE].take();
     }
 
-    pub(crate) const fn rows(&self) -> usize {
-        self.rows
-    }
-
     pub(crate) const fn dim(&self) -> usize {
         self.dim
     }
@@ -139,7 +135,7 @@ impl BytePanels {
         (Self { rows, dim, depth, codes }, said)
     }
 
-    /// `rows` rows of zeros, to be filled by [`set_panel`](Self::set_panel).
+    /// `rows` rows of zeros.
     pub(crate) fn zeroed(rows: usize, dim: usize) -> Self {
         assert!(dim < DIM_LIMIT, "a dot product must fit 32 bits");
         let depth = dim.next_multiple_of(DEPTH);
@@ -161,24 +157,12 @@ impl BytePanels {
         gathered
     }
 
-    /// Writes one panel from 32 rows of [`depth`](Self::depth) codes, zeros behind the dimension and the
-    /// last row.
-    pub(crate) fn set_panel(&mut self, panel: usize, codes: &[i8]) {
-        let bytes = self.panel_bytes();
-        interleave(&codes[..bytes], self.depth, &mut self.codes[panel * bytes..][..bytes]);
-    }
-
     pub(crate) const fn rows(&self) -> usize {
         self.rows
     }
 
     pub(crate) const fn dim(&self) -> usize {
         self.dim
-    }
-
-    /// The dimension padded to whole cache lines.
-    pub(crate) const fn depth(&self) -> usize {
-        self.depth
     }
 
     /// Panels of 32 rows, the last one perhaps not full.

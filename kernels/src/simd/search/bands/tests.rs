@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::codes::Codes;
-use super::points::{Centroids, Points};
 use super::projection::{BAND, Projection};
 use super::scan::{Answered, Members, Scan};
 use super::trial::trial;
@@ -67,18 +66,6 @@ fn vectors_that_are_rounded_apart_are_kept() {
     // The codes are 8 steps apart in one band, and 16 in four. So many copies stay for all bands.
     for (dim, radius) in [(64, "0.17"), (256, "0.33")] {
         finds(&vec![vec![0.49; dim]; 9], &vec![0.51; dim], (None, Some(radius)), &Vec::from_iter(0..9));
-    }
-}
-
-#[test]
-fn a_centroid_that_is_rounded_away_from_a_row_is_listed() {
-    let (projection, row, centroid) = (Arc::new(axes(64)), [0.51; 64], [0.49; 64]);
-    for level in Level::all() {
-        let points = Points::new(level, &projection, (view(&row, 64).into(), &[0]));
-        let centroids = Centroids::new(level, &projection, view(&centroid, 64).into());
-        let mut near = Vec::new();
-        points.perhaps_within(level, &centroids, (&[1], &[0.17]), &mut near);
-        assert_eq!(near, [(0, 0)], "{}", level.cpu_level());
     }
 }
 

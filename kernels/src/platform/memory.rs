@@ -1,0 +1,12 @@
+//! Asks the system for memory in advance, since an allocation that fails ends the process.
+
+use std::hint::black_box;
+
+/// Whether so many more bytes can be allocated at present. Their pages are not touched.
+pub(crate) fn is_available(bytes: usize) -> bool {
+    let mut probe = Vec::<u8>::new();
+    let is_reserved = probe.try_reserve_exact(bytes).is_ok();
+    // The compiler may remove an allocation that nothing sees.
+    black_box(&probe);
+    is_reserved
+}
