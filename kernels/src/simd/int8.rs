@@ -14,6 +14,8 @@ const ROWS_PER_TASK: usize = 64;
 const CHAINS: usize = 4;
 /// Values that f32 arithmetic decides together, or leaves to f64 together.
 const BLOCK: usize = 256;
+/// The most columns for [`quantize_short`].
+const SHORT: usize = 32;
 /// Bytes between the values whose extremes are looked for and those that memory is asked for.
 const AHEAD: usize = 3 << 10;
 
@@ -56,6 +58,9 @@ impl WithSimd for Quantize<'_> {
     fn with_simd<S: Simd>(self, simd: S) {
         let Self { rows, first, mode, codes, scales, stage } = self;
         let (dim, together) = (rows.dim().max(1), stage.rows());
+        if dim <= SHORT {
+            return quantize_short(simd, mode, rows.slice(first, scales.len()), codes, scales);
+        }
         let end = first + scales.len();
         let mut next = Extremes::<S>::new(simd);
         next.widen(simd, rows.row(first));
@@ -70,6 +75,26 @@ impl WithSimd for Quantize<'_> {
             }
             stage.send(codes);
         }
+    }
+}
+
+/// Finds all scales first. A short row would otherwise spend most of its time waiting for the divisions of its own.
+#[inline(always)]
+fn quantize_short<S: Simd>(
+    simd: S,
+    mode: Int8Mode,
+    rows: DenseView<'_>,
+    codes: &mut [i8],
+    scales: &mut [Int8Scale],
+) {
+    for (row, scale) in rows.iter().zip(&mut *scales) {
+        let mut extremes = Extremes::new(simd);
+        extremes.widen(simd, row);
+        *scale = extremes.scale(simd, mode);
+    }
+    for ((row, codes), &scale) in rows.iter().zip(codes.chunks_exact_mut(rows.dim())).zip(&*scales) {
+        prefetch(row, ROWS_PER_TASK * size_of_val(row));
+        quantize_exactly(Mapping::new(mode, scale), row, codes);
     }
 }
 
