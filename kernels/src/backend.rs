@@ -22,6 +22,7 @@ mod joins;
 mod operations;
 pub(crate) mod prepared;
 
+pub(crate) use crate::simd::nearest::single::Lookup;
 pub(crate) use engine::Engine;
 
 /// The operations that a caller can replace, through [`Kernels::with_backend`](crate::Kernels::with_backend). Inputs are

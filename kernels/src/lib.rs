@@ -49,6 +49,7 @@ pub mod roofs {
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
 pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
 pub use api::Kernels;
+pub use api::single::{ClassifiedPair, CodebookLookup};
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
@@ -75,10 +76,10 @@ pub use types::DensePairs;
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
-    HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeySets, MAX_EXPONENT, MAX_NNZ,
-    MIN_EXPONENT, MapError, MappedRows, Measure, Metric, Neighbor, PairScores, Pairs, PreparedSparse,
-    RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity, SparseBatch, SparseVec,
-    Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
+    HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeyRelation, KeySets,
+    MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT, MapError, MappedRows, Measure, Metric, Neighbor, PairScores, Pairs,
+    PreparedSparse, RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity,
+    SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
 pub use types::{Control, FloatSlice, Progress, SparseMetric};
 pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};

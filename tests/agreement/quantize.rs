@@ -2,7 +2,8 @@
 
 use proptest::prelude::*;
 use tensor_kernels::{
-    Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, SparseVec, residual,
+    Codebook, CodebookLookup, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, KernelError, Metric,
+    SparseVec, Wanted, residual,
 };
 use tensor_tests::every_backend_and_portable;
 
@@ -34,6 +35,28 @@ proptest! {
                     prop_assert!((length - found.score).abs() <= 1e-5);
                 }
             }
+        }
+    }
+
+    #[test]
+    fn one_lookup_has_the_entry_and_the_score_of_a_search(
+        (dim, values) in (1usize..80, 1usize..80).prop_flat_map(|(dim, rows)| {
+            let value = prop_oneof![-1f32..1.0, Just(0.5), Just(0.0)];
+            (Just(dim), proptest::collection::vec(value, dim * rows))
+        }),
+        metric in prop_oneof![Just(Metric::L2), Just(Metric::Cosine), Just(Metric::Dot)],
+        bad in prop_oneof![Just(f32::NAN), Just(f32::INFINITY)],
+    ) {
+        let (vector, entries) = values.split_at(dim);
+        let book = Codebook::new(metric, entries.len() / dim, dim, entries.to_vec()).unwrap();
+        for kernels in every_backend_and_portable().unwrap().iter() {
+            let query = DenseView::new(vector, 1, dim).unwrap();
+            let expected = kernels.search(book.view(), query, metric, Wanted::Top(1)).unwrap().value;
+            let lookup = CodebookLookup::new(kernels, book.clone());
+            prop_assert_eq!(lookup.nearest(vector, metric).unwrap(), expected[0].first().copied());
+            let refused = lookup.nearest(&[&vector[1..], &[bad]].concat(), metric);
+            prop_assert_eq!(refused, Err(KernelError::NonFinite { position: dim - 1 }));
+            prop_assert!(lookup.nearest(&vector[1..], metric).is_err());
         }
     }
 

@@ -14,6 +14,7 @@ mod pairs;
 mod search;
 #[cfg(test)]
 mod search_tests;
+pub(crate) mod single;
 mod sparse_join;
 mod sparse_search;
 

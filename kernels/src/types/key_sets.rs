@@ -5,8 +5,11 @@ use super::{KernelError, check_indices};
 
 /// How the key sets of two rows stand to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyRelation {
+#[non_exhaustive]
+pub enum KeyRelation {
+    /// No key is in both. Two empty sets are disjoint.
     Disjoint,
+    /// Some keys are in both, but not all.
     Overlapping,
     /// Equal and not empty.
     Equal,

@@ -65,12 +65,12 @@ fn cosine(a: Row<'_>, b: Row<'_>, matches: impl Matches) -> f64 {
 }
 
 #[inline(always)]
-pub(super) fn cosine_of(dot: f64, magnitudes: f64) -> f64 {
+pub(crate) fn cosine_of(dot: f64, magnitudes: f64) -> f64 {
     if magnitudes == 0.0 { 0.0 } else { (dot / magnitudes).clamp(-1.0, 1.0) }
 }
 
 #[inline(always)]
-pub(super) fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
+pub(crate) fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
     let either = a_len + b_len - shared;
     if either == 0 { 1.0 } else { shared as f64 / either as f64 }
 }

@@ -1,8 +1,10 @@
 //! The immutable codebook that all nodes share.
 
-use tensor_kernels::{Codebook, Decimal, DenseView, KMeansOptions, Kernels, Metric, residual};
+use tensor_kernels::{
+    Codebook, CodebookLookup, Decimal, DenseView, KMeansOptions, Kernels, Metric, residual,
+};
 
-use super::nearest::{cosine, cosine_at_least, distance_within, nearest, norm};
+use super::nearest::{cosine_at_least, distance_within, norm};
 use super::{CodebookError, check_dimension};
 use crate::primitives::hash::{Domain, Hash};
 use crate::primitives::kernels::{kernel_span, shared_kernels};
@@ -30,7 +32,7 @@ const HASH: Domain = Domain::new("codebook");
 #[derive(Debug, Clone)]
 pub struct GlobalCodebook {
     kernels: Kernels,
-    book: Codebook,
+    lookup: CodebookLookup,
     labels: Vec<Option<String>>,
     radius: Option<Decimal>,
     epoch: u64,
@@ -140,7 +142,7 @@ impl GlobalCodebook {
         // −0 becomes 0, so that equal values hash equally.
         let centroids = book.centroids().iter().map(|component| component + 0.0).collect();
         let book = Codebook::new(book.metric(), book.len(), book.dim(), centroids)?;
-        Ok(Self { kernels, book, labels, radius: None, epoch: 0 })
+        Ok(Self { lookup: CodebookLookup::new(&kernels, book), kernels, labels, radius: None, epoch: 0 })
     }
 
     /// Returns the codebook with a different lookup metric.
@@ -148,8 +150,8 @@ impl GlobalCodebook {
     /// # Errors
     /// None in practice: the entries were validated when the codebook was created.
     pub fn with_metric(self, metric: Metric) -> Result<Self, CodebookError> {
-        let book = Codebook::new(metric, self.len(), self.dimension(), self.book.centroids().to_vec())?;
-        Ok(Self { book, ..self })
+        let book = Codebook::new(metric, self.len(), self.dimension(), self.book().centroids().to_vec())?;
+        Ok(Self { lookup: CodebookLookup::new(&self.kernels, book), ..self })
     }
 
     /// Requires valid states to lie within `radius` of their nearest entry. Without a radius, cosine similarity accepts
@@ -172,15 +174,8 @@ impl GlobalCodebook {
     /// The codebook is empty, the dimension is wrong, or a component is NaN or infinite.
     pub fn quantize(&self, v: &[f32]) -> Result<(u16, f64), CodebookError> {
         check_dimension(v.len(), self.dimension())?;
-        // The kernel for codebooks packs all entries first, which pays only for many vectors.
-        let entries = DenseView::new(self.book.centroids(), self.len(), self.dimension())?;
-        let found = nearest(&self.kernels, entries, v, self.metric())?.ok_or(CodebookError::Empty)?;
-        let id = found.row as u16; // `build` has refused more than 65,536 entries
-        let similarity = match self.metric() {
-            Metric::Cosine => found.score,
-            Metric::Dot | Metric::L2 => cosine(&self.kernels, v, self.centroid(id)?)?,
-        };
-        Ok((id, similarity))
+        let found = self.lookup.nearest(v, Metric::Cosine)?.ok_or(CodebookError::Empty)?;
+        Ok((found.row as u16, found.score)) // `build` has refused more than 65,536 entries
     }
 
     /// Returns the id of the nearest entry and the residual `v − centroid`, each component rounded to f32 once.
@@ -206,9 +201,13 @@ impl GlobalCodebook {
             && self.is_within_radius(v, id)?)
     }
 
+    const fn book(&self) -> &Codebook {
+        self.lookup.codebook()
+    }
+
     /// What entry `id` leaves of `v`.
     pub(super) fn residual(&self, v: &[f32], id: u16) -> Result<Vec<f32>, CodebookError> {
-        Ok(residual(&self.book, usize::from(id), v)?)
+        Ok(residual(self.book(), usize::from(id), v)?)
     }
 
     /// Whether `v` lies within the radius of entry `id`, or there is no radius.
@@ -222,25 +221,25 @@ impl GlobalCodebook {
     /// Dimension of the entries.
     #[must_use]
     pub const fn dimension(&self) -> usize {
-        self.book.dim()
+        self.book().dim()
     }
 
     /// Number of entries.
     #[must_use]
     pub const fn len(&self) -> usize {
-        self.book.len()
+        self.book().len()
     }
 
     /// Whether there are no entries.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.book.is_empty()
+        self.book().is_empty()
     }
 
     /// The metric used for training and lookup.
     #[must_use]
     pub const fn metric(&self) -> Metric {
-        self.book.metric()
+        self.book().metric()
     }
 
     /// Maximum distance of a valid state from its nearest entry.
@@ -258,7 +257,7 @@ impl GlobalCodebook {
     /// Entry `id`, if there is one.
     #[must_use]
     pub fn get(&self, id: u16) -> Option<CodebookEntry<'_>> {
-        let centroid = self.book.centroid(usize::from(id))?;
+        let centroid = self.book().centroid(usize::from(id))?;
         let label = self.labels.get(usize::from(id))?.as_deref();
         Some(CodebookEntry { id, centroid, magnitude: norm(centroid), label })
     }
@@ -277,7 +276,7 @@ impl GlobalCodebook {
             Metric::Cosine => 1,
             Metric::L2 => 2,
         };
-        let centroids: Vec<u8> = self.book.centroids().iter().flat_map(|c| c.to_le_bytes()).collect();
+        let centroids: Vec<u8> = self.book().centroids().iter().flat_map(|c| c.to_le_bytes()).collect();
         HASH.hash(&[
             &[metric],
             &self.epoch.to_le_bytes(),
@@ -292,19 +291,19 @@ impl GlobalCodebook {
     }
 
     pub(super) fn centroids(&self) -> &[f32] {
-        self.book.centroids()
+        self.book().centroids()
     }
 
     fn centroid(&self, id: u16) -> Result<&[f32], CodebookError> {
-        self.book.centroid(usize::from(id)).ok_or(CodebookError::UnknownEntry { id: u64::from(id) })
+        self.book().centroid(usize::from(id)).ok_or(CodebookError::UnknownEntry { id: u64::from(id) })
     }
 }
 
 /// Compares entries, labels, metric, radius and epoch, but not the kernels.
 impl PartialEq for GlobalCodebook {
     fn eq(&self, other: &Self) -> bool {
-        (&self.book, &self.labels, self.radius, self.epoch)
-            == (&other.book, &other.labels, other.radius, other.epoch)
+        (self.book(), &self.labels, self.radius, self.epoch)
+            == (other.book(), &other.labels, other.radius, other.epoch)
     }
 }
 

@@ -360,6 +360,16 @@ proptest! {
     }
 
     #[test]
+    fn one_pair_has_the_result_that_it_has_in_a_batch(deltas in any_deltas()) {
+        for pair in deltas.iter().flat_map(|a| deltas.iter().map(move |b| [a.clone(), b.clone()])) {
+            let alone = manager().detect_conflict(&pair[0], &pair[1]).unwrap();
+            prop_assert_eq!(alone.similarity.to_bits(), pair[0].cosine_similarity(&pair[1]).unwrap().to_bits());
+            let listed = manager().batch_detect_conflicts(&pair).unwrap().pop().map(|conflict| conflict.result);
+            prop_assert_eq!(listed, (alone.class != Orthogonal).then_some(alone));
+        }
+    }
+
+    #[test]
     fn which_kernels_run_changes_nothing(deltas in any_deltas()) {
         let scalar =
             ConflictDetector::with_kernels(ConsensusConfig::default(), Kernels::scalar().unwrap()).unwrap();

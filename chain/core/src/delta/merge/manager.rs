@@ -7,8 +7,8 @@
 use std::collections::HashMap;
 
 use tensor_kernels::{
-    ConflictClass, ConflictList, ConflictPair, KernelError, Kernels, KeySets, Rule, SparseBatch, Thresholds,
-    independent_set,
+    ConflictClass, ConflictList, ConflictPair, KernelError, Kernels, KeyRelation, KeySets, Rule, SparseBatch,
+    Thresholds, independent_set,
 };
 
 use crate::delta::merge::config::ConsensusConfig;
@@ -142,14 +142,14 @@ impl ConflictDetector {
     /// # Errors
     /// The deltas differ in dimension.
     pub fn detect_conflict(&self, a: &KeyedDelta, b: &KeyedDelta) -> Result<ConflictResult, ConsensusError> {
-        let list = self.conflict_list(&[a, b])?;
-        let either_zero = a.vector().is_zero() || b.vector().is_zero();
-        let orthogonal = if either_zero { Rule::ZERO } else { Rule::ORTHOGONAL };
-        let (class, rule) = list
-            .pairs()
-            .first()
-            .map_or((ConflictClass::Orthogonal, orthogonal), |pair| (pair.class, pair.rule));
-        Ok(ConflictResult::new(a, b, class, rule, scores_of(a, b)?))
+        let shared = a.overlapping_keys(b);
+        let keys = match shared.len() {
+            0 => KeyRelation::Disjoint,
+            count if [a, b].iter().all(|delta| delta.affected_keys().len() == count) => KeyRelation::Equal,
+            _ => KeyRelation::Overlapping,
+        };
+        let pair = self.kernels.classify_pair(a.vector(), b.vector(), keys, &self.thresholds)?;
+        Ok(ConflictResult::new(pair.class, pair.rule, (pair.cosine, pair.jaccard), shared))
     }
 
     /// All pairs that are not orthogonal, ascending by (index_a, index_b).
@@ -167,7 +167,7 @@ impl ConflictDetector {
             let (a, b) = (&deltas[index_a], &deltas[index_b]);
             let scores =
                 scores.as_mut().map_or_else(|| scores_of(a, b), |scores| Ok(scores.of(index_a, index_b)))?;
-            let result = ConflictResult::new(a, b, pair.class, pair.rule, scores);
+            let result = ConflictResult::new(pair.class, pair.rule, scores, a.overlapping_keys(b));
             Ok(BatchConflict { index_a, index_b, tx_a: a.tx_id(), tx_b: b.tx_id(), result })
         };
         list.pairs().iter().map(conflict).collect()
@@ -223,8 +223,8 @@ impl ConflictDetector {
 }
 
 impl ConflictResult {
-    fn new(a: &KeyedDelta, b: &KeyedDelta, class: ConflictClass, rule: Rule, scores: (f64, f64)) -> Self {
-        let ((similarity, structural_overlap), overlapping_keys) = (scores, a.overlapping_keys(b));
+    fn new(class: ConflictClass, rule: Rule, scores: (f64, f64), overlapping_keys: Vec<String>) -> Self {
+        let (similarity, structural_overlap) = scores;
         let (can_merge, action) = (class.can_merge(), class.into());
         Self { class, rule, similarity, structural_overlap, overlapping_keys, can_merge, action }
     }
