@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 
 use pyo3::PyErr;
-use pyo3::exceptions::{PyRuntimeError, PyValueError};
+use pyo3::exceptions::{PyMemoryError, PyRuntimeError, PyValueError};
 use tensor_kernels::{IndexError, KernelError};
 
 /// A Python exception. It can be created without the GIL.
@@ -46,6 +46,7 @@ impl From<KernelError> for Error {
     fn from(error: KernelError) -> Self {
         match error {
             KernelError::Threads { .. } | KernelError::IsaUnavailable { .. } => Self::runtime(error),
+            KernelError::OutOfMemory { .. } => Self(PyMemoryError::new_err(error.to_string())),
             _ => Self::value(error),
         }
     }

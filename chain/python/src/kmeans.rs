@@ -2,7 +2,7 @@
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::prelude::*;
-use tensor_kernels::{KMeansFitOptions, KMeansInit, KMeansRows};
+use tensor_kernels::{Codebook, KMeansFitOptions, KMeansInit, KMeansRows, Metric};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -49,6 +49,10 @@ pub(crate) fn kmeans<'py>(
     (fit.tolerance, fit.seed) = (options.tol, options.seed);
     // The centres of sparse rows are dense, and their sums are f64.
     check_bytes(fit.k.saturating_mul(rows.dim).saturating_mul(16), "the centres")?;
+    if fit.metric == Metric::Cosine && !rows.is_sparse() {
+        // The kernel checks them too, but it cannot see a container's limit.
+        check_bytes((rows.count * rows.dim).saturating_mul(5), "the normalised rows and their codes")?;
+    }
     let factors = [fit.k, fit.runs, fit.max_iterations + 1];
     let work = factors.into_iter().fold(rows.work() + rows.dim, usize::saturating_mul);
     let fitted = engine.run(py, work, |kernels| match rows.is_sparse() {
@@ -58,4 +62,22 @@ pub(crate) fn kmeans<'py>(
     let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
     let centers = PyArray1::from_slice(py, fitted.codebook.centroids());
     Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged))
+}
+
+/// The nearest centre of each row by distance.
+#[pyfunction]
+pub(crate) fn kmeans_labels<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    rows: PyRows<'py>,
+    centers: PyRows<'py>,
+) -> Result<Bound<'py, PyArray1<u32>>> {
+    let (rows, centers) = (rows.borrow()?, centers.borrow()?);
+    let values = centers.dense()?.iter().flatten().copied().collect();
+    let book = Codebook::new(Metric::L2, centers.count, centers.dim, values)?;
+    let labels = engine.run(py, rows.work_with(&centers), |kernels| match rows.is_sparse() {
+        true => Ok(kernels.kmeans_labels(&book, KMeansRows::Sparse(&rows.sparse()?))?),
+        false => Ok(kernels.kmeans_labels(&book, KMeansRows::Dense(rows.searchable()?))?),
+    })?;
+    Ok(labels.into_pyarray(py))
 }

@@ -34,6 +34,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(join::join, module)?)?;
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
+    module.add_function(wrap_pyfunction!(kmeans::kmeans_labels, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
     module.add_function(wrap_pyfunction!(matching::tfidf, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric, Wanted};
+use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric};
 
 use super::contender::{Contender, Resident};
 use super::exchange;
@@ -99,7 +99,7 @@ pub struct NearestWork {
     pub(super) rows: Dense,
     book: Codebook,
     work: Work,
-    /// Whether to make the call of Python's `KMeans.predict`, a search among the centroids, instead of `quantize`.
+    /// Whether to make the call of Python's `KMeans.predict`, which finds labels alone, instead of `quantize`.
     as_predict: bool,
 }
 
@@ -149,15 +149,9 @@ impl Workload for NearestWork {
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let rows = self.rows.view()?;
         if self.as_predict {
-            let centroids = DenseView::new(self.centroids(), self.book.len(), rows.dim())?;
-            let search = move || kernels.search(centroids, rows, Metric::L2, Wanted::Top(1));
-            return Ok(Some(Box::new(Resident::new(kernels.level().name(), search, |found| {
-                found
-                    .iter()
-                    .flat_map(|run| &run.value)
-                    .flatten()
-                    .map(|nearest| f64::from(nearest.row))
-                    .collect()
+            let label = move || kernels.kmeans_labels(&self.book, rows.into());
+            return Ok(Some(Box::new(Resident::new(kernels.level().name(), label, |found| {
+                found.iter().flat_map(|run| &run.value).map(|&label| f64::from(label)).collect()
             }))));
         }
         let assign = move || kernels.quantize(&self.book, rows);

@@ -11,7 +11,9 @@ from sklearn.exceptions import ConvergenceWarning
 from sklearn.utils import check_random_state
 from sklearn.utils.validation import check_array, check_is_fitted, validate_data
 
-from .._inputs import Matrix, integer
+from .. import _native
+from .._engine import engine
+from .._inputs import Matrix, as_dense, as_rows, integer
 from .._kmeans import kmeans
 from .._pairs import distances
 from .._search import Neighbors, search
@@ -98,7 +100,10 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
 
     def predict(self, X: Matrix) -> NDArray[np.int32]:
         """Returns the nearest centroid of each row."""
-        return self._nearest(X)[0][:, 0].astype(np.int32)
+        if str(self.device).startswith("gpu"):  # only the general search runs there
+            return self._nearest(X)[0][:, 0].astype(np.int32)
+        rows, centers = as_rows("X", self._rows(X)), as_dense("cluster_centers_", self.cluster_centers_)
+        return _native.kmeans_labels(engine(self.threads, self.device), rows, centers).view(np.int32)
 
     def transform(self, X: Matrix) -> NDArray[Any]:
         """Returns the distance of each row from each centroid."""

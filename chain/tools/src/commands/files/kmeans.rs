@@ -293,7 +293,9 @@ fn train(
     if input.sparse_rows().is_some() {
         input.check_memory(centroid_bytes, "the centroids, which are dense")?;
     }
-    let stored = input.sparse_rows().map_or(0, |rows| 16 * rows.nnz() as u64);
+    // The kernel checks its normalised copy and its codes too, but it cannot see a container's limit.
+    let copy = if metric == Metric::Cosine { 5 * input.rows() as u64 * input.dim() as u64 } else { 0 };
+    let stored = input.sparse_rows().map_or(copy, |rows| 16 * rows.nnz() as u64);
     input.check_memory(centroid_bytes.saturating_add(input.rows() as u64 * ROW_BYTES + stored), "k-means")?;
     let mut options = KMeansFitOptions::new(k);
     options.metric = metric;

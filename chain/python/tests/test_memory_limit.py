@@ -1,0 +1,41 @@
+"""Under a limit on its address space, k-means finishes or raises, and never ends the interpreter."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+SCRIPT = """
+import resource, sys
+import numpy as np
+import tensorchain as tc
+
+dim, dtype, metric = int(sys.argv[1]), sys.argv[2], sys.argv[3]
+rows = np.random.default_rng(0).standard_normal((4_000_000 // dim, dim), np.float32).astype(dtype)
+rows[5] = 0  # by the cosine, the other rows are then copied
+fit = lambda rows: tc.kmeans(rows, 40, metric=metric, max_iter=2, threads=2)
+fit(rows[: len(rows) // 20])  # starts the threads
+used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+for mib in range(6, 200, 3):
+    resource.setrlimit(resource.RLIMIT_AS, (used + (mib << 20), resource.RLIM_INFINITY))
+    try:
+        found = fit(rows)
+        break
+    except MemoryError:
+        print("refused")
+resource.setrlimit(resource.RLIMIT_AS, (resource.RLIM_INFINITY,) * 2)
+print("same" if np.array_equal(found.labels, fit(rows).labels) else "different")
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limit on the address space")
+@pytest.mark.parametrize("case", ["200 float32 cosine", "8 float32 cosine", "8 float32 l2", "200 float16 l2"])
+def test_kmeans_is_refused_until_it_fits(case):
+    # glibc would otherwise serve these sizes from address space that it has already reserved.
+    environment = {**os.environ, "MALLOC_ARENA_MAX": "1", "MALLOC_MMAP_THRESHOLD_": "131072"}
+    command = [sys.executable, "-c", SCRIPT, *case.split()]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    outcomes = done.stdout.split()
+    assert (outcomes[0], outcomes[-1]) == ("refused", "same")
