@@ -88,7 +88,7 @@ pub(crate) trait Rounds<V> {
 }
 
 /// Rounds that compare every row with every centroid.
-pub(super) struct Plain<'a, P: ?Sized> {
+pub(crate) struct Plain<'a, P: ?Sized> {
     points: &'a P,
     k: usize,
     /// The clusters whose means the centroids are.
@@ -96,7 +96,7 @@ pub(super) struct Plain<'a, P: ?Sized> {
 }
 
 impl<'a, P: ?Sized> Plain<'a, P> {
-    pub(super) const fn new(points: &'a P, k: usize) -> Self {
+    pub(crate) const fn new(points: &'a P, k: usize) -> Self {
         Self { points, k, before: None }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) use dense::{
 };
 pub use dense::{KMeans, KMeansOptions};
 pub(crate) use fit::{fit, random_rows};
-pub(crate) use lloyd::{Clusters, Move, Rounds};
+pub(crate) use lloyd::{Clusters, Move, Plain, Rounds};
 pub(crate) use nearest::{nearest, quick_squared_distance};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
 pub(crate) use seeding::{
@@ -68,7 +68,7 @@ pub(crate) trait Points {
 
     /// The rounds of one run with `k` centroids. By default each one calls `update` and `assign`.
     fn rounds(&self, k: usize) -> Box<dyn Rounds<Self::Value> + '_> {
-        Box::new(lloyd::Plain::new(self, k))
+        Box::new(Plain::new(self, k))
     }
 
     /// The nearest centroid of each row, exactly; ties to the lowest.

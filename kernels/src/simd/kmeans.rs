@@ -20,7 +20,7 @@ use self::yinyang::Yinyang;
 use super::coding::{CodedRows, Frame};
 use super::nearest;
 use super::scores::LabelledRows;
-use crate::kmeans::{Clusters, DensePoints, Move, Points, Rounds, Seeds, TASK};
+use crate::kmeans::{Clusters, DensePoints, Move, Plain, Points, Rounds, Seeds, TASK};
 use crate::platform::isa::Level;
 use crate::types::{DenseView, Metric, Watch};
 
@@ -73,6 +73,9 @@ impl Points for Rows<'_> {
     }
 
     fn rounds(&self, k: usize) -> Box<dyn Rounds<f32> + '_> {
+        if !self.frame.resolves(self.points.view()) {
+            return Box::new(Plain::new(self, k));
+        }
         Box::new(Incremental { rows: self, means: Means::new(self, k), yinyang: None })
     }
 

@@ -16,15 +16,17 @@ pub(super) enum Kind {
     Repeated,
     /// The first column spans many powers of ten.
     HeavyTail,
+    /// One value is so large that the squares of all others underflow beside it.
+    Sentinel,
     Subnormal,
     Huge,
     /// Rows of very different magnitudes, and zero rows.
     Mixed,
 }
 
-pub(super) const KINDS: [Kind; 9] = {
+pub(super) const KINDS: [Kind; 10] = {
     use Kind::*;
-    [Uniform, Grid, Tenths, Apart, Repeated, HeavyTail, Subnormal, Huge, Mixed]
+    [Uniform, Grid, Tenths, Apart, Repeated, HeavyTail, Subnormal, Huge, Mixed, Sentinel]
 };
 
 pub(super) fn sample(kind: Kind, rows: usize, dim: usize) -> Vec<f32> {
@@ -38,10 +40,11 @@ pub(super) fn sample(kind: Kind, rows: usize, dim: usize) -> Vec<f32> {
                 Kind::Tenths => (2.0 * x).round() / 10.0 + 0.3,
                 Kind::Apart => x + if row % 3 == 0 { 3e3 } else { -1e3 },
                 Kind::HeavyTail if column == 0 => x.powi(-3),
+                Kind::Sentinel if (row, column) == (3, 0) => 1e30,
                 Kind::Subnormal => x * 1e-41,
                 Kind::Huge => x * f32::MAX,
                 Kind::Mixed => x * [1.0, 1e-36, 0.0, 1e-19, 1e-4, 1e-30, 1e-33][row % 7],
-                Kind::Uniform | Kind::Repeated | Kind::HeavyTail => x,
+                Kind::Uniform | Kind::Repeated | Kind::HeavyTail | Kind::Sentinel => x,
             });
         }
     }

@@ -1,6 +1,6 @@
 //! The coordinates in which filters compute, and the error of an f32 distance in them.
 
-use crate::kmeans::greatest_magnitude;
+use crate::kmeans::{greatest_magnitude, quick_squared_distance};
 use crate::simd::f32x8::{Cpu, F32x8};
 use crate::types::DenseView;
 
@@ -35,8 +35,9 @@ impl Frame {
     pub(crate) fn for_centroids(centroids: DenseView<'_>, rows: DenseView<'_>, is_euclidean: bool) -> Self {
         let centre = if is_euclidean { centre_of(rows) } else { vec![0.0; centroids.dim()] };
         let greatest = centroids.iter().map(greatest_magnitude).fold(greatest_magnitude(&centre), f32::max);
-        // This leaves about as many powers of two above the centroids as below them.
-        Self::new(&centre, if greatest > 0.0 { 10 - libm::ilogbf(greatest) } else { 0 }, is_euclidean)
+        // By distance, rows are about as large as their centroids. Otherwise they may be of any size.
+        let exponent = if is_euclidean { 40 } else { 10 };
+        Self::new(&centre, if greatest > 0.0 { exponent - libm::ilogbf(greatest) } else { 0 }, is_euclidean)
     }
 
     pub(crate) fn new(centre: &[f32], exponent: i32, is_euclidean: bool) -> Self {
@@ -44,6 +45,16 @@ impl Frame {
         let mut padded = vec![[0.0; 8]; centre.len().div_ceil(8)];
         padded.as_flattened_mut().iter_mut().zip(centre).for_each(|(out, x)| *out = x * scale);
         Self { dim: centre.len(), scale, centre: padded, is_euclidean }
+    }
+
+    /// Whether typical distances between these rows are well above [`TINY`]. If an outlier is some 10²⁴ times larger
+    /// than those, they are not, and no filter can tell one centroid from another.
+    pub(crate) fn resolves(&self, rows: DenseView<'_>) -> bool {
+        let step = rows.rows().div_ceil(16).max(1);
+        let square = |row| quick_squared_distance(rows.row(row - step), rows.row(row));
+        let squares = (step..rows.rows()).step_by(step).map(square).filter(|&square| square > 0.0);
+        let least = f64::from(TINY) * 1e6 / f64::from(self.scale).powi(2);
+        squares.map(|square| if square < least { -1 } else { 1 }).sum::<i32>() >= 0
     }
 
     pub(crate) const fn dim(&self) -> usize {

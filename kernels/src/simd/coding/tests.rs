@@ -162,3 +162,16 @@ fn one_outlier_does_not_move_the_centre() {
     values[0] = 1e30;
     assert_eq!(Frame::around(view(&values, 1), 0).centre[0][0], 1.0);
 }
+
+#[test]
+fn a_frame_notices_when_an_outlier_leaves_it_no_resolution() {
+    for kind in KINDS.into_iter().filter(|kind| !matches!(kind, Kind::Mixed)) {
+        let values = sample(kind, 100, 3);
+        let rows = view(&values, 3);
+        assert_eq!(
+            Frame::for_centroids(rows, rows, true).resolves(rows),
+            !matches!(kind, Kind::Sentinel),
+            "{kind:?}"
+        );
+    }
+}

@@ -72,8 +72,9 @@ fn the_bits_that_a_key_gives_up_decide_nothing() {
 fn rows_far_outside_the_frame_get_the_scalar_labels() {
     for dim in [3, 70] {
         let mut rows = sample(Kind::Uniform, 400, dim);
-        for (row, factor) in
-            (1..).step_by(2).zip((45..60).map(|power| 2f32.powi(power)).chain([1e33, f32::MAX, 1e-44]))
+        for (row, factor) in (1..)
+            .step_by(2)
+            .zip((15..30).chain(45..60).map(|power| 2f32.powi(power)).chain([1e33, f32::MAX, 1e-44]))
         {
             rows[row * dim..][..dim].iter_mut().for_each(|x| *x *= factor);
         }
