@@ -49,9 +49,11 @@ pub(crate) fn kmeans<'py>(
     (fit.tolerance, fit.seed) = (options.tol, options.seed);
     // The centres of sparse rows are dense, and their sums are f64.
     check_bytes(fit.k.saturating_mul(rows.dim).saturating_mul(16), "the centres")?;
-    if fit.metric == Metric::Cosine && !rows.is_sparse() {
-        // The kernel checks them too, but it cannot see a container's limit.
-        check_bytes((rows.count * rows.dim).saturating_mul(5), "the normalised rows and their codes")?;
+    // The kernel checks this copy too, but it cannot see a container's limit. For a small one, the headroom of this
+    // check would refuse work that fits.
+    let copy = rows.count.saturating_mul(rows.dim).saturating_mul(size_of::<f32>());
+    if fit.metric == Metric::Cosine && !rows.is_sparse() && copy >= 128 << 20 {
+        check_bytes(copy, "the normalised rows")?;
     }
     let factors = [fit.k, fit.runs, fit.max_iterations + 1];
     let work = factors.into_iter().fold(rows.work() + rows.dim, usize::saturating_mul);

@@ -293,8 +293,10 @@ fn train(
     if input.sparse_rows().is_some() {
         input.check_memory(centroid_bytes, "the centroids, which are dense")?;
     }
-    // The kernel checks its normalised copy and its codes too, but it cannot see a container's limit.
-    let copy = if metric == Metric::Cosine { 5 * input.rows() as u64 * input.dim() as u64 } else { 0 };
+    // The kernel checks its normalised copy too, but it cannot see a container's limit. For a small one, the headroom
+    // of this check would refuse work that fits.
+    let copy = (input.rows() as u64).saturating_mul((input.dim() * size_of::<f32>()) as u64);
+    let copy = if metric == Metric::Cosine && copy >= 128 << 20 { copy } else { 0 };
     let stored = input.sparse_rows().map_or(copy, |rows| 16 * rows.nnz() as u64);
     input.check_memory(centroid_bytes.saturating_add(input.rows() as u64 * ROW_BYTES + stored), "k-means")?;
     let mut options = KMeansFitOptions::new(k);
