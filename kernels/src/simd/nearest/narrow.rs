@@ -203,7 +203,7 @@ pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: Den
         #[inline(always)]
         || {
             let (mut lanes, mut squares) = (LaneRows::new(cpu), vec![[cpu.zero(); 2]; panels]);
-            let mut candidates = vec![0; panels * PANEL + 8];
+            let (mut candidates, mut scratch) = (vec![0; panels * PANEL + 8], Vec::new());
             for (first, out) in (0usize..).step_by(16).zip(out.chunks_mut(16)) {
                 for half in 0..2 {
                     let row = |lane: usize| rows.row((first + 8 * half + lane).min(rows.rows() - 1));
@@ -221,7 +221,8 @@ pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: Den
                         }
                         nearest.decide(x, candidates[..len].iter().copied())
                     } else if is_in_range && centroids.len <= 2 * MANY {
-                        nearest.refine(cpu, x, &Vec::from_iter(0..centroids.len as u32), &mut Vec::new())
+                        let all: [u32; 2 * MANY] = std::array::from_fn(|id| id as u32);
+                        nearest.refine(cpu, x, &all[..centroids.len], &mut scratch)
                     } else {
                         UNDECIDED
                     };
