@@ -43,16 +43,21 @@ pub(crate) fn damaged_blocks(diagnosis: &Diagnosis) -> Option<String> {
     Some(format!("damaged blocks: bring up a member that has sound copies, or replace this node; {first}"))
 }
 
-/// Names the first heights that a node lacks, and how to give them up.
+/// Names the heights that a node lacks in each shard, and how to give them up.
 pub(crate) fn missing_history(diagnosis: &Diagnosis) -> Option<String> {
-    let (shard, heights) = diagnosis.missing_heights.first_key_value()?;
-    Some(format!(
-        "this node is still fetching the heights {} to {} of shard {shard}, so it is no copy of them. If no \
-         member has them any more, give them up with `tensorchain prune --before {} --shard {shard}`",
-        heights.start,
-        heights.end - 1,
-        heights.end
-    ))
+    let (mut ranges, mut commands) = (Vec::new(), Vec::new());
+    for (shard, heights) in &diagnosis.missing_heights {
+        ranges.push(format!("{} to {} of shard {shard}", heights.start, heights.end - 1));
+        commands.push(format!("`tensorchain prune --before {} --shard {shard}`", heights.end));
+    }
+    (!ranges.is_empty()).then(|| {
+        format!(
+            "this node is still fetching the heights {}, so it is no copy of them. If no member has them any \
+             more, give them up with {}",
+            ranges.join(", "),
+            commands.join(", ")
+        )
+    })
 }
 
 /// Names the members whose logs have reverted, and the remedy.
@@ -75,6 +80,19 @@ mod tests {
     use tensor_chain::NodeId;
 
     use super::*;
+
+    #[test]
+    fn the_missing_heights_of_every_shard_are_named() {
+        let mut diagnosis = Diagnosis::default();
+        assert_eq!(missing_history(&diagnosis), None);
+        diagnosis.missing_heights.extend([(0, 6..40), (2, 0..9)]);
+        let text = missing_history(&diagnosis).unwrap();
+        for part in
+            ["6 to 39 of shard 0", "0 to 8 of shard 2", "--before 40 --shard 0", "--before 9 --shard 2"]
+        {
+            assert!(text.contains(part), "{text}");
+        }
+    }
 
     #[test]
     fn a_round_trip_beyond_the_limit_names_the_fastest_preset_that_fits() {
