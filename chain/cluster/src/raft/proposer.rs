@@ -54,12 +54,26 @@ pub(super) struct Queue {
     waiting: Arc<AtomicUsize>,
     /// What is left of the bytes that may wait.
     room: Arc<Semaphore>,
-    last_ms: LastStamp,
+    stamps: SharedStamps,
 }
 
-/// The timestamp of this node's latest batch or step, which may not be applied yet. Held from signing an entry until
-/// it is proposed, so that timestamps never go back in the log.
-type LastStamp = Arc<tokio::sync::Mutex<u64>>;
+/// Held from signing an entry until it is proposed, so that timestamps never go back in the log.
+type SharedStamps = Arc<tokio::sync::Mutex<Stamps>>;
+
+/// The times before which this node dates no entry.
+#[derive(Debug, Default)]
+pub(super) struct Stamps {
+    /// The timestamp of its latest batch or step, which may not be applied yet.
+    pub(super) last_ms: u64,
+    /// The time of a quorum's clocks when they were last asked, if this node's was behind.
+    pub(super) quorum_ms: Option<u64>,
+}
+
+impl Stamps {
+    pub(super) fn earliest_ms(&self) -> u64 {
+        self.last_ms.max(self.quorum_ms.unwrap_or(0))
+    }
+}
 
 /// A write that waits for its outcome.
 #[derive(Debug)]
@@ -134,9 +148,9 @@ impl Queue {
     pub(super) fn new() -> (Self, QueueEnd) {
         let (sender, receiver) = mpsc::channel(WAITING);
         let waiting = Arc::new(AtomicUsize::new(0));
-        let last_ms = LastStamp::default();
-        let end = QueueEnd { receiver, waiting: Arc::clone(&waiting), last_ms: Arc::clone(&last_ms) };
-        (Self { sender, waiting, room: Arc::new(Semaphore::new(WAITING_BYTES)), last_ms }, end)
+        let stamps = SharedStamps::default();
+        let end = QueueEnd { receiver, waiting: Arc::clone(&waiting), stamps: Arc::clone(&stamps) };
+        (Self { sender, waiting, room: Arc::new(Semaphore::new(WAITING_BYTES)), stamps }, end)
     }
 
     /// Takes room for an entry that bypasses the queue, for as long as it is in flight.
@@ -145,8 +159,8 @@ impl Queue {
         Arc::clone(&self.room).try_acquire_many_owned(bytes).map_err(|_| SubmitError::Busy)
     }
 
-    pub(super) fn last_ms(&self) -> &tokio::sync::Mutex<u64> {
-        &self.last_ms
+    pub(super) fn stamps(&self) -> &tokio::sync::Mutex<Stamps> {
+        &self.stamps
     }
 
     /// Lets the writes of a request wait, from the first on as many as there is room for. The receivers fail only when
@@ -199,7 +213,7 @@ impl Queue {
 pub(super) struct QueueEnd {
     receiver: mpsc::Receiver<Vec<Waiting>>,
     waiting: Arc<AtomicUsize>,
-    last_ms: LastStamp,
+    stamps: SharedStamps,
 }
 
 impl QueueEnd {
@@ -345,17 +359,17 @@ pub(super) async fn run(
             batch.into_iter().map(|Waiting { write, caller }| (write, caller)).unzip();
         callers.iter().for_each(Caller::begin);
         let (responder, result) = ProgressResponder::complete_only();
-        let mut last_ms = queue.last_ms.lock().await;
-        let refused = match chain.propose(writes, *last_ms) {
+        let mut stamps = queue.stamps.lock().await;
+        let refused = match chain.propose(writes, stamps.earliest_ms()) {
             Ok(Some(batch)) => {
-                *last_ms = batch.stamp().timestamp_ms;
+                stamps.last_ms = batch.stamp().timestamp_ms;
                 let command = Command::new(ReplicatedEntry::Batch(batch));
                 raft.client_write_ff(command, Some(responder)).await.err().map(|_| SubmitError::Stopped)
             }
             // What was chosen fits a block; a chain that can choose can sign.
             _ => Some(SubmitError::Retry),
         };
-        drop(last_ms);
+        drop(stamps);
         if let Some(error) = refused {
             callers.into_iter().for_each(|caller| caller.end(Err(error.clone().into())));
             continue;

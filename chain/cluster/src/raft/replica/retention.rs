@@ -105,19 +105,24 @@ impl Replica {
 
     /// Prunes what is older than `period` by the clocks of a quorum, once the oldest replaced value is an eighth older
     /// than that. Returns `None` until then, and on a node that does not lead. [`diagnosis`](Self::diagnosis) says what
-    /// holds it up.
+    /// holds it up. If this node's clock is behind the quorum's, it dates no block before their time from then on.
     ///
     /// # Errors
     /// As [`prune`](Self::prune).
     pub async fn keep_history(&self, period: Duration) -> Result<Option<Pruning>, PruneError> {
         let (stall, period) =
             (&self.counters().period_stall, u64::try_from(period.as_millis()).unwrap_or(u64::MAX));
+        let agreed = self.inner.history.quorum_time(self.peer_timeout()).await;
+        let own_ms = self.inner.config.chain.clock.now_ms();
+        // Blocks that are dated too early would be pruned too early. A follower may lead before the next call.
+        if let Some(agreed) = agreed {
+            self.queue().stamps().lock().await.quorum_ms = (agreed > own_ms).then_some(agreed);
+        }
         if !self.leads() || !self.inner.chain.has_begun() {
             stall.set(None);
             return Ok(None);
         }
-        let agreed = self.inner.history.quorum_time(self.peer_timeout()).await;
-        let now_ms = agreed.unwrap_or_else(|| self.inner.config.chain.clock.now_ms());
+        let now_ms = agreed.unwrap_or(own_ms);
         let pruned = match self.due_horizon(now_ms, period).await {
             Ok(Some(before)) if agreed.is_some() => self.prune(before).await.map(Some),
             Ok(Some(_)) => Err(PruneError::NotSigned(

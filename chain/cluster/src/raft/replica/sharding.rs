@@ -81,14 +81,14 @@ impl Replica {
         };
         let applied = async {
             let (responder, result) = ProgressResponder::complete_only();
-            let mut last_ms = self.queue().last_ms().lock().await;
-            let entry = self.inner.chain.propose_step(step, *last_ms).map_err(|error| {
+            let mut stamps = self.queue().stamps().lock().await;
+            let entry = self.inner.chain.propose_step(step, stamps.earliest_ms()).map_err(|error| {
                 tracing::debug!(%error, "a step was not signed");
                 SubmitError::Retry
             })?;
-            *last_ms = entry.timestamp_ms();
+            stamps.last_ms = entry.timestamp_ms();
             let proposed = self.raft().client_write_ff(Command::new(entry), Some(responder)).await;
-            drop(last_ms);
+            drop(stamps);
             proposed.map_err(|_| SubmitError::Stopped)?;
             match result.await.map_err(|_| SubmitError::Unknown)?.map_err(submit_error)?.data.step {
                 Some(StepOutcome::BadStamp) => Err(SubmitError::Retry),

@@ -1,7 +1,10 @@
 //! Pruning by time, with wrong clocks and wrong dates.
 
+use tensor_chain::{Clock, SystemClock};
+
 use super::{failed_check, setup, usage, write};
 use crate::clocks::Clocks;
+use crate::http::send;
 use crate::process::{Cluster, await_that, tensorchain};
 
 #[test]
@@ -19,6 +22,23 @@ fn a_leader_whose_clock_is_ahead_prunes_nothing_and_the_stall_is_reported() {
     await_that("the leader has looked at the history's age", || horizon() > 0 || stall().is_some());
     assert_eq!(horizon(), 0);
     assert!(stall().unwrap().contains("in the future"));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_leader_whose_clock_is_behind_dates_its_blocks_by_the_majority() {
+    let (clocks, mut setup) = (Clocks::new(), setup());
+    setup.env.extend(clocks.env().into_iter().chain([("TENSORCHAIN_KEEP_HISTORY", "16s")]));
+    let cluster = Cluster::of(3, setup);
+    let leader = &cluster.nodes[cluster.leader()];
+    clocks.shift(leader.pid(), -40 * 86_400);
+    let (shifted_ms, mut height) = (SystemClock.now_ms(), 0);
+    await_that("the blocks' time advances", || {
+        height += 1;
+        cluster.run(&["put", "key", "value"]);
+        let (_, block) = send(&leader.http, "GET", &format!("/v1/blocks/{height}"), &[], "");
+        block["timestamp_ms"].as_u64().unwrap() > shifted_ms + 2_000
+    });
 }
 
 #[test]
