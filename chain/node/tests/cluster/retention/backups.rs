@@ -145,3 +145,28 @@ fn a_download_outlasts_a_pruning() {
     assert_eq!(verify(&dir.path().join("file"), &[])["height"], 150);
     await_horizon(&cluster, 150);
 }
+
+/// The base has its own copies of the parameters, of genesis and of the horizon's block.
+#[test]
+#[ignore = "slow tier"]
+fn a_damaged_backup_passes_verification_only_if_it_restores() {
+    let (cluster, dir) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap());
+    write(&cluster, 1..=3);
+    prune(&cluster, 3);
+    write(&cluster, 4..=4);
+    let backup = save_into(&cluster, dir.path());
+    for file in files_below(dir.path()) {
+        let len = file.metadata().unwrap().len();
+        for position in [0, len / 2, len - 1] {
+            flip(&file, position);
+            if tensorchain(&["verify", "--full"]).arg(&backup).output().unwrap().status.success() {
+                println!("verified with byte {position} of {} flipped", file.display());
+                let mut restored = Cluster::restored(&backup, setup());
+                assert_history(&restored.endpoint(0), 3..=4);
+                restored.terminate(0);
+                assert_eq!(verify(&restored.nodes[0].dir, &[])["height"], 4);
+            }
+            flip(&file, position);
+        }
+    }
+}
