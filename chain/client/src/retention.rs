@@ -29,7 +29,7 @@ impl Admin {
     /// The height is above the tip, too few voters sign, one has no room, or a member is too old.
     /// The request can be repeated.
     pub async fn prune(&self, before: At, dry_run: bool) -> Result<wire::Pruning, ClientError> {
-        self.prune_within(before, dry_run, None).await
+        Ok(self.prune_within(before, dry_run, None).await?.pruning)
     }
 
     pub(crate) async fn prune_within(
@@ -37,7 +37,7 @@ impl Admin {
         before: At,
         dry_run: bool,
         work_timeout: Option<Duration>,
-    ) -> Result<wire::Pruning, ClientError> {
+    ) -> Result<wire::PruningReport, ClientError> {
         let before = match before {
             At::Height(height) => height.to_string(),
             At::Time(unix_ms) => rfc3339(unix_ms),

@@ -36,11 +36,12 @@ impl Ledger {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn prune(&self, before: At) -> Result<BTreeMap<u16, wire::Pruning>> {
-        self.prune_shards(before, false).map_err(|(_, error)| error)
+        let reports = self.prune_shards(before, false).map_err(|(_, error)| error)?;
+        Ok(reports.into_iter().map(|(shard, report)| (shard, report.pruning)).collect())
     }
 
-    /// Says what [`prune`](Self::prune) would do or why it would be refused, and changes nothing.
-    pub fn plan_pruning(&self, before: At) -> Result<BTreeMap<u16, wire::Pruning>> {
+    /// Says what [`prune`](Self::prune) would do and whether the disks have the room, and changes nothing.
+    pub fn plan_pruning(&self, before: At) -> Result<BTreeMap<u16, wire::PruningReport>> {
         self.prune_shards(before, true).map_err(|(_, error)| error)
     }
 
@@ -50,10 +51,17 @@ impl Ledger {
         &self,
         before: At,
         dry_run: bool,
-    ) -> Result<BTreeMap<u16, wire::Pruning>, (Option<u16>, LedgerError)> {
+    ) -> Result<BTreeMap<u16, wire::PruningReport>, (Option<u16>, LedgerError)> {
         let local = |chain: &TensorChain| {
             let before = before.horizon(chain)?;
-            Ok(if dry_run { chain.plan_pruning(before) } else { chain.prune(before, None) }?.into())
+            if !dry_run {
+                return Ok(wire::PruningReport::new(chain.prune(before, None)?, None));
+            }
+            let plan = chain.plan_pruning(before)?;
+            Ok(wire::PruningReport::new(
+                plan,
+                chain.check_pruning_room(&plan).err().map(|error| error.to_string()),
+            ))
         };
         let prune = |shard| {
             let pruning = self

@@ -69,7 +69,7 @@ pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{BatchError, Cas, OperationName, SimilarQuery, parse_vector};
-pub use retention::{Pruning, Usage};
+pub use retention::{Pruning, PruningReport, Usage};
 pub use rule::{InvalidRule, Rule, RuleBody, Shape, Subject};
 pub use scope::{Errors, Scanned, Scope, VectorKind};
 pub use search::{

@@ -48,6 +48,27 @@ impl From<tensor_chain::Usage> for Usage {
 }
 
 /// The response of `POST /v1/admin/prune`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct PruningReport {
+    /// What is lost and freed.
+    #[serde(flatten)]
+    pub pruning: Pruning,
+    /// In a dry run, why the pruning would be refused: a disk has no room to finish.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+}
+
+impl PruningReport {
+    /// The report of a pruning, or of a plan with the reason why it would be refused.
+    #[must_use]
+    pub fn new(pruning: tensor_chain::Pruning, refusal: Option<String>) -> Self {
+        Self { pruning: pruning.into(), refusal }
+    }
+}
+
+/// What a pruning gives up, and what it frees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]

@@ -126,15 +126,23 @@ impl TensorChain {
     /// Says what [`prune`](Self::prune) would do. It reads all values that were live at that height, and changes nothing.
     ///
     /// # Errors
-    /// The height is above the tip, the disk has no room to finish, or storage cannot be read.
+    /// The height is above the tip, or storage cannot be read.
     pub fn plan_pruning(&self, before: Height) -> Result<Pruning, ChainError> {
         let _base_stays = self.ledger()?.lock_base();
-        let (pruning, base) = self.plan(before)?;
+        Ok(self.plan(before)?.0)
+    }
+
+    /// Checks that the disk has the room to finish a [planned](Self::plan_pruning) pruning, as [`prune`](Self::prune) does.
+    ///
+    /// # Errors
+    /// It has not, in which case the error names a horizon that would fit; or storage cannot be read.
+    pub fn check_pruning_room(&self, plan: &Pruning) -> Result<(), ChainError> {
+        let _base_stays = self.ledger()?.lock_base();
         // A cluster asks its voters instead.
-        if let Some(base) = base.filter(|_| !self.store().is_replicated()) {
-            self.check_room(pruning.horizon, base.len, 0)?;
+        if plan.horizon <= self.horizon() || self.store().is_replicated() {
+            return Ok(());
         }
-        Ok(pruning)
+        self.check_room(plan.horizon, plan.base_bytes, 0)
     }
 
     /// The plan, and its base unless there is nothing to prune.

@@ -8,7 +8,8 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::{Clock, SystemClock};
 use tensor_client::at::{At, rfc3339};
-use tensor_client::{Ledger, LedgerError, LedgerErrorKind, wire};
+use tensor_client::wire::PruningReport;
+use tensor_client::{Ledger, LedgerError, LedgerErrorKind};
 use tensor_tools::progress::Progress;
 use tensor_tools::{notice, output};
 
@@ -41,23 +42,25 @@ pub struct PruneArgs {
 struct Pruned {
     dry_run: bool,
     #[serde(flatten)]
-    first: Option<wire::Pruning>,
+    first: Option<PruningReport>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    shards: BTreeMap<u16, wire::Pruning>,
+    shards: Prunings,
 }
 
 impl fmt::Display for Pruned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.shards.iter().try_for_each(|(shard, pruning)| writeln!(f, "shard     {shard}\n{pruning}"))?;
+        self.shards
+            .iter()
+            .try_for_each(|(shard, report)| writeln!(f, "shard     {shard}\n{}", report.pruning))?;
         self.first
             .iter()
             .filter(|_| self.shards.is_empty())
-            .try_for_each(|pruning| writeln!(f, "{pruning}"))?;
+            .try_for_each(|report| writeln!(f, "{}", report.pruning))?;
         if self.dry_run { write!(f, "dry run: nothing was changed") } else { Ok(()) }
     }
 }
 
-type Prunings = BTreeMap<u16, wire::Pruning>;
+type Prunings = BTreeMap<u16, PruningReport>;
 
 pub(super) fn run(config: &Config, args: &PruneArgs) -> Result<(), Failure> {
     let &PruneArgs { before, dry_run, .. } = args;
@@ -89,7 +92,10 @@ pub(super) fn run(config: &Config, args: &PruneArgs) -> Result<(), Failure> {
         Some(archive) => pruner.with_archive(before, archive)?,
         None => pruner.prune(config.client.shard, before, dry_run).map_err(|error| pruner.failure(error))?,
     };
-    if !dry_run && ledger.chain().is_none() && shards.values().any(|pruning| pruning.blocks > 0) {
+    for refusal in pruner.refusals(&shards) {
+        notice::warning(&config.local(), format_args!("this pruning would be refused: {refusal}"));
+    }
+    if !dry_run && ledger.chain().is_none() && shards.values().any(|report| report.pruning.blocks > 0) {
         // `info` describes one shard, and not always this node's replica of it.
         let sign = if is_sharded { "its metric `tensorchain_pruning`" } else { "`tensorchain info`" };
         notice::info(
@@ -99,7 +105,7 @@ pub(super) fn run(config: &Config, args: &PruneArgs) -> Result<(), Failure> {
     }
     drop(pruner);
     ledger.close()?;
-    let first = shards.values().next().copied();
+    let first = shards.values().next().cloned();
     Ok(output::answer(
         config.output,
         &Pruned { dry_run, first, shards: if is_sharded { shards } else { BTreeMap::new() } },
@@ -130,19 +136,30 @@ impl Pruner<'_> {
         }
     }
 
+    fn refusals(&self, plans: &Prunings) -> impl Iterator<Item = String> {
+        plans.iter().filter_map(|(shard, plan)| {
+            let refusal = plan.refusal.as_ref()?;
+            Some(if self.is_sharded { format!("shard {shard}: {refusal}") } else { refusal.clone() })
+        })
+    }
+
     fn with_archive(&self, before: At, dir: &Path) -> Result<Prunings, Failure> {
         if let Some(chain) = self.ledger.chain() {
             let _progress = Progress::spinner(&self.config.local(), "pruning");
-            return Ok([(0, chain.prune(before.horizon(chain)?, Some(dir))?.into())].into());
+            let pruning = chain.prune(before.horizon(chain)?, Some(dir))?;
+            return Ok([(0, PruningReport::new(pruning, None))].into());
         }
         // The heights are fixed first: a time that is still to come must not reach beyond what the archive gets.
         let plans =
             self.prune(self.config.client.shard, before, true).map_err(|error| self.failure(error))?;
+        if let Some(refusal) = self.refusals(&plans).next() {
+            return Err(Failure::new(Exit::Failed, format!("nothing was pruned: {refusal}")));
+        }
         let folder = BackupFolder::open(dir)?;
         snapshot::archive(self.config, &folder)?;
         let (is_new_mark, mut done) = (folder.mark_as_archive()?, Prunings::new());
         for (shard, plan) in plans {
-            let pruned = self.prune(Some(shard), At::Height(plan.horizon), false);
+            let pruned = self.prune(Some(shard), At::Height(plan.pruning.horizon), false);
             let is_refused =
                 pruned.as_ref().is_err_and(|(_, error)| error.kind() == LedgerErrorKind::Invalid);
             if is_refused && is_new_mark && done.is_empty() {

@@ -69,9 +69,10 @@ fn suite(ledger: &Ledger, is_sharded: bool) {
 
 fn retention(ledger: &Ledger, shard: Option<u16>) {
     let (all, tip) = (ledger.on_shard(None), ledger.height().unwrap());
-    let plan = ledger.plan_pruning(At::Height(2)).unwrap();
-    assert_eq!((plan[&shard.unwrap_or(0)].horizon, ledger.usage().unwrap().horizon), (2, 0));
-    assert_eq!(ledger.prune(At::Height(2)).unwrap(), plan);
+    let (number, plan) = ledger.plan_pruning(At::Height(2)).unwrap().pop_first().unwrap();
+    assert_eq!((number, plan.refusal), (shard.unwrap_or(0), None));
+    assert_eq!((plan.pruning.horizon, ledger.usage().unwrap().horizon), (2, 0));
+    assert_eq!(ledger.prune(At::Height(2)).unwrap(), [(number, plan.pruning)].into());
     assert_eq!(ledger.keys("", Some(1)).unwrap_err().refused(), Some(Refused::Pruned { horizon: 2 }));
     assert_eq!(all.prune(At::Height(tip + 1)).unwrap_err().kind(), Kind::Invalid);
     assert_eq!(all.prune("2999-01-01".parse().unwrap()).unwrap().len(), 1 + usize::from(shard.is_some()));

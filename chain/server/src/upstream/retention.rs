@@ -23,7 +23,7 @@ pub(crate) async fn prune(
     shard: ShardId,
     before: At,
     dry_run: bool,
-) -> Result<wire::Pruning, Problem> {
+) -> Result<wire::PruningReport, Problem> {
     let failed = |error: serde_json::Error| Problem::NodeFailed { reason: error.to_string() };
     let request = serde_json::to_vec::<Request>(&(before.parts(), dry_run)).map_err(failed)?;
     let response = shards.call_leader(shard, Topic::Prune, request.into(), TIMEOUT).await;
@@ -47,7 +47,10 @@ async fn handle(Call { shards, shard, body, .. }: Call) -> Option<Bytes> {
         Err(error) => Err(error.into()),
     };
     let response = match pruned {
-        Ok(pruning) => Ok(wire::Pruning::from(pruning)),
+        Ok(plan) if dry_run => {
+            Ok(wire::PruningReport::new(plan, replica.check_pruning_room(&plan).await.err()))
+        }
+        Ok(pruning) => Ok(wire::PruningReport::new(pruning, None)),
         Err(PruneError::Submit(SubmitError::Unknown)) => Err(Problem::UnknownOutcome),
         // Another leader may serve.
         Err(PruneError::Submit(_)) => return None,

@@ -44,15 +44,10 @@ impl Replica {
     /// Says what [`prune`](Self::prune) would give up, and free on this node.
     ///
     /// # Errors
-    /// The height is above the tip, this node cannot read it, or a voter has no room.
+    /// The height is above the tip, or this node cannot read it.
     pub async fn plan_pruning(&self, before: Height) -> Result<Pruning, PruneError> {
         let chain = self.chain();
-        let pruning =
-            blocking(move || chain.plan_pruning(before)).await.map_err(|_| SubmitError::Stopped)??;
-        if pruning.blocks > 0 {
-            self.check_voters_room(&pruning).await?;
-        }
-        Ok(pruning)
+        Ok(blocking(move || chain.plan_pruning(before)).await.map_err(|_| SubmitError::Stopped)??)
     }
 
     /// Gives up the history below a height, as [`TensorChain::prune`](tensor_chain::TensorChain::prune) does. Only the
@@ -88,7 +83,7 @@ impl Replica {
             return self.plan_pruning(before).await;
         };
         horizon.signed = others.add_to(horizon.signed).map_err(PruneError::NotSigned)?;
-        self.check_voters_room(&pruning).await?;
+        self.check_pruning_room(&pruning).await.map_err(PruneError::NoRoom)?;
         match propose_entry(self.raft(), ControlEntry::Prune(horizon).into(), self.write_timeout())
             .await?
             .control
@@ -98,9 +93,16 @@ impl Replica {
         }
     }
 
-    async fn check_voters_room(&self, pruning: &Pruning) -> Result<(), PruneError> {
-        let checked = self.inner.history.check_room(pruning.horizon, pruning.base_bytes, self.peer_timeout());
-        checked.await.map_err(PruneError::NoRoom)
+    /// Checks that each voter that responds has the room to finish a [planned](Self::plan_pruning) pruning.
+    ///
+    /// # Errors
+    /// What those without room say.
+    #[doc(hidden)]
+    pub async fn check_pruning_room(&self, plan: &Pruning) -> Result<(), String> {
+        if plan.blocks == 0 {
+            return Ok(());
+        }
+        self.inner.history.check_room(plan.horizon, plan.base_bytes, self.peer_timeout()).await
     }
 
     /// Prunes what is older than `period` by the clocks of a quorum, once the oldest replaced value is an eighth older

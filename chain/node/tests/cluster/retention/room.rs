@@ -1,10 +1,74 @@
 //! Pruning, following and restoring on small disks.
 
+use std::path::Path;
 use std::process::Command;
 
 use super::{assert_history, await_horizon, failed_check, prune, save_into, setup, usage, write};
 use crate::disk::SmallDisk;
 use crate::process::{Cluster, await_that, client, restore, tensorchain, through_program};
+
+/// One voter, and a learner on the disk that is mounted at `disk` in `parent`.
+fn with_a_learner_on(disk: &SmallDisk, parent: &Path) -> (Cluster, usize) {
+    let mut cluster = Cluster::of(1, setup());
+    let learner = cluster.join();
+    cluster.await_same_state();
+    cluster.terminate(learner);
+    let moved = Command::new("mv").arg(&cluster.nodes[learner].dir).arg(disk.mounted.join("node")).status();
+    assert!(moved.unwrap().success());
+    cluster.nodes[learner].dir = parent.join("disk/node");
+    cluster.try_start(learner, &disk.inside()).unwrap();
+    cluster.await_same_state();
+    (cluster, learner)
+}
+
+/// A dry run of a pruning that would be refused succeeds. Returns its warning.
+fn dry_run_warning(mut prune: Command) -> String {
+    let output = prune.arg("--dry-run").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("nothing was changed"), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_directory_without_room_is_not_pruned_and_a_dry_run_warns() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 8) else { return };
+    let command = |args: &[&str]| {
+        let mut command = tensorchain(args);
+        command.arg("--data-dir").arg(parent.path().join("disk/data"));
+        through_program(command, &disk.inside())
+    };
+    for value in ["old", "new"] {
+        assert!(command(&["put", "key", value]).output().unwrap().status.success());
+    }
+    disk.fill(600);
+    let prune = ["prune", "--before", "2"];
+    assert_eq!(command(&prune).output().unwrap().status.code(), Some(22));
+    assert!(dry_run_warning(command(&prune)).contains("free bytes"));
+}
+
+/// A learner is not asked for its room, so the horizon rises without it.
+#[test]
+#[ignore = "slow tier"]
+fn a_stalled_pruning_is_reported_and_resumes_once_there_is_room() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 128) else { return };
+    let (cluster, learner) = with_a_learner_on(&disk, parent.path());
+    let node = client(&cluster.endpoints());
+    (0..32).for_each(|n| drop(node.wait(node.client().put(&format!("live-{n}"), vec![n; 500_000])).unwrap()));
+    write(&cluster, 33..=36);
+    cluster.await_same_state();
+    // This purges the Raft log, which would otherwise make room.
+    prune(&cluster, 1);
+    disk.fill(10_000);
+    cluster.run(&["prune", "--before", "36"]);
+    let stall = || failed_check(&cluster.nodes[learner], "pruning_stalled");
+    await_that("the learner says what it needs", || stall().is_some_and(|why| why.contains("free bytes")));
+    assert_history(&cluster.endpoint(learner), 36..=36);
+    disk.make_room();
+    await_horizon(&cluster, 36);
+    await_that("the stall is no longer reported", || stall().is_none());
+}
 
 #[test]
 #[ignore = "slow tier"]
@@ -21,7 +85,9 @@ fn a_horizon_that_does_not_fit_is_refused_with_one_that_does() {
     disk.fill(5_000);
     let refusal = cluster.try_run(&["prune", "--before", "224"]).unwrap_err();
     assert_eq!(usage(&cluster.endpoint(0)).unwrap().horizon, 1);
-    assert!(cluster.try_run(&["prune", "--before", "224", "--dry-run"]).unwrap_err().contains("would fit"));
+    let warning =
+        dry_run_warning(tensorchain(&["prune", "--before", "224", "--endpoint", &cluster.endpoint(0)]));
+    assert!(warning.contains("would fit"), "{warning}");
     let (named, _) = refusal.split_once(" would fit").unwrap_or_else(|| panic!("{refusal}"));
     prune(&cluster, named.rsplit(' ').next().unwrap().parse().unwrap());
     prune(&cluster, 224);
@@ -33,15 +99,7 @@ fn a_horizon_that_does_not_fit_is_refused_with_one_that_does() {
 fn a_follower_keeps_a_reserve_and_catches_up_once_the_others_have_pruned() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 192) else { return };
-    let mut cluster = Cluster::of(1, setup());
-    let follower = cluster.join();
-    cluster.await_same_state();
-    cluster.terminate(follower);
-    let moved = Command::new("mv").arg(&cluster.nodes[follower].dir).arg(disk.mounted.join("node")).status();
-    assert!(moved.unwrap().success());
-    cluster.nodes[follower].dir = parent.path().join("disk/node");
-    cluster.try_start(follower, &disk.inside()).unwrap();
-    cluster.await_same_state();
+    let (mut cluster, follower) = with_a_learner_on(&disk, parent.path());
     disk.fill(20_000);
     write(&cluster, 1..=150);
     let has_paused = |cluster: &Cluster| cluster.nodes[follower].said().contains("reserve");

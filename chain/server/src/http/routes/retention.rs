@@ -42,13 +42,13 @@ pub(super) struct PruneBody {
 /// Gives up the history below a height, for good. Responds once the voters have signed the state at that height and the
 /// horizon is committed; each node then removes its files. Succeeds if the horizon is already that high.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/admin/prune", request_body = PruneBody, responses(
-    (status = 200, description = "What is lost and freed", body = wire::Pruning),
+    (status = 200, description = "What is lost and freed", body = wire::PruningReport),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
     (status = 409, description = "Too few voters signed, one has no room to finish, or a member is too old", body = wire::ProblemBody))))]
 pub(super) async fn prune(
     State(service): State<Arc<Service>>,
     Json(PruneBody { before, shard, dry_run }): Json<PruneBody>,
-) -> Result<Answer<wire::Pruning>, Refusal> {
+) -> Result<Answer<wire::PruningReport>, Refusal> {
     let unsupported = || Problem::AdminRefused { reason: "this server cannot prune".to_owned() };
     let shards = &service.upstream.sharding().ok_or_else(unsupported)?.shards;
     await_map(&service).await?;
