@@ -13,6 +13,8 @@ const SMALL_STORAGE_VARIABLE: &str = "TENSOR_CHAIN_TEST_SMALL_STORAGE";
 pub(super) struct StorageThresholds {
     /// A batch of at least this many changes is written as a sorted table, bypassing the journal.
     pub(super) long_batch: usize,
+    /// The same while the index is small.
+    pub(super) least_long_batch: usize,
     /// Bytes of buffered index changes that are flushed together.
     pub(super) flush_bytes: usize,
     /// Bytes of a segment of the block log at which the next one begins.
@@ -31,6 +33,7 @@ impl StorageThresholds {
     /// The tree holds about 1.5 million keys in memory, and catches up in a few seconds after a crash.
     const SHIPPED: Self = Self {
         long_batch: 50_000,
+        least_long_batch: 5_000,
         flush_bytes: 32 << 20,
         segment_bytes: 64 << 20,
         tree_bytes: 256 << 20,
@@ -41,6 +44,7 @@ impl StorageThresholds {
     /// For integration and fault tests, so that their crashes hit both write paths and a saved tree, and caches fill.
     const SMALL: Self = Self {
         long_batch: 60,
+        least_long_batch: 60,
         flush_bytes: 8 << 10,
         segment_bytes: 4 << 20,
         tree_bytes: 256 << 10,
@@ -51,6 +55,7 @@ impl StorageThresholds {
     /// For this crate's unit tests, which write only a few keys.
     pub(super) const UNIT_TESTS: Self = Self {
         long_batch: 6,
+        least_long_batch: 6,
         flush_bytes: 32,
         tree_bytes: 4 << 10,
         tree_lag_bytes: 16 << 10,

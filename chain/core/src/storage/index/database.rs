@@ -36,6 +36,8 @@ const SEAL: &str = "SEAL";
 const JOURNAL_BYTES: u64 = 64 << 20;
 /// A journal up to this fraction of the memtable is sooner read again than made a table.
 const JOURNAL_ONE_IN: usize = 32;
+/// A batch with this fraction of the index's entries is worth the merging of a table.
+const TABLE_ONE_IN: usize = 64;
 /// A quarter of fjall's default, and so is the first level. The inputs of a merge stay on disk until the next one ends.
 const TABLE_BYTES: u64 = 16 << 20;
 #[cfg(test)]
@@ -141,13 +143,20 @@ impl Database {
         if self.is_poisoned.load(Ordering::Relaxed) {
             return Err(classify(fjall::Error::Poisoned));
         }
-        if changes.size_hint().0 >= StorageThresholds::get().long_batch
+        if self.is_long(changes.size_hint().0, StorageThresholds::get())
             && self.entries.l0_table_count() < MOST_UNMERGED_TABLES
         {
             self.write_table(changes).inspect_err(|_| self.is_poisoned.store(true, Ordering::Relaxed))
         } else {
             self.write_journal(changes)
         }
+    }
+
+    /// The journal is decoded after a crash, and each table has to be merged with those before it. Merging is cheap
+    /// while the index is small, so shorter batches become tables then.
+    fn is_long(&self, changes: usize, thresholds: StorageThresholds) -> bool {
+        changes >= thresholds.least_long_batch
+            && changes >= thresholds.long_batch.min(self.entries.approximate_len() / TABLE_ONE_IN)
     }
 
     fn write_journal(
@@ -248,6 +257,20 @@ mod tests {
     fn write_long(database: &Database, value: u8) {
         database.write((0..LONG_BATCH as u8).map(|key| Ok(([key].into(), Some([value].into()))))).unwrap();
         assert_eq!(database.get(&[0]).unwrap(), Some([value].into()));
+    }
+
+    #[test]
+    fn the_shortest_batch_that_becomes_a_table_grows_with_the_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Database::open(dir.path(), 1).unwrap();
+        let thresholds =
+            StorageThresholds { least_long_batch: 2, long_batch: 5, ..StorageThresholds::UNIT_TESTS };
+        for (part, shortest) in [(0, 2), (1, 3), (2, 5)] {
+            assert_eq!((0..9).find(|changes| database.is_long(*changes, thresholds)), Some(shortest));
+            database
+                .write((0..3 * TABLE_ONE_IN as u8).map(|key| Ok(([part, key].into(), Some([].into())))))
+                .unwrap();
+        }
     }
 
     #[test]
