@@ -160,7 +160,6 @@ fn a_damaged_backup_passes_verification_only_if_it_restores() {
         for position in [0, len / 2, len - 1] {
             flip(&file, position);
             if tensorchain(&["verify", "--full"]).arg(&backup).output().unwrap().status.success() {
-                println!("verified with byte {position} of {} flipped", file.display());
                 let mut restored = Cluster::restored(&backup, setup());
                 assert_history(&restored.endpoint(0), 3..=4);
                 restored.terminate(0);
