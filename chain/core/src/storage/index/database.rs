@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use fjall::compaction::Leveled;
 use fjall::config::{CompressionPolicy, PartitioningPolicy};
 use fjall::{
-    CompressionType, Iter, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch, PersistMode, Readable,
-    Slice,
+    AbstractTree, CompressionType, Iter, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch,
+    PersistMode, Readable, Slice,
 };
 
 use super::seal::{self, SealOnDrop, Verdict};
@@ -36,6 +36,10 @@ const SEAL: &str = "SEAL";
 const JOURNAL_BYTES: u64 = 64 << 20;
 /// A journal up to this fraction of the memtable is sooner read again than made a table.
 const JOURNAL_ONE_IN: usize = 32;
+/// The same in bytes for a small index, whose opening would otherwise be spent mostly on the journal.
+const SHORT_JOURNAL_BYTES: u64 = 128 << 10;
+/// Up to this size an index has one level, and a close may take the time to merge all of it.
+const SMALL_INDEX_BYTES: u64 = 4 * TABLE_BYTES;
 /// A batch with this fraction of the index's entries is worth the merging of a table.
 const TABLE_ONE_IN: usize = 64;
 /// A quarter of fjall's default, and so is the first level. The inputs of a merge stay on disk until the next one ends.
@@ -201,25 +205,34 @@ impl Database {
             other => other,
         })
     }
+
+    /// Does the merge that is due, if any. One that fjall's worker has begun is left to it, and closing waits for that.
+    fn merge_if_due(&self) -> Result<(), IndexError> {
+        let strategy = Arc::clone(&self.entries.config.compaction_strategy);
+        let unread_below = self.db.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        self.entries.tree.compact(strategy, unread_below).map_err(classify)
+    }
 }
 
 /// fjall decodes its whole journal at every opening, up to [`JOURNAL_BYTES`] and more, even the part that is in tables.
-/// So a long one is emptied once all of it is.
+/// So a long one is emptied once all of it is. fjall would also leave the merge of those tables to the next opening.
 impl Drop for Database {
     fn drop(&mut self) {
-        let is_long =
-            self.seal.journal_bytes() > (StorageThresholds::get().index_bytes / JOURNAL_ONE_IN) as u64;
-        if is_long
-            && !*self.is_poisoned.get_mut()
-            && !std::thread::panicking()
-            && self.entries.l0_table_count() < MOST_UNMERGED_TABLES
-        {
-            match self.write_table(std::iter::empty()) {
-                Ok(()) => self.seal.empty_journals_first(),
-                Err(error) => {
-                    tracing::warn!(%error, "the index keeps its journal, so the next start takes longer")
-                }
+        if *self.is_poisoned.get_mut() || self.seal.is_discarded() || std::thread::panicking() {
+            return;
+        }
+        let is_small = self.entries.disk_space() <= SMALL_INDEX_BYTES;
+        let kept = (StorageThresholds::get().index_bytes / JOURNAL_ONE_IN) as u64;
+        let kept = if is_small { kept.min(SHORT_JOURNAL_BYTES) } else { kept };
+        if self.seal.journal_bytes() > kept && self.entries.l0_table_count() < MOST_UNMERGED_TABLES {
+            if let Err(error) = self.write_table(std::iter::empty()) {
+                tracing::warn!(%error, "the index keeps its journal, so the next start takes longer");
+                return;
             }
+            self.seal.empty_journals_first();
+        }
+        if is_small && let Err(error) = self.merge_if_due() {
+            tracing::warn!(%error, "the index's tables are merged at the next start");
         }
     }
 }
@@ -288,6 +301,30 @@ mod tests {
         let merged = database.entries.disk_space();
         write_long(&database, u8::MAX);
         assert!(database.entries.disk_space() > merged, "no table was written");
+    }
+
+    #[test]
+    fn a_small_index_leaves_no_journal_or_merge_to_its_next_opening() {
+        const TABLES_OF_A_MERGE: usize = 4;
+        let dir = tempfile::tempdir().unwrap();
+        let files = dir.path().join(FILES);
+        // Without a worker, only the close can merge.
+        let open = || {
+            let db = fjall::Database::builder(&files).worker_threads_unchecked(0).open().unwrap();
+            let entries = db.keyspace("entries", KeyspaceCreateOptions::default).unwrap();
+            let seal = SealOnDrop::new(files.clone(), dir.path().join(SEAL));
+            Database { is_poisoned: AtomicBool::new(false), entries, db, seal }
+        };
+        let mut database = open();
+        for round in 0..2 * TABLES_OF_A_MERGE as u8 {
+            let value = Slice::from([round; 1 << 10]);
+            database.write_journal((0..200).map(|key| Ok(([key].into(), Some(value.clone()))))).unwrap();
+            drop(database);
+            assert_eq!(files.join("0.jnl").metadata().unwrap().len(), 0);
+            database = open();
+            assert!(database.entries.l0_table_count() < TABLES_OF_A_MERGE);
+            assert_eq!(database.get(&[0]).unwrap(), Some(value));
+        }
     }
 
     #[test]

@@ -56,8 +56,7 @@ impl SealOnDrop {
 
     /// What the journals that the next opening would read take on the disk. A new one is sparse.
     pub(super) fn journal_bytes(&self) -> u64 {
-        let kept = self.journals().into_iter().filter(|_| !self.is_discarded.load(Ordering::Relaxed));
-        kept.filter_map(|path| path.metadata().ok()).map(|file| 512 * file.blocks()).sum()
+        self.journals().iter().filter_map(|path| path.metadata().ok()).map(|file| 512 * file.blocks()).sum()
     }
 
     /// Has the journals emptied before the files are sealed. All that they hold must be in tables.
@@ -81,6 +80,10 @@ impl SealOnDrop {
         journals.iter().try_for_each(fs::remove_file)?;
         sync_dir(&self.files)?;
         File::create(newest)?.sync_all()
+    }
+
+    pub(super) fn is_discarded(&self) -> bool {
+        self.is_discarded.load(Ordering::Relaxed)
     }
 
     /// Has the files removed instead.
