@@ -159,13 +159,13 @@ impl Admin {
         stale: bool,
         take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ExportError> {
-        self.snapshot_after(stale, &[], false, take).await
+        self.snapshot_omitting(stale, &[], false, take).await
     }
 
     /// Like [`snapshot_to`](Self::snapshot_to), without what a backup holds of each shard. With `allow_partial`, a node
     /// leaves out the history that it cannot give.
     #[doc(hidden)]
-    pub async fn snapshot_after(
+    pub async fn snapshot_omitting(
         &self,
         stale: bool,
         held: &[HeldLog],

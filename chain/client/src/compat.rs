@@ -1,14 +1,15 @@
 //! The first release's batches. They have no additions and only dense vectors, and cannot grow, because callers match
-//! their operations exhaustively.
+//! their operations exhaustively. Earlier forms of methods are here too.
 #![expect(deprecated, missing_docs, reason = "each item is documented on its successor")]
 
 use serde::{Deserialize, Serialize};
+use tensor_chain::log::HeldLog;
 use tensor_chain::{Changeset, Height, Operation as Stored};
 
 pub use self::operation::Operation;
 use crate::text::Data;
 use crate::wire::{BatchError, Conflict, Problem, Receipt, Vector, WriteBatch, WriteOperation, parse_vector};
-use crate::{Client, ClientError, Session, Workspace};
+use crate::{Admin, Client, ClientError, ExportError, Session, Workspace};
 
 #[deprecated(note = "use `WriteBatch`")]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -139,6 +140,19 @@ impl Workspace {
     #[deprecated(note = "use `push`")]
     pub fn add(&mut self, operation: Operation) {
         self.push(operation.into());
+    }
+}
+
+impl Admin {
+    #[doc(hidden)]
+    #[deprecated(note = "use `snapshot_omitting`")]
+    pub async fn snapshot_after(
+        &self,
+        stale: bool,
+        held: &[HeldLog],
+        take: impl FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<(), ExportError> {
+        self.snapshot_omitting(stale, held, false, take).await
     }
 }
 

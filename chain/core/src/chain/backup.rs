@@ -92,7 +92,7 @@ impl TensorChain {
     /// Adds what a folder lacks up to `end`, and reads it back. The base must stay the same meanwhile.
     pub(super) fn copy_log(&self, copy: &LogCopy, end: CleanMarker) -> Result<(), ChainError> {
         let (store, height) = (self.store(), self.store().first_height());
-        let (log, held) = (store.log().ok_or(StoreError::NoLog)?, copy.held(height));
+        let (log, held) = (store.log().ok_or(StoreError::NoLog)?, copy.held_on(height));
         let (params, base) = (log.params(), store.base());
         let first = base.as_ref().map_or(first_record(params).len() as u64, |base| base.block.end);
         let frames_from = &|offset| -> Box<dyn Iterator<Item = _>> {

@@ -59,7 +59,7 @@ impl LogCopy {
 
     /// What need not be sent to it of a log that stands on a base. It reads all of that, and stops at any damage.
     #[must_use]
-    pub fn held(&self, base: Height) -> HeldLog {
+    pub fn held_on(&self, base: Height) -> HeldLog {
         let sound = || {
             let records = Records::of_segments(&self.dir).ok()?;
             let first = match base {

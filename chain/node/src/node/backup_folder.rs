@@ -94,7 +94,7 @@ impl<'p> BackupFolder<'p> {
     pub(crate) fn held(&self) -> Vec<HeldLog> {
         let has = |shard: &ShardId| shard_dir(self.dir, *shard).join(LOG_FILE_NAME).exists();
         let count = (0..MAX_SHARDS).rfind(has).map_or(0, |last| last + 1);
-        (0..count).map(|shard| self.log(shard)).map(|log| log.held(log.last_base())).collect()
+        (0..count).map(|shard| self.log(shard)).map(|log| log.held_on(log.last_base())).collect()
     }
 
     /// The same from the bases of a download on, if one of those is lower than was assumed for it. That is so after a
@@ -109,7 +109,7 @@ impl<'p> BackupFolder<'p> {
             if let Some(held) =
                 held.get_mut(usize::from(export.shard)).filter(|held| export.base() < held.base)
             {
-                *held = self.log(export.shard).held(export.base());
+                *held = self.log(export.shard).held_on(export.base());
             }
         }
         Ok((held != assumed).then_some(held))

@@ -102,7 +102,7 @@ async fn export(
         // An export covers what the status shows, which can trail the barrier.
         replica.watch().until(|status| status.applied >= Some(index)).await.ok_or(AdminError::Stopped)?;
     }
-    replica.export_after(held, may_omit(stale, allow_partial)).await
+    replica.export_omitting(held, may_omit(stale, allow_partial)).await
 }
 
 async fn start(

@@ -310,7 +310,7 @@ impl Replica {
     /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more than a
     /// minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
-        self.export_after(HeldLog::default(), MayOmit::Nothing).await
+        self.export_omitting(HeldLog::default(), MayOmit::Nothing).await
     }
 
     /// Like [`export`](Self::export), without what a backup holds already, and if need be without what it may omit.
@@ -318,7 +318,7 @@ impl Replica {
     /// # Errors
     /// As [`export`](Self::export).
     #[doc(hidden)]
-    pub async fn export_after(&self, held: HeldLog, may_omit: MayOmit) -> Result<Export, AdminError> {
+    pub async fn export_omitting(&self, held: HeldLog, may_omit: MayOmit) -> Result<Export, AdminError> {
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
         let nothing = || failed("the chain has no genesis block yet".to_owned());
         let wanted = self.status().applied.ok_or_else(nothing)?;

@@ -120,7 +120,7 @@ impl Retention {
         let (height, snapshots) = (horizon.height, Arc::clone(&self.snapshots));
         let prune = move |chain: &ReplicatedChain| {
             snapshots.receiving.drop_unfinished();
-            chain.prune_files(&horizon)
+            chain.try_prune_files(&horizon)
         };
         match self.with_chain(prune).await? {
             true => tracing::info!(horizon = height.0, "removed the history below the horizon"),

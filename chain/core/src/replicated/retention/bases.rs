@@ -171,7 +171,7 @@ impl ReplicatedChain {
     ///
     /// # Errors
     /// The disk has no room for the base, this node's differs from the signed one, or an I/O error occurs.
-    pub fn prune_files(&self, horizon: &Horizon) -> Result<bool, ChainError> {
+    pub fn try_prune_files(&self, horizon: &Horizon) -> Result<bool, ChainError> {
         let (chain, ledger) = (self.chain(), self.chain().ledger()?);
         let (_one_at_a_time, mut _turn) = (ledger.lock_base(), None);
         if chain.is_short_of(horizon.height) {
@@ -217,7 +217,7 @@ impl ReplicatedChain {
         // That of a node which was still fetching has more in it than a horizon's, and is made again.
         let horizon = self.plan_horizon(base.height())?.1.unwrap_or_else(|| Horizon::of_base(&base));
         self.set_horizon(0, horizon.clone(), Vec::new())?;
-        if base.is_horizon() { Ok(()) } else { self.prune_files(&horizon).map(drop) }
+        if base.is_horizon() { Ok(()) } else { self.try_prune_files(&horizon).map(drop) }
     }
 
     /// Checks a base that has been received whole into a file, and gives it its name in the same directory.

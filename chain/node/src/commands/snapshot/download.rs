@@ -103,7 +103,7 @@ impl Source {
         let path = writer.settle().map_err(failed)?.to_owned();
         let in_the_making = InTheMaking::new(&path);
         let downloaded = self.ledger.administer(|admin| async {
-            match admin.snapshot_after(stale, held, allow_partial, |part| writer.write_all(part)).await {
+            match admin.snapshot_omitting(stale, held, allow_partial, |part| writer.write_all(part)).await {
                 Err(ExportError::Client(error)) => Err(error),
                 begun => Ok(begun),
             }

@@ -70,7 +70,7 @@ pub(super) async fn export(
                             .shards
                             .root()
                             .replica()
-                            .export_after(held, shard_exports::may_omit(stale, params.partial))
+                            .export_omitting(held, shard_exports::may_omit(stale, params.partial))
                             .await?
                     }
                     None => service.upstream.export().await?,
