@@ -17,6 +17,7 @@ use crate::types::{
     Similarity, SparseBatch, Threshold, Thresholds,
 };
 
+mod bits;
 mod engine;
 mod joins;
 mod operations;

@@ -72,7 +72,7 @@ pub use shared::kmeans_stream::{KMeansStream, StreamRate};
 pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
 pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
-pub use types::DensePairs;
+pub use types::{BitMetric, BitPairs, BitView, DensePairs};
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,

@@ -1,5 +1,6 @@
 //! The public entry point: [`Kernels`] validates shapes, runs an engine on its threads and reports what ran.
 
+mod bits;
 mod check_regions;
 mod codebooks;
 mod conflicts;

@@ -2,6 +2,7 @@
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
+pub(crate) mod bits;
 pub(crate) mod conflict_matrix;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;

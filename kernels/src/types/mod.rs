@@ -5,6 +5,7 @@
 
 #[cfg(any(test, feature = "ndarray"))]
 mod arrays;
+mod bit_view;
 mod byte_view;
 mod class_matrix;
 mod codebook;
@@ -45,6 +46,7 @@ mod threshold;
 mod thresholds;
 mod vectors;
 
+pub use bit_view::{BitMetric, BitPairs, BitView};
 pub use byte_view::ByteView;
 pub use class_matrix::ClassMatrix;
 pub(crate) use class_matrix::{BLOCK as CLASS_BLOCK, Shape as ClassShape};
