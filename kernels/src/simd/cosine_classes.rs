@@ -18,7 +18,7 @@ use rayon::prelude::*;
 use self::bytes::Bytes;
 use self::strip::{WriteStrip, through};
 #[cfg(target_arch = "x86_64")]
-use self::units::Units;
+use self::units::{Dot2, Fused, Units};
 use super::tile::{DIM_LIMIT, SIDE};
 use crate::exact::Directions;
 use crate::platform::isa::Level;
@@ -139,19 +139,30 @@ fn fills_tiles(rows: CosineRows<'_>) -> bool {
 
 /// Strips by the filter that is fastest for these rows at this level.
 fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
-    match level {
-        #[cfg(target_arch = "x86_64")]
-        Level::Avx2(madd) | Level::AvxVnni(madd, _) if needs_units(level, rows) => {
-            through(Units::new(madd, madd, level, rows, thresholds), level, rows, thresholds)
+    #[cfg(target_arch = "x86_64")]
+    if needs_units(level, rows) {
+        match level {
+            Level::Avx2(madd) => return by_units(madd, level, rows, thresholds),
+            Level::Avx512(madd) => return by_units(madd, level, rows, thresholds),
+            Level::AvxVnni(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
+            Level::CascadeLake(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
+            Level::Avx512Vnni(_, ice_lake) => {
+                return by_units(Fused(ice_lake.vnni()), level, rows, thresholds);
+            }
+            Level::Amx(..) => {}
         }
-        #[cfg(target_arch = "x86_64")]
-        Level::Avx512(madd) | Level::CascadeLake(madd, _) | Level::Avx512Vnni(madd, _)
-            if needs_units(level, rows) =>
-        {
-            through(Units::new(madd, *madd, level, rows, thresholds), level, rows, thresholds)
-        }
-        _ => through(Bytes::new(level, rows, thresholds), level, rows, thresholds),
     }
+    through(Bytes::new(level, rows, thresholds), level, rows, thresholds)
+}
+
+#[cfg(target_arch = "x86_64")]
+fn by_units<'a>(
+    madd: impl Dot2 + 'a,
+    level: Level,
+    rows: CosineRows<'a>,
+    thresholds: &'a Thresholds,
+) -> WriteStrip<'a> {
+    through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
 }
 
 /// Whether one 16-bit product is faster than bytes. Rounded rows take up to three products of bytes a tile, and scaling

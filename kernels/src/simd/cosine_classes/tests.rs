@@ -15,11 +15,9 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
             ("chosen", filtered(level, rows, thresholds)),
             ("bytes", through(Bytes::new(level, rows, thresholds), level, rows, thresholds)),
             #[cfg(target_arch = "x86_64")]
-            ("wide units", {
-                let avx2 = pulp::x86::V3::try_new().unwrap();
-                let units = Units::new(crate::simd::tile::madd::Emulated, avx2, level, rows, thresholds);
-                through(units, level, rows, thresholds)
-            }),
+            ("wide units", by_units(crate::simd::tile::madd::Emulated, level, rows, thresholds)),
+            #[cfg(target_arch = "x86_64")]
+            ("fused units", by_units(Fused(crate::simd::tile::vnni::Model::<8>), level, rows, thresholds)),
         ];
         for (name, write_strip) in filters {
             let mut matrix = ClassMatrix::of(rows.rows());

@@ -15,7 +15,7 @@
 use std::arch::x86_64::__m256i;
 use std::ops::Range;
 
-use bytemuck::{Zeroable, cast};
+use bytemuck::{Pod, Zeroable, cast, cast_slice, pod_read_unaligned};
 use pulp::x86::V3;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
@@ -23,7 +23,8 @@ use rayon::prelude::*;
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::tile::madd::{Madd, load, store};
+use crate::simd::tile::madd::Madd;
+use crate::simd::tile::vnni::Dpbusd;
 use crate::simd::tile::{Aligned, Dots, SIDE};
 use crate::types::{CosineRows, Thresholds};
 
@@ -38,6 +39,48 @@ const ROUNDER: f64 = (3_u64 << 51) as f64;
 const PADDED: usize = 16;
 /// Vectors of a band: the rows of a panel that lie side by side.
 const BAND: usize = 2;
+
+/// Multiplies pairs of 16 bits: by `vpmaddwd` and an addition, or [`Fused`].
+pub(super) trait Dot2: Copy + Sync {
+    type Words: Pod;
+    const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
+
+    /// sum + the dot product of each pair with one pair.
+    fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
+
+    /// Runs code with the instructions that the level's dispatch does not enable.
+    #[inline(always)]
+    fn run(self, code: impl FnOnce()) {
+        code();
+    }
+}
+
+impl<M: Madd> Dot2 for M {
+    type Words = M::Words;
+
+    #[inline(always)]
+    fn dot2(self, sum: M::Words, pairs: M::Words, pair: i32) -> M::Words {
+        Madd::dot2(self, sum, pairs, pair)
+    }
+}
+
+/// VNNI's `vpdpwssd`, which multiplies and adds in one instruction.
+#[derive(Clone, Copy)]
+pub(super) struct Fused<V>(pub(super) V);
+
+impl<V: Dpbusd + Sync> Dot2 for Fused<V> {
+    type Words = V::Words;
+
+    #[inline(always)]
+    fn dot2(self, sum: V::Words, pairs: V::Words, pair: i32) -> V::Words {
+        self.0.dot2(sum, pairs, self.0.splat(pair))
+    }
+
+    #[inline(always)]
+    fn run(self, code: impl FnOnce()) {
+        self.0.run(code);
+    }
+}
 
 /// All rows as codes, two to a word, padded to whole blocks.
 pub(super) struct Units<M> {
@@ -55,8 +98,8 @@ pub(super) struct Units<M> {
     cuts: [f64; 2],
 }
 
-impl<M: Madd> Units<M> {
-    pub(super) fn new(madd: M, avx2: V3, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
+impl<M: Dot2> Units<M> {
+    pub(super) fn new(madd: M, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
         let (depth, width) = (of.dim().next_multiple_of(PADDED) / 2, BAND * M::LANES);
         let [mut rows, mut panels] =
             [(); 2].map(|()| AlignedBuf::zeroed(of.rows().next_multiple_of(SIDE) * depth));
@@ -75,7 +118,7 @@ impl<M: Madd> Units<M> {
         let rests = rests.collect();
         let cuts = [thresholds.orthogonal, thresholds.conflict];
         let cuts = cuts.map(|cut| cut.to_f64() * ONE * ONE / f64::from(1 << SHIFT));
-        Self { madd, avx2, depth, rows, panels, rests, cuts }
+        Self { madd, avx2: level.avx2(), depth, rows, panels, rests, cuts }
     }
 
     #[inline(always)]
@@ -107,19 +150,21 @@ impl<M: Madd> Units<M> {
         for (word, lanes) in (0..steps.len()).zip(steps) {
             for r in 0..R {
                 for v in 0..BAND {
-                    sums[r][v] = self.madd.dot2(sums[r][v], load::<M>(lanes, v), rows[r][word]);
+                    let pairs = pod_read_unaligned(cast_slice(&lanes[v * M::LANES..][..M::LANES]));
+                    sums[r][v] = self.madd.dot2(sums[r][v], pairs, rows[r][word]);
                 }
             }
         }
         for r in 0..R {
             for v in 0..BAND {
-                store::<M>(&mut dots[r], number * BAND + v, sums[r][v]);
+                dots[r][(number * BAND + v) * M::LANES..][..M::LANES]
+                    .copy_from_slice(cast_slice(&[sums[r][v]]));
             }
         }
     }
 }
 
-impl<M: Madd> Filter for Units<M> {
+impl<M: Dot2> Filter for Units<M> {
     fn panel_bytes(&self) -> usize {
         SIDE * self.depth * size_of::<i32>()
     }
@@ -128,7 +173,10 @@ impl<M: Madd> Filter for Units<M> {
     fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>) {
         let mut dots = Aligned::default();
         for panel in panels {
-            self.products(block, panel, &mut dots.0);
+            self.madd.run(
+                #[inline(always)]
+                || self.products(block, panel, &mut dots.0),
+            );
             let error = self.rests[block] + self.rests[panel] + ROUNDINGS;
             let near = [Near::new(self.cuts[0], error), Near::new(self.cuts[1], error)];
             let mut tile = strip.tile(block, panel);

@@ -1,9 +1,10 @@
 //! The int8 tile product on `vpdpbusd`: AVX-512 VNNI in 512 bits, AVX-VNNI in 256.
 
-#![expect(unsafe_code, reason = "pulp has no methods for VNNI: its one instruction is called here")]
+#![expect(unsafe_code, reason = "pulp has no methods for VNNI: its instructions are called here")]
 
 use std::arch::x86_64::{
-    __m256i, __m512i, _mm256_dpbusd_avx_epi32, _mm256_set1_epi32, _mm512_dpbusd_epi32, _mm512_set1_epi32,
+    __m256i, __m512i, _mm256_dpbusd_avx_epi32, _mm256_dpwssd_avx_epi32, _mm256_set1_epi32,
+    _mm512_dpbusd_epi32, _mm512_dpwssd_epi32, _mm512_set1_epi32,
 };
 
 use bytemuck::Pod;
@@ -12,13 +13,15 @@ use super::{AHEAD, Block, Dots, SIDE};
 use crate::platform::tokens::{AvxVnni, Vnni};
 use crate::simd::stream::prefetch;
 
-/// A level that has `vpdpbusd`.
+/// A level that has `vpdpbusd` and `vpdpwssd`.
 pub(in crate::simd) trait Dpbusd: Copy {
     type Words: Pod;
     const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
 
     /// sum + Σ of four products of unsigned by signed bytes, in each 32-bit lane, modulo 2³².
     fn dot4(self, sum: Self::Words, unsigned: Self::Words, signed: Self::Words) -> Self::Words;
+    /// sum + Σ of two products of 16 bits, in each 32-bit lane, modulo 2³².
+    fn dot2(self, sum: Self::Words, a: Self::Words, b: Self::Words) -> Self::Words;
     fn splat(self, value: i32) -> Self::Words;
     /// Runs `code` compiled for the level.
     fn run(self, code: impl pulp::NullaryFnOnce<Output = ()>);
@@ -58,6 +61,12 @@ impl Dpbusd for Vnni {
     }
 
     #[inline(always)]
+    fn dot2(self, sum: __m512i, a: __m512i, b: __m512i) -> __m512i {
+        // SAFETY: as in `dot4`.
+        unsafe { _mm512_dpwssd_epi32(sum, a, b) }
+    }
+
+    #[inline(always)]
     fn splat(self, value: i32) -> __m512i {
         // SAFETY: as in `dot4`.
         unsafe { _mm512_set1_epi32(value) }
@@ -76,6 +85,12 @@ impl Dpbusd for AvxVnni {
     fn dot4(self, sum: __m256i, unsigned: __m256i, signed: __m256i) -> __m256i {
         // SAFETY: `self` proves that the processor has AVX2 and AVX-VNNI.
         unsafe { _mm256_dpbusd_avx_epi32(sum, unsigned, signed) }
+    }
+
+    #[inline(always)]
+    fn dot2(self, sum: __m256i, a: __m256i, b: __m256i) -> __m256i {
+        // SAFETY: as in `dot4`.
+        unsafe { _mm256_dpwssd_avx_epi32(sum, a, b) }
     }
 
     #[inline(always)]
@@ -155,7 +170,7 @@ impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_,
     }
 }
 
-/// `vpdpbusd` on `N` lanes in plain loops, so that the tiles of both widths are tested on any machine.
+/// VNNI on `N` lanes in plain loops, so that the tiles of both widths are tested on any machine.
 #[cfg(test)]
 #[derive(Clone, Copy)]
 pub(in crate::simd) struct Model<const N: usize>;
@@ -169,6 +184,11 @@ impl<const N: usize> Dpbusd for Model<N> {
             let bytes = unsigned[lane].to_le_bytes().into_iter().zip(signed[lane].to_le_bytes());
             sum[lane].wrapping_add(bytes.map(|(a, b)| i32::from(a) * i32::from(b.cast_signed())).sum())
         })
+    }
+
+    fn dot2(self, sum: [i32; N], a: [i32; N], b: [i32; N]) -> [i32; N] {
+        let dot = |a: i32, b: i32| ((a >> 16) * (b >> 16)).wrapping_add((a << 16 >> 16) * (b << 16 >> 16));
+        std::array::from_fn(|lane| sum[lane].wrapping_add(dot(a[lane], b[lane])))
     }
 
     fn splat(self, value: i32) -> [i32; N] {
