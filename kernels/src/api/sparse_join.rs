@@ -8,6 +8,7 @@ use super::Kernels;
 use crate::accelerator::{Accelerator, Task};
 use crate::exact::{ConflictInput, Cutoff};
 use crate::run::Run;
+use crate::simd::sparse_join::check_method;
 use crate::types::{
     ConflictPair, KernelError, Pairs, ScoredPair, SparseJoinExplanation, SparseJoinOptions, Thresholds,
 };
@@ -33,7 +34,7 @@ impl Kernels {
     /// ```
     ///
     /// # Errors
-    /// A threshold outside 0.0001..=1; [`KernelError::Cancelled`].
+    /// A threshold outside 0.0001..=1; a requested method that does not take such rows; [`KernelError::Cancelled`].
     pub fn sparse_join(
         &self,
         pairs: &Pairs<'_>,
@@ -61,6 +62,7 @@ impl Kernels {
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let (cutoff, sink) = (Cutoff::new(options.at_least)?, RefCell::new(sink));
+        check_method(pairs, options)?;
         let (similarity, at_least) = (options.similarity, cutoff.floor());
         self.watched(|watch| {
             let give = |mut chunk: Vec<ScoredPair>| {
@@ -105,7 +107,7 @@ impl Kernels {
     }
 
     /// Which method [`sparse_join`](Self::sparse_join) would use and why; `None` on the scalar backend, which compares
-    /// every pair. It may build the prefix filter and try it on a sample of the rows.
+    /// every pair. It may build a filter and try it on a sample of the rows.
     ///
     /// # Errors
     /// As [`sparse_join`](Self::sparse_join).
@@ -115,6 +117,7 @@ impl Kernels {
         options: &SparseJoinOptions,
     ) -> Result<Option<SparseJoinExplanation>, KernelError> {
         let at_least = Cutoff::new(options.at_least)?.floor();
+        check_method(pairs, options)?;
         Ok(self
             .run_watched(|engine, watch| engine.explain_sparse_join(pairs, options, at_least, watch))?
             .value)

@@ -8,13 +8,13 @@ use crate::shared::sparse_search::{Goal, SparseCorpus};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
 
 impl Kernels {
-    /// Builds the inverted lists of `rows` for [`search_sparse`](Self::search_sparse): in O(nnz), or O(nnz · log nnz)
-    /// if the dimension exceeds nnz.
+    /// Counts the columns of `rows` for [`search_sparse`](Self::search_sparse): in O(nnz), or O(nnz · log nnz)
+    /// if the dimension far exceeds nnz. Searches add the indexes that they need, so keep the corpus for later ones.
     ///
     /// # Errors
     /// [`KernelError::Cancelled`]; every valid batch can be searched.
     pub fn sparse_corpus<'a>(&self, rows: &'a SparseBatch<'_>) -> Result<Run<SparseCorpus<'a>>, KernelError> {
-        self.run_watched(|_, watch| SparseCorpus::new(rows, watch))?.transpose()
+        self.run_watched(|_, _| SparseCorpus::new(rows))
     }
 
     /// For each row in `range` of `queries`, the nearest rows of `corpus`: nearest first, ties by the lower row.
@@ -23,8 +23,8 @@ impl Kernels {
     /// distance is at most the threshold; no returned score contradicts it. Without either, every row is returned.
     ///
     /// Rows and order are exact, and equal those of [`search`](Self::search) on the same numbers stored densely: rows that
-    /// share no column with the query take part too. A query costs the lengths of its columns' lists plus the values
-    /// of the rows returned or tied with them. The longest lists are skipped if they cannot change the result.
+    /// share no column with the query take part too. A query costs at most about the lengths of its columns' lists plus the values
+    /// of the rows returned or tied with them. Long lists are skipped or replaced by vector code.
     /// With [`Dot`](SparseMetric::Dot) this is the top k of each row of the product `queries × corpusᵀ`.
     ///
     /// ```

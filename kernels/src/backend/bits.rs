@@ -5,34 +5,57 @@ use std::ops::ControlFlow;
 use rayon::ThreadPool;
 
 use super::Engine;
+use super::joins::in_chunks;
 use crate::exact::SetThreshold;
+use crate::platform::pool::install;
+use crate::run::BackendKind;
 use crate::scalar;
+use crate::shared::sets::Goal;
+use crate::shared::sets::packed::{Search, is_small};
+use crate::simd::pairs::Tasks;
 use crate::types::{BitPairs, BitView, Neighbor, ScoredPair, Watch};
 
 impl Engine {
     pub(crate) fn search_bits(
         &self,
-        _: &ThreadPool,
+        pool: &ThreadPool,
         corpus: BitView<'_>,
         queries: BitView<'_>,
         k: usize,
         threshold: SetThreshold,
         watch: &Watch,
     ) -> Vec<Vec<Neighbor>> {
-        watch
-            .rows(queries.rows())
-            .map(|query| scalar::bits::nearest(corpus, queries.row(query), k, threshold))
-            .collect()
+        if k == 0 {
+            return vec![Vec::new(); queries.rows()];
+        }
+        if self.kind() == BackendKind::Scalar {
+            let nearest = |query| scalar::bits::nearest(corpus, queries.row(query), k, threshold);
+            return watch.rows(queries.rows()).map(nearest).collect();
+        }
+        let goal = Goal { k, threshold, only: None, triangle: false };
+        let search = || Search::new(self.simd(), corpus, queries, goal, watch).neighbors();
+        if is_small(corpus, queries.rows()) { search() } else { install(pool, search) }
     }
 
+    /// Passes the pairs to `give`, in chunks.
     pub(crate) fn bit_join(
         &self,
-        _: &ThreadPool,
+        pool: &ThreadPool,
         pairs: BitPairs<'_>,
         threshold: SetThreshold,
         watch: &Watch,
         give: &mut dyn FnMut(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        watch.rows(pairs.left.rows()).try_for_each(|row| give(scalar::bits::pairs_of(pairs, row, threshold)))
+        let BitPairs { left, right, triangle, skip_empty_rows } = pairs;
+        if self.kind() == BackendKind::Scalar {
+            return watch
+                .rows(left.rows())
+                .try_for_each(|row| give(scalar::bits::pairs_of(pairs, row, threshold)));
+        }
+        let search =
+            install(pool, || Search::new(self.simd(), right, left, Goal::join(threshold, triangle), watch));
+        let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, watch);
+        let run = |some| tasks.together(some, watch, |rows| search.pairs(rows, skip_empty_rows));
+        in_chunks(pool, tasks.count(), &run, give)
     }
 }

@@ -1,6 +1,6 @@
 //! Joins and score matrices. A join calls its sink on the caller's thread, so it enters the pool itself, once a round.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use rayon::ThreadPool;
 use rayon::prelude::*;
@@ -171,19 +171,7 @@ impl Engine {
             });
         };
         let join = install(pool, || sparse_join::Join::new(level, pairs, options, at_least, watch));
-        let (mut first, mut tasks_per_thread) = (0, 1);
-        while first < join.tasks() {
-            let tasks = first..join.tasks().min(first + tasks_per_thread * pool.current_num_threads());
-            first = tasks.end;
-            let chunk = install(pool, || join.run(tasks));
-            // Larger chunks keep the threads busier, and smaller ones need less memory.
-            tasks_per_thread = match chunk.len() {
-                ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
-                _ => tasks_per_thread.div_ceil(2),
-            };
-            give(chunk)?;
-        }
-        ControlFlow::Continue(())
+        in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), &mut |chunk| give(chunk))
     }
 
     pub(crate) fn explain_sparse_join(
@@ -193,7 +181,7 @@ impl Engine {
         at_least: Decimal,
         watch: &Watch,
     ) -> Option<SparseJoinExplanation> {
-        self.simd().map(|level| sparse_join::choose(level, pairs, options, at_least, watch).0)
+        self.simd().map(|level| sparse_join::explain(level, pairs, options, at_least, watch))
     }
 
     pub(crate) fn conflicting_pairs(
@@ -220,4 +208,26 @@ impl Engine {
             found
         })
     }
+}
+
+/// Runs so many tasks of a join, a few at a time, and passes their pairs to `give`.
+pub(super) fn in_chunks(
+    pool: &ThreadPool,
+    count: usize,
+    run: &(dyn Fn(Range<usize>) -> Vec<ScoredPair> + Sync),
+    give: &mut dyn FnMut(Vec<ScoredPair>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    let (mut first, mut tasks_per_thread) = (0, 1);
+    while first < count {
+        let tasks = first..count.min(first + tasks_per_thread * pool.current_num_threads());
+        first = tasks.end;
+        let chunk = install(pool, || run(tasks));
+        // Larger chunks keep the threads busier, and smaller ones need less memory.
+        tasks_per_thread = match chunk.len() {
+            ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
+            _ => tasks_per_thread.div_ceil(2),
+        };
+        give(chunk)?;
+    }
+    ControlFlow::Continue(())
 }

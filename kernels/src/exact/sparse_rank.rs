@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use super::rank::measured_cosine;
 use super::{Dyadic, Sum};
-use crate::types::sparse_score::{Row, intersect};
+use crate::types::sparse_score::Row;
 use crate::types::{Neighbor, SparseBatch, SparseMetric, Threshold};
 
 /// Scores and ranks rows of a corpus for one query.
@@ -46,13 +46,25 @@ impl Aligned {
         self.row.push(row);
     }
 
+    /// A merge that writes before it knows whether the columns match, since a branch on that is unpredictable.
+    fn intersect(&mut self, query: Row<'_>, row: Row<'_>) {
+        self.query.resize(query.0.len(), 0.0);
+        self.row.resize(query.0.len(), 0.0);
+        let (of_query, of_row, mut i, mut j, mut len) = (&mut self.query[..], &mut self.row[..], 0, 0, 0);
+        while let (Some(x), Some(y)) = (query.0.get(i), row.0.get(j)) {
+            (of_query[len], of_row[len]) = (query.1[i], row.1[j]);
+            (i, j, len) = (i + usize::from(x <= y), j + usize::from(y <= x), len + usize::from(x == y));
+        }
+        self.query.truncate(len);
+        self.row.truncate(len);
+    }
+
     /// Takes the columns that contribute: those of either row for `L2`, otherwise those of both.
     fn fill(&mut self, metric: SparseMetric, query: Row<'_>, row: Row<'_>) {
         self.query.clear();
         self.row.clear();
         if metric != SparseMetric::L2 {
-            intersect(query.0, row.0).for_each(|(i, j)| self.push(query.1[i as usize], row.1[j as usize]));
-            return;
+            return self.intersect(query, row);
         }
         let (mut i, mut j) = (0, 0);
         while i < query.0.len() || j < row.0.len() {
@@ -73,17 +85,18 @@ impl<'a> SparseRefiner<'a> {
     /// The `k` nearest of `rows` that meet the threshold, nearest first, ties by the lower row.
     pub(crate) fn nearest(&self, rows: &[u32], k: usize, threshold: Option<Threshold>) -> Vec<Neighbor> {
         let mut aligned = Aligned::default();
-        let mut candidates: Vec<Candidate> = rows
-            .iter()
-            .map(|&row| self.candidate(row, &mut aligned))
-            .filter(|candidate| threshold.is_none_or(|threshold| self.is_within(candidate, threshold)))
-            .collect();
+        let mut candidates: Vec<Candidate> =
+            rows.iter().map(|&row| self.candidate(row, &mut aligned)).collect();
+        if let Some(threshold) = threshold {
+            candidates.retain(|candidate| self.is_within(candidate, threshold));
+        }
         let nearer = |a: &Candidate, b: &Candidate| self.compare(a, b);
-        if k < candidates.len() {
+        if k < candidates.len() / 2 {
             candidates.select_nth_unstable_by(k, nearer);
             candidates.truncate(k);
         }
         candidates.sort_unstable_by(nearer);
+        candidates.truncate(k);
         // The exact score meets the threshold, so a rounded score that does not is replaced by the threshold.
         let score = |key: f64| match (self.metric, threshold.map(Threshold::to_f64)) {
             (SparseMetric::L2, limit) => key.sqrt().min(limit.unwrap_or(f64::INFINITY)),

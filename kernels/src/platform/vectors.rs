@@ -3,68 +3,35 @@
 //! Callers inline them into [`compiled_for`](super::isa::compiled_for). Both versions give the same bits.
 
 #[cfg(target_arch = "x86_64")]
-use std::arch::x86_64::{__m256d, __m256i, _CMP_LE_OQ, _MM_HINT_T0};
+use std::arch::x86_64::{__m256d, __m256i, _CMP_LE_OQ};
 
+#[cfg(target_arch = "x86_64")]
 use bytemuck::cast;
-use wide::{i16x8, u16x8};
 
 use super::isa::Level;
 
-/// Asks for the line `ahead` bytes behind `at`.
+/// Asks for the line `ahead` bytes behind `at`, while there is something else to do than to wait for it.
 #[inline(always)]
+#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the prefetch is an intrinsic on a pointer"))]
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
-pub(crate) fn prefetch<T>(level: Option<Level>, at: &T, ahead: usize) {
+pub(crate) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
     #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = level.map(Level::avx2) {
-        simd.sse._mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead));
+    {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        let line = std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead);
+        // SAFETY: a prefetch reads nothing and faults nowhere, whatever the address.
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(line) };
     }
 }
 
-/// Adds ⌊byte · factor / 256⌋ of one block of each column to 64 sums, and returns them with the greatest. The low bytes of a block
-/// belong to the first 32 sums and the high bytes to the others, so that none has to change lanes.
+/// Asks for the lines of a slice, as far as the hardware needs to notice that it is read in order.
 #[inline(always)]
-#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
-pub(crate) fn add_bytes(
-    level: Option<Level>,
-    sums: &[i16; 64],
-    columns: &[(&[[u16; 32]], u16)],
-    block: usize,
-) -> ([i16; 64], i16) {
-    #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = level.map(Level::avx2) {
-        let (f, high) = (simd.avx2, simd.avx._mm256_set1_epi16(-256));
-        let mut totals: [__m256i; 4] = cast(*sums);
-        for &(codes, factor) in columns {
-            let codes: [__m256i; 2] = cast(codes[block]);
-            let factor = simd.avx._mm256_set1_epi16(factor.cast_signed());
-            for (at, codes) in codes.into_iter().enumerate() {
-                let (low, high) = (f._mm256_slli_epi16::<8>(codes), f._mm256_and_si256(codes, high));
-                totals[at] = f._mm256_add_epi16(totals[at], f._mm256_mulhi_epu16(low, factor));
-                totals[at + 2] = f._mm256_add_epi16(totals[at + 2], f._mm256_mulhi_epu16(high, factor));
-            }
-        }
-        let [a, b, c, d] = totals;
-        let most = f._mm256_max_epi16(f._mm256_max_epi16(a, b), f._mm256_max_epi16(c, d));
-        let most = simd
-            .sse2
-            ._mm_max_epi16(simd.avx._mm256_castsi256_si128(most), f._mm256_extracti128_si256::<1>(most));
-        // Flipping the 15 low bits turns the greatest signed number into the least unsigned one.
-        let flipped = simd.sse2._mm_xor_si128(most, simd.sse2._mm_set1_epi16(i16::MAX));
-        return (
-            cast(totals),
-            simd.sse2._mm_cvtsi128_si32(simd.sse4_1._mm_minpos_epu16(flipped)) as i16 ^ i16::MAX,
-        );
-    }
-    let mut totals: [u16x8; 8] = cast(*sums);
-    for &(codes, factor) in columns {
-        let (codes, factor): ([u16x8; 4], _) = (cast(codes[block]), u16x8::splat(factor));
-        for (at, codes) in codes.into_iter().enumerate() {
-            totals[at] += u16x8::mul_keep_high(codes << 8_u32, factor);
-            totals[at + 4] += u16x8::mul_keep_high(codes & u16x8::splat(0xFF00), factor);
+pub(crate) fn prefetch_all<T>(items: &[T]) {
+    if let Some(first) = items.first() {
+        for line in 0..=size_of_val(items).min(512) / 64 {
+            prefetch(first, 64 * line);
         }
     }
-    let most = cast::<_, [i16x8; 8]>(totals).into_iter().fold(i16x8::splat(i16::MIN), i16x8::max);
-    (cast(totals), most.reduce_max())
 }
 
 /// Writes the squared distances of the 32 points from `start` on, summed in ascending dimension. Returns a bit for each one

@@ -6,6 +6,8 @@
 
 use bytemuck::Pod;
 
+pub(super) use crate::platform::vectors::prefetch;
+
 /// Outputs of fewer bytes are stored plainly: their next reader finds them in a cache.
 const STREAM_FROM: usize = if cfg!(test) { 1 << 12 } else { 8 << 20 };
 /// Bytes of a stage that holds more than one row: little, so that loads and streaming stores take turns.
@@ -98,20 +100,6 @@ pub(super) fn finish() {
     // SAFETY: SSE is part of x86-64; a fence changes no memory.
     unsafe {
         std::arch::x86_64::_mm_sfence();
-    }
-}
-
-/// Asks for the line `ahead` bytes behind `at`, while there is something else to do than to wait for it.
-#[inline(always)]
-#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the prefetch is an intrinsic on a pointer"))]
-#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
-pub(super) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
-    #[cfg(target_arch = "x86_64")]
-    {
-        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        let line = std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead);
-        // SAFETY: a prefetch reads nothing and faults nowhere, whatever the address.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(line) };
     }
 }
 

@@ -14,12 +14,12 @@ pub struct SparseJoinOptions {
     pub at_least: Threshold,
     /// Leaves out pairs of two empty rows. Their Jaccard index is 1, so n empty rows otherwise give n(n − 1)/2 pairs.
     pub skip_empty_rows: bool,
-    /// The method to use, or `None` for the one that is expected to be faster. The result is the same.
+    /// The method to use, or `None` for the one that is expected to be fastest. The result is the same.
     pub method: Option<SparseJoinMethod>,
 }
 
 impl SparseJoinOptions {
-    /// All pairs that score `at_least` or more, by the faster method.
+    /// All pairs that score `at_least` or more, by the fastest method.
     #[must_use]
     pub fn new(similarity: Similarity, at_least: impl Into<Threshold>) -> Self {
         Self { similarity, at_least: at_least.into(), skip_empty_rows: false, method: None }
@@ -47,6 +47,11 @@ pub enum SparseJoinMethod {
     Scan,
     /// Scores only pairs that share one of their rarest columns and pass a bound on the others.
     PrefixFilter,
+    /// Counts the columns that a row shares with 512 others at a time. Only for the Jaccard index, and up to 65,535 columns.
+    BitPlanes,
+    /// A prefix filter that does not number the columns, followed by a comparison of bit signatures. Only for the Jaccard
+    /// index. Suits long sets of rare columns, such as hashed shingles.
+    Signatures,
 }
 
 impl fmt::Display for SparseJoinMethod {
@@ -54,6 +59,8 @@ impl fmt::Display for SparseJoinMethod {
         f.pad(match self {
             Self::Scan => "scan",
             Self::PrefixFilter => "prefix filter",
+            Self::BitPlanes => "bit planes",
+            Self::Signatures => "signatures",
         })
     }
 }
@@ -66,12 +73,17 @@ pub struct SparseJoinExplanation {
     pub method: SparseJoinMethod,
     /// The name of the scan's fastest [`Variant`](crate::Variant).
     pub scan_variant: &'static str,
-    /// Products that a scan computes: pairs that share a column, counted once for each such column.
+    /// Products that a scan computes: pairs that share a column, counted once for each such column. Where signatures are
+    /// chosen for a million entries or more, it may be extrapolated from a sample of the columns.
     pub scan_products: u64,
     /// Estimated nanoseconds of the scan on one thread.
     pub scan_ns: f64,
-    /// The prefix filter's estimate; `None` if a scan was requested, or is too quick for building a filter to pay.
+    /// The prefix filter's estimate; `None` if another method was requested, or is too quick for building a filter to pay.
     pub prefix_filter: Option<PrefixFilterEstimate>,
+    /// The same for signatures; `None` if they were not considered.
+    pub signatures: Option<PrefixFilterEstimate>,
+    /// Estimated nanoseconds of bit planes on one thread; `None` if they were not considered.
+    pub bit_planes_ns: Option<f64>,
 }
 
 /// The work of a prefix filter, extrapolated from a sample of the rows.
@@ -88,9 +100,16 @@ pub struct PrefixFilterEstimate {
 
 impl fmt::Display for SparseJoinExplanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { method, scan_variant, scan_products, scan_ns, prefix_filter } = self;
+        let Self { method, scan_variant, scan_products, scan_ns, prefix_filter, signatures, bit_planes_ns } =
+            self;
         write!(f, "{method}: a scan ({scan_variant}) computes {scan_products} products ")?;
         write!(f, "in about {:.3} ms; ", scan_ns / 1e6)?;
+        if let Some(ns) = bit_planes_ns {
+            write!(f, "bit planes take about {:.3} ms; ", ns / 1e6)?;
+        }
+        if let Some(PrefixFilterEstimate { candidates, ns, .. }) = signatures {
+            write!(f, "signatures leave about {candidates} pairs to score, in {:.3} ms; ", ns / 1e6)?;
+        }
         match prefix_filter {
             Some(PrefixFilterEstimate { postings, candidates, ns }) => write!(
                 f,

@@ -17,7 +17,7 @@
 //!
 //! Jaccard counts are exact and their quotient is correctly rounded. Rounding is monotonic, so it needs no margin.
 
-use super::corpus::SparseCorpus;
+use super::corpus::{Norms, SparseCorpus};
 use crate::types::sparse_score::{Row, intersect, magnitude};
 use crate::types::{SparseMetric, Threshold};
 
@@ -40,6 +40,7 @@ pub(super) fn product(a: i32, b: i32) -> i32 {
 /// Bounds for the keys of one query.
 pub(super) struct Bounds<'a> {
     corpus: &'a SparseCorpus<'a>,
+    norms: &'a Norms,
     metric: SparseMetric,
     /// Number of values in the query.
     len: f64,
@@ -51,7 +52,7 @@ pub(super) struct Bounds<'a> {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Slack {
     any_row: i64,
-    /// For each unit of the row's [common share](SparseCorpus::common_shares).
+    /// For each unit of the row's [common share](super::lists::InvertedLists::common_shares).
     per_share: i64,
 }
 
@@ -67,7 +68,14 @@ impl<'a> Bounds<'a> {
     pub(super) fn new(corpus: &'a SparseCorpus<'a>, query: Row<'_>, metric: SparseMetric) -> Self {
         let epsilon = 2.0 * f64::EPSILON * (corpus.max_len.max(query.0.len()) as f64 + 16.0)
             + 3.0 * query.0.len() as f64 / ONE;
-        Self { corpus, metric, len: query.0.len() as f64, norm: magnitude(query.1), epsilon }
+        Self {
+            corpus,
+            norms: corpus.norms(),
+            metric,
+            len: query.0.len() as f64,
+            norm: magnitude(query.1),
+            epsilon,
+        }
     }
 
     /// A row whose upper bound is below this does not meet the threshold.
@@ -95,7 +103,7 @@ impl<'a> Bounds<'a> {
         0.99 * match self.metric {
             SparseMetric::L2 if -floor < 0.99 * square => square + floor,
             SparseMetric::Cosine if floor > 0.0 => floor * floor * square,
-            SparseMetric::Dot if floor > 0.0 => (floor / self.corpus.max_norm).powi(2),
+            SparseMetric::Dot if floor > 0.0 => (floor / self.norms.greatest).powi(2),
             SparseMetric::Jaccard if floor > 0.0 => floor * self.len,
             _ => 0.0,
         }
@@ -136,14 +144,14 @@ impl<'a> Bounds<'a> {
         }
         let dot: f64 =
             shared.map(|(i, j)| f64::from(query.1[i as usize]) * f64::from(values[j as usize])).sum();
-        self.around(row, dot / (self.norm * self.corpus.norms[row as usize]))
+        self.around(row, dot / (self.norm * self.norms.of_rows[row as usize]))
     }
 
     /// The interval of a row with this cosine, or for Jaccard this count of shared columns.
     #[inline]
     fn around(&self, row: u32, estimate: f64) -> (f64, f64) {
         let around = |key: f64, error: f64| (key - error, key + error);
-        let norm = || self.corpus.norms[row as usize];
+        let norm = || self.norms.of_rows[row as usize];
         match self.metric {
             SparseMetric::Cosine => around(estimate, self.epsilon),
             SparseMetric::Dot => around(estimate * self.norm * norm(), self.epsilon * self.norm * norm()),

@@ -1,12 +1,16 @@
-//! Exact search in sparse rows over inverted lists.
+//! Exact search in sparse rows. [`plan`] chooses one of three methods for each query.
 //!
-//! For each query, [`scan`] adds up the lists of its columns in fixed point, [`bounds`] turns each sum into an interval
-//! around the row's score, and the rows that the intervals cannot rule out are ranked by [`SparseRefiner`]. Where the
-//! lists reach a good part of all rows, [`sweep`] takes the place of the scan.
+//! * [`scan`] adds up the inverted [`lists`] of the query's columns, and skips those that cannot matter.
+//! * [`sweep`] computes a rough cosine or dot product of every row, which is faster where the lists are long.
+//! * [`Planes`](sets::Planes) count what every row shares with the query, for the Jaccard index.
+//!
+//! The first two are filters with proved bounds, and [`SparseRefiner`] ranks the rows that they leave.
 
 mod accumulator;
 mod bounds;
 mod corpus;
+mod lists;
+mod plan;
 mod scan;
 mod shortlist;
 mod sweep;
@@ -17,16 +21,22 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
+use self::accumulator::Accumulator;
 use self::bounds::MAX_QUERY_LEN;
 pub use self::corpus::SparseCorpus;
 use self::scan::Scan;
-use crate::exact::SparseRefiner;
+use self::sweep::{Sums, Sweep};
+use super::{sets, task_len};
+use crate::exact::{SetThreshold, SparseRefiner};
+use crate::platform::i16x16::WithI16x16;
 use crate::platform::isa::Level;
-use crate::platform::vectors::prefetch;
-use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
+use crate::platform::vectors::prefetch_all;
+use crate::types::sparse_score::Row;
+use crate::types::{BitMetric, KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
 
-/// Queries in one task.
-const BLOCK: usize = 16;
+/// The most queries in one task.
+const SCANNED: usize = 16;
+const SWEPT: usize = 512;
 
 /// What a search wants: the `k` nearest rows that meet the threshold and are in the mask.
 #[derive(Clone, Copy)]
@@ -61,32 +71,92 @@ pub(crate) fn search(
     {
         return Err(KernelError::TooLarge { what: "values in a query", got, limit: MAX_QUERY_LEN });
     }
-    let Goal { metric, k, threshold, .. } = goal;
-    let mut results = vec![Vec::new(); range.len()];
-    if k == 0 || corpus.rows().rows() == 0 {
-        return Ok(results);
+    if goal.k == 0 || corpus.rows().rows() == 0 {
+        return Ok(vec![Vec::new(); range.len()]);
     }
     watch.begin(range.len() as u64);
-    let may_sweep = sweep::suits(corpus, goal);
-    results.par_chunks_mut(BLOCK).enumerate().for_each(|(block, results)| {
-        corpus.with_accumulator(|accumulator, sweep| {
-            for (query, result) in (range.start + block * BLOCK..).zip(results) {
-                if watch.is_cancelled() {
-                    return;
+    let search = Search { level, corpus, queries, goal, watch };
+    let mut results = vec![None; range.len()];
+    let chosen = plan::exhaustive_queries(corpus, queries, range.clone(), goal);
+    if !chosen.is_empty() {
+        let found =
+            if goal.metric == SparseMetric::Jaccard { search.count(&chosen) } else { search.sweep(&chosen) };
+        chosen.iter().zip(found?).for_each(|(&query, found)| results[query as usize - range.start] = found);
+    }
+    if results.contains(&None) {
+        search.scan(range.start, &mut results)?;
+    }
+    Ok(results.into_iter().map(Option::unwrap_or_default).collect())
+}
+
+/// The result of a query, or `None` while it is left to the scan.
+type Found = Option<Vec<Neighbor>>;
+
+struct Search<'a> {
+    level: Option<Level>,
+    corpus: &'a SparseCorpus<'a>,
+    queries: &'a SparseBatch<'a>,
+    goal: Goal<'a>,
+    watch: &'a Watch,
+}
+
+impl Search<'_> {
+    fn count(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
+        let Self { level, corpus, queries, goal: Goal { k, threshold, only, .. }, watch } = *self;
+        let goal = sets::Goal {
+            k,
+            threshold: SetThreshold::new(BitMetric::Jaccard, threshold),
+            only,
+            triangle: false,
+        };
+        let queries = sets::SparseQueries(queries, &corpus.vocabulary);
+        Ok(corpus.planes(watch)?.search(level, (&queries, chosen), goal, watch, |nearest| {
+            watch.advance(1);
+            Some(nearest.into_neighbors())
+        }))
+    }
+
+    fn sweep(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
+        let Self { level, corpus, goal, watch, .. } = *self;
+        let (index, vocabulary) = (corpus.sweep_index(goal.metric, watch)?, &corpus.vocabulary);
+        let task = |chosen: &[u32]| {
+            let queries: Vec<_> = chosen.iter().map(|&query| self.queries.row(query as usize)).collect();
+            let candidates = corpus.sums.lend(Sums::new, |sums| {
+                Sweep { index, vocabulary, queries: &queries, goal, sums, watch }.run(level)
+            });
+            let open = queries.into_iter().zip(candidates).take_while(|_| !watch.is_cancelled());
+            open.map(|(query, rows)| Some(self.refine(query, &rows?)))
+        };
+        let tasks = chosen.par_chunks(task_len(chosen.len(), SWEPT)).filter(|_| !watch.is_cancelled());
+        Ok(tasks.flat_map_iter(task).collect())
+    }
+
+    /// Fills in the missing results of the queries from `first` on.
+    fn scan(&self, first: usize, results: &mut [Found]) -> Result<(), KernelError> {
+        let Self { corpus, queries, goal, watch, .. } = *self;
+        let (lists, new) = (corpus.lists(watch)?, || Accumulator::new(corpus.rows().rows()));
+        results.par_chunks_mut(SCANNED).enumerate().for_each(|(task, results)| {
+            corpus.accumulators.lend(new, |accumulator| {
+                for (query, result) in (first + task * SCANNED..).zip(results) {
+                    if result.is_none() && !watch.is_cancelled() {
+                        let query = queries.row(query);
+                        let rows = Scan::new(corpus, lists, accumulator, query, goal).candidates();
+                        *result = Some(self.refine(query, &rows));
+                    }
                 }
-                let query = queries.row(query);
-                let swept = if may_sweep { sweep.candidates(level, corpus, query, goal) } else { None };
-                let rows = swept.unwrap_or_else(|| Scan::new(corpus, accumulator, query, goal).candidates());
-                for &row in rows.iter().take(4 * BLOCK) {
-                    // The rows lie far apart; asked for together, they arrive together.
-                    let (columns, values) = corpus.rows().row(row as usize);
-                    columns.first().inspect(|&first| prefetch(level, first, 0));
-                    values.first().inspect(|&first| prefetch(level, first, 0));
-                }
-                *result = SparseRefiner::new(metric, corpus.rows(), query).nearest(&rows, k, threshold);
-                watch.advance(1);
-            }
+            });
         });
-    });
-    Ok(results)
+        Ok(())
+    }
+
+    fn refine(&self, query: Row<'_>, candidates: &[u32]) -> Vec<Neighbor> {
+        let (rows, Goal { metric, k, threshold, .. }) = (self.corpus.rows(), self.goal);
+        // The rows lie far apart; asked for together, they arrive together.
+        for (columns, values) in candidates.iter().take(64).map(|&row| rows.row(row as usize)) {
+            prefetch_all(columns);
+            prefetch_all(values);
+        }
+        self.watch.advance(1);
+        SparseRefiner::new(metric, rows, query).nearest(candidates, k, threshold)
+    }
 }

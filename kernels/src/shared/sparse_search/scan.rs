@@ -9,7 +9,8 @@ use std::cmp::Reverse;
 use super::Goal;
 use super::accumulator::Accumulator;
 use super::bounds::{Bounds, Slack, fixed, product};
-use super::corpus::{MIN_SKIPPED_LIST, Posting, SparseCorpus};
+use super::corpus::SparseCorpus;
+use super::lists::{InvertedLists, MIN_SKIPPED_LIST, Posting};
 use super::shortlist::Shortlist;
 use crate::types::SparseMetric;
 use crate::types::sparse_score::Row;
@@ -28,6 +29,7 @@ struct List<'a> {
 /// The filter for one query.
 pub(super) struct Scan<'a> {
     corpus: &'a SparseCorpus<'a>,
+    lists: &'a InvertedLists,
     query: Row<'a>,
     goal: Goal<'a>,
     bounds: Bounds<'a>,
@@ -42,12 +44,17 @@ impl<'a> Scan<'a> {
     /// The goal's `k` must be at least 1.
     pub(super) fn new(
         corpus: &'a SparseCorpus<'a>,
+        lists: &'a InvertedLists,
         accumulator: &'a mut Accumulator,
         query: Row<'a>,
         goal: Goal<'a>,
     ) -> Self {
         let bounds = Bounds::new(corpus, query, goal.metric);
-        let list = |(&column, &value)| List { postings: corpus.list(column), value, weight: 0.0 };
+        let list = |(&column, &value)| List {
+            postings: lists.list(corpus.vocabulary.find(column)),
+            value,
+            weight: 0.0,
+        };
         let mut unread: Vec<List<'_>> = query.0.iter().zip(query.1).map(list).collect();
         unread.sort_unstable_by_key(|list| Reverse(list.postings.len()));
         let mut weight = 0.0;
@@ -55,16 +62,16 @@ impl<'a> Scan<'a> {
             weight += bounds.weight(list.value);
             list.weight = weight;
         }
-        Self { corpus, query, goal, bounds, accumulator, unread, read: 0 }
+        Self { corpus, lists, query, goal, bounds, accumulator, unread, read: 0 }
     }
 
     /// Rows that include the `k` nearest that meet the threshold. Leaves the accumulator cleared.
     pub(super) fn candidates(&mut self) -> Vec<u32> {
         let mut floor = self.bounds.floor(self.goal.threshold);
         // A threshold lets other lists wait too. Using a quarter of its budget keeps the intervals narrow.
-        let (corpus, spare) = (self.corpus, self.bounds.budget(floor) / 4.0);
+        let (lists, spare) = (self.lists, self.bounds.budget(floor) / 4.0);
         let may_wait = |list: &List<'_>| {
-            corpus.is_common(list.postings) || list.postings.len() >= MIN_SKIPPED_LIST && list.weight <= spare
+            lists.is_common(list.postings) || list.postings.len() >= MIN_SKIPPED_LIST && list.weight <= spare
         };
         self.read_while(|list, _| !may_wait(list));
         let mut rows = loop {
@@ -113,7 +120,7 @@ impl<'a> Scan<'a> {
             return None;
         }
         shortlist.floor = *floor;
-        let slack = self.bounds.slack(shortest.weight, self.corpus.is_common(shortest.postings));
+        let slack = self.bounds.slack(shortest.weight, self.lists.is_common(shortest.postings));
         let is_finished = self.screen(&mut shortlist, slack, |row, _| {
             affordable = affordable.checked_sub(1)?;
             Some(self.bounds.complete(self.query, row))
@@ -142,7 +149,7 @@ impl<'a> Scan<'a> {
         slack: Slack,
         mut measure: impl FnMut(u32, i64) -> Option<(f64, f64)>,
     ) -> bool {
-        let shares = &self.corpus.common_shares[..];
+        let shares = &self.lists.common_shares[..];
         let (mut floor, mut least) = (shortlist.floor, self.bounds.least_sum(shortlist.floor));
         for (row, sum) in self.accumulator.sums() {
             let most = slack.most(sum, shares[row as usize]);
@@ -171,9 +178,11 @@ impl<'a> Scan<'a> {
             rows.extend(corpus.by_norm().iter().copied().take_while(in_reach).filter(is_open).take(k));
         } else if metric == SparseMetric::Jaccard && self.query.0.is_empty() {
             // Empty rows score 1 and the others 0.
-            rows.extend(corpus.empty_rows.iter().copied().filter(is_open).take(k));
+            rows.extend(self.lists.empty_rows.iter().copied().filter(is_open).take(k));
             if floor <= 0.0 {
-                rows.extend(all.filter(|&row| corpus.norms[row as usize] > 0.0).take(k - rows.len()));
+                rows.extend(
+                    all.filter(|&row| corpus.norms().of_rows[row as usize] > 0.0).take(k - rows.len()),
+                );
             }
         } else if floor <= 0.0 {
             // They all score 0.

@@ -9,6 +9,8 @@ mod arch;
 
 pub(super) use arch::{Cpu, F32x8};
 
+pub(super) use crate::platform::bit_count::set_bits as bits;
+
 impl Cpu {
     #[inline(always)]
     pub(super) fn zero(self) -> F32x8 {
@@ -141,14 +143,4 @@ pub(super) fn append(list: &mut [u32], len: usize, first: usize, mask: u32) -> u
     }
     list[len..][..8].copy_from_slice(&positions);
     len + mask.count_ones() as usize
-}
-
-/// The positions of the set bits, ascending.
-#[inline(always)]
-pub(super) fn bits(mut mask: u32) -> impl Iterator<Item = usize> {
-    std::iter::from_fn(move || {
-        let position = (mask != 0).then_some(mask.trailing_zeros() as usize);
-        mask &= mask.wrapping_sub(1);
-        position
-    })
 }

@@ -3,10 +3,10 @@
 
 use std::ops::Range;
 
-use super::columns::Columns;
 use super::{CHUNK, WORD, direct};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
+use crate::shared::columns::Columns;
 use crate::simd::stream::prefetch;
 use crate::simd::variant::{Column, Explanation, Plan, Shape, Variant, Wants, choose};
 
@@ -227,17 +227,8 @@ impl<'a> Survey<'a> {
         let columns = Columns::new(right.indices.iter().max().map_or(0, |max| max + 1), right.indices);
         let right_columns = columns.of(right.indices);
         let left_columns = if triangle { right_columns.clone() } else { columns.of(left.indices) };
-        let count = |used: &[u32]| {
-            let mut counts = vec![0u32; columns.count()];
-            for &column in used {
-                if let Some(count) = counts.get_mut(column as usize) {
-                    *count += 1;
-                }
-            }
-            counts
-        };
-        let right_counts = count(&right_columns);
-        let left_counts = if triangle { right_counts.clone() } else { count(&left_columns) };
+        let right_counts = columns.counts(&right_columns);
+        let left_counts = if triangle { right_counts.clone() } else { columns.counts(&left_columns) };
         Self { left, right, triangle, left_columns, right_columns, left_counts, right_counts }
     }
 

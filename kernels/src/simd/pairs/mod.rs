@@ -5,7 +5,6 @@
 //! [`Consumer`]. Sums are in f32 and only ever a filter, or a score with a stated bound; counts are exact.
 
 mod batches;
-mod columns;
 mod direct;
 mod index;
 mod lists;
@@ -14,7 +13,6 @@ mod tasks;
 mod walk;
 
 pub(crate) use batches::{index, row_lens};
-pub(crate) use columns::Columns;
 pub(crate) use index::{Index, Side};
 pub(crate) use tasks::{Tasks, is_small};
 pub(crate) use walk::{Consumer, Scratch, scan, walk};

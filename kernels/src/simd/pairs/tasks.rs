@@ -52,6 +52,18 @@ impl Tasks {
         }
     }
 
+    /// Runs consecutive tasks as one, for work that divides their rows by itself.
+    pub(crate) fn together<T>(
+        &self,
+        tasks: Range<usize>,
+        watch: &Watch,
+        run: impl FnOnce(Range<usize>) -> T,
+    ) -> T {
+        let result = run(tasks.start * self.step..(tasks.end * self.step).min(self.rows));
+        tasks.for_each(|task| self.finish(task, watch));
+        result
+    }
+
     /// Progress counts rows, weighted in a triangle by the partners that they have.
     fn work_from(&self, row: usize) -> u64 {
         ((self.rows - row) as u64).pow(if self.triangle { 2 } else { 1 })

@@ -1,19 +1,23 @@
-//! Chooses between a scan and a prefix filter.
+//! Chooses the method of a join.
 //!
-//! The scan's time follows from the column counts (`simd/variant.rs`). The filter's depends on the values, so it is
-//! built and tried on a sample of the left rows, unless the scan is too quick for that to pay. The constants are rough
-//! nanoseconds on the scale of the scan's model. The choice depends on the input alone, and no answer depends on it.
+//! The scan's time follows from the column counts (`simd/variant.rs`), and that of bit planes from the sizes of the rows.
+//! A filter's depends on the values, so it is built and tried on a sample of the left rows, unless another method is too
+//! quick for that to pay. The constants are rough nanoseconds on the scale of the scan's model. The choice depends on the
+//! input alone, and no answer depends on it.
 
 use super::judge::wants;
 use super::prefix::PrefixFilter;
 use super::probe::Probe;
+use super::signatures::{SignatureFilter, SignatureProbe};
 use crate::exact::{Comparison, ExactRows};
 use crate::platform::isa::Level;
+use crate::shared::columns::Vocabulary;
+use crate::shared::sets::Planes;
 use crate::simd::pairs::{Index, LANES, Side};
 use crate::simd::variant::{Explanation, Wants};
 use crate::types::{
-    Decimal, Pairs, PrefixFilterEstimate, Similarity, SparseBatch, SparseJoinExplanation, SparseJoinMethod,
-    SparseJoinOptions, Watch,
+    Decimal, KernelError, Metric, Pairs, PrefixFilterEstimate, Similarity, SparseBatch,
+    SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions, Watch,
 };
 
 /// Ranking and sorting one entry of a row, to index or to probe it.
@@ -28,37 +32,189 @@ const TERM_NS: f64 = 1.0;
 const CANDIDATE_NS: f64 = 20.0;
 /// One entry of a candidate.
 const SCORE_NS: f64 = 1.0;
-/// A filter is built only if the scan takes this many times as long as building, which limits the loss if it is unused.
+/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if it is unused.
 const LEAST_GAIN: f64 = 4.0;
 /// The sample is one left row in 32, up to this many.
 const SAMPLE_ROWS: usize = 256;
+/// With signatures: a posting, a comparison of two signatures, and an entry of two rows that are merged.
+const POSTING_NS: f64 = 1.0;
+const SIGNATURE_NS: f64 = 12.0;
+const MERGE_NS: f64 = 2.0;
+/// The least that the other methods spend on an entry where there are too many columns for the cache.
+const NUMBERING_NS: f64 = 40.0;
+/// The least mean size of the sets for which signatures are tried.
+const LONG_SET: usize = 16;
 
-/// The explanation, and the prefix filter if that is the method. `at_least` stands in for the options' threshold.
-pub(crate) fn choose<'a>(
+/// A method, with what choosing it has built.
+pub(super) enum Choice<'a> {
+    Scan,
+    Prefix(PrefixFilter<'a>),
+    Signatures(Box<SignatureFilter<'a>>),
+    Planes(Vocabulary),
+}
+
+/// Of the methods that were considered.
+#[derive(Default)]
+pub(super) struct Estimates {
+    scan: Option<Explanation>,
+    prefix_filter: Option<PrefixFilterEstimate>,
+    signatures: Option<PrefixFilterEstimate>,
+    bit_planes_ns: Option<f64>,
+}
+
+/// Refuses a requested method that cannot join these rows.
+pub(crate) fn check_method(pairs: &Pairs<'_>, options: &SparseJoinOptions) -> Result<(), KernelError> {
+    use SparseJoinMethod::{BitPlanes, Signatures};
+    match (options.method, options.similarity) {
+        (Some(BitPlanes | Signatures), Similarity::Cosine) => Err(KernelError::UnsupportedMetric {
+            operation: "a join by bit planes or signatures",
+            got: Metric::Cosine,
+        }),
+        (Some(BitPlanes), _) => {
+            let (got, limit) =
+                (Vocabulary::of(pairs.right()).len().max(longest(pairs.left())), Planes::MAX_COLUMNS);
+            if got <= limit {
+                Ok(())
+            } else {
+                Err(KernelError::TooLarge { what: "columns of bit planes", got, limit })
+            }
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Considers the methods in the order of what that costs. `at_least` stands in for the options' threshold.
+pub(super) fn choose<'a>(
     level: Level,
     pairs: &Pairs<'a>,
     options: &SparseJoinOptions,
     at_least: Decimal,
     watch: &Watch,
-) -> (SparseJoinExplanation, Option<PrefixFilter<'a>>) {
-    let scan = explain_scan(level, pairs, options.similarity);
-    let scan_ns = expected_ns(&scan);
-    let is_tried = match options.method {
-        Some(method) => method == SparseJoinMethod::PrefixFilter,
-        None => may_pay(scan_ns, pairs.size().1),
-    };
-    let filter = is_tried.then(|| PrefixFilter::new(&comparison(pairs), options.similarity, at_least, watch));
-    let prefix_filter = filter.as_ref().map(|filter| estimate(level, filter, watch));
-    let filter =
-        filter.filter(|_| options.method.is_some() || prefix_filter.is_some_and(|work| work.ns < scan_ns));
-    let explanation = SparseJoinExplanation {
-        method: if filter.is_some() { SparseJoinMethod::PrefixFilter } else { SparseJoinMethod::Scan },
+) -> (Choice<'a>, Estimates) {
+    let (right, entries) = (pairs.right(), pairs.size().1);
+    let considers = |method, may_win: bool| options.method.map_or(may_win, |requested| requested == method);
+    let is_jaccard = options.similarity == Similarity::Jaccard;
+    let (mut best, mut best_ns, mut estimates) = (Choice::Scan, f64::INFINITY, Estimates::default());
+
+    let are_long_sets = right.dim() as usize > Planes::MAX_COLUMNS && right.nnz() >= LONG_SET * right.rows();
+    if considers(SparseJoinMethod::Signatures, is_jaccard && are_long_sets) {
+        let filter = Box::new(SignatureFilter::new(level, pairs, at_least, watch));
+        best_ns = estimates.signatures.insert(estimate_signatures(level, pairs, &filter, watch)).ns;
+        best = Choice::Signatures(filter);
+        // The other methods have yet to number the columns.
+        best_ns -= NUMBERING_NS * entries as f64;
+        if best_ns < 0.0 || options.method.is_some() {
+            return (best, estimates);
+        }
+    }
+    let scan = estimates.scan.insert(explain_scan(level, pairs, options.similarity));
+    if considers(SparseJoinMethod::Scan, expected_ns(scan) < best_ns) {
+        (best, best_ns) = (Choice::Scan, expected_ns(scan));
+    }
+    let fits_planes = || scan.dimensions.max(longest(pairs.left())) <= Planes::MAX_COLUMNS;
+    if considers(SparseJoinMethod::BitPlanes, is_jaccard && fits_planes()) {
+        let ns = *estimates.bit_planes_ns.insert(estimate_planes(pairs, at_least.to_f64()));
+        let is_usable = |vocabulary: &_| options.method.is_some() || Planes::are_compact(right, vocabulary);
+        if let Some(vocabulary) = (ns < best_ns).then(|| Vocabulary::of(right)).filter(is_usable) {
+            (best, best_ns) = (Choice::Planes(vocabulary), ns);
+        }
+    }
+    // Near a threshold of 1, a filter costs little more than building it, so it is tried against quick planes too.
+    let gain = LEAST_GAIN.min(1.0 + 10.0 * (1.0 - at_least.to_f64()));
+    let may_win = may_pay(expected_ns(scan), entries) && best_ns > gain * ENTRY_NS * entries as f64;
+    if considers(SparseJoinMethod::PrefixFilter, may_win) {
+        let filter = PrefixFilter::new(&comparison(pairs), options.similarity, at_least, watch);
+        if estimates.prefix_filter.insert(estimate(level, &filter, watch)).ns < best_ns {
+            best = Choice::Prefix(filter);
+        }
+    }
+    (best, estimates)
+}
+
+/// What [`choose`] chooses, and why.
+pub(crate) fn explain(
+    level: Level,
+    pairs: &Pairs<'_>,
+    options: &SparseJoinOptions,
+    at_least: Decimal,
+    watch: &Watch,
+) -> SparseJoinExplanation {
+    let (choice, Estimates { scan, prefix_filter, signatures, bit_planes_ns }) =
+        choose(level, pairs, options, at_least, watch);
+    let (scan, factor) = scan.map_or_else(|| sample_scan(level, pairs), |scan| (scan, 1));
+    SparseJoinExplanation {
+        method: match choice {
+            Choice::Scan => SparseJoinMethod::Scan,
+            Choice::Prefix(_) => SparseJoinMethod::PrefixFilter,
+            Choice::Signatures(_) => SparseJoinMethod::Signatures,
+            Choice::Planes(_) => SparseJoinMethod::BitPlanes,
+        },
         scan_variant: scan.variant.name(),
-        scan_products: scan.meetings,
-        scan_ns,
+        scan_products: scan.meetings.saturating_mul(factor.into()),
+        scan_ns: expected_ns(&scan) * f64::from(factor),
         prefix_filter,
+        signatures,
+        bit_planes_ns,
+    }
+}
+
+/// The scan of one column in so many. Numbering all columns would take far longer than a join by signatures.
+fn sample_scan(level: Level, pairs: &Pairs<'_>) -> (Explanation, u32) {
+    let factor = (pairs.size().1 >> 20) as u32 + 1;
+    let sample = |rows: &SparseBatch<'_>| {
+        let (mut indptr, mut indices, last) = (vec![0], Vec::new(), u32::MAX / factor);
+        for row in 0..rows.rows() {
+            indices.extend(rows.row(row).0.iter().filter(|column| column.wrapping_mul(0x9E37_79B1) <= last));
+            indptr.push(indices.len());
+        }
+        (indptr, indices)
     };
-    (explanation, filter)
+    let (left, right) = (sample(pairs.left()), (!pairs.is_triangle()).then(|| sample(pairs.right())));
+    let right = right.as_ref().map(|(indptr, indices)| Side { indptr, indices, units: Vec::new() });
+    let left = Side { indptr: &left.0, indices: &left.1, units: Vec::new() };
+    (Index::explain(level, wants(Similarity::Jaccard), &left, right.as_ref()), factor)
+}
+
+fn longest(rows: &SparseBatch<'_>) -> usize {
+    rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0)
+}
+
+/// Multiples of the golden ratio spread evenly and follow no period of the rows.
+fn sample(rows: usize) -> impl ExactSizeIterator<Item = usize> {
+    (0..rows.div_ceil(32).min(SAMPLE_ROWS))
+        .map(move |n| (((n + 1) as f64 * 0.618_033_988_749_895).fract() * rows as f64) as usize)
+}
+
+/// Planes count the pairs whose sizes allow the threshold, and those in the same blocks.
+fn estimate_planes(pairs: &Pairs<'_>, at_least: f64) -> f64 {
+    let sizes =
+        |rows: &SparseBatch<'_>| Vec::from_iter(sample(rows.rows()).map(|row| rows.row_len(row) as f64));
+    let (left, right, rows) = (sizes(pairs.left()), sizes(pairs.right()), pairs.right().rows());
+    let of_row = |&a: &f64| {
+        let near = right.iter().filter(|&&b| a.min(b) >= 0.9 * at_least * a.max(b)).count();
+        Planes::counting_ns(rows * near / right.len().max(1), a)
+    };
+    let mean = left.iter().map(of_row).sum::<f64>() / left.len().max(1) as f64;
+    Planes::building_ns(pairs.right()) + mean * pairs.count() as f64 / rows.max(1) as f64
+}
+
+fn estimate_signatures(
+    level: Level,
+    pairs: &Pairs<'_>,
+    filter: &SignatureFilter<'_>,
+    watch: &Watch,
+) -> PrefixFilterEstimate {
+    let (left, mut probe, mut candidates, mut merged) = (pairs.left(), SignatureProbe::default(), 0, 0);
+    for i in sample(left.rows()).take_while(|_| !watch.is_cancelled()) {
+        let found = filter.candidates(level, &mut probe, i).len();
+        (candidates, merged) = (candidates + found, merged + found * left.row_len(i));
+    }
+    let all = |count: usize| count as f64 * left.rows() as f64 / sample(left.rows()).len().max(1) as f64;
+    PrefixFilterEstimate {
+        postings: all(probe.postings) as u64,
+        candidates: all(candidates) as u64,
+        ns: all(probe.postings) * POSTING_NS + all(probe.signatures) * SIGNATURE_NS + all(merged) * MERGE_NS,
+    }
 }
 
 /// Which variant a scan would use, and why.
@@ -84,17 +240,14 @@ pub(super) fn may_pay(scan_ns: f64, entries: usize) -> bool {
 /// The work of probing all left rows and scoring their candidates.
 pub(super) fn estimate(level: Level, filter: &PrefixFilter<'_>, watch: &Watch) -> PrefixFilterEstimate {
     let rows = filter.left().rows();
-    let sample = rows.div_ceil(32).min(SAMPLE_ROWS);
     let (mut probe, mut entries, mut candidates, mut scored) = (Probe::default(), 0, 0, 0);
-    for n in (0..sample).take_while(|_| !watch.is_cancelled()) {
-        // Multiples of the golden ratio spread evenly and follow no period of the rows.
-        let i = (((n + 1) as f64 * 0.618_033_988_749_895).fract() * rows as f64) as usize;
+    for i in sample(rows).take_while(|_| !watch.is_cancelled()) {
         let found = probe.candidates(level, filter, i);
         entries += filter.left().row_len(i);
         candidates += found.len();
         scored += found.iter().map(|&j| filter.right.row_len(j as usize)).sum::<usize>();
     }
-    let all = |count: usize| count as f64 * rows as f64 / sample.max(1) as f64;
+    let all = |count: usize| count as f64 * rows as f64 / sample(rows).len().max(1) as f64;
     let work = probe.work;
     let probing = all(entries) * ENTRY_NS
         + all(work.lists) * LIST_NS

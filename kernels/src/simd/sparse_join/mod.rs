@@ -1,13 +1,15 @@
-//! Pairs of sparse rows above a threshold, by a scan or by a prefix filter.
+//! Pairs of sparse rows above a threshold, by the method that `choice.rs` expects to be fastest.
 //!
-//! Both methods only propose candidates, and `judge.rs` decides and scores them. The scan is that of `simd/pairs`.
-//! `prefix.rs` builds the prefix filter and `probe.rs` reads it. `choice.rs` estimates which method is faster.
+//! Three methods only propose candidates, which `judge.rs` decides and scores: the scan of `simd/pairs`, the prefix filter
+//! that `prefix.rs` builds and `probe.rs` reads, and for long sets `signatures.rs`. The bit planes of `shared/sets` find
+//! Jaccard indices by themselves.
 
 mod choice;
 mod conflicts;
 mod judge;
 mod prefix;
 mod probe;
+mod signatures;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +17,13 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-pub(crate) use self::choice::{choose, explain_scan};
+use self::choice::{Choice, choose};
+pub(crate) use self::choice::{check_method, explain, explain_scan};
+use self::signatures::{SignatureFilter, SignatureProbe};
+use crate::exact::SetThreshold;
+use crate::shared::columns::Vocabulary;
+use crate::shared::sets::{Goal, Planes, SparseQueries};
+
 pub(crate) use self::conflicts::conflicting;
 use self::judge::{Cosines, Filter, Found, Jaccards, Spread};
 use self::prefix::PrefixFilter;
@@ -23,24 +31,31 @@ use self::probe::Probe;
 use super::pairs::{Index, Scratch, Tasks, index, is_small, walk};
 use super::stream::prefetch;
 use crate::platform::isa::Level;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch, SparseJoinOptions, Watch};
+use crate::types::{
+    BitMetric, Decimal, Pairs, ScoredPair, Similarity, SparseBatch, SparseJoinOptions, Watch,
+};
 
 /// A prepared join. Its tasks are consecutive left rows, and can be run a few at a time.
 pub(crate) struct Join<'a> {
     level: Level,
     pairs: &'a Pairs<'a>,
-    source: Source<'a>,
-    judge: Judge<'a>,
+    method: Method<'a>,
     /// The empty right rows, if they are to be paired with empty left rows.
     empty_rows: Vec<u32>,
     tasks: Tasks,
     watch: &'a Watch,
 }
 
+enum Method<'a> {
+    Filter(Box<Source<'a>>, Judge<'a>),
+    Planes(Planes, Vocabulary, SetThreshold),
+}
+
 /// Where candidates come from.
 enum Source<'a> {
     Scan(Index),
     Prefix(PrefixFilter<'a>),
+    Signatures(Box<SignatureFilter<'a>>),
 }
 
 enum Judge<'a> {
@@ -53,6 +68,7 @@ enum Judge<'a> {
 struct Buffers {
     scan: Scratch,
     probe: Probe,
+    signatures: SignatureProbe,
     spread: Spread,
 }
 
@@ -68,20 +84,32 @@ impl<'a> Join<'a> {
         let (rows, entries) = pairs.size();
         // Small joins run on the caller's thread, and choosing would take as long as the scan.
         let is_scan = options.method.is_none() && is_small(rows, entries);
-        let source = match if is_scan { None } else { choose(level, pairs, options, at_least, watch).1 } {
-            Some(filter) => Source::Prefix(filter),
-            None => Source::Scan(index(level, pairs, judge::wants(options.similarity))),
+        let judged = |source| {
+            let judge = match options.similarity {
+                Similarity::Cosine => Judge::Cosines(Cosines::new(pairs, at_least)),
+                Similarity::Jaccard => Judge::Jaccards(Jaccards::new(pairs, at_least)),
+            };
+            Method::Filter(Box::new(source), judge)
         };
-        let (judge, empty_rows) = match options.similarity {
-            Similarity::Cosine => (Judge::Cosines(Cosines::new(pairs, at_least)), Vec::new()),
-            Similarity::Jaccard => {
-                let right = pairs.right();
-                let rows = if options.skip_empty_rows { 0 } else { right.rows() };
-                (Judge::Jaccards(Jaccards::new(pairs, at_least)), empty_rows(right, 0..rows).collect())
-            }
-        };
+        let method =
+            match if is_scan { Choice::Scan } else { choose(level, pairs, options, at_least, watch).0 } {
+                Choice::Scan => judged(Source::Scan(index(level, pairs, judge::wants(options.similarity)))),
+                Choice::Prefix(filter) => judged(Source::Prefix(filter)),
+                Choice::Signatures(filter) => judged(Source::Signatures(filter)),
+                Choice::Planes(vocabulary) => {
+                    let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), watch);
+                    Method::Planes(
+                        planes,
+                        vocabulary,
+                        SetThreshold::new(BitMetric::Jaccard, Some(at_least.into())),
+                    )
+                }
+            };
+        let pairs_empty_rows = options.similarity == Similarity::Jaccard && !options.skip_empty_rows;
+        let empty_rows =
+            empty_rows(pairs.right(), 0..if pairs_empty_rows { pairs.right().rows() } else { 0 }).collect();
         let tasks = Tasks::begin(rows, entries, pairs.is_triangle(), watch);
-        Self { level, pairs, source, judge, empty_rows, tasks, watch }
+        Self { level, pairs, method, empty_rows, tasks, watch }
     }
 
     /// The number of tasks.
@@ -91,11 +119,28 @@ impl<'a> Join<'a> {
 
     /// The pairs of some tasks, ascending.
     pub(crate) fn run(&self, tasks: Range<usize>) -> Vec<ScoredPair> {
+        match &self.method {
+            Method::Filter(source, judge) => self.filter(source, judge, tasks),
+            Method::Planes(planes, vocabulary, threshold) => self.tasks.together(tasks, self.watch, |rows| {
+                let (left, goal) = (self.pairs.left(), Goal::join(*threshold, self.pairs.is_triangle()));
+                let has_partners = |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
+                let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();
+                let queries = SparseQueries(left, vocabulary);
+                planes
+                    .search(Some(self.level), (&queries, &chosen), goal, self.watch, |found| {
+                        found.into_pairs()
+                    })
+                    .concat()
+            }),
+        }
+    }
+
+    fn filter(&self, source: &Source<'_>, judge: &Judge<'_>, tasks: Range<usize>) -> Vec<ScoredPair> {
         let run = |buffers: &mut Buffers, task: usize| {
             let rows = self.tasks.rows(task);
-            let mut found = match &self.judge {
-                Judge::Cosines(judge) => self.find(judge, rows.clone(), buffers),
-                Judge::Jaccards(judge) => self.find(judge, rows.clone(), buffers),
+            let mut found = match judge {
+                Judge::Cosines(judge) => self.find(source, judge, rows.clone(), buffers),
+                Judge::Jaccards(judge) => self.find(source, judge, rows.clone(), buffers),
             };
             self.add_empty_rows(rows, &mut found);
             found.sort_by_key(|pair| (pair.left, pair.right));
@@ -109,10 +154,22 @@ impl<'a> Join<'a> {
         }
     }
 
-    fn find<F: Filter>(&self, judge: &F, rows: Range<usize>, buffers: &mut Buffers) -> Vec<ScoredPair> {
+    fn find<F: Filter>(
+        &self,
+        source: &Source<'_>,
+        judge: &F,
+        rows: Range<usize>,
+        buffers: &mut Buffers,
+    ) -> Vec<ScoredPair> {
         let mut found = Found::new(judge, &mut buffers.spread);
-        match &self.source {
+        match source {
             Source::Scan(index) => walk(self.level, index, rows, self.watch, &mut buffers.scan, &mut found),
+            Source::Signatures(filter) => {
+                for i in rows.take_while(|_| !self.watch.is_cancelled()) {
+                    let candidates = filter.candidates(self.level, &mut buffers.signatures, i);
+                    candidates.iter().for_each(|&j| found.judge(i, j as usize, None));
+                }
+            }
             Source::Prefix(filter) => {
                 let right = self.pairs.right();
                 for i in rows.take_while(|_| !self.watch.is_cancelled()) {

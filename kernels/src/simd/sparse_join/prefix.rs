@@ -14,7 +14,8 @@ use std::borrow::Cow;
 use rayon::prelude::*;
 
 use crate::exact::{Comparison, ExactRows};
-use crate::simd::pairs::{Columns, LANES};
+use crate::shared::columns::Columns;
+use crate::simd::pairs::LANES;
 use crate::types::{Decimal, Similarity, Watch};
 
 /// Taken off the threshold: 256 u, for u = 2⁻²⁴. Every bound is at most 1 relative to the rows' norms or lengths. It is
@@ -191,15 +192,7 @@ fn rank<'a, B: ExactRows>(job: &Comparison<'a, B>) -> (Option<RankedRows<'a>>, R
     let indices = job.right.indices();
     let columns = Columns::new(indices.iter().max().map_or(0, |max| max + 1), indices);
     let (left, right) = ((!job.triangle).then(|| columns.of(job.left.indices())), columns.of(indices));
-    let count = |used: &[u32]| {
-        let mut counts = vec![0u32; columns.count()];
-        for &column in used {
-            if let Some(count) = counts.get_mut(column as usize) {
-                *count += 1;
-            }
-        }
-        counts
-    };
+    let count = |used: &[u32]| columns.counts(used);
     let (left_counts, right_counts) = (left.as_deref().map(count), count(&right));
     let pairs = |column: usize| {
         let right = right_counts[column];

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use super::*;
 use crate::exact::Comparison;
-use crate::types::SparseJoinMethod::{PrefixFilter as Prefix, Scan};
+use crate::types::SparseJoinMethod::{BitPlanes, PrefixFilter as Prefix, Scan, Signatures};
 use crate::{
     ConflictClass, ConflictInput, Control, Isa, KernelError, Kernels, Threads, Threshold, Thresholds,
 };
@@ -73,7 +73,7 @@ fn every_backend() -> Vec<Kernels> {
 }
 
 #[test]
-fn both_methods_find_the_pairs_of_a_brute_force() {
+fn all_methods_find_the_pairs_of_a_brute_force() {
     const SCALE: i128 = 1_000_000_000;
     let (short, wider, long) = (rows(200, 5, 30, 1), rows(40, 5, 60, 1), rows(24, 150, 400, 1));
     let (spread, other) = (rows(60, 6, 90, 1 << 24), rows(50, 6, 200, 1 << 24));
@@ -92,7 +92,8 @@ fn both_methods_find_the_pairs_of_a_brute_force() {
                     .collect();
                 on_threshold += all.iter().filter(|one| t < SCALE && order(one).is_eq()).count();
                 for kernels in &backends {
-                    for method in [Scan, Prefix] {
+                    let count = if similarity == Similarity::Jaccard { 4 } else { 2 };
+                    for method in [Scan, Prefix, BitPlanes, Signatures].into_iter().take(count) {
                         let options = options(similarity, &format!("{t}e-9")).method(method);
                         let found = kernels.sparse_join(&pairs, &options).unwrap().value;
                         assert!(found == expected, "{kernels:?}, {options:?}");
@@ -120,7 +121,7 @@ fn empty_rows_can_be_left_out() {
     let batch = SparseBatch::view(1, &[0, 0, 1, 1, 2], &[0, 0], &[1.0; 2]).unwrap();
     let none = SparseBatch::view(1, &[0], &[], &[]).unwrap();
     for kernels in every_backend() {
-        for method in [Scan, Prefix] {
+        for method in [Scan, Prefix, BitPlanes, Signatures] {
             let count = |left, right, skip| {
                 let options = options(Similarity::Jaccard, "1").method(method).skip_empty_rows(skip);
                 kernels.sparse_join(&Pairs::between(left, right).unwrap(), &options).unwrap().value.len()
@@ -144,8 +145,8 @@ fn a_threshold_out_of_range_is_refused() {
 fn a_sink_or_a_control_stops_the_join() {
     let batch = rows(600, 5, 30, 1);
     for kernels in every_backend() {
-        for method in [Scan, Prefix] {
-            let (pairs, options) = (Pairs::of(&batch), options(Similarity::Cosine, "0.5").method(method));
+        for method in [Scan, Prefix, BitPlanes, Signatures] {
+            let (pairs, options) = (Pairs::of(&batch), options(Similarity::Jaccard, "0.5").method(method));
             let (control, mut chunks) = (Control::new(), 0);
             let stopped = kernels.sparse_join_into(&pairs, &options, &mut |_| {
                 chunks += 1;
@@ -179,6 +180,38 @@ fn many_short_rows_are_filtered_and_long_ones_scanned() {
     let scanned = kernels.sparse_join(&pairs, &options.method(Scan)).unwrap().value;
     let rows_of = |pair: &ScoredPair| (pair.left, pair.right);
     assert!(chosen.iter().map(rows_of).eq(scanned.iter().map(rows_of)));
+}
+
+#[test]
+fn sets_are_joined_by_the_method_that_suits_them() {
+    let Some(kernels) = every_backend().pop().filter(|kernels| kernels.isa() != Isa::Scalar) else { return };
+    let cases = [
+        (rows(3_000, 100, 1_000, 1), "0.5", BitPlanes),
+        (rows(1_000, 1_500, 1 << 22, 997), "0.7", Signatures),
+        (rows(30_000, 12, 3_000, 1), "0.95", Prefix),
+    ];
+    for (batch, at_least, method) in cases {
+        let (pairs, options) =
+            (Pairs::of(&batch), options(Similarity::Jaccard, at_least).skip_empty_rows(true));
+        let explanation = kernels.explain_sparse_join(&pairs, &options).unwrap().unwrap();
+        assert_eq!(explanation.method, method, "{explanation}");
+        let [chosen, scanned] = [options, options.method(Scan)]
+            .map(|options| kernels.sparse_join(&pairs, &options).unwrap().value);
+        assert!(chosen.len() > 100 && chosen == scanned, "{explanation}");
+    }
+}
+
+#[test]
+fn a_method_that_cannot_join_the_rows_is_refused() {
+    let (batch, kernels) = (rows(500, 1_000, 1 << 22, 997), Kernels::detect().unwrap());
+    let error = |similarity, method| {
+        kernels
+            .sparse_join(&Pairs::of(&batch), &options(similarity, "0.5").method(method))
+            .unwrap_err()
+            .to_string()
+    };
+    assert!(error(Similarity::Cosine, Signatures).ends_with("not defined for the metric cosine"));
+    assert!(error(Similarity::Jaccard, BitPlanes).ends_with("exceeds the limit 65535"));
 }
 
 #[test]
