@@ -85,6 +85,11 @@ impl ClassMatrix {
         self.shape.list(0..self.shape.blocks(), &self.rules, &mut pairs);
         self.shape.conflict_list(pairs)
     }
+
+    /// Calls `visit` with each pair of [`to_list`](Self::to_list) in its order, without making the list.
+    pub fn for_each_pair(&self, visit: impl FnMut(ConflictPair)) {
+        self.shape.for_each_pair(0..self.shape.blocks(), &self.rules, visit);
+    }
 }
 
 /// Where the pairs of a batch lie.
@@ -121,38 +126,50 @@ impl Shape {
 
     /// Appends the pairs of some blocks that are not orthogonal; `rules` begins with the first of them.
     pub(crate) fn list(self, blocks: Range<usize>, rules: &[u8], pairs: &mut Vec<ConflictPair>) {
-        let mut rest = rules;
+        self.for_each_pair(blocks, rules, |pair| pairs.push(pair));
+    }
+
+    #[inline]
+    fn for_each_pair(self, blocks: Range<usize>, mut rules: &[u8], mut visit: impl FnMut(ConflictPair)) {
         for block in blocks {
-            let (own, behind) = rest.split_at(self.width(block) * BLOCK);
-            for (lane, row) in own.chunks_exact(self.width(block)).enumerate() {
-                for (word, eight) in row.as_chunks::<8>().0.iter().enumerate() {
-                    let mut left = u64::from_le_bytes(*eight);
-                    while left != 0 {
-                        let byte = left.trailing_zeros() / 8;
-                        let rule = eight[byte as usize];
-                        left &= !(0xFF << (8 * byte));
+            let own;
+            (own, rules) = rules.split_at(self.width(block) * BLOCK);
+            for (i, row) in (block * BLOCK..).zip(own.chunks_exact(self.width(block))) {
+                for (other, run) in (block..).zip(row.as_chunks::<BLOCK>().0) {
+                    let mut listed = non_zero(run);
+                    while listed != 0 {
+                        let at = listed.trailing_zeros() as usize;
+                        listed &= listed - 1;
                         #[expect(
                             clippy::cast_possible_truncation,
                             reason = "batches have at most u32::MAX rows"
                         )]
-                        let [i, j] = [block * BLOCK + lane, block * BLOCK + word * 8 + byte as usize]
-                            .map(|row| row as u32);
-                        pairs.push(ConflictPair {
-                            left: i,
-                            right: j,
-                            class: Rule::class_of(rule),
-                            rule: Rule::new(rule),
+                        let (left, right) = (i as u32, (other * BLOCK + at) as u32);
+                        visit(ConflictPair {
+                            left,
+                            right,
+                            class: Rule::class_of(run[at]),
+                            rule: Rule::new(run[at]),
                         });
                     }
                 }
             }
-            rest = behind;
         }
     }
 
     pub(crate) fn conflict_list(self, pairs: Vec<ConflictPair>) -> ConflictList {
         ConflictList::triangle(self.rows, pairs)
     }
+}
+
+/// A bit for each rule that is not 0. The end of a loop over such bits is mispredicted, so one mask covers many pairs.
+#[inline]
+fn non_zero(rules: &[u8; BLOCK]) -> u64 {
+    rules.as_chunks().0.iter().rev().fold(0, |mask, &eight| {
+        // Rules are below 128, so no byte carries. The product gathers the top bits in the highest byte.
+        let tops = (u64::from_le_bytes(eight) + 0x7f7f_7f7f_7f7f_7f7f) & 0x8080_8080_8080_8080;
+        mask << 8 | tops.wrapping_mul(0x0002_0408_1020_4081) >> 56
+    })
 }
 
 #[cfg(test)]
