@@ -3,7 +3,7 @@
 //! [`EcbFx`] is 27 years of real exchange rates, embedded. [`open`] takes a file of the user's or one of
 //! the larger data sets of [`Source`], which [`fetch`](fetch::fetch) has put into a [`Cache`]. [`generate`] holds
 //! one small generator per shape of data that a kernel or the chain has to be good at: same seed, same
-//! bytes, on every machine. [`tfidf()`] turns texts into sparse rows.
+//! bytes, on every machine. [`tfidf()`] and [`shingles()`] turn texts into sparse rows.
 #![forbid(unsafe_code)]
 
 mod cache;
@@ -18,6 +18,7 @@ pub mod generate;
 pub mod matching;
 mod open;
 mod sha256;
+mod shingles;
 mod sources;
 mod tfidf;
 mod words;
@@ -29,5 +30,6 @@ pub use ecb_fx::{ECB_FX_ZIP, EcbFx, EcbFxError, Rate};
 pub use fixed_point::fixed_point_warnings;
 pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
 pub use sha256::{BadSha256, Sha256};
+pub use shingles::{ShingleOptions, shingles};
 pub use sources::{Client, Format, Name, Package, PackageFile, Source, SourcesError, UnknownName};
 pub use tfidf::{Terms, TextRows, tfidf};

@@ -10,12 +10,12 @@ use unicode_normalization::char::is_combining_mark;
 /// A word is a run of letters and digits with their combining marks, and any `+` or `#` after a final letter, as in
 /// `C++`. Single letters with dots between them are one word.
 pub(crate) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
-    let text = if text.is_ascii() { text.to_ascii_lowercase() } else { fold(text) };
+    let text = fold(text);
     let (mut rest, mut initials) = (&*text, String::new());
     while let Some(start) = rest.find(char::is_alphanumeric) {
         let word;
         (word, rest) = split_word(&rest[start..]);
-        if is_letter(word) && has_next_initial(rest) {
+        if rest.starts_with('.') && is_letter(word) && has_next_initial(rest) {
             initials.push_str(word);
         } else if initials.is_empty() {
             visit(word);
@@ -25,6 +25,34 @@ pub(crate) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
             initials.clear();
         }
     }
+}
+
+/// Calls `visit` with the parts of a word: each character of a script without spaces with its marks, and what lies between.
+pub(crate) fn split_unspaced(word: &str, mut visit: impl FnMut(&str)) {
+    if word.is_ascii() {
+        return visit(word);
+    }
+    let (mut start, mut after_unspaced) = (0, false);
+    for (at, c) in word.char_indices() {
+        let unspaced = is_unspaced(c);
+        if (unspaced || after_unspaced) && !is_mark(c) {
+            if at > start {
+                visit(&word[start..at]);
+            }
+            (start, after_unspaced) = (at, unspaced);
+        }
+    }
+    visit(&word[start..]);
+}
+
+const fn is_unspaced(c: char) -> bool {
+    matches!(c,
+        '\u{e00}'..='\u{eff}' // Thai and Lao
+        | '\u{1000}'..='\u{109f}' // Myanmar
+        | '\u{1780}'..='\u{17ff}' // Khmer
+        | '\u{3005}'..='\u{30ff}' | '\u{31f0}'..='\u{31ff}' // kana and iteration marks
+        | '\u{3400}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}' // Han
+    )
 }
 
 /// Calls `visit` with each item of a list: JSON, Python's `['a', 'b']`, or items with `,`, `;` or `|` between them.
@@ -70,15 +98,47 @@ pub(crate) fn without_accents(text: &str) -> String {
     plain
 }
 
-fn fold(text: &str) -> String {
+/// Normalising is slow, and most long texts have only a few characters that need it. No ASCII character combines with
+/// what precedes it, so a text can be cut before any of them.
+fn fold(mut text: &str) -> String {
+    let mut folded = String::with_capacity(text.len());
+    while let Some(first) = first_non_ascii(text.as_bytes()) {
+        let end = text.as_bytes()[first..]
+            .iter()
+            .position(u8::is_ascii)
+            .map_or(text.len(), |length| first + length);
+        let start = first.saturating_sub(1);
+        folded.push_str(&text[..start]);
+        match &text[start..end] {
+            run if run.chars().all(|c| c.is_ascii() || is_folded(c)) => folded.push_str(run),
+            run => folded.extend(normalised(run)),
+        }
+        text = &text[end..];
+    }
+    folded.push_str(text);
+    folded.make_ascii_lowercase();
+    // The Turkish İ folds to an i with a second dot.
+    if folded.contains('\u{307}') { folded.replace("i\u{307}", "i") } else { folded }
+}
+
+/// Common letters that normalising leaves alone unless a mark follows: small Latin and Cyrillic ones, and Hangul.
+const fn is_folded(c: char) -> bool {
+    matches!(c, 'à'..='ö' | 'ø'..='ÿ' | 'а'..='џ' | '가'..='힣')
+}
+
+fn first_non_ascii(bytes: &[u8]) -> Option<usize> {
+    let skipped = 32 * bytes.chunks(32).position(|chunk| !chunk.is_ascii())?;
+    Some(skipped + bytes[skipped..].iter().position(|byte| !byte.is_ascii())?)
+}
+
+fn normalised(text: &str) -> impl Iterator<Item = char> {
     // The soft hyphen, joiners and variation selectors change only how a word is drawn.
     let is_drawn =
         |c: &char| !matches!(c, '\u{ad}' | '\u{200c}' | '\u{200d}' | '\u{2060}' | '\u{fe00}'..='\u{fe0f}');
     // NFKC spells out symbols, which would attach the "TM" of ™ to a word. Full-width ASCII is left to it.
     let is_kept = |c: char| c.is_ascii() || continues_word(c) || ('！'..='～').contains(&c);
-    let kept = text.chars().filter(is_drawn).map(|c| if is_kept(c) { c } else { ' ' });
-    // The Turkish İ folds to an i with a second dot.
-    kept.nfkd().default_case_fold().nfkc().collect::<String>().replace("i\u{307}", "i")
+    let kept = text.chars().filter(is_drawn).map(move |c| if is_kept(c) { c } else { ' ' });
+    kept.nfkd().default_case_fold().nfkc()
 }
 
 fn is_mark(c: char) -> bool {
@@ -90,7 +150,16 @@ fn continues_word(c: char) -> bool {
 }
 
 /// The word at the start of `text`, and the rest.
+#[inline]
 fn split_word(text: &str) -> (&str, &str) {
+    let plain = text.bytes().take_while(u8::is_ascii_lowercase).count();
+    match text.as_bytes().get(plain) {
+        Some(b' ' | b',' | b'.') => text.split_at(plain),
+        _ => split_any_word(text),
+    }
+}
+
+fn split_any_word(text: &str) -> (&str, &str) {
     let (word, rest) = text.split_at(text.find(|c| !continues_word(c)).unwrap_or(text.len()));
     let rest = if word.ends_with(char::is_alphabetic) { rest.trim_start_matches(['+', '#']) } else { rest };
     text.split_at(text.len() - rest.len())
@@ -110,7 +179,23 @@ fn has_next_initial(rest: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{for_each_item, for_each_word, without_accents};
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn the_fast_paths_change_nothing(
+            text in "([a-zI<=+#., ]{1,40}|[éй가İßΣ™Ｃｶﾞ\u{ad}\u{200d}\u{301}\u{307}\u{323}\u{338}\u{345}]{1,3}|.){0,20}"
+        ) {
+            assert_eq!(fold(&text), String::from_iter(normalised(&text)).replace("i\u{307}", "i"));
+            assert_eq!(split_word(&text), split_any_word(&text));
+        }
+    }
+
+    #[test]
+    fn letters_that_skip_normalising_do_not_need_it() {
+        let letters = String::from_iter(('\0'..=char::MAX).filter(|&c| is_folded(c)));
+        assert_eq!(String::from_iter(normalised(&letters)), letters);
+    }
 
     fn words(text: &str) -> String {
         let mut found = Vec::new();

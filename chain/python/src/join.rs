@@ -4,7 +4,9 @@ use std::ops::ControlFlow;
 
 use numpy::{IntoPyArray, PyArray1};
 use pyo3::prelude::*;
-use tensor_kernels::{DensePairs, Pairs, Run, ScoredPair, Similarity, SparseJoinOptions, Threshold};
+use tensor_kernels::{
+    BitPairs, DensePairs, Pairs, Run, ScoredPair, Similarity, SparseJoinOptions, Threshold,
+};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -14,7 +16,7 @@ use crate::search::{Lists, PyLists};
 
 /// For each left row, the right rows that meet the threshold. Without `right`, the later rows of `left`.
 ///
-/// Sparse rows take the metrics `cosine` and `jaccard`.
+/// Sparse rows take the metrics `cosine` and `jaccard`, and bits `hamming` and `jaccard`.
 #[pyfunction]
 pub(crate) fn join<'py>(
     py: Python<'py>,
@@ -34,6 +36,12 @@ pub(crate) fn join<'py>(
             let (left, right) = (left.sparse()?, right.map(|rows| rows.sparse()).transpose()?);
             let pairs = right.as_ref().map_or(Ok(Pairs::of(&left)), |right| Pairs::between(&left, right))?;
             kernels.sparse_join_into(&pairs, &SparseJoinOptions::new(similarity, threshold), sink)?
+        } else if left.is_bits() {
+            let pairs = match right {
+                None => BitPairs::of(left.bits()?),
+                Some(right) => BitPairs::between(left.bits()?, right.bits()?)?,
+            };
+            kernels.bit_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?
         } else {
             let pairs = match right {
                 None => DensePairs::of(left.searchable()?),

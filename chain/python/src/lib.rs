@@ -36,11 +36,13 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans::kmeans_labels, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::shingles, module)?)?;
     module.add_function(wrap_pyfunction!(matching::tfidf, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;
     module.add_function(wrap_pyfunction!(rows::fixed_point_warnings, module)?)?;
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
+    module.add_function(wrap_pyfunction!(memory::check_bytes, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_results, module)?)?;
     Ok(())
 }

@@ -1,20 +1,23 @@
 //! Texts as sparse rows, and the duplicates among rows.
 
 use std::io;
+use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 
 use numpy::{IntoPyArray, PyArray1};
 use pyo3::exceptions::PyMemoryError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
-use tensor_datasets::matching::{Block, Duplicates, Pair, RowsView, blocks};
-use tensor_datasets::{Terms, TextRows};
+use tensor_datasets::matching::{Block, Duplicates, Pair, RowMetric, RowsView, blocks};
+use tensor_datasets::{ShingleOptions, Terms, TextRows};
 use tensor_kernels::{
-    DensePairs, Kernels, Pairs, RunInfo, ScoredPair, Similarity, SparseBatch, SparseJoinOptions, Threshold,
+    BitPairs, DensePairs, Kernels, Pairs, RunInfo, ScoredPair, Similarity, SparseBatch, SparseJoinOptions,
+    Threads, Threshold,
 };
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::memory::check_bytes;
 use crate::rows::PyRows;
 
 /// Characters of a label in a report.
@@ -40,14 +43,31 @@ pub(crate) fn tfidf<'py>(
     };
     let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
     let found = py.detach(|| TextRows::new(&lists, terms, fold_accents)).map_err(too_large)?;
-    let arrays = |rows: &SparseBatch<'_>| {
-        (
-            PyArray1::from_slice(py, rows.indptr()),
-            PyArray1::from_slice(py, rows.indices()),
-            PyArray1::from_slice(py, rows.values()),
-        )
-    };
-    Ok((found.terms.len().max(1), found.rows.iter().map(arrays).collect()))
+    Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
+}
+
+/// The number of columns, and the set of shingles of each text.
+#[pyfunction]
+pub(crate) fn shingles<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    texts: Vec<PyBackedStr>,
+    words: NonZeroUsize,
+    fold_accents: bool,
+) -> Result<(u32, Csr<'py>)> {
+    let mut options = ShingleOptions::new(words);
+    (options.fold_accents, options.threads) = (fold_accents, Threads::from_count(engine.kernels.threads()));
+    let rows = py.detach(|| tensor_datasets::shingles(&texts, &options)).map_err(too_large)?;
+    check_bytes(8 * (rows.nnz() + rows.rows()), "the shingles")?;
+    Ok((rows.dim(), arrays(py, &rows)))
+}
+
+fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
+    (
+        PyArray1::from_slice(py, rows.indptr()),
+        PyArray1::from_slice(py, rows.indices()),
+        PyArray1::from_slice(py, rows.values()),
+    )
 }
 
 /// `wanted` is the metric, the threshold, and whether chains count. There is a report if there are `labels`, which may
@@ -62,12 +82,14 @@ pub(crate) fn duplicates<'py>(
     labels: Option<Vec<PyBackedStr>>,
 ) -> Result<Removed<'py>> {
     let (rows, (name, threshold, chains)) = (rows.borrow()?, wanted);
-    let (metric, threshold) = (name.parse().map_err(Error::value)?, threshold.parse()?);
+    let (metric, threshold) = (name.parse::<RowMetric>().map_err(Error::value)?, threshold.parse()?);
     let (removed, kept, scores, page) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let sparse = rows.is_sparse().then(|| rows.sparse()).transpose()?;
-        let rows = sparse
-            .as_ref()
-            .map_or_else(|| rows.dense().map(RowsView::Dense), |rows| Ok(RowsView::Sparse(rows)))?;
+        let rows = match &sparse {
+            Some(rows) => RowsView::Sparse(rows),
+            None if rows.is_bits() => RowsView::Bits(rows.bits()?),
+            None => RowsView::Dense(rows.dense()?),
+        };
         let whole = || Block::whole(rows.rows(), 0).map(|block| vec![block]);
         let (blocks, mut info) =
             (keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?, None);
@@ -109,6 +131,10 @@ fn join(
                     sink,
                 )?
                 .info
+        }
+        RowsView::Bits(rows) => {
+            let pairs = BitPairs::of(rows).skip_empty_rows(metric == "jaccard");
+            kernels.bit_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?.info
         }
         RowsView::Sparse(rows) => {
             let similarity = if metric == "jaccard" { Similarity::Jaccard } else { Similarity::Cosine };

@@ -13,6 +13,7 @@ use crate::error::Result;
 const BYTES_PER_RESULT: usize = 48;
 
 /// Checks that there are `bytes` of memory for `what`.
+#[pyfunction]
 pub(crate) fn check_bytes(bytes: usize, what: &str) -> Result<()> {
     if fits_in_memory(bytes as u64) {
         return Ok(());

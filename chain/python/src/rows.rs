@@ -5,7 +5,9 @@ use std::ops::Range;
 use numpy::{PyReadonlyArray1, PyReadonlyArray2};
 use pyo3::prelude::*;
 use tensor_datasets::matching::RowsView;
-use tensor_kernels::{ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16};
+use tensor_kernels::{
+    BitView, ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16,
+};
 
 use crate::error::{Error, Result};
 
@@ -16,6 +18,8 @@ pub(crate) struct PyRows<'py>(String, usize, usize, PyValues<'py>);
 #[derive(FromPyObject)]
 enum PyValues<'py> {
     F32(PyReadonlyArray2<'py, f32>),
+    /// Packed. Any other uint8 arrives as f32.
+    Bits(PyReadonlyArray2<'py, u8>),
     Csr(PyReadonlyArray1<'py, usize>, PyReadonlyArray1<'py, u32>, PyReadonlyArray1<'py, f32>),
     F16(PyReadonlyArray2<'py, f16>),
     I8(PyReadonlyArray2<'py, i8>),
@@ -25,6 +29,7 @@ impl PyRows<'_> {
     pub(crate) fn borrow(&self) -> Result<Rows<'_>> {
         let values = match &self.3 {
             PyValues::F32(array) => Values::F32(array.as_slice()?),
+            PyValues::Bits(array) => Values::Bits(array.as_slice()?),
             PyValues::F16(array) => Values::F16(array.as_slice()?),
             PyValues::I8(array) => Values::I8(array.as_slice()?),
             PyValues::Csr(indptr, indices, values) => {
@@ -55,6 +60,7 @@ enum Values<'a> {
     F32(&'a [f32]),
     F16(&'a [f16]),
     I8(&'a [i8]),
+    Bits(&'a [u8]),
     Csr(&'a [usize], &'a [u32], &'a [f32]),
 }
 
@@ -63,11 +69,17 @@ impl<'a> Rows<'a> {
         matches!(self.values, Values::Csr(..))
     }
 
+    pub(crate) const fn is_bits(&self) -> bool {
+        matches!(self.values, Values::Bits(_))
+    }
+
     /// An upper estimate of the work to read the rows once.
     pub(crate) const fn work(&self) -> usize {
-        let stored =
-            if let Values::Csr(_, _, values) = self.values { values.len() } else { self.count * self.dim };
-        stored + 64 * self.count
+        match self.values {
+            Values::Bits(bytes) => bytes.len() / 8 + 4 * self.count,
+            Values::Csr(_, _, values) => values.len() + 64 * self.count,
+            _ => self.count * (self.dim + 64),
+        }
     }
 
     /// An upper estimate of the work to compare each of these rows with each of `other`.
@@ -80,12 +92,17 @@ impl<'a> Rows<'a> {
         DenseView::new(values, self.count, self.dim).map_err(|error| self.locate(error, 0))
     }
 
+    pub(crate) fn bits(&self) -> Result<BitView<'a>> {
+        let Values::Bits(bytes) = self.values else { return Err(self.expected("packed")) };
+        BitView::new(bytes, self.count, self.dim).map_err(|error| self.locate(error, 0))
+    }
+
     /// The values of dense floating-point rows, unchecked.
     pub(crate) const fn floats(&self) -> Option<FloatSlice<'a>> {
         match self.values {
             Values::F32(values) => Some(FloatSlice::F32(values)),
             Values::F16(values) => Some(FloatSlice::F16(values)),
-            Values::I8(_) | Values::Csr(..) => None,
+            Values::I8(_) | Values::Bits(_) | Values::Csr(..) => None,
         }
     }
 
@@ -100,7 +117,7 @@ impl<'a> Rows<'a> {
             Values::F32(values) => DenseView::new(&values[span], count, dim).map(Into::into),
             Values::F16(values) => HalfView::f16(&values[span], count, dim).map(Into::into),
             Values::I8(values) => ByteView::new(&values[span], count, dim).map(Into::into),
-            Values::Csr(..) => return Err(self.expected("dense")),
+            Values::Bits(_) | Values::Csr(..) => return Err(self.expected("dense")),
         };
         view.map_err(|error| self.locate(error, rows.start * dim))
     }
@@ -127,6 +144,7 @@ impl<'a> Rows<'a> {
         let (row, column, value) = match self.values {
             Values::F32(values) => (at / self.dim, at % self.dim, values[at]),
             Values::F16(values) => (at / self.dim, at % self.dim, values[at].into()),
+            Values::Bits(values) => (at / self.dim, at % self.dim, values[at].into()),
             Values::I8(values) => (at / self.dim, at % self.dim, values[at].into()),
             Values::Csr(indptr, indices, values) => {
                 (indptr.partition_point(|&start| start <= at) - 1, indices[at] as usize, values[at])

@@ -1,4 +1,4 @@
-//! Top-k and range search in dense or sparse rows.
+//! Top-k and range search in dense rows, sparse rows or bits.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -116,6 +116,12 @@ fn nearest(
     threshold: Option<Threshold>,
 ) -> Result<Run<Lists>> {
     let most = k.unwrap_or(usize::MAX).min(corpus.count);
+    if corpus.is_bits() {
+        let (metric, rows, batch) = (metric.parse().map_err(Error::value)?, corpus.bits()?, queries.bits()?);
+        return in_batches(queries.count, most, |range| {
+            Ok(kernels.search_bits(rows, batch.slice(range), metric, k, threshold)?)
+        });
+    }
     if corpus.is_sparse() {
         let (metric, rows, batch) =
             (metric.parse().map_err(Error::value)?, corpus.sparse()?, queries.sparse()?);

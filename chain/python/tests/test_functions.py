@@ -74,6 +74,21 @@ def test_conflicts_use_keys_and_structure():
         tc.conflicts(perpendicular, keys=["ab", "c"])
 
 
+@pytest.mark.parametrize("thresholds", [{}, {"orthogonal": 0.5, "conflict": 0.8}, {"structural": 1}])
+def test_dense_conflicts_are_those_of_sparse_rows(thresholds):
+    # Small integers give zero, equal and opposite rows, and cosines that equal a threshold.
+    rows = np.random.default_rng(1).integers(-2, 3, (200, 4)) * np.resize([1, 1, 0, 2.0**-140, 2.0**120], (200, 1))
+    found = tc.conflicts(rows, **thresholds)
+    expected = tc.conflicts(sp.csr_array(rows), **{"structural": 1.0001, **thresholds})
+    for got, column in zip(found, expected, strict=True):
+        np.testing.assert_array_equal(got, column, strict=True)
+    assert set(zip(found.rules, found.classes, strict=True)) >= {
+        (4, "conflicting"),
+        (7, "conflicting"),
+        (9, "low_conflict"),
+    }
+
+
 def test_read(tmp_path):
     np.save(tmp_path / "rows.npy", BLOBS)
     np.testing.assert_array_equal(tc.read(tmp_path / "rows.npy"), BLOBS, strict=True)

@@ -133,3 +133,18 @@ def test_a_ledger_warns_of_a_column_that_it_cannot_store():
             ledger.put_vectors(["a", "b"], pd.DataFrame({"rate": [0.05, 3.5], "volume": [2e6, 2.1e6]}))
         ledger.put_vector("c", [[1, 2]])
         assert ledger.get_vector("c").tolist() == [1, 2]
+
+
+def test_shingles_compare_the_order_of_words():
+    texts = ["one two three four five", "five four three two one", "Óne, two: three four six", "", None, "Hi", "hi!"]
+    found = tc.match(texts, threshold=0.1, shingles=3)
+    assert (found.left.tolist(), found.right.tolist(), found.score.tolist()) == ([0, 5], [2, 6], [0.2, 1])
+    found = tc.match(["two three four", ""], texts, threshold=0.1, k=1, shingles=3)
+    assert (found.left.tolist(), found.right.tolist(), found.score.tolist()) == ([0], [0], [1 / 3])
+    assert tc.match(texts, threshold=0.1, shingles=3, block=list("aabbbbb")).left.tolist() == [5]
+    found = tc.dedupe(texts, 0.5, shingles=3, fold_accents=True)
+    assert (found.removed.tolist(), found.kept.tolist(), found.score.tolist()) == ([2, 6], [0, 5], [0.5, 1])
+    with pytest.raises(ValueError, match="shingles: got 0"):
+        tc.dedupe(texts, 0.5, shingles=0)
+    with pytest.raises(ValueError, match="leave out terms='sets'"):
+        tc.match(texts, terms="sets", shingles=2)

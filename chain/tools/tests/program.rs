@@ -1,4 +1,4 @@
-//! What `tensor-tools` does by itself. Its commands are tested in depth through `tensorchain`.
+//! What `tensor-tools` does by itself, and shingles and bits. The rest is tested in depth through `tensorchain`.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::fs;
@@ -53,5 +53,82 @@ fn errors_and_examples_name_this_program() {
             code == expected && [&stdout, &stderr].iter().any(|text| text.contains(says)),
             "{line}: {stdout}{stderr}"
         );
+    }
+}
+
+/// The rows of the result, without the header and with a space between them.
+fn result(dir: &Path, line: &str) -> String {
+    let (code, stdout, stderr) = run(dir, &format!("{line} --out -"));
+    assert_eq!(code, 0, "{line}: {stderr}");
+    stdout.lines().skip(1).collect::<Vec<_>>().join(" ")
+}
+
+fn write_bytes(path: &Path, width: u32, bytes: &[u8]) {
+    let shape = [bytes.len() as u32 / width, width].map(u32::to_le_bytes);
+    fs::write(path, [shape.as_flattened(), bytes].concat()).unwrap();
+}
+
+#[test]
+fn shingles_compare_the_order_of_words_and_match_no_empty_text() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let lines =
+        ["a b c d e", "e d c b a", "", "?", "A B C D X"].map(|text| format!("{{\"body\":\"{text}\"}}\n"));
+    fs::write(dir.join("a.jsonl"), lines.concat()).unwrap();
+    let input = "a.jsonl --text body --shingles 3";
+    assert_eq!(result(dir, &format!("pairs {input} --threshold 0.1")), "0,4,0.5,a b c d e,A B C D X");
+    assert_eq!(
+        result(dir, &format!("search {input}")),
+        "0,0,4,0.5,a b c d e,A B C D X 4,0,0,0.5,A B C D X,a b c d e"
+    );
+    let (_, _, stderr) = run(dir, &format!("dedupe {input} --threshold 0.5 --out b.jsonl"));
+    assert!(stderr.contains("2 empty texts"), "{stderr}");
+    assert_eq!(fs::read_to_string(dir.join("b.jsonl")).unwrap(), lines[..4].concat());
+}
+
+#[test]
+fn packed_and_unpacked_bits_give_the_same_results() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    write_bytes(&dir.join("a.u8bin"), 1, &[0b1111, 0, 0b0111, 0]);
+    fs::write(dir.join("a.csv"), "a,b,c,d,year\n1,1,1,1,2020\n0,0,0,0,2020\n0,1,1,1,2020\n0,0,0,0,2020\n")
+        .unwrap();
+    for input in ["a.u8bin --packed", "a.csv --block year"] {
+        for (command, expected) in [
+            ("search --metric hamming -k 1", "0,0,2,1.0 1,0,3,0.0 2,0,0,1.0 3,0,1,0.0"),
+            ("search --metric jaccard --threshold 0.8", "1,0,3,1.0 3,0,1,1.0"),
+            ("pairs --metric hamming --threshold 1", "0,2,1.0 1,3,0.0"),
+            ("pairs --metric jaccard --threshold 0.75", "0,2,0.75"),
+        ] {
+            assert_eq!(result(dir, &format!("{command} {input}")), expected, "{command} {input}");
+        }
+    }
+    run(dir, "dedupe a.u8bin --packed --metric hamming --threshold 1 --out b.npy");
+    let kept = result(dir, "pairs b.npy a.u8bin --packed --metric hamming --threshold 0");
+    assert_eq!(kept, "0,0,0.0 1,1,0.0 1,3,0.0");
+}
+
+#[test]
+fn errors_of_bits_and_shingles_name_their_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    write_bytes(&dir.path().join("a.u8bin"), 1, &[1, 7]);
+    write_bytes(&dir.path().join("b.u8bin"), 2, &[1, 7]);
+    for (line, expected, says) in [
+        ("search a.u8bin --packed", 2, "--packed needs --metric hamming or"),
+        ("search a.u8bin --metric hamming", 1, "add --packed"),
+        (
+            "search a.u8bin b.u8bin --packed --metric jaccard",
+            1,
+            "width of 2 bytes, but those of a.u8bin have 1",
+        ),
+        ("search a.index a.u8bin --packed", 2, "an index holds no bits"),
+        ("pairs a.u8bin --packed --metric hamming --threshold -1", 2, "cannot be negative"),
+        ("dedupe a.u8bin --packed --metric hamming --threshold 1 --out c.npz", 2, ".npy"),
+        ("search a.txt --text --metric hamming", 2, "not --text"),
+        ("search a.txt --shingles 3", 2, "--text"),
+        ("search a.txt --text --shingles 0", 2, "--shingles"),
+    ] {
+        let (code, _, stderr) = run(dir.path(), line);
+        assert!(code == expected && stderr.contains(says), "{line}: {code} {stderr}");
     }
 }

@@ -9,7 +9,7 @@ use super::elements::Element;
 use super::error::Fault;
 use super::matrix::{Labels, Matrix};
 use super::rounding::{Number, Rounding};
-use super::{Context, FileError, Mode, Rows, memory};
+use super::{BitRows, Context, FileError, Mode, Rows, memory};
 
 /// From this size on `load` maps a file. Below it a copy is cheap, and is scanned faster on huge pages.
 const MAP_FROM: u64 = 256 << 20;
@@ -126,6 +126,12 @@ impl Array {
         context.element_type = element.name();
         if context.options.needs_all_rows() {
             return self.read_wide(reader, context);
+        }
+        // Bits in any other form are read as f32, and packed afterwards.
+        if let Some(layout) = context.options.bits.filter(|layout| layout.element() == element)
+            && !(column_major || context.has_parts || dim == 0)
+        {
+            return BitRows::read(reader, layout, rows, dim).map(Rows::Bits);
         }
         if context.options.spill.is_some() && !column_major && rows * dim > 0 {
             let (mut matrix, mut column) = (Matrix::new(Labels::Positions, context), 0);

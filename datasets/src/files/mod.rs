@@ -7,6 +7,7 @@
 
 mod arrow_file;
 mod bin;
+mod bits;
 mod columns;
 mod context;
 mod dense;
@@ -39,6 +40,7 @@ use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
+pub use bits::{BitLayout, BitRows};
 use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
@@ -64,16 +66,18 @@ pub enum Rows {
     Mapped(MappedRows),
     /// Sparse rows in memory.
     Sparse(SparseBatch<'static>),
+    /// Rows of bits, only if [`ReadOptions::bits`] asked for them.
+    Bits(BitRows),
 }
 
 impl Rows {
-    /// The dense rows; `None` if they are sparse.
+    /// The dense rows; `None` if they are sparse or bits.
     #[must_use]
     pub fn dense(&self) -> Option<DenseView<'_>> {
         match self {
             Self::Dense(rows) => Some(rows.view()),
             Self::Mapped(rows) => Some(rows.view()),
-            Self::Sparse(_) => None,
+            Self::Sparse(_) | Self::Bits(_) => None,
         }
     }
 
@@ -84,16 +88,18 @@ impl Rows {
             Self::Dense(rows) => rows.view().rows(),
             Self::Mapped(rows) => rows.view().rows(),
             Self::Sparse(rows) => rows.rows(),
+            Self::Bits(rows) => rows.view().rows(),
         }
     }
 
-    /// Components of each row.
+    /// Components of each row; for packed bits, its bytes.
     #[must_use]
     pub fn dim(&self) -> usize {
         match self {
             Self::Dense(rows) => rows.view().dim(),
             Self::Mapped(rows) => rows.view().dim(),
             Self::Sparse(rows) => rows.dim() as usize,
+            Self::Bits(rows) => rows.columns,
         }
     }
 }
@@ -121,6 +127,8 @@ pub struct ReadOptions {
     /// A directory for a temporary file that takes dense rows as they are read, so that they need not fit in memory. Many
     /// are then [`Rows::Mapped`]. Arrays in column order, `skip_missing` and scaling still need all rows in memory.
     pub spill: Option<PathBuf>,
+    /// Read [`Rows::Bits`] that the file stores in this layout, and refuse other values (`--packed`, `--metric hamming`).
+    pub bits: Option<BitLayout>,
 }
 
 impl ReadOptions {
@@ -213,6 +221,10 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
     if options.scales() && context.scaling.is_none() {
         return Err(refuse(Fault::usage("--standardize would fill a sparse matrix; scale it yourself")));
     }
+    let rows = match options.bits {
+        Some(layout) => Rows::Bits(BitRows::from_rows(rows, layout, &context).map_err(refuse)?),
+        None => rows,
+    };
     let Context {
         element_type,
         source,

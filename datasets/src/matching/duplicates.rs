@@ -5,6 +5,7 @@ use std::io;
 use tensor_kernels::{SparseMetric, Threshold};
 
 use super::histogram::Histogram;
+use super::metric::RowMetric;
 use super::page::{facts, page};
 use super::rows::{Block, RowsView};
 use crate::files::check_memory;
@@ -48,7 +49,7 @@ impl Duplicates {
             join(selected.as_ref().map_or(rows, Into::into), &mut |left, right, score| {
                 let (left, right) = (compared[left] as usize, compared[right] as usize);
                 let (of_left, of_right) = (u64::from(weights[left]), u64::from(weights[right]));
-                let are_equal = of_right > 1 && rows.entries(left).eq(rows.entries(right));
+                let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
                 found.pairs += of_left * of_right + if are_equal { of_right * (of_right - 1) / 2 } else { 0 };
                 if chains { found.link(left, right) } else { found.drop_later(left, right, score) }
             })?;
@@ -114,7 +115,7 @@ impl Duplicates {
 
     /// The score of a duplicate with its kept row. At the end of a chain it can lie outside the threshold.
     #[must_use]
-    pub fn score(&self, row: usize, rows: RowsView<'_>, metric: SparseMetric) -> f64 {
+    pub fn score(&self, row: usize, rows: RowsView<'_>, metric: impl Into<RowMetric>) -> f64 {
         match self.scores[row] {
             known if !known.is_nan() => known,
             _ => score(rows, self.kept[row] as usize, row, metric),
@@ -127,9 +128,10 @@ impl Duplicates {
         &self,
         title: &str,
         rows: RowsView<'_>,
-        (metric, threshold): (SparseMetric, Threshold),
+        (metric, threshold): (impl Into<RowMetric>, Threshold),
         label: &dyn Fn(usize) -> String,
     ) -> String {
+        let metric: RowMetric = metric.into();
         let (mut histogram, mut removed) = (Histogram::new(metric, threshold.to_f64()), 0);
         for (row, kept) in self.removed() {
             histogram.add(kept, row, self.score(row, rows, metric));
@@ -147,8 +149,12 @@ impl Duplicates {
 }
 
 /// Sums in f64 in ascending dimension, as the kernels' scores are.
-fn score(rows: RowsView<'_>, left: usize, right: usize, metric: SparseMetric) -> f64 {
-    let (mut left, mut right) = (rows.entries(left).peekable(), rows.entries(right).peekable());
+fn score(rows: RowsView<'_>, left: usize, right: usize, metric: impl Into<RowMetric>) -> f64 {
+    let entries = |row| {
+        let bits = rows.stored(row).2.iter().flat_map(|byte| (0..8).map(move |at| f32::from(byte >> at & 1)));
+        rows.entries(row).chain(bits.enumerate()).peekable()
+    };
+    let (mut left, mut right) = (entries(left), entries(right));
     let [mut dot, mut left_square, mut right_square, mut distance, mut shared, mut either] = [0.0; 6];
     while let Some(column) = left.peek().into_iter().chain(right.peek()).map(|&(column, _)| column).min() {
         let [a, b] = [left.next_if(|entry| entry.0 == column), right.next_if(|entry| entry.0 == column)]
@@ -158,6 +164,7 @@ fn score(rows: RowsView<'_>, left: usize, right: usize, metric: SparseMetric) ->
         (shared, either) =
             (shared + f64::from(a != 0.0 && b != 0.0), either + f64::from(a != 0.0 || b != 0.0));
     }
+    let RowMetric::Vectors(metric) = metric.into() else { return either - shared };
     match metric {
         SparseMetric::Dot => dot,
         SparseMetric::L2 => f64::sqrt(distance),

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use tensor_kernels::SparseMetric;
 
+use super::metric::RowMetric;
 use super::page::{bar, escape, section};
 
 const BANDS: usize = 10;
@@ -38,17 +39,18 @@ pub struct Histogram {
 impl Histogram {
     /// Starts without pairs.
     #[must_use]
-    pub fn new(metric: SparseMetric, threshold: f64) -> Self {
+    pub fn new(metric: impl Into<RowMetric>, threshold: f64) -> Self {
+        let metric = metric.into();
         let range = match metric {
-            SparseMetric::L2 => -threshold,
-            SparseMetric::Dot => threshold.abs().max(1e-3) / 1_024.0,
-            _ => 1.0 - threshold,
+            RowMetric::Vectors(SparseMetric::L2) | RowMetric::Hamming => -threshold,
+            RowMetric::Vectors(SparseMetric::Dot) => threshold.abs().max(1e-3) / 1_024.0,
+            RowMetric::Vectors(_) => 1.0 - threshold,
         };
         let bands = vec![Band::default(); if range == 0.0 { 1 } else { BANDS }];
         Self {
             threshold,
             width: range / BANDS as f64,
-            is_bounded: metric != SparseMetric::Dot,
+            is_bounded: metric != SparseMetric::Dot.into(),
             bands,
             beyond: Band::default(),
         }

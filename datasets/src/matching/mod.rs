@@ -4,9 +4,11 @@
 
 mod duplicates;
 mod histogram;
+mod metric;
 pub mod page;
 mod rows;
 
 pub use duplicates::{Duplicates, Pair};
 pub use histogram::Histogram;
+pub use metric::RowMetric;
 pub use rows::{Block, RowsView, blocks};

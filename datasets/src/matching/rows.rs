@@ -3,17 +3,19 @@
 use std::hash::BuildHasher;
 use std::io;
 
-use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
+use tensor_kernels::{AlignedBuf, BitView, DenseRows, DenseView, SparseBatch};
 
-use crate::files::{Rows, check_memory};
+use crate::files::{BitLayout, BitRows, Rows, check_memory};
 
-/// Dense or sparse rows.
+/// Rows of any kind.
 #[derive(Debug, Clone, Copy)]
 pub enum RowsView<'a> {
     /// Dense rows.
     Dense(DenseView<'a>),
     /// Sparse rows.
     Sparse(&'a SparseBatch<'a>),
+    /// Rows of packed bits. They have no [`entries`](Self::entries).
+    Bits(BitView<'a>),
 }
 
 impl<'a> From<&'a Rows> for RowsView<'a> {
@@ -22,6 +24,7 @@ impl<'a> From<&'a Rows> for RowsView<'a> {
             Rows::Dense(rows) => Self::Dense(rows.view()),
             Rows::Mapped(rows) => Self::Dense(rows.view()),
             Rows::Sparse(rows) => Self::Sparse(rows),
+            Rows::Bits(rows) => Self::Bits(rows.view()),
         }
     }
 }
@@ -33,6 +36,7 @@ impl<'a> RowsView<'a> {
         match self {
             Self::Dense(rows) => rows.rows(),
             Self::Sparse(rows) => rows.rows(),
+            Self::Bits(rows) => rows.rows(),
         }
     }
 
@@ -42,20 +46,22 @@ impl<'a> RowsView<'a> {
         match self {
             Self::Dense(rows) => rows.dim(),
             Self::Sparse(rows) => rows.dim() as usize,
+            Self::Bits(rows) => 8 * rows.width(),
         }
     }
 
-    /// The columns and the values of a row. A dense row has no columns.
-    pub(crate) fn stored(self, row: usize) -> (&'a [u32], &'a [f32]) {
+    /// The columns, the values and the packed bits of a row, as far as its kind has them.
+    pub(crate) fn stored(self, row: usize) -> (&'a [u32], &'a [f32], &'a [u8]) {
         match self {
-            Self::Dense(rows) => (&[], rows.row(row)),
-            Self::Sparse(rows) => rows.row(row),
+            Self::Dense(rows) => (&[], rows.row(row), &[]),
+            Self::Sparse(rows) => (rows.row(row).0, rows.row(row).1, &[]),
+            Self::Bits(rows) => (&[], &[], rows.row(row)),
         }
     }
 
     /// The column and the value of each stored component of a row, ascending.
     pub fn entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> + use<'a> {
-        let (columns, values) = self.stored(row);
+        let (columns, values, _) = self.stored(row);
         values
             .iter()
             .enumerate()
@@ -68,7 +74,7 @@ impl<'a> RowsView<'a> {
             return Ok(None);
         }
         let stored = || rows.iter().map(|&row| self.stored(row as usize));
-        let count: usize = stored().map(|(_, values)| values.len()).sum();
+        let count: usize = stored().map(|(_, values, _)| values.len()).sum();
         let selected = match self {
             Self::Dense(all) => {
                 check_memory(4 * count as u64)?;
@@ -76,7 +82,7 @@ impl<'a> RowsView<'a> {
                 values
                     .chunks_exact_mut(all.dim())
                     .zip(stored())
-                    .for_each(|(to, (_, row))| to.copy_from_slice(row));
+                    .for_each(|(to, (_, row, _))| to.copy_from_slice(row));
                 DenseRows::new(values, rows.len(), all.dim()).map(Rows::Dense)
             }
             Self::Sparse(all) => {
@@ -84,12 +90,17 @@ impl<'a> RowsView<'a> {
                 let mut indptr = Vec::with_capacity(rows.len() + 1);
                 let (mut indices, mut values) = (Vec::with_capacity(count), Vec::with_capacity(count));
                 indptr.push(0);
-                for (columns, row) in stored() {
+                for (columns, row, _) in stored() {
                     indices.extend_from_slice(columns);
                     values.extend_from_slice(row);
                     indptr.push(indices.len());
                 }
                 SparseBatch::new(all.dim(), indptr, indices, values).map(Rows::Sparse)
+            }
+            Self::Bits(all) => {
+                let mut bits = BitRows::with_capacity(BitLayout::Packed, rows.len(), all.width())?;
+                stored().for_each(|(.., row)| bits.push(row));
+                Ok(Rows::Bits(bits))
             }
         };
         selected.map(Some).map_err(io::Error::other)
@@ -101,10 +112,10 @@ impl<'a> RowsView<'a> {
         check_memory(40 * rows.len() as u64)?;
         let (state, mut bits) = (foldhash::fast::RandomState::default(), Vec::new());
         let mut hash = |row: u32| {
-            let (columns, values) = self.stored(row as usize);
+            let (columns, values, packed) = self.stored(row as usize);
             bits.clear();
             bits.extend(values.iter().map(|value| value.to_bits()));
-            state.hash_one((columns, &bits))
+            state.hash_one((columns, &bits, packed))
         };
         let mut hashed: Vec<(u64, u32)> = rows.iter().map(|&row| (hash(row), row)).collect();
         hashed.sort_unstable();

@@ -4,6 +4,7 @@
 
 mod arrays;
 mod binary;
+mod bits;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod sparse;

@@ -10,9 +10,11 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_rows, decimal_text
+from ._inputs import Matrix, Rows, as_rows, decimal_text
 
 _NEVER = 1.0001  # a Jaccard index that no pair reaches
+_LEAST_DENSITY = 0.1
+_MOST_DENSE_ROWS = 46_000  # their classes take 1 GiB
 
 
 class Conflicts(NamedTuple):
@@ -50,7 +52,8 @@ def conflicts(
         structural: Pairs conflict if the Jaccard index of their columns is at least this. It is 0.5 by default for
             sparse rows, and off for dense rows, which share all columns.
 
-    Thresholds have at most four decimal places.
+    Thresholds have at most four decimal places. Up to 46,000 dense rows without keys take a faster kernel, if there
+    is memory for its one byte a pair.
 
     >>> import tensorchain as tc
     >>> found = tc.conflicts([[3, 4, 0], [4, 3, 0], [0, 0, 1]])
@@ -68,10 +71,23 @@ def conflicts(
         decimal_text("structural", structural),
     ]
     key_sets = None if keys is None else _numbered(keys, rows.rows)
-    names, (left, right, classes, rules) = _native.conflicts(
-        engine(threads, device), rows.to_sparse(), key_sets, thresholds
-    )
+    # Without keys and the Jaccard rule, only the rules on the cosine remain, which are those of the dense kernel.
+    if keys is not None or structural <= 1 or not _suits_dense_kernel(rows):
+        rows = rows.to_sparse()
+    names, left, right, classes, rules = _native.conflicts(engine(threads, device), rows, key_sets, thresholds)
     return Conflicts(left, right, np.array(names, object)[classes], rules)
+
+
+def _suits_dense_kernel(rows: Rows) -> bool:
+    """It multiplies zeros too, and unlike the sparse kernel it needs a byte for every pair."""
+    if isinstance(rows.values, tuple) or rows.rows > _MOST_DENSE_ROWS:
+        return False
+    try:
+        _native.check_bytes(rows.rows**2 + rows.values.nbytes, "the classes")
+    except MemoryError:
+        return False
+    sample = rows.values[:: rows.rows // 64 + 1]
+    return bool(np.count_nonzero(sample) >= _LEAST_DENSITY * sample.size)
 
 
 def _numbered(keys: Iterable[Iterable[Hashable]], rows: int) -> list[list[int]]:

@@ -21,13 +21,14 @@ Csr: TypeAlias = tuple[NDArray[np.uintp], NDArray[np.uint32], NDArray[np.float32
 
 MAX_SIZE = 2**32 - 1
 MAX_ID = 2**63 - 1
+METRICS = ("cosine", "dot", "l2", "jaccard")
+DISTANCES = ("l2", "hamming")
 _FLOAT32 = np.dtype(np.float32)
 _NARROW = (np.dtype(np.float16), np.dtype(np.int8))
-_METRICS = ("cosine", "dot", "l2", "jaccard")
 
 
 class Rows(NamedTuple):
-    """A matrix for the native module, which checks that its values are finite."""
+    """A matrix for the native module, which checks that its values are finite. It reads uint8 as packed bits."""
 
     name: str
     rows: int
@@ -72,7 +73,7 @@ def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
     return value
 
 
-def check_metric(metric: str, allowed: tuple[str, ...] = _METRICS) -> str:
+def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
     """The metric by its own name."""
     return "l2" if isinstance(metric, str) and metric == "euclidean" else choice("metric", metric, allowed)
 
@@ -82,7 +83,7 @@ def threshold_text(threshold: Any, metric: str) -> str:
     text = decimal_text("threshold", threshold)
     if metric in ("cosine", "jaccard") and threshold > 1:
         raise ValueError(f"threshold: got {text}, expected at most 1, the highest score of the metric {metric!r}")
-    if metric == "l2" and threshold < 0:
+    if metric in DISTANCES and threshold < 0:
         raise ValueError(f"threshold: got {text}, expected a distance of at least 0")
     return text
 
@@ -130,12 +131,15 @@ def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
     return converted
 
 
+def is_sparse(data: Matrix) -> bool:
+    sparse = None if type(data) is np.ndarray else sys.modules.get("scipy.sparse")
+    return sparse is not None and bool(sparse.issparse(data))
+
+
 def as_rows(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> Rows:
     """Dense or sparse rows, as given. `narrow` keeps float16 and int8, and `vector` takes a 1-D input as one row."""
-    if type(data) is not np.ndarray:
-        sparse = sys.modules.get("scipy.sparse")
-        if sparse is not None and sparse.issparse(data):
-            return _sparse_rows(name, data, vector)
+    if is_sparse(data):
+        return _sparse_rows(name, data, vector)
     array = as_array(name, data, narrow=narrow, vector=vector)
     return Rows(name, len(array), array.shape[1], array)
 
@@ -163,8 +167,8 @@ def comparable(
     return left, right
 
 
-def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> NDArray[Any]:
-    """An aligned, C-ordered float32 matrix. An input that is one already is not copied."""
+def as_numbers(name: str, data: Matrix, *, vector: bool = False) -> NDArray[Any]:
+    """A matrix of real numbers or Booleans, in their own type."""
     array = data if type(data) is np.ndarray else _to_numpy(name, data)
     if array.dtype.kind == "O":
         array = _from_objects(name, array)
@@ -173,6 +177,12 @@ def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = Fa
     if array.ndim == 1 and vector:
         array = array[None]
     _check_shape(name, array.shape)
+    return array
+
+
+def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> NDArray[Any]:
+    """An aligned, C-ordered float32 matrix. An input that is one already is not copied."""
+    array = as_numbers(name, data, vector=vector)
     if array.dtype == _FLOAT32 or (narrow and array.dtype in _NARROW):
         flags = array.flags
         return array if flags.c_contiguous and flags.aligned else array.copy(order="C")

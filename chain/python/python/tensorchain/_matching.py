@@ -11,10 +11,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from . import _native
+from ._bits import as_bits, check_any_metric
 from ._engine import engine
-from ._inputs import Matrix, Rows, as_rows, check_metric, column_names, in_order_of, integer, threshold_text
+from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text
 from ._search import without_self
-from ._texts import Column, as_keys, as_texts, holds_texts, tfidf
+from ._texts import Column, as_keys, as_texts, holds_texts, text_rows
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 
@@ -49,6 +50,7 @@ def match(
     threshold: float = 0.8,
     k: int | None = None,
     terms: str = "trigrams",
+    shingles: int | None = None,
     fold_accents: bool = False,
     block: Column = None,
     right_block: Column = None,
@@ -64,6 +66,9 @@ def match(
             within one list each pair once.
         terms: ``trigrams`` for names, ``words`` for longer texts, or ``sets`` for lists of tags or ids, which are
             compared by their Jaccard index.
+        shingles: Instead of `terms`, compares the sets of all runs of so many words by their Jaccard index, such as 5
+            for near-duplicate articles. A shorter text is one run. Runs are hashed to 32 bits, and count as equal if
+            their hashes are.
         fold_accents: Makes ``Müller`` equal to ``Muller``.
         block: A column or table with a key for each left text. Only texts with the same key are compared.
         right_block: The keys of the right texts.
@@ -77,14 +82,14 @@ def match(
     >>> found.left.tolist(), found.right.tolist(), found.right_text
     ([0], [2], ['ACME INC'])
     """
-    metric = "jaccard" if terms == "sets" else "cosine"
+    metric = _default_metric(terms, shingles)
     limit, pool = _sparse_threshold(threshold, metric), engine(threads, "cpu")
     if (right_block is not None) != (right is not None and block is not None):
         raise ValueError("right_block: is needed with both right and block, and only then")
     lists = {"left": as_texts("left", left, terms)}
     if right is not None:
         lists["right"] = as_texts("right", right, terms)
-    sides = tfidf(lists, terms, fold_accents)
+    sides = text_rows(pool, lists, terms, shingles, fold_accents)
     if block is not None:
         right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
         named = zip(("block", "right_block"), (block, right_block), sides, strict=False)
@@ -109,8 +114,10 @@ def dedupe(
     threshold: float,
     *,
     metric: str | None = None,
+    packed: bool = False,
     chains: bool = False,
     terms: str | None = None,
+    shingles: int | None = None,
     fold_accents: bool = False,
     block: Column = None,
     labels: Column = None,
@@ -122,10 +129,11 @@ def dedupe(
 
     Args:
         data: Texts as for `match`, or rows as for `search`.
-        threshold: The least score of duplicates, or their largest ``l2`` distance.
-        metric: By default ``cosine``, or ``jaccard`` for sets. Texts and sparse rows take only these two.
+        threshold: The least score of duplicates, or their largest distance.
+        metric: By default ``cosine``, or ``jaccard`` for sets and shingles. Texts and sparse rows take only these two.
+        packed: As for `search`.
         chains: Keeps one row of each chain of neighbours, however far apart its ends are.
-        terms: As for `match`, and so are `fold_accents` and `block`.
+        terms: As for `match`, and so are `shingles`, `fold_accents` and `block`.
         labels: What the report shows of each row. By default its text.
         report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
 
@@ -134,14 +142,18 @@ def dedupe(
     >>> found.keep.tolist(), found.removed.tolist(), found.kept.tolist()
     ([True, True, False], [2], [0])
     """
-    metric = check_metric(("jaccard" if terms == "sets" else "cosine") if metric is None else metric)
-    texts = None
-    if terms is not None or holds_texts(data):
+    metric = check_any_metric(_default_metric(terms, shingles) if metric is None else metric, packed)
+    texts, pool = None, engine(threads, device)
+    if terms is not None or shingles is not None or holds_texts(data):
+        if packed:
+            raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
         terms = "trigrams" if terms is None else terms
         texts = as_texts("data", data, terms)
-        [rows] = tfidf({"data": texts}, terms, fold_accents)
+        [rows] = text_rows(pool, {"data": texts}, terms, shingles, fold_accents)
     elif fold_accents:
         raise ValueError("fold_accents: got True, but data holds no texts")
+    elif packed or metric == "hamming":
+        rows, _ = as_bits("data", data, packed)
     else:
         rows = as_rows("data", data)
         rows = rows.to_sparse() if metric == "jaccard" else rows
@@ -152,14 +164,16 @@ def dedupe(
         if len(texts) != rows.rows:
             raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
     shown = None if report is None else texts or []
-    removed, kept, scores, page = _native.duplicates(
-        engine(threads, device), rows, (metric, limit, bool(chains)), keys, shown
-    )
+    removed, kept, scores, page = _native.duplicates(pool, rows, (metric, limit, bool(chains)), keys, shown)
     if report is not None:
         pathlib.Path(report).write_text(page, encoding="utf-8")
     keep = np.ones(rows.rows, bool)
     keep[removed] = False
     return Deduplicated(keep, removed, kept, scores)
+
+
+def _default_metric(terms: str | None, shingles: int | None) -> str:
+    return "jaccard" if terms == "sets" or shingles is not None else "cosine"
 
 
 def _sparse_threshold(threshold: Any, metric: str) -> str:

@@ -9,8 +9,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from . import _native
+from ._bits import check_any_metric, comparable_bits, searchable
 from ._engine import engine
-from ._inputs import Matrix, check_metric, comparable, scipy_sparse, threshold_text
+from ._inputs import Matrix, comparable, scipy_sparse, threshold_text
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -22,10 +23,11 @@ def pairs(
     *,
     threshold: float,
     metric: str = "cosine",
+    packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
 ) -> csr_array:
-    """Every pair of rows whose score is at least `threshold`, or whose ``l2`` distance is at most that. Needs SciPy.
+    """Every pair of rows whose score is at least `threshold`, or whose distance is at most that. Needs SciPy.
 
     The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
     of `search`. Two rows of zeros have a cosine of 0 and a Jaccard index of 1.
@@ -39,9 +41,11 @@ def pairs(
     >>> list(zip(found.row.tolist(), found.col.tolist(), found.data.tolist()))
     [(0, 2, 0.96), (1, 2, 0.8)]
     """
-    metric = check_metric(metric)
+    metric = check_any_metric(metric, packed)
     sparse, limit, pool = scipy_sparse("pairs"), threshold_text(threshold, metric), engine(threads, device)
-    left, right = comparable(("X", X), None if Y is None else ("Y", Y), metric)
+    sides = ("X", X), None if Y is None else ("Y", Y)
+    # Booleans go to the sparse join by Jaccard, because it need not compare all pairs.
+    left, right = comparable_bits(*sides, packed) if packed or metric == "hamming" else comparable(*sides, metric)
     shape = (left.rows, right.rows)
     if not left.is_sparse or (metric in ("cosine", "jaccard") and Decimal("0.0001") <= Decimal(limit) <= 1):
         offsets, ids, scores = _native.join(pool, left, None if Y is None else right, metric, limit)
@@ -58,21 +62,22 @@ def distances(
     Y: Matrix | None = None,
     metric: str = "l2",
     *,
+    packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
 ) -> NDArray[np.float64]:
     """The score that `search` gives each row of `X` with each row of `Y`, or of `X` again.
 
-    For ``l2`` that is the distance, which is exactly 0 for equal rows. For the other metrics it is the similarity.
+    For ``l2`` and ``hamming`` that is the distance, which is exactly 0 for equal rows. Otherwise it is the similarity.
 
     >>> import tensorchain as tc
     >>> tc.distances([[0, 0], [3, 4]]).tolist()
     [[0.0, 5.0], [5.0, 0.0]]
     """
-    metric = check_metric(metric)
-    left, right = comparable(("X", X), None if Y is None else ("Y", Y), metric)
+    metric = check_any_metric(metric, packed)
+    left, right = searchable(("X", X), None if Y is None else ("Y", Y), metric, packed)
     shape, pool = (left.rows, right.rows), engine(threads, device)
-    if not left.is_sparse:
+    if not left.is_sparse and metric not in ("jaccard", "hamming"):
         return _native.score_matrix(pool, left, right, metric).reshape(shape)
     _native.check_results(left.rows * right.rows)
     _, ids, scores = _native.search(pool, right, left, metric, None, None)

@@ -8,8 +8,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from . import _native
+from ._bits import check_any_metric, searchable
 from ._engine import engine
-from ._inputs import Matrix, check_metric, comparable, integer, scipy_sparse, threshold_text
+from ._inputs import DISTANCES, Matrix, integer, scipy_sparse, threshold_text
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -24,6 +25,7 @@ def search(
     k: int = 10,
     metric: str = "cosine",
     *,
+    packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
 ) -> Neighbors:
@@ -34,22 +36,30 @@ def search(
         queries: Rows with as many columns, or a single vector. The columns of two tables are matched by name.
             Without queries, each row of `corpus` gets its nearest other rows.
         k: Neighbours for each query.
-        metric: ``cosine``, ``dot``, ``l2`` or ``euclidean`` (the distance, not its square), or ``jaccard`` (of
-            the columns that are not zero).
+        metric: ``cosine``, ``dot``, ``l2`` or ``euclidean`` (the distance, not its square), ``jaccard`` (of
+            the columns that are not zero), or ``hamming`` (the number of columns that differ, for Booleans or 0 and 1).
+        packed: The rows are uint8 with eight bits each, as `numpy.packbits` gives them. The metric must then be
+            ``hamming`` or ``jaccard``, which chemists call Tanimoto.
         threads: All cores by default. Results never depend on it.
         device: ``cpu``, ``scalar`` (the reference code), ``gpu`` or ``gpu:N``. Results never depend on it.
 
     Returns:
         ``(ids, scores)``, both queries × k: nearest first, ties by the lower row. If the corpus has fewer than `k`
-        rows, the remaining ids are -1 and their scores are -inf (inf for ``l2``).
+        rows, the remaining ids are -1 and their scores are -inf (inf for a distance).
 
     >>> import tensorchain as tc
     >>> ids, scores = tc.search([[1, 0], [0, 1], [3, 4]], [[0, 2]], k=2)
     >>> ids.tolist(), scores.tolist()
     ([[1, 2]], [[1.0, 0.8]])
+    >>> import numpy as np
+    >>> ids, scores = tc.search(np.uint8([[0b1111], [0b0110]]), np.uint8([0b0010]), 2, "hamming", packed=True)
+    >>> ids.tolist(), scores.tolist()
+    ([[1, 0]], [[1.0, 3.0]])
     """
-    k, metric = integer("k", k, 1), check_metric(metric)
-    left, right = comparable(("corpus", corpus), None if queries is None else ("queries", queries), metric, vector=True)
+    k, metric = integer("k", k, 1), check_any_metric(metric, packed)
+    left, right = searchable(
+        ("corpus", corpus), None if queries is None else ("queries", queries), metric, packed, vector=True
+    )
     _native.check_results(right.rows * k)
     found = _native.search(engine(threads, device), left, right, metric, k + (queries is None), None)
     return padded(without_self(found, k) if queries is None else found, k, metric)
@@ -61,10 +71,11 @@ def range_search(
     threshold: float,
     metric: str = "cosine",
     *,
+    packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
 ) -> Lists:
-    """For each query, every row whose score is at least `threshold`, or whose ``l2`` distance is at most that.
+    """For each query, every row whose score is at least `threshold`, or whose distance is at most that.
 
     The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
     of `search`.
@@ -77,9 +88,9 @@ def range_search(
     >>> offsets.tolist(), ids.tolist(), scores.tolist()
     ([0, 2, 3], [1, 2, 0], [1.0, 0.8, 1.0])
     """
-    metric = check_metric(metric)
+    metric = check_any_metric(metric, packed)
     limit = threshold_text(threshold, metric)
-    left, right = comparable(("corpus", corpus), ("queries", queries), metric, vector=True)
+    left, right = searchable(("corpus", corpus), ("queries", queries), metric, packed, vector=True)
     return _native.search(engine(threads, device), left, right, metric, None, limit)
 
 
@@ -90,6 +101,7 @@ def top_n(
     *,
     threshold: float | None = None,
     metric: str = "cosine",
+    packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
 ) -> csr_array:
@@ -99,19 +111,18 @@ def top_n(
     those of `range_search`.
 
     Returns:
-        Rows of A × rows of B. Each row is stored nearest first. Similarities of 0 are not stored; ``l2`` distances
-        of 0 are.
+        Rows of A × rows of B. Each row is stored nearest first. Similarities of 0 are not stored; distances of 0 are.
 
     >>> import tensorchain as tc
     >>> tc.top_n([[0, 2], [5, 0]], [[1, 0], [0, 1], [3, 4]], 2).toarray().tolist()
     [[0.0, 1.0, 0.8], [1.0, 0.0, 0.6]]
     """
-    sparse, n, metric = scipy_sparse("top_n"), integer("n", n, 1), check_metric(metric)
+    sparse, n, metric = scipy_sparse("top_n"), integer("n", n, 1), check_any_metric(metric, packed)
     limit = None if threshold is None else threshold_text(threshold, metric)
-    left, right = comparable(("A", A), ("B", B), metric)
+    left, right = searchable(("A", A), ("B", B), metric, packed)
     offsets, ids, scores = _native.search(engine(threads, device), right, left, metric, n, limit)
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
-    if metric != "l2":
+    if metric not in DISTANCES:
         result.eliminate_zeros()
     return result
 
@@ -134,6 +145,6 @@ def padded(lists: Lists, k: int, metric: str) -> Neighbors:
         return ids.reshape(queries, k), scores.reshape(queries, k)
     found = len(ids) // queries
     all_ids = np.full((queries, k), -1, np.int64)
-    all_scores = np.full((queries, k), np.inf if metric == "l2" else -np.inf)
+    all_scores = np.full((queries, k), np.inf if metric in DISTANCES else -np.inf)
     all_ids[:, :found], all_scores[:, :found] = ids.reshape(queries, found), scores.reshape(queries, found)
     return all_ids, all_scores

@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 import numpy as np
 
 from . import _native
-from ._inputs import Rows, choice
+from ._inputs import Rows, choice, integer
 
 Column: TypeAlias = Any
 """A value for each row: a list, an array, or a pandas, Polars or Arrow column. A table gives several."""
@@ -43,8 +43,18 @@ def holds_texts(data: Any) -> bool:
     return any(isinstance(value, str) for value in values) or all(map(_is_missing, values))
 
 
-def tfidf(lists: dict[str, list[str]], terms: str, fold_accents: bool) -> list[Rows]:
-    """The rows of each named list of texts, with the same columns and weights."""
+def text_rows(
+    pool: _native.Engine, lists: dict[str, list[str]], terms: str, shingles: int | None, fold_accents: bool
+) -> list[Rows]:
+    """The rows of each named list of texts, with the same columns: sets of shingles, or weighted terms."""
+    if shingles is not None:
+        if terms == "sets":
+            raise ValueError("shingles: are made of the words of texts; leave out terms='sets'")
+        words = integer("shingles", shingles, 1)
+        return [
+            Rows(name, len(texts), *_native.shingles(pool, texts, words, bool(fold_accents)))
+            for name, texts in lists.items()
+        ]
     dim, matrices = _native.tfidf(list(lists.values()), terms, bool(fold_accents))
     return [Rows(name, len(texts), dim, csr) for (name, texts), csr in zip(lists.items(), matrices, strict=True)]
 

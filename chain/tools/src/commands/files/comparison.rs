@@ -7,10 +7,10 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tensor_datasets::matching::RowsView;
-use tensor_kernels::{BackendKind, Kernels, Metric, SparseBatch, SparseMetric, Threshold};
+use tensor_datasets::matching::{RowMetric, RowsView};
+use tensor_kernels::{BackendKind, BitMetric, Kernels, Metric, SparseBatch, SparseMetric, Threshold};
 
-use super::flags::InputArgs;
+use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
 use crate::config::{Config, Device};
 use crate::exit::{Exit, Failure};
@@ -35,12 +35,24 @@ pub(super) enum MetricArg {
     L2,
     /// Jaccard index of the non-zero positions; higher is nearer.
     Jaccard,
+    /// The number of bits that differ, in Boolean or --packed rows; lower is nearer.
+    Hamming,
 }
 
 impl MetricArg {
-    /// The value of `--metric`, whose default depends on what is read.
-    pub(super) fn or_default(metric: Option<Self>, input: &InputArgs) -> Self {
-        metric.unwrap_or(if input.reads_sets() { Self::Jaccard } else { Self::Cosine })
+    /// The value of `--metric`, if it suits what is read. That also sets the default.
+    pub(super) fn choose(metric: Option<Self>, input: &InputArgs, sets: &SetArgs) -> Result<Self, Failure> {
+        let reads_sets = input.reads_sets() || sets.shingles.is_some();
+        let refusal = match metric.unwrap_or(if reads_sets { Self::Jaccard } else { Self::Cosine }) {
+            metric if sets.packed && metric.bits().is_none() => {
+                "--packed needs --metric hamming or --metric jaccard"
+            }
+            Self::Hamming if input.reads_words() => {
+                "--metric hamming compares rows of bits, not --text or --sets"
+            }
+            metric => return Ok(metric),
+        };
+        Err(Failure::new(Exit::Usage, refusal))
     }
 
     pub(super) const fn dense(self) -> Option<Metric> {
@@ -48,16 +60,25 @@ impl MetricArg {
             Self::Cosine => Some(Metric::Cosine),
             Self::Dot => Some(Metric::Dot),
             Self::L2 => Some(Metric::L2),
-            Self::Jaccard => None,
+            Self::Jaccard | Self::Hamming => None,
         }
     }
 
-    pub(super) const fn sparse(self) -> SparseMetric {
+    pub(super) const fn sparse(self) -> Option<SparseMetric> {
         match self {
-            Self::Cosine => SparseMetric::Cosine,
-            Self::Dot => SparseMetric::Dot,
-            Self::L2 => SparseMetric::L2,
-            Self::Jaccard => SparseMetric::Jaccard,
+            Self::Cosine => Some(SparseMetric::Cosine),
+            Self::Dot => Some(SparseMetric::Dot),
+            Self::L2 => Some(SparseMetric::L2),
+            Self::Jaccard => Some(SparseMetric::Jaccard),
+            Self::Hamming => None,
+        }
+    }
+
+    pub(super) const fn bits(self) -> Option<BitMetric> {
+        match self {
+            Self::Jaccard => Some(BitMetric::Jaccard),
+            Self::Hamming => Some(BitMetric::Hamming),
+            Self::Cosine | Self::Dot | Self::L2 => None,
         }
     }
 
@@ -66,13 +87,19 @@ impl MetricArg {
         let (range, expected) = match self {
             Self::Cosine => (-1.0..=1.0, "a cosine lies between -1 and 1"),
             Self::Jaccard => (0.0..=1.0, "a Jaccard index lies between 0 and 1"),
-            Self::L2 => (0.0..=f64::INFINITY, "a distance cannot be negative"),
+            Self::L2 | Self::Hamming => (0.0..=f64::INFINITY, "a distance cannot be negative"),
             Self::Dot => return Ok(()),
         };
         match range.contains(&threshold.to_f64()) {
             true => Ok(()),
             false => Err(Failure::new(Exit::Usage, format!("--threshold {threshold}: {expected}"))),
         }
+    }
+}
+
+impl From<MetricArg> for RowMetric {
+    fn from(metric: MetricArg) -> Self {
+        metric.sparse().map_or(Self::Hamming, Self::Vectors)
     }
 }
 
@@ -149,7 +176,7 @@ impl<'a> Comparison<'a> {
         let files = || std::iter::once(corpus).chain(queries);
         let has_no_zero =
             |file: &Input| file.dense_rows().is_some_and(|rows| rows.iter().all(|row| !row.contains(&0.0)));
-        if metric == MetricArg::Cosine {
+        if metric == MetricArg::Cosine || (metric == MetricArg::Jaccard && corpus.has_shingles()) {
             files().for_each(|file| file.warn_of_zero_rows(config));
         } else if metric == MetricArg::Jaccard && files().all(has_no_zero) {
             corpus.warn(
@@ -171,12 +198,17 @@ impl<'a> Comparison<'a> {
         self.config.verbosity > 0 && self.blocks.is_none()
     }
 
+    pub(super) fn unsuitable_metric(&self) -> Failure {
+        self.corpus.failure(format_args!("these rows cannot be compared by {}", self.metric))
+    }
+
     /// Rows for a sparse kernel, if there is memory for its work. Dense rows are copied without their zeros.
     pub(super) fn sparse<'r>(&self, rows: RowsView<'r>) -> Result<Cow<'r, SparseBatch<'r>>, Failure> {
         let stored = |row| rows.entries(row).filter(|(_, value)| *value != 0.0);
         let non_zeros = match rows {
             RowsView::Sparse(rows) => rows.nnz(),
             RowsView::Dense(_) => (0..rows.rows()).flat_map(stored).count(),
+            RowsView::Bits(_) => return Err(self.unsuitable_metric()),
         };
         let bytes = rows.rows() as u64 * SPARSE_ROW_BYTES + non_zeros as u64 * SPARSE_VALUE_BYTES;
         self.corpus.check_memory(bytes, "an index of the rows")?;

@@ -1,6 +1,7 @@
 //! `dedupe`: the input without its near-duplicates, and the list of those.
 
 use std::fmt;
+use std::io::BufWriter;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -13,7 +14,7 @@ use tensor_kernels::Threshold;
 use super::blocks::BlockArgs;
 use super::comparison::{self, Comparison, MetricArg};
 use super::destination::Destination;
-use super::flags::InputArgs;
+use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
 use super::results::{Results, Side, integer};
@@ -34,10 +35,10 @@ const COLUMNS: [Column; 3] = [
 pub struct DedupeArgs {
     /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
-    /// Rows are duplicates with a score of at least T, or for l2 a distance of at most T.
+    /// Rows are duplicates with a score of at least T, or for l2 and hamming a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     threshold: Threshold,
-    /// How to compare rows [default: cosine, or jaccard with --sets].
+    /// How to compare rows [default: cosine, or jaccard with --sets or --shingles].
     #[arg(long)]
     metric: Option<MetricArg>,
     /// Keep one row of each chain of neighbours, however far apart its ends are.
@@ -57,6 +58,8 @@ pub struct DedupeArgs {
     block: BlockArgs,
     #[command(flatten)]
     input: InputArgs,
+    #[command(flatten)]
+    sets: SetArgs,
 }
 
 #[derive(Serialize)]
@@ -81,10 +84,10 @@ impl fmt::Display for Summary {
 }
 
 pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
-    let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
+    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
     metric.check(threshold)?;
     let kernels = device::open(config)?;
-    let loading = Loading::new(&args.input, &args.file, &args.block.block);
+    let loading = Loading::new(&args.input, &args.file, &args.block.block).with_sets(&args.sets, metric);
     let (paths, formats) =
         (loading.paths(), [FileFormat::MATRICES, &[FileFormat::Arrow, FileFormat::Lines]].concat());
     let out = Destination::out(config, &args.out, &formats, &paths)?;
@@ -93,7 +96,9 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     Destination::check_distinct(Some(&out), removed.as_ref())?;
     let report = args.report.as_deref().map(|path| Destination::report(path, &paths)).transpose()?;
     let (input, _) = loading.load(config)?;
-    out.check_format(&input.table.as_ref().map_or(FileFormat::MATRICES.to_vec(), |table| table.formats()))?;
+    // The other formats of arrays are written as float32, which --packed would refuse.
+    let of_arrays = if input.bit_rows().is_some() { &[FileFormat::Npy] } else { FileFormat::MATRICES };
+    out.check_format(&input.table.as_ref().map_or(of_arrays.to_vec(), |table| table.formats()))?;
 
     let blocks = args.block.of(config, &input, None)?;
     let mut comparison =
@@ -122,11 +127,7 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     };
     std::iter::once(out).chain(report).try_for_each(|file| results.commit_last(file))?;
     for (row, kept) in found.removed() {
-        results.push(&[
-            integer(row),
-            integer(kept),
-            Cell::Float(found.score(row, input.view(), metric.sparse())),
-        ])?;
+        results.push(&[integer(row), integer(kept), Cell::Float(found.score(row, input.view(), metric))])?;
     }
     results.finish(
         config,
@@ -161,6 +162,15 @@ fn write_kept(
             "with --skip-missing or --standardize, an array can only be copied from one .npy to another";
         return Err(input.failure(reason));
     }
+    if let Some(rows) = input.bit_rows() {
+        if input.ids().is_some() {
+            input.warn(
+                config,
+                "the output format has no place for ids; --removed lists those that were dropped",
+            );
+        }
+        return out.write(|file| rows.write_npy(BufWriter::new(file), &stays));
+    }
     if input.describe().element_type != "float32" {
         input.warn(config, "the rows are written as float32");
     }
@@ -176,7 +186,5 @@ pub(super) fn write_report(
     threshold: Threshold,
 ) -> Result<(), Failure> {
     let title = format!("Duplicates in {}", input.path.display());
-    report.write_text(
-        &found.report(&title, input.view(), (metric.sparse(), threshold), &|row| input.label(row)),
-    )
+    report.write_text(&found.report(&title, input.view(), (metric, threshold), &|row| input.label(row)))
 }

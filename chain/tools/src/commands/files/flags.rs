@@ -1,5 +1,7 @@
 //! The flags that say what to read from a data file. `loading` acts on them.
 
+use std::num::NonZeroUsize;
+
 use clap::{Args, ValueEnum};
 use tensor_datasets::Terms;
 use tensor_datasets::files::{Dialect, ReadOptions};
@@ -130,6 +132,19 @@ impl InputArgs {
     pub(super) const fn reads_sets(&self) -> bool {
         self.sets.is_some()
     }
+}
+
+/// The kinds of sets that only `search`, `pairs` and `dedupe` read.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Input options")]
+pub(super) struct SetArgs {
+    /// With --text, compare the sets of all runs of N words instead, such as 5 for near-duplicate articles.
+    #[arg(long, value_name = "N", value_parser = crate::format::positive, requires = "text")]
+    #[arg(conflicts_with_all = ["terms", "sets", "packed", "column", "columns", "skip_missing", "standardize"])]
+    pub(super) shingles: Option<NonZeroUsize>,
+    /// Read each uint8 as eight bits, as numpy.packbits gives them. Needs --metric hamming or jaccard.
+    #[arg(long, conflicts_with_all = ["words", "terms", "fold_accents", "standardize"])]
+    pub(super) packed: bool,
 }
 
 /// What differs in the second file of `search` and `pairs`.

@@ -5,9 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use tensor_datasets::Terms;
 use tensor_datasets::files::{
-    LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
+    BitRows, LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
 };
 use tensor_datasets::matching::RowsView;
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
@@ -24,6 +23,8 @@ const MAX_EXPANDED_VALUES: usize = 1 << 29;
 const LABEL_CHARS: usize = 300;
 /// Components of a row in a report.
 const LABEL_VALUES: usize = 6;
+/// The element type of texts that were read with `--shingles`.
+pub(super) const SHINGLES: &str = "hashed shingles";
 
 /// A loaded file.
 pub struct Input {
@@ -112,20 +113,15 @@ impl Input {
         Self { path, rows, ids, texts: None, columns, gaps, scaling, table, description }.announce(config)
     }
 
-    /// Texts with their `rows`, which count `terms`.
+    /// Texts with their `rows`, and what those hold.
     pub(super) fn from_texts(
         config: &Config,
         path: &Path,
         found: Texts,
         rows: SparseBatch<'static>,
-        terms: Terms,
+        element_type: &str,
     ) -> Self {
         let Texts { texts, ids, format, column, id_column, warnings, table, .. } = found;
-        let element_type = match terms {
-            Terms::Items => "sets",
-            Terms::Words => "TF-IDF of words",
-            _ => "TF-IDF of trigrams",
-        };
         let (rows, element_type) = (Rows::Sparse(rows), element_type.to_owned());
         let source = column.map(|column| format!("column `{column}`"));
         let description =
@@ -251,6 +247,18 @@ impl Input {
             Rows::Sparse(rows) => Some(rows),
             _ => None,
         }
+    }
+
+    /// The rows, if they were read as bits.
+    pub(super) const fn bit_rows(&self) -> Option<&BitRows> {
+        match &self.rows {
+            Rows::Bits(rows) => Some(rows),
+            _ => None,
+        }
+    }
+
+    pub(super) fn has_shingles(&self) -> bool {
+        self.description.element_type == SHINGLES
     }
 
     /// Calls `work` with the rows in dense form. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].

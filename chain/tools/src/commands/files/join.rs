@@ -1,10 +1,12 @@
-//! The join behind `pairs` and `dedupe`: picks the dense or the sparse join kernel, or a search where neither applies.
+//! The join behind `pairs` and `dedupe`: picks the kernel for dense rows, sparse rows or bits, or a search where none applies.
 
 use std::ops::ControlFlow;
 
 use tensor_datasets::files::fits_in_memory;
 use tensor_datasets::matching::{Block, Duplicates, RowsView};
-use tensor_kernels::{Control, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinOptions, Threshold};
+use tensor_kernels::{
+    BitPairs, Control, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinOptions, Threshold,
+};
 
 use super::comparison::{Comparison, MetricArg};
 use super::input::Input;
@@ -44,6 +46,17 @@ impl Comparison<'_> {
             _ => None,
         };
         let info = match (dense, similarity(self.metric, threshold)) {
+            (_, similarity)
+                if let (RowsView::Bits(rows), RowsView::Bits(others)) = (left, right.unwrap_or(left)) =>
+            {
+                let metric = self.metric.bits().ok_or_else(|| self.unsuitable_metric())?;
+                let pairs =
+                    if right.is_some() { BitPairs::between(rows, others)? } else { BitPairs::of(rows) };
+                // As in the sparse join, so that packing changes no result.
+                let pairs = pairs.skip_empty_rows(similarity.is_some());
+                let (kernels, _progress) = start();
+                kernels.bit_join_into(pairs, metric, threshold, &mut sink)?.info
+            }
             (Some((rows, others, metric)), _) if dense_join_fits(left, right) => {
                 let pairs =
                     if right.is_some() { DensePairs::between(rows, others)? } else { DensePairs::of(rows) };
@@ -108,7 +121,7 @@ fn similarity(metric: MetricArg, threshold: Threshold) -> Option<Similarity> {
         _ if threshold.to_f64() <= LEAST_SPARSE_THRESHOLD => None,
         MetricArg::Cosine => Some(Similarity::Cosine),
         MetricArg::Jaccard => Some(Similarity::Jaccard),
-        MetricArg::Dot | MetricArg::L2 => None,
+        MetricArg::Dot | MetricArg::L2 | MetricArg::Hamming => None,
     }
 }
 

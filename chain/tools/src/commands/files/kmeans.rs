@@ -220,6 +220,7 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let rows: KMeansRows<'_> = match input.view() {
         RowsView::Dense(rows) => rows.into(),
         RowsView::Sparse(rows) => rows.into(),
+        RowsView::Bits(_) => return Err(input.failure("k-means takes no rows of bits")),
     };
     let trained = train(config, &kernels, args, metric, &input, rows)?;
     let distances = distances(&kernels, rows, &input, &trained)?;

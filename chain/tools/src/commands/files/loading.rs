@@ -1,14 +1,17 @@
-//! Loads the one or two files of a comparison, as vectors or as texts, so that their rows have the same columns.
+//! Loads the one or two files of a comparison, as vectors, bits or texts, so that their rows have the same columns.
 
+use std::io;
+use std::num::NonZeroUsize;
 use std::path::Path;
 
 use tensor_datasets::files::{
-    Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, load_texts,
+    BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, load_texts,
 };
-use tensor_datasets::{Terms, TextRows};
+use tensor_datasets::{ShingleOptions, Terms, TextRows, shingles};
 
-use super::flags::{InputArgs, SecondArgs};
-use super::input::{Input, read};
+use super::comparison::MetricArg;
+use super::flags::{InputArgs, SecondArgs, SetArgs};
+use super::input::{Input, SHINGLES, read};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -27,11 +30,25 @@ pub(super) struct Loading<'a> {
     pub(super) block: &'a [String],
     /// The default of `--terms`.
     pub(super) terms: Terms,
+    pub(super) shingles: Option<NonZeroUsize>,
+    pub(super) bits: Option<BitLayout>,
 }
 
 impl<'a> Loading<'a> {
     pub(super) const fn new(args: &'a InputArgs, first: &'a Path, block: &'a [String]) -> Self {
-        Self { args, first, second: None, block, terms: Terms::Trigrams }
+        Self { args, first, second: None, block, terms: Terms::Trigrams, shingles: None, bits: None }
+    }
+
+    /// Unpacked rows are read as bits only for Hamming distances. By Jaccard any values count, also beside a sparse file.
+    pub(super) fn with_sets(self, sets: &SetArgs, metric: MetricArg) -> Self {
+        let unpacked = (metric == MetricArg::Hamming).then_some(BitLayout::Unpacked);
+        Self { shingles: sets.shingles, bits: sets.packed.then_some(BitLayout::Packed).or(unpacked), ..self }
+    }
+
+    fn options(&self) -> ReadOptions {
+        let mut options = self.args.vectors.options();
+        options.bits = self.bits;
+        options
     }
 
     /// The files that no output may replace.
@@ -46,14 +63,19 @@ impl<'a> Loading<'a> {
         if let Some((column, terms)) = self.args.texts(self.terms) {
             return self.load_texts(config, column, terms);
         }
-        let mut options = self.args.vectors.options();
+        let mut options = self.options();
+        // A numeric column of `--block` need not hold bits, and is known as such only after the first reading.
+        let deferred = options.bits.take_if(|_| !self.block.is_empty());
         let mut loaded = read(config, self.first, &options)?;
         let is_block = |name: &String| self.block.contains(name);
-        if options.columns.is_empty()
+        let includes_block = options.columns.is_empty()
             && loaded.columns.iter().any(is_block)
-            && !loaded.columns.iter().all(is_block)
-        {
+            && !loaded.columns.iter().all(is_block);
+        if includes_block {
             options.columns = loaded.columns.iter().filter(|name| !is_block(name)).cloned().collect();
+        }
+        if includes_block || deferred.is_some() {
+            options.bits = self.bits;
             drop(loaded);
             loaded = read(config, self.first, &options)?;
         }
@@ -72,7 +94,7 @@ impl<'a> Loading<'a> {
         path: &Path,
         own: &SecondArgs,
     ) -> Result<Input, Failure> {
-        let mut options = self.args.vectors.options();
+        let mut options = self.options();
         let array_kind = |path| Some(extension(path)).filter(|kind| ARRAY_FILES.contains(&kind.as_str()));
         if array_kind(path) != array_kind(self.first) {
             (options.column, options.columns, options.id_column) = (None, Vec::new(), None);
@@ -108,6 +130,13 @@ impl<'a> Loading<'a> {
             )?,
         };
         let second = Input::from_vectors(config, path, loaded);
+        if self.bits == Some(BitLayout::Packed) && first.dim() != second.dim() {
+            let [own, other] = [&second, first].map(|input| counted(input.dim() as u64, "byte"));
+            let first = first.path.display();
+            return Err(second.failure(format_args!(
+                "the packed rows have a width of {own}, but those of {first} have {other}"
+            )));
+        }
         check_dim((&first.path, first.dim()), &second)?;
         Ok(second)
     }
@@ -139,10 +168,23 @@ impl<'a> Loading<'a> {
             files.push((path, self.second_texts(path, own, options)?));
         }
         let lists: Vec<&[String]> = files.iter().map(|(_, found)| found.texts.as_slice()).collect();
-        let TextRows { rows, terms: names, .. } = TextRows::new(&lists, terms, self.args.fold_accents)
-            .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.first.display())))?;
+        let failed = |error| Failure::new(Exit::Failed, format!("{}: {error}", self.first.display()));
+        let (rows, names, element_type) = if let Some(words) = self.shingles {
+            let mut options = ShingleOptions::new(words);
+            (options.fold_accents, options.threads) = (self.args.fold_accents, config.threads);
+            let rows: io::Result<Vec<_>> = lists.iter().map(|texts| shingles(texts, &options)).collect();
+            (rows.map_err(failed)?, Vec::new(), SHINGLES)
+        } else {
+            let found = TextRows::new(&lists, terms, self.args.fold_accents).map_err(failed)?;
+            let element_type = match terms {
+                Terms::Items => "sets",
+                Terms::Words => "TF-IDF of words",
+                _ => "TF-IDF of trigrams",
+            };
+            (found.rows, found.terms, element_type)
+        };
         drop(progress);
-        let input = |((path, found), rows)| Input::from_texts(config, path, found, rows, terms);
+        let input = |((path, found), rows)| Input::from_texts(config, path, found, rows, element_type);
         let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
         inputs[0].columns = names.into_iter().map(String::from).collect();
         Ok((inputs.remove(0), inputs.pop()))

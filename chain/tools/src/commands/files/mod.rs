@@ -43,6 +43,7 @@ pub enum FileCommand {
   tensorchain search embeddings.npy -k 5 --out neighbours.csv
   tensorchain search docs.parquet questions.npy --column embedding --id-column url
   tensorchain search companies.csv customers.csv --text name -k 3
+  tensorchain search fingerprints.npy queries.npy --packed --metric jaccard
   tensorchain search docs.index questions.npy --recall 0.95")]
     Search(search::SearchArgs),
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
@@ -60,6 +61,7 @@ pub enum FileCommand {
     /// and all their columns. The dropped rows are listed with the columns row, kept and score.
     #[command(after_help = "Examples:
   tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
+  tensorchain dedupe articles.jsonl --text body --shingles 5 --threshold 0.8 --out unique.jsonl
   tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
       --out clean.csv --report report.html")]
     Dedupe(dedupe::DedupeArgs),

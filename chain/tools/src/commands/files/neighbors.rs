@@ -1,4 +1,4 @@
-//! The search behind `search` and `pairs`: picks the dense or the sparse kernel and runs all queries through it.
+//! The search behind `search` and `pairs`: picks the kernel for dense rows, sparse rows or bits, and runs all queries through it.
 
 use std::ops::Range;
 
@@ -67,11 +67,19 @@ impl Comparison<'_> {
                 })?;
                 total.to_string()
             }
+            (RowsView::Bits(rows), RowsView::Bits(queries), _) => {
+                let metric = self.metric.bits().ok_or_else(|| self.unsuitable_metric())?;
+                run_batches(&mut |batch, k| {
+                    Ok(kernels.search_bits(rows, queries.slice(batch), metric, k, threshold)?)
+                })?;
+                format!("scan of packed rows of {}", counted(rows.width() as u64, "byte"))
+            }
             _ => {
+                let metric = self.metric.sparse().ok_or_else(|| self.unsuitable_metric())?;
                 let (rows, queries) =
                     (self.sparse(corpus)?, queries.map(|rows| self.sparse(rows)).transpose()?);
                 let queries = queries.as_deref().unwrap_or(&rows);
-                let (prepared, metric) = (kernels.sparse_corpus(&rows)?.value, self.metric.sparse());
+                let prepared = kernels.sparse_corpus(&rows)?.value;
                 run_batches(&mut |batch, k| {
                     Ok(kernels.search_sparse(&prepared, queries, batch, metric, k, threshold)?)
                 })?;

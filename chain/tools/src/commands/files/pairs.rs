@@ -13,7 +13,7 @@ use tensor_kernels::Threshold;
 use super::blocks::{BlockArgs, Subset};
 use super::comparison::{Comparison, MetricArg, Summary};
 use super::destination::Destination;
-use super::flags::{InputArgs, SecondArgs};
+use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
 use super::results::{Results, Side, integer};
@@ -38,10 +38,10 @@ pub struct PairsArgs {
     /// A second file: pairs then have `left` in FILE and `right` in OTHER.
     #[arg(id = "second", value_name = "OTHER")]
     other: Option<PathBuf>,
-    /// Return the pairs with a score of at least T, or for l2 a distance of at most T.
+    /// Return the pairs with a score of at least T, or for l2 and hamming a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     threshold: Threshold,
-    /// How to compare rows [default: cosine, or jaccard with --sets].
+    /// How to compare rows [default: cosine, or jaccard with --sets or --shingles].
     #[arg(long)]
     metric: Option<MetricArg>,
     /// Return the connected components instead, as the columns row and group. A group is named by its lowest row. Rows
@@ -62,15 +62,20 @@ pub struct PairsArgs {
     #[command(flatten)]
     input: InputArgs,
     #[command(flatten)]
+    sets: SetArgs,
+    #[command(flatten)]
     differences: SecondArgs,
 }
 
 pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
-    let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
+    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
     metric.check(threshold)?;
     let kernels = device::open(config)?;
     let second = args.other.as_deref().map(|path| (path, &args.differences));
-    let loading = Loading { second, ..Loading::new(&args.input, &args.file, &args.block.block) };
+    let loading = Loading {
+        second,
+        ..Loading::new(&args.input, &args.file, &args.block.block).with_sets(&args.sets, metric)
+    };
     let paths = loading.paths();
     let out = args
         .out
@@ -102,7 +107,7 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
         Side { column: 1, names: ["right_id", "right_text"], input: files.0 },
     ];
     let mut results = Results::new(config, out, &PAIR_COLUMNS, &sides, &args.keep)?;
-    let mut histogram = report.as_ref().map(|_| Histogram::new(metric.sparse(), threshold.to_f64()));
+    let mut histogram = report.as_ref().map(|_| Histogram::new(metric, threshold.to_f64()));
     let (mut comparison, mut pairs) = (start(blocks.len()), 0);
     for block in blocks
         .iter()

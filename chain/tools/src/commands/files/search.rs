@@ -10,7 +10,7 @@ use tensor_kernels::Threshold;
 use super::blocks::{BlockArgs, Subset};
 use super::comparison::{Comparison, MetricArg};
 use super::destination::Destination;
-use super::flags::{InputArgs, SecondArgs};
+use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::loading::Loading;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
@@ -39,13 +39,13 @@ pub struct SearchArgs {
     /// Neighbours per query [default: 10, or no limit with --threshold].
     #[arg(short, value_parser = crate::format::positive)]
     pub(super) k: Option<NonZeroUsize>,
-    /// Return only rows with a score of at least T, or for l2 a distance of at most T.
+    /// Return only rows with a score of at least T, or for l2 and hamming a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     pub(super) threshold: Option<Threshold>,
     /// In an index, search only as many lists as find this share of the true neighbours on average, such as 0.95.
     #[arg(long, value_name = "SHARE", conflicts_with = "threshold", allow_hyphen_values = true)]
     pub(super) recall: Option<f64>,
-    /// How to compare rows [default: cosine, jaccard with --sets, or that of the index].
+    /// How to compare rows [default: cosine, jaccard with --sets or --shingles, or that of the index].
     #[arg(long)]
     pub(super) metric: Option<MetricArg>,
     /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
@@ -59,6 +59,8 @@ pub struct SearchArgs {
     #[command(flatten)]
     pub(super) input: InputArgs,
     #[command(flatten)]
+    pub(super) sets: SetArgs,
+    #[command(flatten)]
     pub(super) differences: SecondArgs,
 }
 
@@ -69,11 +71,14 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
             format!("--recall needs an index; `{} index build` makes one", config.program),
         ));
     }
-    let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
+    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
     threshold.map_or(Ok(()), |threshold| metric.check(threshold))?;
     let kernels = device::open(config)?;
     let second = args.queries.as_deref().map(|path| (path, &args.differences));
-    let loading = Loading { second, ..Loading::new(&args.input, &args.corpus, &args.block.block) };
+    let loading = Loading {
+        second,
+        ..Loading::new(&args.input, &args.corpus, &args.block.block).with_sets(&args.sets, metric)
+    };
     let open = |out| Destination::out(config, out, FileFormat::TABLES, &loading.paths());
     let out = args.out.as_deref().map(open).transpose()?;
     let (corpus, queries) = loading.load(config)?;
@@ -93,6 +98,8 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let k_with_self = k.map(|k| k + usize::from(excludes_self));
     // Texts that share no term are no match, even if fewer than k others are.
     let drops_zeros = corpus.texts().is_some() && threshold.is_none() && metric != MetricArg::L2;
+    // Two empty sets have a Jaccard index of 1.
+    let drops_empty = corpus.has_shingles() && metric == MetricArg::Jaccard;
     let mut comparison =
         Comparison::new(config, &kernels, (metric, threshold), (&corpus, queries), blocks.len());
     for block in blocks {
@@ -117,6 +124,9 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
             k_with_self,
             &mut |query, neighbors| {
                 let query = asked.row(query);
+                if drops_empty && sides[0].input.view().entries(query).next().is_none() {
+                    return Ok(());
+                }
                 let found =
                     neighbors.iter().map(|neighbor| (searched.row(neighbor.row as usize), neighbor.score));
                 let found = found

@@ -72,12 +72,17 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
             "an index holds only vectors and ids, so --text, --sets, --standardize, --block and --keep need the data file",
         );
     }
+    if args.sets.packed {
+        return usage("an index holds no bits, so --packed needs the data file");
+    }
     let index = super::open(config, &args.corpus)?;
     let (origin, training) = (Origin::decode(index.attachment()), index.training());
     let trained = training.map(|training| training.metric());
     let named =
         args.metric.unwrap_or(if trained == Some(Metric::L2) { MetricArg::L2 } else { MetricArg::Cosine });
-    let Some(metric) = named.dense() else { return usage("an index cannot be searched by jaccard") };
+    let Some(metric) = named.dense() else {
+        return usage(&format!("an index cannot be searched by {named}"));
+    };
     if let Some(trained) = trained.filter(|&trained| trained != metric) {
         return usage(&IndexError::OtherMetric { got: metric, trained }.to_string());
     }

@@ -1,0 +1,39 @@
+//! The metrics of all kinds of rows, for the scores and reports of duplicates.
+
+use std::fmt;
+use std::str::FromStr;
+
+use tensor_kernels::SparseMetric;
+
+/// How two rows are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RowMetric {
+    /// A metric of vectors. Bits count as the values 0 and 1.
+    Vectors(SparseMetric),
+    /// The number of bits that differ.
+    Hamming,
+}
+
+impl From<SparseMetric> for RowMetric {
+    fn from(metric: SparseMetric) -> Self {
+        Self::Vectors(metric)
+    }
+}
+
+impl fmt::Display for RowMetric {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Vectors(metric) => metric.fmt(f),
+            Self::Hamming => f.pad("hamming"),
+        }
+    }
+}
+
+impl FromStr for RowMetric {
+    type Err = <SparseMetric as FromStr>::Err;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "hamming" { Ok(Self::Hamming) } else { text.parse().map(Self::Vectors) }
+    }
+}
