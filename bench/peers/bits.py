@@ -1,4 +1,4 @@
-"""Jaccard search and joins on bit vectors. Packing the rows and sorting them by size is not part of the time."""
+"""Search and joins on bit vectors. Packing the rows and sorting them by size is not part of the time."""
 
 from collections.abc import Callable
 from typing import Any
@@ -156,3 +156,15 @@ def rdkit_pairs(inputs: Inputs, threads: int) -> Prepared:
         return np.column_stack((found + first, np.full_like(found, row)))
 
     return Prepared(lambda: [with_smaller_rows(row) for row in range(len(rows))], problem.pairs)
+
+
+@peer("bits/hamming", "faiss:IndexBinaryFlat", "faiss-cpu")
+def faiss_hamming(inputs: Inputs, threads: int) -> Prepared:
+    import faiss
+
+    faiss.omp_set_num_threads(threads)
+    rows, queries, batch = inputs.array("rows"), inputs.array("queries"), int(inputs.array("batch")[0])
+    index, top = faiss.IndexBinaryFlat(8 * rows.shape[1]), min(TOP, len(rows))
+    index.add(rows)
+    calls = [queries[start : start + batch] for start in range(0, len(queries), batch)]
+    return Prepared(lambda: [index.search(asked, top)[1] for asked in calls], np.concatenate, faiss_isa())

@@ -1,5 +1,6 @@
 """Search and near duplicates in sparse rows with many columns. An answer has a line (query, row) for each result."""
 
+from itertools import combinations
 from typing import Any
 
 import numpy as np
@@ -73,6 +74,19 @@ def minhash_flags(inputs: Inputs, threads: int) -> Prepared:
 
     def run() -> Any:
         signatures = RMinHash.digest_matrix_from_flat_token_hashes(hashes, offsets, permutations, 1)
-        return RMinHashLSH(threshold, permutations, bands).query_duplicate_flags_matrix_one_shot(signatures)
+        return signatures, RMinHashLSH(threshold, permutations, bands).query_duplicate_flags_matrix_one_shot(signatures)
 
-    return Prepared(run, lambda flags: np.repeat(np.flatnonzero(flags), 2))
+    def flagged_pairs(result: Any) -> np.ndarray:
+        """The pairs behind the flags: flagged rows whose signatures agree in a band. Listing them is not timed."""
+        signatures, flags = result
+        banded = np.reshape(signatures.to_rows(), (len(flags), bands, -1))
+        buckets: dict[tuple[int, bytes], list[int]] = {}
+        for row in np.flatnonzero(flags).tolist():
+            for band, values in enumerate(banded[row]):
+                buckets.setdefault((band, values.tobytes()), []).append(row)
+        pairs = np.array(sorted({pair for rows in buckets.values() for pair in combinations(rows, 2)}))
+        if len(np.unique(pairs)) != np.count_nonzero(flags):
+            raise ValueError("rensa has flagged a row that shares no band with another")
+        return pairs
+
+    return Prepared(run, flagged_pairs)

@@ -60,6 +60,8 @@ pub(crate) const RATIO: &str = "ratio";
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.
 pub const BASELINE: &str = "baseline";
+/// The keys in `params` of a join that may be approximate.
+pub(crate) const PAIR_COUNTS: [&str; 3] = ["true_pairs", "missed_pairs", "invented_pairs"];
 /// The search workloads that differ in their data. The Python peers register under this name too.
 pub const KNN: &str = "knn";
 

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::record::environment::Environment;
+use crate::record::names::PAIR_COUNTS;
 use crate::record::names::alias;
 use crate::record::ratios::{ratio, share_of_roof};
 use crate::record::sweep::{Finding, PREFIX, TOLERANCE};
@@ -26,9 +27,16 @@ pub(crate) fn threads(count: usize) -> String {
     format!("{count} thread{}", if count == 1 { "" } else { "s" })
 }
 
-/// The name of a peer, with its recall if it missed neighbours.
+/// How many pairs a join got wrong, if it may be approximate.
+pub(crate) fn pair_errors(case: &Case) -> Option<String> {
+    let [all, missed, invented] = PAIR_COUNTS.map(|name| case.params.get(name));
+    Some(format!("misses {} of {} pairs, invents {}", missed?, all?, invented?))
+}
+
+/// The name of a peer, with its wrong pairs, or with its recall if it missed neighbours.
 pub(crate) fn with_recall(peer: &Case) -> String {
     match peer.recall {
+        _ if let Some(errors) = pair_errors(peer) => format!("{} ({errors})", peer.implementation),
         Some(recall) if recall < 1.0 => format!("{} (recall {recall:.4})", peer.implementation),
         _ => peer.implementation.clone(),
     }

@@ -90,7 +90,7 @@ impl Workload for KMeansWork {
         if !inertia.is_finite() || inertia > MOST_INERTIA * self.reference {
             return Verdict::WRONG;
         }
-        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }
+        Verdict { exact: false, inertia: Some(inertia), ..Verdict::of(0.0) }
     }
 }
 

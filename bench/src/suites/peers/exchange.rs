@@ -22,7 +22,7 @@ macro_rules! elements {
         }
     )*};
 }
-elements!(f32 = "<f4", f64 = "<f8", i8 = "|i1", u32 = "<u4", i64 = "<i8");
+elements!(f32 = "<f4", f64 = "<f8", i8 = "|i1", u8 = "|u1", u32 = "<u4", i64 = "<i8");
 
 /// Writes `values` to `folder/name.npy` as rows of `dim`, or as one flat array where `dim` is `None`.
 pub fn write<T: Element>(folder: &Path, name: &str, values: &[T], dim: Option<usize>) -> io::Result<()> {

@@ -88,6 +88,6 @@ impl Workload for LloydWork {
         if inertia > at_first {
             return Verdict::WRONG;
         }
-        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }
+        Verdict { exact: false, inertia: Some(inertia), ..Verdict::of(0.0) }
     }
 }

@@ -9,7 +9,7 @@ use super::workload::{Verdict, Workload};
 use crate::error::{BenchError, PeerError};
 use crate::harness::runner::wrong;
 use crate::record::Case;
-use crate::record::names::KERNELS;
+use crate::record::names::{KERNELS, PAIR_COUNTS};
 use crate::record::ratios::time;
 use crate::record::timing::Budget;
 use crate::record::work::Work;
@@ -194,6 +194,9 @@ impl<'a> Race<'a> {
         (case.exact, case.max_error, case.recall) = (verdict.exact, verdict.max_error, verdict.recall);
         if let Some(inertia) = verdict.inertia {
             case.params.insert("inertia".to_owned(), inertia);
+        }
+        for (name, count) in PAIR_COUNTS.into_iter().zip(verdict.pairs.into_iter().flatten()) {
+            case.params.insert(name.to_owned(), count as f64);
         }
         case
     }

@@ -54,8 +54,9 @@ pub fn row(outcome: &Outcome) -> String {
 fn accuracy(case: &Case) -> String {
     match (case.params.get("inertia"), case.recall) {
         (Some(inertia), _) => format!("inertia {inertia:.6e}"),
-        _ if case.exact => "exact".to_owned(),
         _ if case.max_error == f64::MAX => "WRONG".to_owned(),
+        _ if let Some(errors) = text::pair_errors(case) => errors,
+        _ if case.exact => "exact".to_owned(),
         (_, Some(recall)) => format!("error {:.1e}, recall {recall:.4}", case.max_error),
         _ => format!("error {:.1e}", case.max_error),
     }

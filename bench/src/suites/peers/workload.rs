@@ -21,6 +21,8 @@ pub struct Verdict {
     pub inertia: Option<f64>,
     /// Share of the true neighbours that a search found.
     pub recall: Option<f64>,
+    /// Of a join that may be approximate: the true pairs, those that it missed, and those that it invented.
+    pub pairs: Option<[usize; 3]>,
 }
 
 /// The one library that a workload is compared with, and the ratio to reach at one thread.
@@ -36,7 +38,8 @@ pub struct Baseline {
 
 impl Verdict {
     /// The verdict on an answer that is not even of the right shape.
-    pub const WRONG: Self = Self { max_error: f64::MAX, exact: false, inertia: None, recall: None };
+    pub const WRONG: Self =
+        Self { max_error: f64::MAX, exact: false, inertia: None, recall: None, pairs: None };
 
     /// The verdict on a largest difference. What lies below the oracle's own rounding is none.
     #[must_use]
@@ -45,7 +48,13 @@ impl Verdict {
             return Self::WRONG;
         }
         let exact = max_error < 1e-12;
-        Self { max_error: if exact { 0.0 } else { max_error }, exact, inertia: None, recall: None }
+        Self {
+            max_error: if exact { 0.0 } else { max_error },
+            exact,
+            inertia: None,
+            recall: None,
+            pairs: None,
+        }
     }
 }
 

@@ -96,6 +96,6 @@ impl Workload for SeededWork {
         if inertia > self.most_inertia {
             return Verdict::WRONG;
         }
-        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }
+        Verdict { exact: false, inertia: Some(inertia), ..Verdict::of(0.0) }
     }
 }

@@ -37,6 +37,8 @@ pub enum Call {
     Task,
     /// The same search in a trained index: at this recall, or exactly.
     Indexed(Option<f64>),
+    /// The same search by Hamming distance, in hashes of so many bits.
+    Hamming(usize),
     NearestCentroid,
     ConflictClasses,
     /// Lists the pairs whose |cosine| reaches this.
@@ -86,7 +88,7 @@ pub fn selected(filter: Option<&str>) -> Result<Vec<Case>, BenchError> {
 }
 
 pub fn all() -> Vec<Case> {
-    [search(), sparse(), conflicts(), kmeans(), int8()].into_iter().flatten().collect()
+    [search(), sparse(), hamming(), conflicts(), kmeans(), int8()].into_iter().flatten().collect()
 }
 
 /// So many rows from the start of the data, cut to `dim` columns, and no queries.
@@ -154,6 +156,16 @@ fn sparse() -> Vec<Case> {
         ("cosine/3-grams", Input::Texts(Terms::Trigrams)),
     ];
     cases.map(|(name, input)| Case::new(format!("sparse/{name}"), input)).into()
+}
+
+fn hamming() -> Vec<Case> {
+    let of_width = |bits| {
+        [("one", Task::SingleSearches, 100), ("batch", Task::Search, 2_000)].map(|(calls, task, queries)| {
+            let setting = Setting { task, rows: 48_000, queries, ..Setting::SEARCH };
+            Case::dense(format!("sparse/hamming/{bits}-{calls}"), SENTENCES, setting, Call::Hamming(bits))
+        })
+    };
+    [256, 1_024, 2_048].into_iter().flat_map(of_width).collect()
 }
 
 fn conflicts() -> Vec<Case> {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::{ConflictClass, ConflictPair, Decimal, Kernels, SparseBatch, ThresholdsBuilder};
+use tensor_kernels::{AlignedBuf, ConflictClass, ConflictPair, Decimal, Kernels, ThresholdsBuilder};
 
 use super::super::contender::{Contender, Resident};
 use super::super::exchange;
@@ -77,25 +77,27 @@ impl Workload for ConflictListWork {
         exchange::write(folder, "rows", self.rows.values(), Some(self.rows.dim()))
     }
 
-    /// As Python's `conflicts` does it: on a sparse copy, without the rule on shared positions.
+    /// As Python's `conflicts` does it: the classes of all pairs, then four words for each listed one, on huge pages.
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let thresholds = ThresholdsBuilder { structural: "1.0001".parse()?, ..self.thresholds }.build()?;
         let rows = self.rows.view()?;
         let list = move || {
-            let (mut indptr, mut entries) = (vec![0], (Vec::new(), Vec::new()));
-            for row in rows.iter() {
-                entries.extend((0..).zip(row.iter().copied()).filter(|(_, value)| *value != 0.0));
-                indptr.push(entries.0.len());
-            }
-            let sparse = SparseBatch::new(rows.dim() as u32, indptr, entries.0, entries.1)?;
-            kernels.conflict_matrix((&sparse).into(), None, &thresholds)
+            let matrix = kernels.cosine_classes(rows, &thresholds).value;
+            let all = rows.rows() * rows.rows().saturating_sub(1) / 2;
+            let count = all - matrix.count(ConflictClass::Orthogonal) as usize;
+            let (mut found, mut at) = (AlignedBuf::<u64>::zeroed(4 * count), 0);
+            let (slots, _) = found.as_chunks_mut();
+            matrix.for_each_pair(|ConflictPair { left, right, class, rule }| {
+                slots[at] = [left.into(), right.into(), class as u64, rule.number().into()];
+                at += 1;
+            });
+            found
         };
         Ok(Some(Box::new(Resident::new(kernels.level().name(), list, |found| {
-            let Ok(found) = found else { return vec![f64::NAN] };
-            let flat = |pair: &ConflictPair| {
-                [pair.left, pair.right, u32::from(pair.class != ConflictClass::LowConflict)]
+            let flat = |&[left, right, class, _]: &[u64; 4]| {
+                [left as f64, right as f64, f64::from(class != ConflictClass::LowConflict as u64)]
             };
-            found.value.pairs().iter().flat_map(flat).map(f64::from).collect()
+            found.as_chunks().0.iter().flat_map(flat).collect()
         }))))
     }
 

@@ -18,6 +18,7 @@ use super::super::pairs::PairsWork;
 use super::super::workload::Workload;
 use super::cases::{Call, Case, Input};
 use super::conflicts::ConflictListWork;
+use super::hamming::HammingWork;
 use super::quantize::QuantizeWork;
 use super::recall::RecallWork;
 use super::sparse::SparseListsWork;
@@ -129,11 +130,14 @@ fn dense(
     }
     let (rows, queries) = setting.input(data)?;
     let input = format!("{name}, {} x {} f32", rows.wide.rows(), rows.wide.dim());
+    let batch = if setting.task == DenseTask::SingleSearches { 1 } else { queries.wide.rows() };
     Ok(match call {
         Call::Task => setting.workload_on(id, name, rows, queries)?,
         Call::Indexed(recall) => {
-            let batch = if setting.task == DenseTask::SingleSearches { 1 } else { queries.wide.rows() };
             Box::new(RecallWork::new(id, &input, &rows.wide, &queries.wide, batch, recall)?)
+        }
+        Call::Hamming(bits) => {
+            Box::new(HammingWork::new(id, name, [rows.wide.view()?, queries.wide.view()?], bits, batch)?)
         }
         Call::NearestCentroid => Box::new(NearestWork::predict(id, &input, rows.wide, setting.k)?),
         Call::ConflictClasses => Box::new(PairsWork::of_rows(id, &input, &rows.wide)),

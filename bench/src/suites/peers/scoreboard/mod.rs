@@ -4,6 +4,7 @@ mod cases;
 mod conflicts;
 mod earlier;
 mod folder;
+mod hamming;
 mod quantize;
 mod recall;
 mod sparse;

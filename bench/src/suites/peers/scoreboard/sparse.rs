@@ -1,7 +1,6 @@
 //! Sparse search by Jaccard index or dot product, and joins by Jaccard index.
 //!
-//! An answer is a list of (query, row); a join's queries are its rows. MinHash only flags the rows that have a partner,
-//! and answers with (row, row) for each.
+//! An answer is a list of (query, row); a join's queries are its rows.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -125,13 +124,12 @@ impl SparseListsWork {
 
     /// A Jaccard index is a ratio of small integers, so no pair of a join is lost to rounding.
     fn check_join(&self, pairs: &PairSet, threshold: Threshold) -> Verdict {
-        if *pairs == self.reference && pairs.iter().all(|pair| self.score(pair) >= threshold.to_f64()) {
-            return Verdict::of(0.0);
-        }
-        let flags: PairSet =
-            self.reference.iter().flat_map(|&(left, right)| [(left, left), (right, right)]).collect();
-        let agreement = pairs.intersection(&flags).count() as f64 / pairs.union(&flags).count() as f64;
-        Verdict { recall: Some(agreement), ..Verdict::of(1.0 - agreement) }
+        let right =
+            pairs.intersection(&self.reference).filter(|pair| self.score(pair) >= threshold.to_f64()).count();
+        let (all, invented) = (self.reference.len(), pairs.len() - right);
+        let error = (all - right + invented) as f64 / (all + invented).max(1) as f64;
+        let pairs = self.allows_approximate_peers().then_some([all, all - right, invented]);
+        Verdict { recall: (error > 0.0).then_some(1.0 - error), pairs, ..Verdict::of(error) }
     }
 }
 
@@ -216,14 +214,14 @@ mod tests {
     }
 
     #[test]
-    fn a_join_gives_all_pairs_or_flags_their_rows() {
+    fn the_missed_and_invented_pairs_of_a_join_are_counted() {
         let texts: Vec<_> = (0..500).map(|text| format!("a{text} b{text} c{text}")).collect();
         let (work, answer) =
-            answered(SparseData::Shingles, shingles(&texts, 40).unwrap(), "0.8".parse().ok());
-        assert_eq!(answer, [18.0, 19.0, 38.0, 39.0]);
-        let flags: Vec<f64> = answer.iter().flat_map(|&row| [row; 2]).collect();
-        assert_eq!(work.check(&flags).recall, Some(1.0));
-        for wrong in [&answer[2..], &flags[4..], &[&answer[..], &[0.0, 1.0]].concat(), &[]] {
+            answered(SparseData::Shingles, shingles(&texts, 800).unwrap(), "0.8".parse().ok());
+        assert_eq!(answer[..4], [18.0, 19.0, 38.0, 39.0]);
+        assert_eq!(work.check(&answer).pairs, Some([40, 0, 0]));
+        assert_eq!(work.check(&[&answer[4..], &[0.0, 1.0]].concat()).pairs, Some([40, 2, 1]));
+        for wrong in [&answer[10..], &[]] {
             assert_eq!(work.check(wrong), Verdict::WRONG, "{wrong:?}");
         }
     }
