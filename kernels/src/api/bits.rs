@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use super::Kernels;
 use crate::exact::SetThreshold;
-use crate::run::Run;
+use crate::run::{BackendKind, Run};
+use crate::shared::sets::packed::uses_planes;
 use crate::types::{BitMetric, BitPairs, BitView, KernelError, Neighbor, ScoredPair, Threshold};
 
 impl Kernels {
@@ -15,7 +16,7 @@ impl Kernels {
     /// of at least that. Without either, every row is returned.
     ///
     /// Agreement: exact; a Jaccard index is the correctly rounded quotient. Cost: O(queries · rows · width), and much less
-    /// for a batch of queries with few set bits. It needs no index, and runs on the CPU.
+    /// for a batch of queries with few set bits. A batch makes a transposed copy of the corpus. Runs on the CPU.
     ///
     /// ```
     /// use tensor_kernels::{BitMetric, BitView, Kernels};
@@ -41,6 +42,16 @@ impl Kernels {
         let found =
             self.watched(|watch| self.engine.search_bits(&self.pool, corpus, queries, k, threshold, watch))?;
         Ok(self.ran(found, start))
+    }
+
+    /// How so many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or "popcount scan".
+    #[must_use]
+    pub fn bit_method(&self, corpus: BitView<'_>, queries: usize) -> &'static str {
+        if self.kind() != BackendKind::Scalar && uses_planes(corpus, queries) {
+            "bit planes"
+        } else {
+            "popcount scan"
+        }
     }
 
     /// The pairs of rows with a Hamming distance of at most `threshold`, or a Jaccard index of at least that, in ascending

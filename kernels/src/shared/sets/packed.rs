@@ -39,6 +39,13 @@ pub(crate) fn is_small(corpus: BitView<'_>, queries: usize) -> bool {
     queries < PLANE_QUERIES && corpus.bytes().len().saturating_mul(queries.max(1)) <= TASK_BYTES
 }
 
+/// Whether so many queries are answered from bit planes, which are a copy of the corpus.
+pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize) -> bool {
+    queries >= PLANE_QUERIES
+        && corpus.rows() >= PLANE_ROWS
+        && memory::is_available(corpus.rows() * (corpus.width() + 16))
+}
+
 pub(crate) struct Search<'a> {
     level: Option<Level>,
     corpus: BitView<'a>,
@@ -56,10 +63,8 @@ impl<'a> Search<'a> {
         goal: Goal<'a>,
         watch: &'a Watch,
     ) -> Self {
-        let planes_pay = queries.rows() >= PLANE_QUERIES
-            && corpus.rows() >= PLANE_ROWS
-            && memory::is_available(corpus.rows() * (corpus.width() + 16));
-        let planes = planes_pay.then(|| Planes::of_bits(level, corpus, goal.triangle, watch));
+        let planes =
+            uses_planes(corpus, queries.rows()).then(|| Planes::of_bits(level, corpus, goal.triangle, watch));
         Self { level, corpus, queries, goal, planes, watch }
     }
 

@@ -72,6 +72,16 @@ fn a_corpus_of_several_tasks_and_segments_is_merged() {
 }
 
 #[test]
+fn counting_goes_on_for_a_row_that_misses_only_the_first_columns() {
+    let (queries, mut rows) = ([[u64::MAX, 0]; 50], [[0, u64::MAX << 2]; 300]);
+    rows[7] = [u64::MAX << 2, 0];
+    let [queries, rows] =
+        [&queries[..], &rows].map(|rows| BitView::new(bytemuck::cast_slice(rows), rows.len(), 16).unwrap());
+    let found = Kernels::detect().unwrap().search_bits(rows, queries, Hamming, None, "2".parse().ok());
+    assert_eq!(found.unwrap().value[0], [crate::Neighbor { row: 7, score: 2.0 }]);
+}
+
+#[test]
 fn joins_agree() {
     let bytes = bytes(1_300, 13);
     let rows = BitView::new(&bytes, 1_300, 13).unwrap();

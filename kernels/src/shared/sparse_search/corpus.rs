@@ -113,13 +113,13 @@ impl<'a> SparseCorpus<'a> {
         }
     }
 
-    /// The methods that searches have used so far, for reports: "bit planes", "16-bit sweep" or "inverted lists".
+    /// The methods that searches have used so far, for reports: "bit planes", "16-bit sweep" or "inverted index".
     #[must_use]
     pub fn methods_used(&self) -> Vec<&'static str> {
         let methods = [
             self.planes.get().map(|_| "bit planes"),
             self.sweeps.iter().find_map(OnceLock::get).map(|_| "16-bit sweep"),
-            self.lists.get().map(|_| "inverted lists"),
+            self.lists.get().map(|_| "inverted index"),
         ];
         methods.into_iter().flatten().collect()
     }

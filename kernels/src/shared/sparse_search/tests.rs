@@ -110,9 +110,9 @@ fn an_index_is_built_once_doing_without_has_cost_as_much() {
         let run = |query, goal| search(None, &corpus, &queries, query..query + 1, goal, Watch::NONE).unwrap();
         run(0, Goal { metric: SparseMetric::L2, ..goal });
         let first = run(1, goal);
-        assert_eq!(corpus.methods_used(), ["inverted lists"]);
+        assert_eq!(corpus.methods_used(), ["inverted index"]);
         (0..50).for_each(|_| assert_eq!(run(1, goal), first));
-        assert_eq!(corpus.methods_used(), [method, "inverted lists"]);
+        assert_eq!(corpus.methods_used(), [method, "inverted index"]);
     }
 }
 

@@ -113,7 +113,7 @@ pub(super) fn choose<'a>(
     }
     let fits_planes = || scan.dimensions.max(longest(pairs.left())) <= Planes::MAX_COLUMNS;
     if considers(SparseJoinMethod::BitPlanes, is_jaccard && fits_planes()) {
-        let ns = *estimates.bit_planes_ns.insert(estimate_planes(pairs, at_least.to_f64()));
+        let ns = *estimates.bit_planes_ns.insert(estimate_planes(pairs, scan.dimensions, at_least.to_f64()));
         let is_usable = |vocabulary: &_| options.method.is_some() || Planes::are_compact(right, vocabulary);
         if let Some(vocabulary) = (ns < best_ns).then(|| Vocabulary::of(right)).filter(is_usable) {
             (best, best_ns) = (Choice::Planes(vocabulary), ns);
@@ -186,7 +186,7 @@ fn sample(rows: usize) -> impl ExactSizeIterator<Item = usize> {
 }
 
 /// Planes count the pairs whose sizes allow the threshold, and those in the same blocks.
-fn estimate_planes(pairs: &Pairs<'_>, at_least: f64) -> f64 {
+fn estimate_planes(pairs: &Pairs<'_>, columns: usize, at_least: f64) -> f64 {
     let sizes =
         |rows: &SparseBatch<'_>| Vec::from_iter(sample(rows.rows()).map(|row| rows.row_len(row) as f64));
     let (left, right, rows) = (sizes(pairs.left()), sizes(pairs.right()), pairs.right().rows());
@@ -195,7 +195,9 @@ fn estimate_planes(pairs: &Pairs<'_>, at_least: f64) -> f64 {
         Planes::counting_ns(rows * near / right.len().max(1), a)
     };
     let mean = left.iter().map(of_row).sum::<f64>() / left.len().max(1) as f64;
-    Planes::building_ns(pairs.right()) + mean * pairs.count() as f64 / rows.max(1) as f64
+    // With many columns, the planes of a block no longer fit the second-level cache.
+    let scale = if columns <= 4_096 { 0.8 } else { 1.5 };
+    Planes::building_ns(pairs.right()) + scale * mean * pairs.count() as f64 / rows.max(1) as f64
 }
 
 fn estimate_signatures(
@@ -211,9 +213,11 @@ fn estimate_signatures(
     }
     let all = |count: usize| count as f64 * left.rows() as f64 / sample(left.rows()).len().max(1) as f64;
     PrefixFilterEstimate {
-        postings: all(probe.postings) as u64,
+        postings: all(probe.lookup.postings) as u64,
         candidates: all(candidates) as u64,
-        ns: all(probe.postings) * POSTING_NS + all(probe.signatures) * SIGNATURE_NS + all(merged) * MERGE_NS,
+        ns: all(probe.lookup.postings) * POSTING_NS
+            + all(probe.signatures) * SIGNATURE_NS
+            + all(merged) * MERGE_NS,
     }
 }
 

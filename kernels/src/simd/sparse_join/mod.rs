@@ -8,6 +8,7 @@ mod choice;
 mod conflicts;
 mod judge;
 mod prefix;
+mod prefix_table;
 mod probe;
 mod signatures;
 #[cfg(test)]

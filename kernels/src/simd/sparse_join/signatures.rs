@@ -5,13 +5,11 @@
 //! signatures, in which each column flips one bit. Two signatures differ in no more bits than their sets differ in
 //! columns (Sandes, Teodoro and Melo, 2020), which rules out nearly all pairs that are not similar.
 
-use std::ops::Range;
-
 use rayon::prelude::*;
 
+use super::prefix_table::{Lookup, PrefixTable, hash};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::{Level, compiled_for};
-use crate::shared::buckets::{Buckets, Scatter};
 use crate::simd::stream::prefetch;
 use crate::types::{Decimal, Pairs, SparseBatch, Watch};
 
@@ -21,18 +19,10 @@ const SAMPLE: usize = 16;
 const FREQUENT: u8 = 4;
 /// Bits of a signature for each column in which similar sets may differ. With fewer, too many flips would cancel.
 const BITS_PER_DIFFERENCE: usize = 4;
-/// Buckets that are prefetched at a time.
-const AHEAD: usize = 8;
 /// Rows of one task.
 const PART: usize = 256;
 /// A threshold of 1, in the units of a [`Decimal`].
 const ONE: u64 = 10_000;
-
-/// A number below `count`.
-#[inline(always)]
-fn hash(column: u32, count: usize) -> u32 {
-    ((u64::from(column.wrapping_mul(0x9E37_79B1)) * count.min(u32::MAX as usize) as u64) >> 32) as u32
-}
 
 /// The threshold, in ten-thousandths.
 #[derive(Clone, Copy)]
@@ -161,20 +151,13 @@ pub(super) struct SignatureFilter<'a> {
     right: Sketches,
     /// `None` in a self-join.
     left: Option<Sketches>,
-    /// A hash table of the right rows' prefixes: a column and a row in each posting, and each bucket in order of rows.
-    buckets: Buckets,
-    bucket_count: usize,
-    postings: AlignedBuf<[u32; 2]>,
+    table: PrefixTable,
 }
 
 /// Buffers for probing, and counts of the work done.
 #[derive(Default)]
 pub(super) struct SignatureProbe {
-    buckets: Vec<Range<usize>>,
-    candidates: Vec<u32>,
-    /// For each right row, whether it is a candidate.
-    seen: Vec<bool>,
-    pub(super) postings: usize,
+    pub(super) lookup: Lookup,
     pub(super) signatures: usize,
 }
 
@@ -195,36 +178,26 @@ impl<'a> SignatureFilter<'a> {
             signatures: Ragged::of(rows, |size| at_least.signature_words(size), signature, watch),
         };
         let (left, right) = ((!pairs.is_triangle()).then(|| sketches(pairs.left())), sketches(pairs.right()));
-        let columns = &right.prefixes.items[..];
-        let bucket_count = columns.len() / 4 + 1;
-        let mut buckets =
-            Buckets::of_keys(bucket_count, columns.iter().map(|&column| hash(column, bucket_count)));
-        let mut postings = AlignedBuf::zeroed(columns.len());
-        let mut scatter = Scatter::new(&mut postings);
-        for row in (0..pairs.right().rows()).take_while(|_| !watch.is_cancelled()) {
-            for &column in right.prefixes.row(row) {
-                scatter.put(buckets.place(hash(column, bucket_count)), [column, row as u32]);
-            }
-        }
-        drop(scatter);
-        Self { pairs: *pairs, at_least, right, left, buckets, bucket_count, postings }
+        let table = PrefixTable::new(&right.prefixes.items, &right.prefixes.starts, watch);
+        Self { pairs: *pairs, at_least, right, left, table }
     }
 
     /// The right rows that may reach the threshold with left row `i`, each once, in no particular order.
     pub(super) fn candidates<'p>(&self, level: Level, probe: &'p mut SignatureProbe, i: usize) -> &'p [u32] {
         let left = self.left.as_ref().unwrap_or(&self.right);
-        let len = self.find_sharing_rows(probe, left.prefixes.row(i), self.pairs.first_partner(i) as u32);
+        let candidates =
+            self.table.sharing_rows(&mut probe.lookup, left.prefixes.row(i), self.pairs.first_partner(i));
         let (size, signature, mut kept) = (self.pairs.left().row(i).0.len(), left.signatures.row(i), 0);
         let (starts, signatures) = (self.pairs.right().indptr(), self.right.signatures.rows());
-        probe.candidates[..len].iter().for_each(|&j| prefetch(signatures(j as usize), 0));
+        candidates.iter().for_each(|&j| prefetch(signatures(j as usize), 0));
         compiled_for(
             Some(level),
             #[inline(always)]
             || {
-                for at in 0..len {
-                    let j = probe.candidates[at] as usize;
+                for at in 0..candidates.len() {
+                    let j = candidates[at] as usize;
                     let other = starts[j + 1] - starts[j];
-                    (probe.seen[j], probe.candidates[kept]) = (false, j as u32);
+                    candidates[kept] = j as u32;
                     kept += usize::from(
                         self.at_least.allows(size.abs_diff(other), size + other)
                             && self.at_least.allows(differing_bits(signature, signatures(j)), size + other),
@@ -232,35 +205,7 @@ impl<'a> SignatureFilter<'a> {
                 }
             },
         );
-        probe.signatures += len;
-        &probe.candidates[..kept]
-    }
-
-    /// Makes candidates of the right rows from `first` on whose prefix shares a column with this one, and counts them.
-    fn find_sharing_rows(&self, probe: &mut SignatureProbe, prefix: &[u32], first: u32) -> usize {
-        probe.buckets.clear();
-        probe.seen.resize(self.pairs.right().rows(), false);
-        probe.candidates.resize(self.pairs.right().rows() + 1, 0);
-        let (postings, seen, candidates, mut len) =
-            (&self.postings[..], &mut probe.seen[..], &mut probe.candidates[..], 0);
-        probe
-            .buckets
-            .extend(prefix.iter().map(|&column| self.buckets.range(hash(column, self.bucket_count))));
-        let fetch = |bucket: &Range<usize>| {
-            prefetch(&postings[bucket.end.saturating_sub(1)..], 0);
-            prefetch(&postings[bucket.end.saturating_sub(9).max(bucket.start)..], 0);
-        };
-        probe.buckets.iter().take(AHEAD).for_each(fetch);
-        for (at, (bucket, &own)) in probe.buckets.iter().cloned().zip(prefix).enumerate() {
-            probe.buckets.get(at + AHEAD).into_iter().for_each(fetch);
-            probe.postings += bucket.len();
-            for &[column, row] in postings[bucket].iter().rev().take_while(|posting| posting[1] >= first) {
-                let is_new = (column == own) & !seen[row as usize];
-                seen[row as usize] |= is_new;
-                candidates[len] = row;
-                len += usize::from(is_new);
-            }
-        }
-        len
+        probe.signatures += candidates.len();
+        &candidates[..kept]
     }
 }

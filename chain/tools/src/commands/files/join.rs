@@ -54,6 +54,12 @@ impl Comparison<'_> {
                     if right.is_some() { BitPairs::between(rows, others)? } else { BitPairs::of(rows) };
                 // As in the sparse join, so that packing changes no result.
                 let pairs = pairs.skip_empty_rows(similarity.is_some());
+                if self.shows_details() {
+                    notice::detail(
+                        config,
+                        format_args!("join method: {}", kernels.bit_method(others, rows.rows())),
+                    );
+                }
                 let (kernels, _progress) = start();
                 kernels.bit_join_into(pairs, metric, threshold, &mut sink)?.info
             }

@@ -72,7 +72,11 @@ impl Comparison<'_> {
                 run_batches(&mut |batch, k| {
                     Ok(kernels.search_bits(rows, queries.slice(batch), metric, k, threshold)?)
                 })?;
-                format!("scan of packed rows of {}", counted(rows.width() as u64, "byte"))
+                format!(
+                    "{} of packed rows of {}",
+                    kernels.bit_method(rows, queries.rows()),
+                    counted(rows.width() as u64, "byte")
+                )
             }
             _ => {
                 let metric = self.metric.sparse().ok_or_else(|| self.unsuitable_metric())?;
@@ -83,7 +87,13 @@ impl Comparison<'_> {
                 run_batches(&mut |batch, k| {
                     Ok(kernels.search_sparse(&prepared, queries, batch, metric, k, threshold)?)
                 })?;
-                format!("inverted index of {}", counted(rows.nnz() as u64, "non-zero"))
+                let methods =
+                    Some(prepared.methods_used().join(" and ")).filter(|methods| !methods.is_empty());
+                format!(
+                    "{} of {}",
+                    methods.as_deref().unwrap_or("no index"),
+                    counted(rows.nnz() as u64, "non-zero")
+                )
             }
         };
         drop(progress);

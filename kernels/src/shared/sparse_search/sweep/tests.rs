@@ -66,19 +66,18 @@ fn bytes_that_are_rounded_either_way_keep_their_row() {
             _ => vec![(row % (3 * width), 0.01)],
         };
         let rows = batch((0..9_000).map(row));
-        check(&rows, equal_values(0..3 * width, sign), 250);
+        check(&rows, equal_values(0..3 * width, sign), 220);
         // With one kind, the bounds by norm and by maxima are both reached.
-        check(&rows, equal_values(0..width, sign), 80);
+        check(&rows, equal_values(0..width, sign), 70);
     }
 }
 
 #[test]
 fn a_byte_that_is_rounded_down_beats_one_that_is_rounded_up() {
-    // Two columns are each rounded up by nearly half a step in one row, and down in the better one.
-    let steps =
-        [[255.0, 0.0], [0.0, 255.0], [200.51, 200.51], [200.49, 201.49], [200.49, 200.49], [199.51, 200.51]];
-    let row = |row: usize| (0..).zip(*steps.get(row).unwrap_or(&[1.0; 2])).collect();
-    check(&batch((0..600).map(row)), equal_values(0..2, 1.0), 6);
+    // Three columns are each rounded up by nearly half a step in one row, and down in a better one.
+    let steps = [[255.0; 3], [200.51; 3], [200.49, 200.49, 201.49]];
+    let row = |row: usize| (0..).zip(*steps.get(row).unwrap_or(&[1.0; 3])).collect();
+    check(&batch((0..600).map(row)), equal_values(0..3, 1.0), 3);
 }
 
 #[test]
