@@ -16,7 +16,7 @@ impl Kernels {
     /// of at least that. Without either, every row is returned.
     ///
     /// Agreement: exact; a Jaccard index is the correctly rounded quotient. Cost: O(queries · rows · width), and much less
-    /// for a batch of queries with few set bits. A batch makes a transposed copy of the corpus. Runs on the CPU.
+    /// for a batch of queries with few set bits. A batch transposes the corpus, 64 MiB at a time. Runs on the CPU.
     ///
     /// ```
     /// use tensor_kernels::{BitMetric, BitView, Kernels};

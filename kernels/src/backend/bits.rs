@@ -11,7 +11,7 @@ use crate::platform::pool::install;
 use crate::run::BackendKind;
 use crate::scalar;
 use crate::shared::sets::Goal;
-use crate::shared::sets::packed::{Search, is_small};
+use crate::shared::sets::packed::{self, Search, is_small};
 use crate::simd::pairs::Tasks;
 use crate::types::{BitPairs, BitView, Neighbor, ScoredPair, Watch};
 
@@ -33,7 +33,7 @@ impl Engine {
             return watch.rows(queries.rows()).map(nearest).collect();
         }
         let goal = Goal { k, threshold, only: None, triangle: false };
-        let search = || Search::new(self.simd(), corpus, queries, goal, watch).neighbors();
+        let search = || packed::search(self.simd(), corpus, queries, goal, watch);
         if is_small(corpus, queries.rows()) { search() } else { install(pool, search) }
     }
 

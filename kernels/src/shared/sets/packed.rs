@@ -16,6 +16,10 @@ use crate::types::{BitMetric, BitView, Neighbor, ScoredPair, Watch};
 /// The fewest queries that repay making planes, and the fewest rows that fill them well enough.
 const PLANE_QUERIES: usize = 40;
 const PLANE_ROWS: usize = 256;
+/// What a row takes in planes besides its bits.
+const ROW_BYTES: usize = 16;
+/// A search makes planes of up to twice so many bytes at a time, so the corpus may be larger than memory.
+const PART_BYTES: usize = if cfg!(test) { 2 << 20 } else { 32 << 20 };
 /// Bytes of rows in one task without planes.
 const TASK_BYTES: usize = 4 << 20;
 
@@ -43,9 +47,39 @@ pub(crate) fn is_small(corpus: BitView<'_>, queries: usize) -> bool {
 pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize) -> bool {
     queries >= PLANE_QUERIES
         && corpus.rows() >= PLANE_ROWS
-        && memory::is_available(corpus.rows() * (corpus.width() + 16))
+        && memory::is_available(corpus.rows() * (corpus.width() + ROW_BYTES))
 }
 
+/// The result of each query.
+pub(crate) fn search(
+    level: Option<Level>,
+    corpus: BitView<'_>,
+    queries: BitView<'_>,
+    goal: Goal<'_>,
+    watch: &Watch,
+) -> Vec<Vec<Neighbor>> {
+    let part = (PART_BYTES / (corpus.width() + ROW_BYTES)).next_power_of_two();
+    let part = if queries.rows() < PLANE_QUERIES { usize::MAX } else { part };
+    let (all, mut results) = (Vec::from_iter(0..queries.rows() as u32), vec![Vec::new(); queries.rows()]);
+    let sign = if goal.threshold.metric() == BitMetric::Hamming { 1.0 } else { -1.0 };
+    watch.begin(queries.rows() as u64 * corpus.rows().div_ceil(part) as u64);
+    for first in (0..corpus.rows()).step_by(part).take_while(|_| !watch.is_cancelled()) {
+        let rows = corpus.slice(first..corpus.rows().min(first + part));
+        let found = Search::new(level, rows, queries, goal, watch).run(&all, |nearest| {
+            watch.advance(1);
+            nearest.into_neighbors()
+        });
+        for (result, found) in results.iter_mut().zip(found) {
+            result.extend(found.iter().map(|near| Neighbor { row: first as u32 + near.row, ..*near }));
+            // The stable sort merges the two runs, with ties in order of rows.
+            result.sort_by(|a, b| (sign * a.score).total_cmp(&(sign * b.score)));
+            result.truncate(goal.k);
+        }
+    }
+    results
+}
+
+/// Rows that are ready for their queries.
 pub(crate) struct Search<'a> {
     level: Option<Level>,
     corpus: BitView<'a>,
@@ -66,15 +100,6 @@ impl<'a> Search<'a> {
         let planes =
             uses_planes(corpus, queries.rows()).then(|| Planes::of_bits(level, corpus, goal.triangle, watch));
         Self { level, corpus, queries, goal, planes, watch }
-    }
-
-    /// The result of each query.
-    pub(crate) fn neighbors(&self) -> Vec<Vec<Neighbor>> {
-        self.watch.begin(self.queries.rows() as u64);
-        self.run(&Vec::from_iter(0..self.queries.rows() as u32), |nearest| {
-            self.watch.advance(1);
-            nearest.into_neighbors()
-        })
     }
 
     /// The pairs of some queries, ascending.

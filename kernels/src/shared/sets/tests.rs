@@ -61,10 +61,10 @@ fn searches_agree_for_every_width_and_number_of_queries() {
 }
 
 #[test]
-fn a_corpus_of_several_tasks_and_segments_is_merged() {
+fn a_corpus_of_several_tasks_and_parts_is_merged() {
     let bytes = bytes(70_000, 64);
     let rows = BitView::new(&bytes, 70_000, 64).unwrap();
-    for (metric, queries) in [(Hamming, 3), (Jaccard, 3), (Jaccard, 40)] {
+    for (metric, queries) in [(Hamming, 3), (Jaccard, 3), (Hamming, 40), (Jaccard, 40)] {
         assert_agreement("many rows", |kernels| {
             kernels.search_bits(rows, rows.slice(0..queries), metric, Some(20), None).unwrap().value
         });
