@@ -74,6 +74,13 @@ def test_bytes_are_numbers_unless_they_are_called_packed():
     assert_equal(tc.search(rows, rows[1], 3, "hamming", packed=True), ([[1, 0, -1]], [[0, 1, np.inf]]))
 
 
+def test_bytes_that_look_packed_get_a_warning():
+    rows = np.uint8([[0x81], [0x01]])
+    with pytest.warns(UserWarning, match="pass packed=True"):
+        assert tc.search(rows, rows[0], 2, "jaccard")[1].tolist() == [[1, 1]]
+    assert tc.search(rows, b"\x81", 2, "jaccard", packed=True)[1].tolist() == [[1, 0.5]]
+
+
 def test_a_packed_corpus_is_not_copied():
     rows = np.zeros((4_000, 256), np.uint8)
     rows[77], rows.flags.writeable = 1, False

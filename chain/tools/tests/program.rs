@@ -112,10 +112,11 @@ fn packed_and_unpacked_bits_give_the_same_results() {
 fn errors_of_bits_and_shingles_name_their_cause() {
     let dir = tempfile::tempdir().unwrap();
     write_bytes(&dir.path().join("a.u8bin"), 1, &[1, 7]);
-    write_bytes(&dir.path().join("b.u8bin"), 2, &[1, 7]);
+    write_bytes(&dir.path().join("b.u8bin"), 2, &[1, 128]);
     for (line, expected, says) in [
         ("search a.u8bin --packed", 2, "--packed needs --metric hamming or"),
         ("search a.u8bin --metric hamming", 1, "add --packed"),
+        ("search b.u8bin b.u8bin --metric jaccard", 0, "eight bits, add --packed"),
         (
             "search a.u8bin b.u8bin --packed --metric jaccard",
             1,

@@ -22,6 +22,8 @@ def as_bits(name: str, data: Matrix, packed: bool, *, vector: bool = False) -> t
     """The packed rows, and the number of columns that were given. Packed rows in C order are not copied."""
     if is_sparse(data):
         raise TypeError(f"{name}: got a sparse matrix, expected dense rows of bits; convert it with .toarray()")
+    if packed and isinstance(data, bytes):
+        data = np.frombuffer(data, np.uint8)
     array = as_numbers(name, data, vector=vector)
     if packed and array.dtype != np.uint8:
         raise TypeError(f"{name}: got dtype {array.dtype}, expected uint8 with packed=True, as numpy.packbits gives it")

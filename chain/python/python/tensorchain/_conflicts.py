@@ -50,7 +50,7 @@ def conflicts(
         identical: The least cosine of identical rows, which also need equal keys.
         opposite: The greatest cosine of opposite rows, which also need equal keys.
         structural: Pairs conflict if the Jaccard index of their columns is at least this. It is 0.5 by default for
-            sparse rows, and off for dense rows, which share all columns.
+            sparse rows, and off for dense rows, which share all columns. 1.0001 turns it off.
 
     Thresholds have at most four decimal places. Up to 46,000 dense rows without keys take a faster kernel, if there
     is memory for its one byte a pair.

@@ -151,11 +151,18 @@ def as_dense(name: str, data: Matrix, *, vector: bool = False) -> Rows:
     return rows
 
 
+def warn_if_packed(name: str, data: Matrix, metric: str) -> None:
+    """Counts seldom use the highest bit of a byte, and packed bits do."""
+    if metric == "jaccard" and isinstance(data, np.ndarray) and data.dtype == np.uint8 and (data[:64] >= 128).any():
+        warn(f"{name}: each byte counts as one element; if it holds eight bits, pass packed=True")
+
+
 def comparable(
     first: tuple[str, Matrix], second: tuple[str, Matrix] | None, metric: str, *, vector: bool = False
 ) -> tuple[Rows, Rows]:
     """Two named arguments, or one twice, in one layout: sparse if either is, or if the metric needs it."""
     left = as_rows(*first, narrow=True)
+    warn_if_packed(*first, metric)
     if second is None:
         left = left.to_sparse() if metric == "jaccard" else left
         return left, left

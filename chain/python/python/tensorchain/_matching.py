@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from . import _native
 from ._bits import as_bits, check_any_metric
 from ._engine import engine
-from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text
+from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn_if_packed
 from ._search import without_self
 from ._texts import Column, as_keys, as_texts, holds_texts, text_rows
 
@@ -156,6 +156,7 @@ def dedupe(
         rows, _ = as_bits("data", data, packed)
     else:
         rows = as_rows("data", data)
+        warn_if_packed("data", data, metric)
         rows = rows.to_sparse() if metric == "jaccard" else rows
     limit = _sparse_threshold(threshold, metric) if rows.is_sparse else threshold_text(threshold, metric)
     keys = None if block is None else as_keys("block", block, rows.rows)

@@ -178,6 +178,8 @@ impl<'a> Comparison<'a> {
             |file: &Input| file.dense_rows().is_some_and(|rows| rows.iter().all(|row| !row.contains(&0.0)));
         if metric == MetricArg::Cosine || (metric == MetricArg::Jaccard && corpus.has_shingles()) {
             files().for_each(|file| file.warn_of_zero_rows(config));
+        } else if metric == MetricArg::Jaccard && corpus.looks_packed() {
+            corpus.warn(config, "each byte counts as one element; if it holds eight bits, add --packed");
         } else if metric == MetricArg::Jaccard && files().all(has_no_zero) {
             corpus.warn(
                 config,

@@ -78,7 +78,13 @@ impl Description {
 impl fmt::Display for Description {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, rows, dim, element_type, .. } = self;
-        write!(f, "{file}: {} x {} {element_type}", grouped(*rows as u64), grouped(*dim as u64))?;
+        // The range of a hash says nothing about the file.
+        let width = if element_type == SHINGLES {
+            "sets of".to_owned()
+        } else {
+            format!("x {}", grouped(*dim as u64))
+        };
+        write!(f, "{file}: {} {width} {element_type}", grouped(*rows as u64))?;
         if let Some(non_zeros) = self.non_zeros {
             write!(f, ", sparse with {}", counted(non_zeros as u64, "non-zero"))?;
         }
@@ -128,6 +134,14 @@ impl Input {
             Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
         let (path, texts, columns, gaps) = (path.to_owned(), Some(texts), Vec::new(), Vec::new());
         Self { path, rows, ids, texts, columns, gaps, scaling: None, table, description }.announce(config)
+    }
+
+    /// Whether these are bytes that use their highest bit, which counts seldom do.
+    pub(super) fn looks_packed(&self) -> bool {
+        self.description.element_type == "uint8"
+            && self
+                .dense_rows()
+                .is_some_and(|rows| rows.iter().take(64).flatten().any(|&value| value >= 128.0))
     }
 
     fn announce(self, config: &Config) -> Self {
