@@ -20,7 +20,9 @@ use tokio::sync::watch;
 
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError, is_damaged_block};
+use crate::raft::log::backlog::Backlog;
 use crate::raft::log::durable_index::Durable;
+use crate::raft::log::store::LogStore;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::files::SnapshotFiles;
 use crate::raft::snapshot::{Draft, Snapshots};
@@ -41,6 +43,7 @@ pub(super) struct StateMachine {
     snapshots: Arc<Snapshots>,
     /// How much of the log is on disk.
     durable: Durable,
+    backlog: Arc<Backlog>,
     counters: Arc<Counters>,
     failure: FirstFailure,
     tokens: watch::Sender<Arc<Tokens>>,
@@ -52,13 +55,13 @@ impl StateMachine {
     pub(super) fn new(
         chain: Arc<ReplicatedChain>,
         snapshots: Arc<Snapshots>,
-        durable: Durable,
+        log: &LogStore,
         counters: Arc<Counters>,
         failure: FirstFailure,
-        in_use: Arc<()>,
     ) -> Self {
         let tokens = watch::Sender::new(chain.tokens());
-        Self { chain, snapshots, durable, counters, failure, tokens, _in_use: in_use }
+        let (durable, backlog) = (log.durable(), log.backlog());
+        Self { chain, snapshots, durable, backlog, counters, failure, tokens, _in_use: log.in_use() }
     }
 
     pub(super) fn watch_tokens(&self) -> watch::Receiver<Arc<Tokens>> {
@@ -161,8 +164,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 tokio::task::yield_now().await; // in a simulation nothing else would run between two entries
             }
             let (entry, responder) = entry?;
-            self.durable.reach(entry.log_id.index(), &self.failure).await?;
+            let index = entry.log_id.index();
+            self.durable.reach(index, &self.failure).await?;
             let answer = self.apply_or_wait(entry).await?;
+            self.backlog.applied(index);
             if let Some(responder) = responder {
                 responder.send(answer);
             }
@@ -178,9 +183,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Builder { machine: self.clone(), draft: Mutex::new(Some(draft)) }
     }
 
-    async fn install_snapshot(&mut self, _meta: &SnapshotMeta, snapshot: SnapshotFiles) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFiles) -> io::Result<()> {
         let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
         let installed = blocking(move || snapshots.install(&chain, snapshot)).await?;
+        meta.last_log_id.inspect(|last| self.backlog.applied(last.index()));
         self.publish_tokens();
         installed.map_err(|error| self.snapshot_failed(error))
     }
@@ -240,14 +246,8 @@ mod tests {
         let store = TensorStore::open_replicated(dir).unwrap();
         let chain = Arc::new(ReplicatedChain::open(store, ChainConfig::default()).unwrap());
         let snapshots = Arc::new(Snapshots::open(dir, &chain).unwrap());
-        StateMachine::new(
-            chain,
-            snapshots,
-            Durable::default(),
-            Arc::default(),
-            failure.clone(),
-            Arc::default(),
-        )
+        let log = LogStore::open(&dir.join("raft"), Arc::default(), failure.clone()).unwrap();
+        StateMachine::new(chain, snapshots, &log, Arc::default(), failure.clone())
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@
 //! lets the node run, restart and prune.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::SubmitError;
 use crate::raft::config::ReplicaConfig;
+use crate::raft::log::backlog::Backlog;
+use crate::raft::types::Entry;
 
 /// How often the disk is looked at.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,6 +32,7 @@ pub(in crate::raft) struct DiskGuard {
     dir: PathBuf,
     limit_percent: u8,
     used_percent: AtomicU8,
+    backlog: Arc<Backlog>,
     /// Whether the reserve has been logged since the disk was last below its limit.
     has_warned: AtomicBool,
 }
@@ -52,10 +56,15 @@ pub(in crate::raft) enum DiskHeadroom {
 }
 
 impl DiskGuard {
-    pub(in crate::raft) fn new(config: &ReplicaConfig) -> Self {
+    pub(in crate::raft) fn new(config: &ReplicaConfig, backlog: Arc<Backlog>) -> Self {
         let (dir, limit_percent) = (config.dir.clone(), config.disk_limit_percent);
-        let guard =
-            Self { dir, limit_percent, used_percent: AtomicU8::new(0), has_warned: AtomicBool::new(false) };
+        let guard = Self {
+            dir,
+            limit_percent,
+            used_percent: AtomicU8::new(0),
+            backlog,
+            has_warned: AtomicBool::new(false),
+        };
         guard.sample();
         guard
     }
@@ -72,8 +81,24 @@ impl DiskGuard {
         }
     }
 
-    /// Whether so many bytes from another member leave the reserve free.
+    /// Whether a leader's entries leave the reserve free. If so, their space counts as taken from now on.
+    pub(in crate::raft) fn reserve(&self, entries: &[Entry]) -> bool {
+        // Counted before the check, so that two shards cannot both take the last of the space.
+        self.backlog.admit(entries);
+        let fits = self.admits(0, Purpose::Growth);
+        entries.first().filter(|_| !fits).inspect(|first| self.backlog.withdraw_from(first.log_id.index()));
+        fits
+    }
+
+    /// Frees the space of entries that have not reached the log.
+    pub(in crate::raft) fn cancel_reservations(&self) {
+        self.backlog.withdraw_from(0);
+    }
+
+    /// Whether so many bytes from another member leave the reserve free, once all accepted entries are applied.
     pub(in crate::raft) fn admits(&self, bytes: u64, purpose: Purpose) -> bool {
+        // Read before the free space, so that an entry which is applied in between is not missed.
+        let bytes = bytes.saturating_add(self.backlog.bytes_on_disk());
         if bytes < UNCHECKED_BYTES && self.room() == DiskHeadroom::Ample {
             return true;
         }
@@ -174,7 +199,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let guard = |disk_limit_percent| {
             let config = ReplicaConfig::new(dir.path(), ChainConfig::default());
-            let guard = DiskGuard::new(&ReplicaConfig { disk_limit_percent, ..config });
+            let backlog = Backlog::new(dir.path(), Default::default()).unwrap();
+            let guard = DiskGuard::new(&ReplicaConfig { disk_limit_percent, ..config }, backlog);
             guard.used_percent.store(95, Ordering::Relaxed);
             guard
         };

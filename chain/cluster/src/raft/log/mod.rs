@@ -1,5 +1,6 @@
 //! The Raft log on disk.
 
+pub(super) mod backlog;
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use crate::raft::command::Command;
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
+use crate::raft::log::backlog::Backlog;
 use crate::raft::log::durable_index::Durable;
 use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord, damaged};
 use crate::raft::log::types::{LogTypes, Synced, Waiting, command, size};
@@ -70,6 +71,7 @@ pub(in crate::raft) struct LogStore {
     counters: Arc<Counters>,
     failure: FirstFailure,
     durable: Durable,
+    backlog: Arc<Backlog>,
     /// Says when a sync ends instead of the disk below.
     #[cfg(feature = "simulation")]
     disk: Option<Arc<dyn Disk>>,
@@ -152,6 +154,7 @@ impl LogStore {
             noted: Arc::default(),
             counters,
             failure,
+            backlog: Backlog::new(dir, durable.clone())?,
             durable,
             #[cfg(feature = "simulation")]
             disk: None,
@@ -205,6 +208,21 @@ impl LogStore {
     /// How much of it is on disk.
     pub(in crate::raft) fn durable(&self) -> Durable {
         self.durable.clone()
+    }
+
+    /// The space that its entries will still take.
+    pub(in crate::raft) fn backlog(&self) -> Arc<Backlog> {
+        Arc::clone(&self.backlog)
+    }
+
+    /// Counts the entries that an earlier process left unapplied. Damage is reported when they are read to be applied.
+    pub(in crate::raft) fn restore_backlog(&self, applied: Option<u64>) {
+        let log = self.lock();
+        for (place, record) in
+            log.read(applied.map_or(0, |index| index.saturating_add(1)), u64::MAX).flatten()
+        {
+            self.backlog.append(place.0.index, &record.payload);
+        }
     }
 
     /// Whoever keeps it is waited for as if the log were open.
@@ -582,6 +600,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let records: Vec<_> = entries.into_iter().map(record).collect();
         let last = records.last().map(|(place, _)| place.0.index);
         let commands = records.iter().filter_map(|(_, record)| command(&record.payload)).collect();
+        records.iter().for_each(|(place, record)| self.backlog.append(place.0.index, &record.payload));
         self.begin(Waiting::Raft(callback), last, |log| log.append(records).map(drop))?;
         self.check_early(commands);
         Ok(())
@@ -593,6 +612,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         self.change(|log| log.truncate(from).map(drop)).await?;
+        self.backlog.truncate(from);
         self.durable.set(last_log_id.map(|log_id| log_id.index()));
         Ok(())
     }
@@ -644,6 +664,18 @@ mod tests {
         drop(store);
         let files = file_lengths(dir).unwrap();
         files.into_iter().max_by_key(|(_, len)| *len).unwrap().0
+    }
+
+    #[tokio::test]
+    async fn unapplied_entries_keep_their_disk_space_after_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || LogStore::open(dir.path(), Arc::default(), FirstFailure::default()).unwrap();
+        open().blocking_append([0, 1, 2].map(|index| entry_of_zeros(index, 10_000))).await.unwrap();
+        let mut store = open();
+        store.restore_backlog(Some(0));
+        assert!(store.backlog.bytes() >= 20_000);
+        store.truncate_after(Some(entry(0).log_id)).await.unwrap();
+        assert_eq!(store.backlog.bytes(), 0);
     }
 
     async fn last_index(dir: &Path) -> io::Result<u64> {

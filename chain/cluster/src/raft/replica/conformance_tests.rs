@@ -9,7 +9,6 @@ use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::{ChainConfig, TensorStore};
 
 use crate::raft::error::FirstFailure;
-use crate::raft::log::durable_index::Durable;
 use crate::raft::log::store::LogStore;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
@@ -34,10 +33,11 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnDisk {
         let snapshots = Arc::new(Snapshots::open(dir.path(), &chain).unwrap());
         let log = LogStore::open(&dir.path().join("raft"), Arc::default(), FirstFailure::default()).unwrap();
         // Entries that no log has are applied here.
-        let durable = Durable::default();
-        durable.raise(u64::MAX);
-        let failure = FirstFailure::default();
-        let machine = StateMachine::new(chain, snapshots, durable, Arc::default(), failure, log.in_use());
+        let unrelated =
+            LogStore::open(&dir.path().join("unrelated"), Arc::default(), FirstFailure::default()).unwrap();
+        unrelated.durable().raise(u64::MAX);
+        let machine =
+            StateMachine::new(chain, snapshots, &unrelated, Arc::default(), FirstFailure::default());
         Ok((dir, log, machine))
     }
 }

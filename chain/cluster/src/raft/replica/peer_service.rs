@@ -69,9 +69,9 @@ fn question(raft: &Raft<TypeConfig, StateMachine>, from: NodeId, frame: &[u8]) -
     sound.then_some(request)
 }
 
-/// Whether the disk has room for entries that came in a frame of this length. Those without writes always get in, so
-/// that a full node still takes part in a pruning and in a change of members.
-fn has_room_for(disk: &DiskGuard, entries: &[Entry], frame_len: usize) -> bool {
+/// Whether the disk has room for entries. Those without writes always get in, so that a full node still takes
+/// part in a pruning and in a change of members.
+fn has_room_for(disk: &DiskGuard, entries: &[Entry]) -> bool {
     let writes = |entry: &LogEntry| {
         matches!(entry, LogEntry::Chain(ReplicatedEntry::Batch(_)) | LogEntry::TwoPhase(_))
     };
@@ -79,8 +79,7 @@ fn has_room_for(disk: &DiskGuard, entries: &[Entry], frame_len: usize) -> bool {
         Payload::Normal(command) => command.unapplied().is_none_or(|entry| writes(&entry)),
         _ => false,
     };
-    // A write goes to the Raft log and to the block log.
-    !entries.iter().any(has_writes) || disk.admits(2 * frame_len as u64, Purpose::Growth)
+    !entries.iter().any(has_writes) || disk.reserve(entries)
 }
 
 impl Service {
@@ -88,7 +87,7 @@ impl Service {
     fn has_room_for(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
         let disk = &self.monitor.disk;
         match request {
-            Request::Append(request) => has_room_for(disk, &request.entries, frame_len),
+            Request::Append(request) => has_room_for(disk, &request.entries),
             Request::Chunk { part: Part::Blocks, .. } => {
                 let (received, has_base) = self.snapshots.receiving.blocks_from(from);
                 disk.admits(
@@ -139,6 +138,8 @@ impl Service {
                 Some(Response::Members { since: seen.log_id().as_ref().map(LogId::index), members })
             }
             Request::Offer { digest } => {
+                // Entries that the log has rejected must not keep out the snapshot that replaces them.
+                self.monitor.disk.cancel_reservations();
                 let (chain, snapshots) = (self.chain.upgrade()?, Arc::clone(&self.snapshots));
                 let offered = move || snapshots.receiving.offered(&chain, from, &digest);
                 let held = blocking(offered).await.ok()?;
@@ -243,7 +244,7 @@ impl PeerService for Service {
                     saw_entries.fetch_or(!request.entries.is_empty(), Ordering::SeqCst);
                     // Once one is dropped, so are the rest, until the leader times out and starts again. If the stream
                     // ended instead, the leader would keep the entries in flight and could never purge its log.
-                    has_room = has_room && has_room_for(&disk, &request.entries, frame.len());
+                    has_room = has_room && has_room_for(&disk, &request.entries);
                     Some(has_room.then_some(request))
                 }
                 _ => None,

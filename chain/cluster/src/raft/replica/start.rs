@@ -142,6 +142,7 @@ impl Replica {
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
             truncation::check(&opening.dir.join("raft"), &log, &chain, &snapshots, node)?;
+            log.restore_backlog(chain.applied()?.map(|position| position.index));
             let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
             // A restored replica has a chain, though its log is empty.
             let is_new = log.is_empty() && !chain.has_begun();
@@ -160,7 +161,7 @@ impl Replica {
         let (node, chain, snapshots, log, genesis, joining) = blocking(open).await.map_err(lost)??;
         Arc::make_mut(&mut raft_config).enable_elect = joining.is_none();
         let peer_timeout = config.timing.peer_timeout();
-        let (hold, durable) = (log.hold(), log.durable());
+        let (hold, durable, backlog) = (log.hold(), log.durable(), log.backlog());
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
         let reverted = Arc::<RevertedFollowers>::default();
         let sources = Sources {
@@ -182,10 +183,9 @@ impl Replica {
         let machine = StateMachine::new(
             Arc::clone(&chain),
             Arc::clone(&snapshots),
-            durable.clone(),
+            &log,
             Arc::clone(&counters),
             failure.clone(),
-            log.in_use(),
         );
         let tokens = machine.watch_tokens();
         let raft = Raft::new(node.into(), raft_config, network, log, machine)
@@ -230,7 +230,7 @@ impl Replica {
         let growing =
             snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
         tasks.spawn(stop_on_panic("snapshot_trigger", growing, raft.clone()));
-        let disk = Arc::new(DiskGuard::new(&config));
+        let disk = Arc::new(DiskGuard::new(&config, backlog));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));
         let monitor = Arc::new(HealthMonitor::new(

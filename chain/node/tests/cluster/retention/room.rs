@@ -2,10 +2,12 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use super::{assert_history, await_horizon, failed_check, prune, save_into, setup, usage, write};
 use crate::disk::SmallDisk;
 use crate::process::{Cluster, await_that, client, restore, tensorchain, through_program};
+use crate::strace::{can_trace, delaying};
 
 /// One voter, and a learner on the disk that is mounted at `disk` in `parent`.
 fn with_a_learner_on(disk: &SmallDisk, parent: &Path) -> (Cluster, usize) {
@@ -110,6 +112,29 @@ fn a_follower_keeps_a_reserve_and_catches_up_once_the_others_have_pruned() {
     await_horizon(&cluster, 150);
     write(&cluster, 151..=152);
     assert_history(&cluster.endpoint(follower), 150..=152);
+}
+
+/// The writes of its block log are delayed, so the Raft log could fill the disk long before its entries are applied.
+#[test]
+#[ignore = "slow tier"]
+fn a_follower_that_applies_slowly_keeps_room_for_the_entries_in_its_log() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 192).filter(|_| can_trace()) else {
+        return;
+    };
+    let (mut cluster, follower) = with_a_learner_on(&disk, parent.path());
+    cluster.terminate(follower);
+    disk.fill(20_000);
+    write(&cluster, 1..=150);
+    let slowly = [disk.inside(), delaying(Duration::from_millis(100), "pwrite64", 1)].concat();
+    cluster.try_start(follower, &slowly).unwrap();
+    let has_paused = |cluster: &Cluster| cluster.nodes[follower].said().contains("reserve");
+    await_that("the follower takes no more", || cluster.has_ended(follower) || has_paused(&cluster));
+    cluster.run(&["prune", "--before", "150"]);
+    let is_pruned =
+        |cluster: &Cluster| usage(&cluster.endpoint(follower)).is_some_and(|usage| usage.first_height == 150);
+    await_that("the follower is pruned", || cluster.has_ended(follower) || is_pruned(&cluster));
+    assert!(!cluster.has_ended(follower), "{}", cluster.nodes[follower].said());
 }
 
 #[test]
