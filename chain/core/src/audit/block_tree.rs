@@ -114,6 +114,7 @@ impl BlockTree {
         key: &str,
         proof: KeyProof,
     ) -> Result<Unsigned<BlockProof>, AuditError> {
+        chain.check_document_proof(key, &proof)?;
         let size = proof.header().height.0.saturating_add(1);
         self.prove_block(chain, size, Evidence::Value { key: key.to_owned(), proof })
     }

@@ -28,6 +28,17 @@ pub enum AuditError {
         /// The block.
         height: Height,
     },
+    /// The key still holds a document of a collection that has been dropped, so its absence cannot be proved yet.
+    #[error(
+        "the document {id:?} was dropped with its collection, but in this state its key is not deleted yet: wait for the drop to end, or run `tensorchain collection clean {collection}`"
+    )]
+    #[non_exhaustive]
+    DroppedDocument {
+        /// The collection's name.
+        collection: String,
+        /// The document's id.
+        id: String,
+    },
     /// The text is not in the expected format.
     #[error("invalid {what}: {reason}")]
     Format {

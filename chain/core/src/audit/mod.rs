@@ -30,6 +30,7 @@ mod block_tree;
 mod checkpoint;
 mod consistency;
 mod directory;
+mod documents;
 mod error;
 mod keys;
 mod layout;

@@ -24,6 +24,7 @@ use crate::config::ChainConfig;
 use crate::error::{ChainError, CommitError, TransactionFailure};
 use crate::ledger::Ledger;
 use crate::ledger::group_commit::Committer;
+use crate::ledger::past_tree::PastTree;
 use crate::ledger::recovery::{open_head, open_params};
 use crate::ledger::store::TensorStore;
 use crate::model::block::{CommitReceipt, Tip};
@@ -33,7 +34,6 @@ use crate::model::operation::{MAX_BLOCK_TRANSACTIONS, Operation};
 use crate::model::verdict::Commit;
 use crate::primitives::ids::{BlockHash, Height, StateRoot};
 use crate::primitives::kernels::shared_kernels;
-use crate::storage::state_tree::PastNode;
 use crate::transaction::manager::TransactionManager;
 use crate::transaction::workspace::TransactionWorkspace;
 use crate::vectors::VectorIndex;
@@ -71,8 +71,8 @@ pub(crate) struct Running {
     pub(crate) codebooks: Codebooks,
     pub(crate) vectors: VectorIndex,
     count: Mutex<Option<retention::Count>>,
-    /// The sectors of the state tree at the earlier height that was proved last.
-    pub(crate) past_sectors: Mutex<Option<(Height, Vec<PastNode>)>>,
+    /// The state tree at the earlier height that was proved last.
+    pub(crate) past_tree: Mutex<Option<PastTree>>,
 }
 
 impl TensorChain {
@@ -365,7 +365,7 @@ impl TensorChain {
             codebooks,
             vectors: VectorIndex::new(&self.store),
             count: Mutex::default(),
-            past_sectors: Mutex::default(),
+            past_tree: Mutex::default(),
         })
     }
 }

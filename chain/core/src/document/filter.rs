@@ -1,22 +1,28 @@
-//! Filters on metadata, in the JSON form that vector stores share.
+//! Filters on metadata and text, in the JSON form that vector stores share.
 
 use std::ops::Range;
 
 use serde_json::{Map, Value};
 
-use super::InvalidDocument;
-use super::metadata::{ID_PATH, MAX_DEPTH, MAX_METADATA_BYTES, MAX_PATH_BYTES, push_term};
+use super::metadata::{
+    self, FALSE, ID_PATH, MAX_DEPTH, MAX_METADATA_BYTES, MAX_PATH_BYTES, OBJECT, STRING, push_term,
+};
+use super::{InvalidDocument, decode_text};
+use crate::primitives::encoding::Reader;
 
 /// Maximum fields and operators in a filter.
 pub const MAX_CONDITIONS: usize = 256;
 /// Maximum values in all its lists.
 pub const MAX_FILTER_VALUES: usize = 10_000;
 
-/// A condition on the metadata and the id of a document. The default passes all.
+/// A condition on the metadata, the id and the text of a document. The default passes all.
 ///
 /// It is an object whose entries must all hold. A name is a field, with dots for nesting, or `$id`; its value is a
 /// scalar that the field must equal, or an object of the operators `$eq`, `$ne`, `$gt`, `$gte`, `$lt`, `$lte`, `$in`,
 /// `$nin`, `$exists` and `$not`. The names `$and` and `$or` take a list of filters, and `$not` takes one.
+///
+/// `$contains` passes a string with that substring, and an array with that element. `$empty` asks whether a field is missing,
+/// null, `""` or `[]`. The name `$text` takes `$contains`, and reads each document that passes the other conditions.
 ///
 /// Values of different types are never equal or ordered, and integers and floats are one type. A missing field is not null.
 /// An array passes if one of its elements does. `$ne`, `$nin` and `$not` are plain negations, so a missing field passes them.
@@ -33,6 +39,59 @@ pub(crate) enum Condition {
         path: String,
         ranges: Vec<Range<Vec<u8>>>,
     },
+    /// The document has a string at this path that contains `part`.
+    Substring {
+        path: String,
+        part: String,
+    },
+    Stored(StoredTest),
+}
+
+/// A test for which the index has too little, so that it reads the stored document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StoredTest {
+    TextContains(String),
+    /// There is an object, or an array with an element, at this path.
+    HasFilledContainer(String),
+}
+
+/// Stands for the text while a filter is parsed. The paths of fields start with a dot.
+const TEXT_PATH: &str = "$text";
+
+impl Condition {
+    pub(crate) fn reads_documents(&self) -> bool {
+        match self {
+            Self::All(parts) | Self::Any(parts) => parts.iter().any(Self::reads_documents),
+            Self::Not(inner) => inner.reads_documents(),
+            Self::Terms { .. } | Self::Substring { .. } => false,
+            Self::Stored(_) => true,
+        }
+    }
+
+    /// The field is an array or an object.
+    fn is_container(path: &str) -> Self {
+        Self::Terms { path: path.to_owned(), ranges: vec![vec![OBJECT]..vec![u8::MAX]] }
+    }
+
+    /// The field is there, and is neither null nor an empty string or array.
+    fn is_filled(path: &str) -> Self {
+        let ranges = vec![vec![FALSE]..vec![STRING], vec![STRING, 0]..vec![OBJECT]];
+        let container =
+            vec![Self::is_container(path), Self::Stored(StoredTest::HasFilledContainer(path.to_owned()))];
+        Self::Any(vec![Self::Terms { path: path.to_owned(), ranges }, Self::All(container)])
+    }
+}
+
+impl StoredTest {
+    pub(crate) fn passes(&self, document: &[u8]) -> bool {
+        let reader = &mut Reader::new(document);
+        decode_text(reader).is_ok_and(|text| match self {
+            Self::TextContains(part) => text.contains(part),
+            Self::HasFilledContainer(path) => {
+                metadata::decode(reader).is_ok_and(|fields| metadata::has_filled_container(&fields, path))
+            }
+        })
+    }
 }
 
 impl Filter {
@@ -79,6 +138,8 @@ impl Parser {
         }
         let all = entries.iter().map(|(name, operand)| self.entry(path, name, operand, depth + 1));
         let mut all = all.collect::<Result<Vec<_>, _>>()?;
+        // Each part is evaluated only for the rows that those before it leave open.
+        all.sort_by_key(Condition::reads_documents);
         Ok(if all.len() == 1 { all.swap_remove(0) } else { Condition::All(all) })
     }
 
@@ -93,13 +154,19 @@ impl Parser {
                 let parts = filters
                     .iter()
                     .map(|part| self.count_empty(part).and_then(|()| self.object(path, part, depth)));
-                let parts = parts.collect::<Result<_, _>>()?;
+                let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
+                parts.sort_by_key(Condition::reads_documents);
                 Ok(if name == "$and" { Condition::All(parts) } else { Condition::Any(parts) })
             }
             "$not" => Ok(Condition::Not(Box::new(self.object(path, operand, depth)?))),
             "$id" if path.is_empty() => self.field(ID_PATH, operand, depth),
-            _ if !name.starts_with('$') => self.field(&format!("{path}.{name}"), operand, depth),
-            _ if path.is_empty() => Err(format!("expected a field, $id, $and, $or or $not, got {name:.64}")),
+            "$text" if path.is_empty() => self.field(TEXT_PATH, operand, depth),
+            _ if !name.starts_with('$') && path != TEXT_PATH => {
+                self.field(&format!("{path}.{name}"), operand, depth)
+            }
+            _ if path.is_empty() => {
+                Err(format!("expected a field, $id, $text, $and, $or or $not, got {name:.64}"))
+            }
             _ => self.operator(path, name, operand),
         }
     }
@@ -116,15 +183,32 @@ impl Parser {
         // The least term above another.
         let after = |term: &[u8]| [term, &[0]].concat();
         let (ranges, is_negated) = match (name, operand) {
+            ("$contains", Value::String(part)) if path == TEXT_PATH => {
+                return self
+                    .term(path, operand)
+                    .map(|_| Condition::Stored(StoredTest::TextContains(part.clone())));
+            }
+            _ if path == TEXT_PATH => return Err(r#"$text takes {"$contains": "a substring"}"#.to_owned()),
+            ("$contains", Value::String(part)) => {
+                // The elements of an array are compared whole.
+                let is_scalar = Condition::Not(Box::new(Condition::is_container(path)));
+                let substring = Condition::Substring { path: path.to_owned(), part: part.clone() };
+                return Ok(Condition::Any(vec![
+                    self.operator(path, "$eq", operand)?,
+                    Condition::All(vec![is_scalar, substring]),
+                ]));
+            }
+            ("$empty", Value::Bool(false)) => return Ok(Condition::is_filled(path)),
+            ("$empty", Value::Bool(true)) => return Ok(Condition::Not(Box::new(Condition::is_filled(path)))),
             ("$exists", Value::Bool(exists)) => (vec![vec![]..vec![u8::MAX]], !exists),
-            ("$exists", _) => return Err("$exists takes true or false".to_owned()),
+            ("$exists" | "$empty", _) => return Err(format!("{name} takes true or false")),
             ("$in" | "$nin", Value::Array(values)) => {
                 let ranges =
                     values.iter().map(|value| self.term(path, value).map(|term| term.clone()..after(&term)));
                 (ranges.collect::<Result<_, _>>()?, name == "$nin")
             }
             ("$in" | "$nin", _) => return Err(format!("{name} takes a list")),
-            ("$eq" | "$ne", _) => {
+            ("$eq" | "$ne" | "$contains", _) => {
                 let term = self.term(path, operand)?;
                 (vec![term.clone()..after(&term)], name == "$ne")
             }
@@ -142,7 +226,7 @@ impl Parser {
             }
             ("$gt" | "$gte" | "$lt" | "$lte", _) => return Err(format!("{name} takes a number or a string")),
             _ => {
-                let known = "$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $not, $and and $or";
+                let known = "$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $empty, $contains, $not, $and and $or";
                 return Err(format!("unknown operator {name:.64}; there are {known}"));
             }
         };

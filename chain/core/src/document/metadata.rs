@@ -17,13 +17,13 @@ pub const MAX_PATH_BYTES: usize = 256;
 
 // The first byte of a stored value.
 const NULL: u8 = 0;
-const FALSE: u8 = 1;
+pub(super) const FALSE: u8 = 1;
 const TRUE: u8 = 2;
 const INTEGER: u8 = 3;
 const FLOAT: u8 = 4;
-const STRING: u8 = 5;
+pub(super) const STRING: u8 = 5;
 const ARRAY: u8 = 6;
-const OBJECT: u8 = 7;
+pub(super) const OBJECT: u8 = 7;
 
 /// Visits every value with its path, which has a dot before each name. The elements of an array have the array's path.
 fn walk<E>(
@@ -182,6 +182,20 @@ pub(super) fn push_term(value: &Value, term: &mut Vec<u8>) {
         }
         Value::Array(_) | Value::Object(_) => term.push(OBJECT),
     }
+}
+
+/// The string that a term stands for, if it is one.
+pub(crate) fn string_of(term: &[u8]) -> Option<&str> {
+    str::from_utf8(term.strip_prefix(&[STRING])?).ok()
+}
+
+/// Whether there is an object, or an array with an element, at a path.
+pub(super) fn has_filled_container(fields: &Map<String, Value>, wanted: &str) -> bool {
+    let mut stop_at_one = |path: &str, _, value: &Value| {
+        let is_filled = value.is_object() || value.as_array().is_some_and(|items| !items.is_empty());
+        if is_filled && path == wanted { Err(()) } else { Ok(()) }
+    };
+    walk_fields(fields, (&mut String::new(), 0), &mut stop_at_one).is_err()
 }
 
 /// Calls `take` with each path and term of a document.

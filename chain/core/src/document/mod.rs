@@ -27,7 +27,7 @@ pub(crate) mod metadata;
 mod query;
 
 use serde_json::{Map, Value};
-use tensor_kernels::{DeltaVector, SparseVec};
+use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 
 pub(crate) use self::collection::Record;
 pub use self::collection::{
@@ -91,6 +91,18 @@ impl Document {
 
     pub(crate) fn into_vector(self) -> DeltaVector {
         self.vector
+    }
+
+    /// Empties its text and metadata, or its vector, unless they are wanted.
+    pub(crate) fn keep(&mut self, contents: bool, vector: bool) -> Result<(), KernelError> {
+        if !contents {
+            (self.text, self.metadata) = Default::default();
+        }
+        if !vector {
+            self.vector =
+                DeltaVector::from_sparse(&SparseVec::new(self.vector.dim(), Vec::new(), Vec::new())?)?;
+        }
+        Ok(())
     }
 
     /// The text.
@@ -158,14 +170,19 @@ impl Encode for Document {
 
 impl Decode for Document {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if reader.raw(TAG.len())? != TAG {
-            return Err(DecodeError::Invalid { what: "document tag" });
-        }
-        match reader.u8()? {
-            VERSION => {}
-            got => return Err(DecodeError::UnknownTag { what: "document version", got }),
-        }
-        let (text, metadata) = (reader.str()?.to_owned(), metadata::decode(reader)?);
+        let (text, metadata) = (decode_text(reader)?.to_owned(), metadata::decode(reader)?);
         Ok(Self { vector: DeltaVector::decode(reader)?, text, metadata })
     }
+}
+
+/// Reads a stored document up to its metadata.
+fn decode_text<'b>(reader: &mut Reader<'b>) -> Result<&'b str, DecodeError> {
+    if reader.raw(TAG.len())? != TAG {
+        return Err(DecodeError::Invalid { what: "document tag" });
+    }
+    match reader.u8()? {
+        VERSION => {}
+        got => return Err(DecodeError::UnknownTag { what: "document version", got }),
+    }
+    reader.str()
 }

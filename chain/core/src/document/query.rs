@@ -16,13 +16,23 @@ pub struct DocumentQuery {
     pub(crate) filter: Filter,
     pub(crate) at: Option<Height>,
     pub(crate) metric: Option<Metric>,
+    pub(crate) with_contents: bool,
+    pub(crate) with_vectors: bool,
 }
 
 impl DocumentQuery {
     /// Asks for at most `limit` of a collection's documents at the tip. A count ignores the limit.
     #[must_use]
     pub fn new(collection: impl Into<String>, limit: usize) -> Self {
-        Self { collection: collection.into(), limit, filter: Filter::default(), at: None, metric: None }
+        Self {
+            collection: collection.into(),
+            limit,
+            filter: Filter::default(),
+            at: None,
+            metric: None,
+            with_contents: true,
+            with_vectors: true,
+        }
     }
 
     /// Considers only the documents that pass a filter.
@@ -35,6 +45,13 @@ impl DocumentQuery {
     #[must_use]
     pub fn at(self, height: Height) -> Self {
         Self { at: Some(height), ..self }
+    }
+
+    /// Says whether the results have their texts and metadata, and their vectors. What they lack is empty, and takes no memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn returning(self, with_contents: bool, with_vectors: bool) -> Self {
+        Self { with_contents, with_vectors, ..self }
     }
 
     /// Ranks a search by another metric than the collection's.

@@ -5,6 +5,7 @@ pub(crate) mod base;
 pub(crate) mod group_commit;
 pub(crate) mod log_copy;
 pub(crate) mod past;
+pub(crate) mod past_tree;
 pub(crate) mod read_limits;
 pub(crate) mod recovery;
 mod retention;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::error::ChainError;
 use crate::ledger::read_limits;
 use crate::ledger::store::TensorStore;
+use crate::model::block::Block;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::log::base::BaseRow;
@@ -24,6 +25,19 @@ pub(crate) fn last_writes(
     std::iter::from_fn(move || {
         let page = history::last_writes(store.index(), height, &next.take()?, PAGE_KEYS);
         Some(page.inspect(|page| next.clone_from(&page.next)).map_err(ChainError::from))
+    })
+}
+
+/// The blocks above `height` up to `last`, which is at most the tip.
+pub(crate) fn blocks_above(
+    store: &TensorStore,
+    height: Height,
+    last: Height,
+) -> impl Iterator<Item = Result<Block, ChainError>> {
+    (height.0..last.0).map(|below| {
+        let height = Height(below + 1);
+        read_limits::check()?;
+        Ok(store.block(height)?.ok_or(StoreError::Misplaced { height })?)
     })
 }
 

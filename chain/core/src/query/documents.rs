@@ -1,13 +1,13 @@
-//! Reads of collections, and searches, lists and counts of their documents.
+//! Searches, lists and counts of a collection's documents.
 
 use crate::chain::TensorChain;
 use crate::document::{
-    COLLECTION_KEY_PREFIX, Collection, Document, DocumentFault, DocumentPage, DocumentQuery, FoundDocument,
-    MAX_QUERIES, split_key,
+    Collection, Document, DocumentFault, DocumentPage, DocumentQuery, FoundDocument, MAX_QUERIES, split_key,
 };
 use crate::error::ChainError;
-use crate::ledger::read_limits;
+use crate::ledger::{Ledger, read_limits};
 use crate::model::operation::MAX_BLOCK_BYTES;
+use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::query::nearest::{MAX_NEAREST, VectorError, check_finite};
 use crate::vectors::Documents;
@@ -15,19 +15,6 @@ use crate::vectors::part::Filter;
 use crate::vectors::rank::Query;
 
 impl TensorChain {
-    /// The collections at the tip or at a height, by name.
-    ///
-    /// # Errors
-    /// The height is above the tip or below the horizon, or storage cannot be read.
-    pub fn collections(&self, at: Option<Height>) -> Result<Vec<Collection>, VectorError> {
-        let (height, mut collections) = (self.height_to_read(at)?, Vec::new());
-        for key in self.list_at(COLLECTION_KEY_PREFIX, None, usize::MAX, height)? {
-            collections
-                .extend(self.get_at(&key, height)?.and_then(|value| Collection::stored_in(&key, &value)));
-        }
-        Ok(collections)
-    }
-
     /// The collection of this name, at the tip or at a height.
     ///
     /// # Errors
@@ -66,12 +53,12 @@ impl TensorChain {
                 &running.ledger,
                 &documents,
                 &queries,
-                &rows(query, height),
+                &rows(query, &running.ledger, height),
             )?;
             let read = |found: Vec<(Box<str>, f64)>| {
                 let read = found
                     .into_iter()
-                    .map(|(key, score)| self.read_document(&key, (&documents, height), Some(score)));
+                    .map(|(key, score)| self.read_document(&key, query, (&documents, height), Some(score)));
                 read.filter_map(Result::transpose)
                     .map(|found| Ok(found?.0))
                     .collect::<Result<Vec<_>, ChainError>>()
@@ -97,15 +84,17 @@ impl TensorChain {
                 Some(ids) => ids.into_iter().filter(|id| Some(*id) > after).map(key).collect(),
                 None => {
                     let wanted = (&*key(after.unwrap_or_default()), query.limit.saturating_add(1));
-                    running
-                        .vectors
-                        .list_documents(&running.ledger, &documents, &rows(query, height), wanted)?
-                        .0
+                    running.vectors.list_documents(
+                        &running.ledger,
+                        &documents,
+                        &rows(query, &running.ledger, height),
+                        wanted,
+                    )?
                 }
             };
             let (mut page, mut bytes) = (DocumentPage { documents: Vec::new(), more: false }, 0);
             for key in keys {
-                let Some((found, len)) = self.read_document(&key, (&documents, height), None)? else {
+                let Some((found, len)) = self.read_document(&key, query, (&documents, height), None)? else {
                     continue;
                 };
                 if page.documents.len() == query.limit || bytes >= MAX_BLOCK_BYTES {
@@ -126,9 +115,9 @@ impl TensorChain {
     /// As [`collection`](Self::collection).
     pub fn count_documents(&self, query: &DocumentQuery) -> Result<u64, VectorError> {
         let ((documents, height), running) = (self.documents(&query.collection, query.at)?, self.running()?);
-        let rows = rows(query, height);
-        let count = || running.vectors.list_documents(&running.ledger, &documents, &rows, ("", 0));
-        Ok(self.store().read_from(height, count)?.1)
+        let rows = rows(query, &running.ledger, height);
+        let count = || running.vectors.count_documents(&running.ledger, &documents, &rows);
+        Ok(self.store().read_from(height, count)?)
     }
 
     /// A collection, and the height at which it is read.
@@ -142,17 +131,25 @@ impl TensorChain {
     fn read_document(
         &self,
         key: &str,
+        query: &DocumentQuery,
         (documents, at): (&Documents, Height),
         score: Option<f64>,
     ) -> Result<Option<(FoundDocument, usize)>, ChainError> {
         let written = self.ledger()?.written_at(key, at)?.filter(|(height, _)| *height >= documents.created);
         let Some(((height, value), (_, id))) = written.zip(split_key(key)) else { return Ok(None) };
-        read_limits::charge(|| value.bytes.len())?;
-        let found = |document| FoundDocument { id: id.to_owned(), document, height, score };
-        Ok(Document::stored_in(key, &value.bytes).map(|document| (found(document), value.bytes.len())))
+        let Some(mut document) = Document::stored_in(key, &value.bytes) else { return Ok(None) };
+        document.keep(query.with_contents, query.with_vectors)?;
+        read_limits::charge(
+            || if query.with_vectors { value.bytes.len() } else { document.to_bytes().len() },
+        )?;
+        Ok(Some((FoundDocument { id: id.to_owned(), document, height, score }, value.bytes.len())))
     }
 }
 
-fn rows(query: &DocumentQuery, at: Height) -> Filter<'_> {
-    Filter { prefix: "", heights: Height::GENESIS..=at, condition: query.filter.0.as_ref() }
+fn rows<'a>(query: &'a DocumentQuery, ledger: &'a Ledger, at: Height) -> Filter<'a> {
+    Filter {
+        prefix: "",
+        heights: Height::GENESIS..=at,
+        condition: query.filter.0.as_ref().map(|condition| (condition, ledger)),
+    }
 }

@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 
 use crate::chain::TensorChain;
+use crate::document::DOCUMENT_KEY_PREFIX;
 use crate::error::ChainError;
 use crate::ledger::{Ledger, read_limits};
 use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 use crate::storage::tables::{history, state};
+use crate::vectors::Documents;
 
 /// Maximum blocks that are read to correct the latest state.
 const RECENT_BLOCKS: u64 = 1_024;
@@ -32,17 +34,52 @@ impl TensorChain {
         limit: usize,
         height: Height,
     ) -> Result<Vec<String>, ChainError> {
-        let ledger = self.ledger()?;
-        let store = ledger.store();
-        let blocks = ledger.tip().height.0.checked_sub(height.0).ok_or(ChainError::BlockNotFound(height))?;
-        store.read_from(height, || {
-            let is_recent = blocks == 0
-                || blocks <= RECENT_BLOCKS
-                    && store.log_len().saturating_sub(store.end_of(height)?) <= RECENT_BYTES;
-            let listing = Listing { ledger, prefix, height };
-            listing.page(after, limit, if is_recent { Listing::by_state } else { Listing::by_history })
-        })
+        Listing::new(self.ledger()?, prefix, height).list(after, limit)
     }
+
+    /// Like [`list_at`](Self::list_at), but it may leave out documents. Passing over one costs far less than reading it.
+    #[doc(hidden)]
+    pub fn list_skipping_documents(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+        height: Height,
+    ) -> Result<Vec<String>, ChainError> {
+        let mut listing = Listing::new(self.ledger()?, prefix, height);
+        // A listing that has met no document does not pay for reading the collections.
+        if after.is_some_and(|after| after.starts_with(DOCUMENT_KEY_PREFIX))
+            && is_recent(listing.ledger, height)?
+        {
+            listing.skipped = self.live_collections(height, &|_| true)?;
+            listing.skipped.sort_by(|a, b| a.prefix.cmp(&b.prefix));
+        }
+        listing.list(after, limit)
+    }
+}
+
+/// Whether the blocks above a height are few enough to correct the latest state by them.
+pub(super) fn is_recent(ledger: &Ledger, height: Height) -> Result<bool, ChainError> {
+    let store = ledger.store();
+    let blocks = ledger.tip().height.0.checked_sub(height.0).ok_or(ChainError::BlockNotFound(height))?;
+    Ok(blocks == 0
+        || blocks <= RECENT_BLOCKS && store.log_len().saturating_sub(store.end_of(height)?) <= RECENT_BYTES)
+}
+
+/// The keys for which a scan of the state that has just ended may have seen a later write than at `height`.
+pub(super) fn changed_since(
+    ledger: &Ledger,
+    height: Height,
+    is_wanted: impl Fn(&&str) -> bool,
+) -> Result<BTreeSet<String>, ChainError> {
+    // A block reaches the index before it becomes the tip, so the scan may have seen one more.
+    let newest = ledger.tip().height.0.saturating_add(1);
+    let mut changed = BTreeSet::new();
+    for below in height.0..newest {
+        let Some(block) = ledger.store().block(Height(below + 1))? else { break };
+        changed.extend(block.transactions().map(Operation::key).filter(&is_wanted).map(str::to_owned));
+    }
+    Ok(changed)
 }
 
 /// The keys with a prefix at a height.
@@ -50,6 +87,8 @@ struct Listing<'l> {
     ledger: &'l Ledger,
     prefix: &'l str,
     height: Height,
+    /// The collections whose documents may be left out, by prefix.
+    skipped: Vec<Documents>,
 }
 
 /// All keys of a listing in one range.
@@ -62,6 +101,29 @@ struct Step {
 type Method<'l> = fn(&Listing<'l>, Option<&str>, usize) -> Result<Step, ChainError>;
 
 impl<'l> Listing<'l> {
+    const fn new(ledger: &'l Ledger, prefix: &'l str, height: Height) -> Self {
+        Self { ledger, prefix, height, skipped: Vec::new() }
+    }
+
+    fn list(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, ChainError> {
+        self.ledger.store().read_from(self.height, || {
+            self.page(
+                after,
+                limit,
+                if is_recent(self.ledger, self.height)? { Self::by_state } else { Self::by_history },
+            )
+        })
+    }
+
+    /// Once a collection exists, nothing but documents can be written under its prefix.
+    fn is_skipped(&self, key: &[u8], written: Height) -> bool {
+        let before =
+            &self.skipped[..self.skipped.partition_point(|documents| documents.prefix.as_bytes() <= key)];
+        before.last().is_some_and(|documents| {
+            key.starts_with(documents.prefix.as_bytes()) && written > documents.created
+        })
+    }
+
     fn page(&self, after: Option<&str>, limit: usize, step: Method<'l>) -> Result<Vec<String>, ChainError> {
         let (mut page, mut after) = (Vec::new(), after.map(str::to_owned));
         while page.len() < limit {
@@ -79,18 +141,14 @@ impl<'l> Listing<'l> {
 
     fn by_state(&self, after: Option<&str>, limit: usize) -> Result<Step, ChainError> {
         let store = self.ledger.store();
-        let mut keys = state::list(store.index(), self.prefix, after, limit)?;
+        let mut keys = state::list_where(store.index(), self.prefix, after, limit, |key, place| {
+            !self.is_skipped(key, place.height)
+        })?;
         let end = keys.last().filter(|_| keys.len() == limit).cloned();
         let is_in_range = |key: &&str| {
             key.starts_with(self.prefix) && Some(*key) > after && end.as_deref().is_none_or(|end| *key <= end)
         };
-        // A block reaches the index before it becomes the tip, so the scan may have seen one more.
-        let newest = self.ledger.tip().height.0.saturating_add(1);
-        let mut changed = BTreeSet::new();
-        for below in self.height.0..newest {
-            let Some(block) = store.block(Height(below + 1))? else { break };
-            changed.extend(block.transactions().map(Operation::key).filter(is_in_range).map(str::to_owned));
-        }
+        let changed = changed_since(self.ledger, self.height, is_in_range)?;
         keys.retain(|key| !changed.contains(key));
         keys.extend(self.existing(changed)?);
         keys.sort();
@@ -151,7 +209,7 @@ mod tests {
                 expected.push(chain.list(&prefix, after.as_deref(), limit).unwrap());
             }
             for (height, expected) in (0..).zip(expected) {
-                let listing = Listing { ledger: chain.ledger().unwrap(), prefix: &prefix, height: Height(height) };
+                let listing = Listing::new(chain.ledger().unwrap(), &prefix, Height(height));
                 prop_assert_eq!(&listing.page(after.as_deref(), limit, Listing::by_state).unwrap(), &expected);
                 prop_assert_eq!(&listing.page(after.as_deref(), limit, Listing::by_history).unwrap(), &expected);
             }
@@ -173,7 +231,7 @@ mod tests {
         }
         let height = chain.height();
         chain.delete("b999").unwrap();
-        let listing = Listing { ledger: chain.ledger().unwrap(), prefix: "", height };
+        let listing = Listing::new(chain.ledger().unwrap(), "", height);
         assert_eq!(listing.page(None, 9, Listing::by_history).unwrap(), ["a2", "b999", "c"]);
         assert_eq!(chain.list_at("", Some("a2"), 1, height).unwrap(), ["b999"]);
         assert!(matches!(chain.list_at("", None, 1, Height(99)), Err(ChainError::BlockNotFound(_))));

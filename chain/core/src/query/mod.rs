@@ -1,6 +1,7 @@
 //! Read queries: blocks, current and past values, and key history.
 
 pub mod codebooks;
+mod collections;
 pub(crate) mod conflict;
 pub(crate) mod contracts;
 pub(crate) mod dir_watch;

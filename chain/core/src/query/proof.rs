@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 
 use crate::chain::TensorChain;
 use crate::error::ChainError;
-use crate::ledger::{past, read_limits};
+use crate::ledger::past_tree::PastTree;
 use crate::model::block::BlockHeader;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
@@ -47,7 +47,8 @@ pub enum KeyProofError {
 }
 
 impl TensorChain {
-    /// Proves the value or absence of a key at the tip.
+    /// Proves the value or absence of a key at the tip. The key of a dropped document has its value until it is deleted:
+    /// see [`check_document_proof`](Self::check_document_proof).
     ///
     /// # Errors
     /// The chain is not initialized, or storage cannot be read.
@@ -58,8 +59,8 @@ impl TensorChain {
 
     /// Proves the value or absence of a key after the block at `height`, and discloses no other value.
     ///
-    /// Only the tip's state tree is kept. So the first proof of an earlier height reads all values of that state, and each
-    /// further one a 256th of them. Commits do not wait for it.
+    /// Its cost grows with the writes since then. Beyond 16,384 keys or 64 MiB of them, the first proof of a height reads all
+    /// values of that state instead, and each further one a 256th of them.
     ///
     /// # Errors
     /// The height is above the tip or below the horizon, or storage cannot be read.
@@ -68,34 +69,18 @@ impl TensorChain {
         if let Some(proof) = at_tip.filter(|proof| proof.header.height == height) {
             return Ok(proof);
         }
-        let (running, sector) = (self.running()?, PastNode::sector_of(key));
-        let (store, sectors) =
-            (running.ledger.store(), || running.past_sectors.lock().unwrap_or_else(PoisonError::into_inner));
-        let header = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?.header;
-        let present = self.get_with_height(key, height)?;
-        let known = sectors().clone().filter(|(known, _)| *known == height).map(|(_, nodes)| nodes);
-        let leaves = || {
-            let mut leaves = Vec::new();
-            for page in past::last_writes(store, height) {
-                let mut writes = page?.writes;
-                writes.retain(|(key, _)| known.is_none() || PastNode::sector_of(key) == sector);
-                for row in past::rows(store, writes)? {
-                    let row = read_limits::check().and(row)?;
-                    leaves.extend(row.value.map(|value| PastNode::leaf(&row.key, row.height, &value)));
-                }
-            }
-            Ok::<_, ChainError>(leaves)
-        };
-        let mut nodes = store.read_from(height, leaves)?;
-        nodes.sort_unstable();
-        let all = known.unwrap_or_else(|| PastNode::sectors(&nodes));
-        nodes.retain(|leaf| leaf.sector() == sector);
-        nodes.extend(all.iter().filter(|node| node.sector() != sector));
-        nodes.sort_unstable();
+        let (running, present) = (self.running()?, self.get_with_height(key, height)?);
+        let (store, cached) =
+            (running.ledger.store(), || running.past_tree.lock().unwrap_or_else(PoisonError::into_inner));
+        let (header, nodes, tree) = store.read_from(height, || {
+            let known = cached().as_ref().filter(|tree| tree.height == height).cloned();
+            let mut tree = known.unwrap_or_else(|| PastTree::at(height));
+            Ok::<_, ChainError>((store.header(height)?, tree.nodes(&running.ledger, key)?, tree))
+        })?;
         let state = PastNode::prove(&nodes, key, present)
             .filter(|state| state.verify(&header.state_root, key.as_bytes()).is_ok());
         let state = state.ok_or(StoreError::Misplaced { height })?;
-        *sectors() = Some((height, all));
+        *cached() = Some(tree);
         Ok(KeyProof { header, state })
     }
 }

@@ -13,8 +13,12 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::mask::Mask;
-use crate::document::filter::Condition;
+use crate::document::filter::{Condition, StoredTest};
+use crate::document::metadata::string_of;
+use crate::error::ChainError;
 use crate::primitives::encoding::{DecodeError, Reader, Writer};
+use crate::storage::dir::VECTORS;
+use crate::storage::log::LogError;
 
 const TERM_BYTES_IN_MEMORY: usize = 16;
 
@@ -115,29 +119,47 @@ impl Columns {
         self.0.iter().map(|(path, column)| of_column(path, column)).sum()
     }
 
-    /// Those of `rows` rows that satisfy a condition.
-    pub(super) fn mask(&self, condition: &Condition, rows: usize) -> io::Result<Mask> {
-        let join = |parts: &[Condition], first: Mask, join: fn(Mask, &Mask) -> Mask| {
-            parts.iter().try_fold(first, |mask, part| Ok(join(mask, &self.mask(part, rows)?)))
-        };
-        match condition {
-            Condition::All(parts) => join(parts, Mask::none(rows).not(), Mask::and),
-            Condition::Any(parts) => join(parts, Mask::none(rows), Mask::or),
-            Condition::Not(inner) => Ok(self.mask(inner, rows)?.not()),
-            Condition::Terms { path, ranges } => {
-                let mut mask = Mask::none(rows);
-                let Some(column) = self.0.get(&**path) else { return Ok(mask) };
-                let spans = ranges
-                    .iter()
-                    .map(|range| Ok(column.rows_below(&range.start)?..column.rows_below(&range.end)?));
-                let mut spans = spans.collect::<io::Result<Vec<_>>>()?;
-                // A list may name one frequent value many times.
-                spans.sort_unstable_by_key(|span| (span.start, span.end));
-                spans.dedup();
-                spans.into_iter().flat_map(|span| &column.rows[span]).for_each(|&row| mask.set(row as usize));
-                Ok(mask)
+    /// Those of the rows `among` that satisfy a condition. `test` reads a row's document.
+    pub(super) fn mask(
+        &self,
+        condition: &Condition,
+        among: Mask,
+        test: &dyn Fn(usize, &StoredTest) -> Result<bool, ChainError>,
+    ) -> Result<Mask, ChainError> {
+        let failing =
+            |among: Mask, part| Ok::<_, ChainError>(self.mask(part, among.clone(), test)?.not().and(&among));
+        let (column, spans) = match condition {
+            Condition::All(parts) => {
+                return parts.iter().try_fold(among, |among, part| self.mask(part, among, test));
             }
-        }
+            Condition::Any(parts) => {
+                return Ok(parts.iter().try_fold(among.clone(), failing)?.not().and(&among));
+            }
+            Condition::Not(inner) => return failing(among, inner),
+            Condition::Stored(stored) => {
+                let mut mask = among.cleared();
+                for row in among.rows() {
+                    if test(row, stored)? {
+                        mask.set(row);
+                    }
+                }
+                return Ok(mask);
+            }
+            Condition::Terms { path, ranges } if let Some(column) = self.0.get(&**path) => {
+                (column, column.spans_within(ranges))
+            }
+            Condition::Substring { path, part } if let Some(column) = self.0.get(&**path) => {
+                (column, column.spans_containing(part))
+            }
+            _ => return Ok(among.cleared()),
+        };
+        let mut mask = among.cleared();
+        spans
+            .map_err(unreadable)?
+            .into_iter()
+            .flat_map(|span| &column.rows[span])
+            .for_each(|&row| mask.set(row as usize));
+        Ok(mask.and(&among))
     }
 
     pub(super) fn encode(&self, writer: &mut Writer) -> io::Result<()> {
@@ -202,6 +224,27 @@ impl Column {
         }
     }
 
+    /// The parts of `rows` whose terms are in one of these ranges.
+    fn spans_within(&self, ranges: &[Range<Vec<u8>>]) -> io::Result<Vec<Range<usize>>> {
+        let spans =
+            ranges.iter().map(|range| Ok(self.rows_below(&range.start)?..self.rows_below(&range.end)?));
+        let mut spans = spans.collect::<io::Result<Vec<_>>>()?;
+        // A list may name one frequent value many times.
+        spans.sort_unstable_by_key(|span| (span.start, span.end));
+        spans.dedup();
+        Ok(spans)
+    }
+
+    /// The parts of `rows` whose terms are strings with this substring. It reads every term.
+    fn spans_containing(&self, part: &str) -> io::Result<Vec<Range<usize>>> {
+        let terms = self.read(0..self.start(self.ends.len())[0])?;
+        let span = |nth| {
+            let ([first, from], [last, to]) = (self.start(nth), self.start(nth + 1));
+            string_of(&terms[first..last])?.contains(part).then_some(from..to)
+        };
+        Ok((0..self.ends.len()).filter_map(span).collect())
+    }
+
     /// The position in `rows` after those of all lesser terms.
     fn rows_below(&self, term: &[u8]) -> io::Result<usize> {
         let (mut low, mut high) = (0, self.ends.len());
@@ -215,6 +258,10 @@ impl Column {
         }
         Ok(self.start(low)[1])
     }
+}
+
+pub(super) fn unreadable(error: io::Error) -> ChainError {
+    LogError::io(VECTORS.as_ref(), error).into()
 }
 
 #[cfg(test)]
@@ -242,7 +289,14 @@ mod tests {
             assert!(terms + 8 * column.ends.capacity() + 4 * column.rows.capacity() <= 28 * 100);
         }
         let condition = Condition::Terms { path: "url".to_owned(), ranges: vec![term(7)..term(9)] };
-        assert_eq!(columns.mask(&condition, 100).unwrap().rows().collect::<Vec<_>>(), [7, 8]);
+        assert_eq!(
+            columns
+                .mask(&condition, Mask::none(100).not(), &|_, _| Ok(false))
+                .unwrap()
+                .rows()
+                .collect::<Vec<_>>(),
+            [7, 8]
+        );
         assert!(columns.by_row(100).unwrap().iter().zip(&rows).all(|(read, written)| read.0 == written.0));
         assert_eq!(columns.bytes(), rows.iter().map(Terms::bytes).sum::<usize>());
     }

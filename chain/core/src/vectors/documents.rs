@@ -1,5 +1,6 @@
-//! The tracks of collections. Each follows the log from its collection's creation on.
+//! The tracks of collections. Each reads its own blocks, from its collection's creation on.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -44,8 +45,16 @@ impl Documents {
     }
 }
 
-/// Each with the time of its last use.
-pub(super) type Tracks = Vec<(Arc<Track>, Instant)>;
+/// By the name of their directories.
+pub(super) type Tracks = BTreeMap<String, OpenTrack>;
+
+#[derive(Debug, Clone)]
+pub(super) struct OpenTrack {
+    track: Arc<Track>,
+    last_use: Instant,
+    /// Whether it was opened for the past of a dropped collection, which is searched in memory.
+    is_past: bool,
+}
 
 /// Keys with their scores.
 type Nearest = Vec<(Box<str>, f64)>;
@@ -66,25 +75,44 @@ impl VectorIndex {
         Ok(found.into_iter().map(keys).collect())
     }
 
-    /// The first `limit` keys after `after` of the documents that pass, and the number of all that do.
+    /// The first `limit` keys after `after` of the documents that pass.
     pub(crate) fn list_documents(
         &self,
         ledger: &Ledger,
         documents: &Documents,
         filter: &Filter<'_>,
         (after, limit): (&str, usize),
-    ) -> Result<(Vec<Box<str>>, u64), ChainError> {
+    ) -> Result<Vec<Box<str>>, ChainError> {
         let parts = self.track_of(ledger, documents)?.parts_at(ledger, *filter.heights.end())?;
-        let (mut keys, mut count) = (Vec::<&str>::new(), 0);
+        let mut keys = Vec::<&str>::new();
         for part in &parts {
             read_limits::check()?;
-            let (passing, key) = (part.passing(filter)?, |row: usize| &*part.labels[row].keys()[0]);
             let first = part.labels.partition_point(|label| *label.keys()[0] <= *after);
-            count += passing.len() as u64;
-            keys.extend(passing.rows().skip_while(|&row| row < first).take(limit).map(key));
+            keys.extend(
+                part.first_passing(filter, first, limit)?.into_iter().map(|row| &*part.labels[row].keys()[0]),
+            );
         }
         keys.sort();
-        Ok((keys.into_iter().take(limit).map(Box::from).collect(), count))
+        Ok(keys.into_iter().take(limit).map(Box::from).collect())
+    }
+
+    /// The number of documents that pass.
+    pub(crate) fn count_documents(
+        &self,
+        ledger: &Ledger,
+        documents: &Documents,
+        filter: &Filter<'_>,
+    ) -> Result<u64, ChainError> {
+        let parts = self.track_of(ledger, documents)?.parts_at(ledger, *filter.heights.end())?;
+        parts
+            .iter()
+            .map(|part| read_limits::check().and_then(|()| Ok(part.passing(filter)?.len() as u64)))
+            .sum()
+    }
+
+    /// Whether the collection's index is in memory.
+    pub(crate) fn has_track(&self, documents: &Documents) -> bool {
+        self.collections().get(&documents.dir_name()).is_some_and(|open| !open.track.published().is_empty())
     }
 
     fn collections(&self) -> MutexGuard<'_, Tracks> {
@@ -92,47 +120,65 @@ impl VectorIndex {
     }
 
     fn track_of(&self, ledger: &Ledger, documents: &Documents) -> Result<Arc<Track>, ChainError> {
-        let mut tracks = self.collections();
-        if let Some((track, used)) =
-            tracks.iter_mut().find(|(track, _)| track.documents.as_ref() == Some(documents))
-        {
-            *used = Instant::now();
-            return Ok(Arc::clone(track));
+        let (mut tracks, dir_name) = (self.collections(), documents.dir_name());
+        if let Some(open) = tracks.get_mut(&dir_name) {
+            open.last_use = Instant::now();
+            return Ok(Arc::clone(&open.track));
         }
-        // The past of a dropped collection is searched in memory.
-        let is_current = documents.is_current(ledger)?;
-        let dir = self.dir.as_ref().filter(|_| is_current);
-        let dir = dir.map(|(dir, is_writable)| (dir.join(documents.dir_name()), *is_writable));
-        let track = Arc::new(Track::new(Kind::Keys, Some(documents.clone()), dir));
-        tracks.push((Arc::clone(&track), Instant::now()));
+        let is_past = !documents.is_current(ledger)?;
+        let dir = self.dir.as_ref().filter(|_| !is_past);
+        let dir = dir.map(|(dir, is_writable)| (dir.join(&dir_name), *is_writable));
+        let track = Arc::new(Track::new(Kind::Keys, Some((documents.clone(), Arc::clone(&self.feed))), dir));
+        tracks.insert(dir_name, OpenTrack { track: Arc::clone(&track), last_use: Instant::now(), is_past });
         Ok(track)
     }
 
-    /// The tracks of the collections that have been searched, by any process. Those of dropped ones are removed.
-    pub(super) fn used_collections(&self, ledger: &Ledger) -> Result<Vec<Arc<Track>>, ChainError> {
-        let (known, mut used) = (self.collections().clone(), Vec::new());
-        for (track, last_use) in known {
-            if track.documents.as_ref().map_or(Ok(false), |documents| documents.is_current(ledger))? {
-                used.push(track);
-            } else if track.files.is_some() || last_use.elapsed() >= KEPT_FOR {
-                self.collections().retain(|(other, _)| !Arc::ptr_eq(other, &track));
-                track.clear();
-            }
-        }
-        for dir in self.collection_dirs() {
+    /// The names of the collections that an update has to look at; `None` for all.
+    pub(super) fn changed_collections(&self, ledger: &Ledger) -> Option<BTreeSet<String>> {
+        let mut changed = self.feed.take_changed(ledger)?;
+        // One more update after a collection's last write drops the rows that it has replaced.
+        let mut last = self.last_changed.lock().unwrap_or_else(PoisonError::into_inner);
+        changed.extend(std::mem::replace(&mut *last, changed.clone()));
+        Some(changed)
+    }
+
+    /// The open tracks of the collections with these names, or else those of all that any process has searched. The
+    /// tracks of dropped ones are removed.
+    pub(super) fn used_collections(
+        &self,
+        ledger: &Ledger,
+        names: Option<BTreeSet<String>>,
+    ) -> Result<Vec<Arc<Track>>, ChainError> {
+        for dir in names.is_none().then(|| self.collection_dirs()).into_iter().flatten() {
             let name = dir.file_name().to_string_lossy().into_owned();
-            if used
-                .iter()
-                .filter_map(|track| track.documents.as_ref())
-                .any(|documents| documents.dir_name() == name)
-            {
-                continue;
-            }
             let current =
                 Documents::at(ledger, name.splitn(3, '-').nth(2).unwrap_or_default(), ledger.tip().height)?;
             match current.filter(|documents| documents.dir_name() == name) {
-                Some(documents) => used.push(self.track_of(ledger, &documents)?),
+                Some(documents) => drop(self.track_of(ledger, &documents)?),
                 None => drop(fs::remove_dir_all(dir.path())),
+            }
+        }
+        let is_named = |documents: &Documents| {
+            names.as_ref().is_none_or(|names| names.contains(documents.collection.name()))
+        };
+        let (mut wanted, mut used) = (Vec::new(), Vec::new());
+        for open in self.collections().values() {
+            open.track.forget_restored();
+            if open.is_past || open.track.documents.as_ref().is_some_and(is_named) {
+                wanted.push(open.clone());
+            }
+        }
+        for OpenTrack { track, last_use, is_past } in wanted {
+            let Some(documents) = &track.documents else { continue };
+            let current = Documents::at(ledger, documents.collection.name(), ledger.tip().height)?;
+            if current.as_ref() == Some(documents) {
+                used.push(track);
+            } else if !is_past || last_use.elapsed() >= KEPT_FOR {
+                self.collections().remove(&documents.dir_name());
+                track.clear();
+                if current.is_none_or(|current| !self.collections().contains_key(&current.dir_name())) {
+                    self.feed.unsubscribe(documents.collection.name());
+                }
             }
         }
         Ok(used)
@@ -140,7 +186,10 @@ impl VectorIndex {
 
     pub(super) fn clear_collections(&self) {
         let tracks = std::mem::take(&mut *self.collections());
-        tracks.iter().for_each(|(track, _)| track.clear());
+        for OpenTrack { track, .. } in tracks.into_values() {
+            track.clear();
+            track.documents.iter().for_each(|documents| self.feed.unsubscribe(documents.collection.name()));
+        }
         self.collection_dirs().for_each(|dir| drop(fs::remove_dir_all(dir.path())));
     }
 

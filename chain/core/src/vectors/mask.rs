@@ -38,9 +38,9 @@ impl Mask {
         self
     }
 
-    pub(super) fn or(mut self, other: &Self) -> Self {
-        self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word |= other);
-        self
+    /// The empty set of the same part.
+    pub(super) fn cleared(&self) -> Self {
+        Self::none(self.rows)
     }
 
     pub(super) fn retain(&mut self, mut keeps: impl FnMut(usize) -> bool) {

@@ -9,6 +9,7 @@ mod batch;
 mod columns;
 mod compact;
 mod documents;
+mod feed;
 mod files;
 pub(crate) mod label;
 mod mask;
@@ -16,6 +17,8 @@ pub(crate) mod part;
 pub(crate) mod rank;
 mod restored;
 
+use std::collections::BTreeSet;
+use std::iter::Peekable;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -23,6 +26,7 @@ use tensor_kernels::KernelError;
 
 use self::batch::{Batch, end_vector};
 pub(crate) use self::documents::Documents;
+use self::feed::Feed;
 use self::files::{Files, Saved};
 use self::label::{Kind, Label};
 use self::part::{Filter, Part, Span};
@@ -55,6 +59,9 @@ const RANKED_AT_ONCE: usize = 1 << 20;
 pub(crate) struct VectorIndex {
     tracks: [Track; 3],
     collections: Mutex<documents::Tracks>,
+    feed: Arc<Feed>,
+    /// The collections that had been written to before the last update.
+    last_changed: Mutex<BTreeSet<String>>,
     /// Where the files are, and whether they may be written.
     dir: Option<(PathBuf, bool)>,
 }
@@ -68,24 +75,33 @@ impl VectorIndex {
         Self {
             tracks: [Kind::Keys, Kind::Deltas, Kind::Blocks].map(track),
             collections: Mutex::default(),
+            feed: Arc::default(),
+            last_changed: Mutex::default(),
             dir,
         }
     }
 
-    /// Brings the index of keys up to the tip, and the others if they have ever been searched.
+    /// Brings the index of keys up to the tip, and the others if they have ever been searched. Idle collections are left alone.
     pub(crate) fn update(&self, ledger: &Ledger) -> Result<(), ChainError> {
-        self.update_where(ledger, |track| track.kind == Kind::Keys || track.is_used())
+        self.update_where(ledger, self.changed_collections(ledger), |track| {
+            track.kind == Kind::Keys || track.is_used()
+        })
     }
 
     /// Brings those that have ever been searched up to the tip. Their files then hold nothing below the horizon.
     pub(crate) fn update_used(&self, ledger: &Ledger) -> Result<(), ChainError> {
-        self.update_where(ledger, Track::is_used)
+        self.update_where(ledger, None, Track::is_used)
     }
 
-    fn update_where(&self, ledger: &Ledger, is_wanted: impl Fn(&Track) -> bool) -> Result<(), ChainError> {
+    fn update_where(
+        &self,
+        ledger: &Ledger,
+        names: Option<BTreeSet<String>>,
+        is_wanted: impl Fn(&Track) -> bool,
+    ) -> Result<(), ChainError> {
         // Deltas need the blocks that a new node is still fetching.
         let has_history = ledger.store().start_at(Height::GENESIS).is_ok();
-        let collections = self.used_collections(ledger)?;
+        let collections = self.used_collections(ledger, names)?;
         let wanted =
             self.tracks.iter().filter(|track| is_wanted(track) && (has_history || track.kind == Kind::Keys));
         for track in wanted.chain(collections.iter().map(Arc::as_ref)) {
@@ -128,6 +144,8 @@ struct Track {
     kind: Kind,
     /// The collection whose documents are its keys.
     documents: Option<Documents>,
+    /// Finds the blocks of that collection.
+    feed: Option<Arc<Feed>>,
     files: Option<Files>,
     /// Locked only to copy or replace the pointer.
     parts: RwLock<Parts>,
@@ -137,11 +155,13 @@ struct Track {
 }
 
 impl Track {
-    fn new(kind: Kind, documents: Option<Documents>, dir: Option<(PathBuf, bool)>) -> Self {
+    fn new(kind: Kind, collection: Option<(Documents, Arc<Feed>)>, dir: Option<(PathBuf, bool)>) -> Self {
+        let (documents, feed) = collection.unzip();
         let files = dir.map(|(dir, is_writable)| Files { kind, dir, is_writable });
         Self {
             kind,
             documents,
+            feed,
             files,
             parts: RwLock::default(),
             unsealed_bytes: Mutex::default(),
@@ -253,11 +273,20 @@ impl Track {
             store.require(tip)?;
             (parts, *unsealed_bytes) = (self.parts_of_base(ledger, &base)?, 0);
         }
-        let mut settled = tip;
+        let first = next_height(&parts);
+        let heights: Box<dyn Iterator<Item = Height>> = match self.documents.as_ref().zip(self.feed.as_ref())
+        {
+            Some((documents, feed)) => {
+                let rows = parts.iter().map(|part| part.labels.len()).sum();
+                Box::new(feed.blocks_of(ledger, documents, first..=tip, rows)?.into_iter())
+            }
+            None => Box::new((first.0..=tip.0).map(Height)),
+        };
+        let (mut heights, mut settled) = (heights.peekable(), tip);
         while next_height(&parts) <= tip {
             // Searches that have just begun ask for the heights of the last step.
             settled = Height(next_height(&parts).0.saturating_sub(1));
-            let (part, bytes) = self.read_blocks(ledger, &parts, tip)?;
+            let (part, bytes) = self.read_blocks(ledger, &parts, &mut heights, tip)?;
             *unsealed_bytes += bytes;
             if self.append(&mut parts, part, *unsealed_bytes >= seal_bytes)? {
                 *unsealed_bytes = 0;
@@ -309,25 +338,31 @@ impl Track {
         Ok(parts)
     }
 
-    /// A part of the next blocks, and how many bytes were read for it.
+    /// A part of the next blocks, of which only `heights` may have rows, and the bytes that count towards sealing it.
     fn read_blocks(
         &self,
         ledger: &Ledger,
         parts: &[Arc<Part>],
+        heights: &mut Peekable<impl Iterator<Item = Height>>,
         tip: Height,
     ) -> Result<(Part, usize), ChainError> {
         let mut batch = self.batch(ledger, parts);
         let first = next_height(parts);
-        let (mut height, mut bytes) = (first, 0);
-        loop {
-            let block = ledger.store().block(height)?.ok_or(StoreError::Misplaced { height })?;
+        let (store, mut last, mut bytes) = (ledger.store(), tip, 0);
+        while let Some(height) = heights.next_if(|_| batch.weight < BATCH_WEIGHT) {
+            let block = store.block(height)?.ok_or(StoreError::Misplaced { height })?;
             batch.add(&block)?;
             bytes += BLOCK_BYTES + block.changeset_bytes();
-            if height >= tip || batch.weight >= BATCH_WEIGHT {
-                return Ok((batch.finish(Span { first, last: height, hash: block.hash() })?, bytes));
-            }
-            height = Height(height.0 + 1);
+            last = if heights.peek().is_some() { height } else { tip };
         }
+        // The files of a large collection keep up with the log, since they are of no use once a pruning has passed them.
+        if self.documents.is_some()
+            && first < last
+            && parts.iter().map(|part| part.weight).sum::<usize>() >= SEAL_WEIGHT
+        {
+            bytes = bytes.max(store.end_of(last)?.saturating_sub(store.end_of(first)?) as usize);
+        }
+        Ok((batch.finish(Span { first, last, hash: store.hash(last)? })?, bytes))
     }
 
     /// Adds a part, merged with the last ones unless they are much larger. Returns whether all are now sealed.

@@ -5,16 +5,15 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use tensor_kernels::{DenseView, Hit, Index, IndexError, KernelError, SparseVec, Wanted};
 
-use super::columns::{Columns, Terms};
+use super::columns::{Columns, Terms, unreadable};
 use super::files::Saved;
 use super::label::Label;
 use super::mask::Mask;
 use super::rank::{Query, Values};
-use crate::document::filter::Condition;
+use crate::document::filter::{Condition, StoredTest};
 use crate::error::ChainError;
+use crate::ledger::{Ledger, read_limits};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::dir::VECTORS;
-use crate::storage::log::LogError;
 
 /// The end height of a row that its key still holds.
 pub(super) const NEVER: u64 = u64::MAX;
@@ -46,8 +45,8 @@ pub(crate) struct Filter<'a> {
     pub(crate) prefix: &'a str,
     /// The row was written at one of these heights, and had not ended at the last of them.
     pub(crate) heights: RangeInclusive<Height>,
-    /// The row is a document that satisfies this.
-    pub(crate) condition: Option<&'a Condition>,
+    /// The row is a document that satisfies this condition, which may read it from the ledger.
+    pub(crate) condition: Option<(&'a Condition, &'a Ledger)>,
 }
 
 /// Rows in the order of their labels. A row's number is its id in `dense`, so the kernels break ties by label.
@@ -220,13 +219,45 @@ impl Part {
 
     /// The rows that pass a filter.
     pub(super) fn passing(&self, filter: &Filter<'_>) -> Result<Mask, ChainError> {
+        self.passing_among(filter, self.rows_with(filter.prefix))
+    }
+
+    /// The first `limit` rows from `first` on that pass a filter.
+    pub(super) fn first_passing(
+        &self,
+        filter: &Filter<'_>,
+        mut first: usize,
+        limit: usize,
+    ) -> Result<Vec<usize>, ChainError> {
+        if !filter.condition.is_some_and(|(condition, _)| condition.reads_documents()) {
+            return Ok(self.passing(filter)?.rows().skip_while(|&row| row < first).take(limit).collect());
+        }
+        // In growing windows, or each page of a list would read every document.
+        let (mut found, mut window) = (Vec::new(), limit);
+        while found.len() < limit && first < self.labels.len() {
+            let (mut among, end) = (self.rows_with(filter.prefix), first.saturating_add(window));
+            among.retain(|row| (first..end).contains(&row));
+            found.extend(self.passing_among(filter, among)?.rows());
+            (first, window) = (end, window.saturating_mul(2));
+        }
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    fn passing_among(&self, filter: &Filter<'_>, mut mask: Mask) -> Result<Mask, ChainError> {
         let (from, to, rows) = (*filter.heights.start(), *filter.heights.end(), self.labels.len());
         if self.span.last < from || self.span.first > to {
             return Ok(Mask::none(rows));
         }
-        let mut mask = self.rows_with(filter.prefix);
-        if let Some(condition) = filter.condition {
-            mask = mask.and(&self.columns.mask(condition, rows).map_err(unreadable)?);
+        if let Some((condition, ledger)) = filter.condition {
+            let test = |row: usize, test: &StoredTest| {
+                read_limits::check()?;
+                let label = &self.labels[row];
+                let is_live = label.height() <= to && self.ended_at[row].load(Relaxed) > to.0;
+                Ok(is_live
+                    && ledger.value_at(&label.keys()[0], to)?.is_some_and(|value| test.passes(&value.bytes)))
+            };
+            mask = self.columns.mask(condition, mask, &test)?;
         }
         if self.first_end.load(Relaxed) <= to.0 {
             mask.retain(|row| self.ended_at[row].load(Relaxed) > to.0);
@@ -298,10 +329,6 @@ impl Part {
         }
         Ok(kept.into_iter().map(|at| rows[at]).collect())
     }
-}
-
-fn unreadable(error: std::io::Error) -> ChainError {
-    LogError::io(VECTORS.as_ref(), error).into()
 }
 
 fn key_of(labels: &[Label], (row, nth): (u32, u32)) -> &str {

@@ -12,7 +12,6 @@ use crate::error::ChainError;
 use crate::ledger::store::TensorStore;
 use crate::ledger::{Ledger, past, read_limits};
 use crate::primitives::ids::Height;
-use crate::storage::error::StoreError;
 use crate::storage::log::Base;
 use crate::storage::tables::history;
 use crate::storage::tables::position::OpPosition;
@@ -35,7 +34,7 @@ impl Track {
     pub(super) fn parts_of_base(&self, ledger: &Ledger, base: &Base) -> Result<Vec<Arc<Part>>, ChainError> {
         let (mut parts, mut keys, mut last) = (Vec::new(), Vec::new(), base.height());
         if self.kind == Kind::Keys {
-            for row in base.all_rows() {
+            for row in base.rows_around(self.documents.as_ref().map_or("", |documents| &documents.prefix)) {
                 let row = row?;
                 let is_row = if self.documents.is_some() {
                     self.may_have(&row.key, row.height)
@@ -147,10 +146,8 @@ fn candidates(
         return Ok(Box::new(past::last_writes(store, height).map(|page| Ok(page?.writes))));
     }
     let (mut keys, mut writes) = (BTreeSet::new(), Vec::new());
-    for height in (height.0..until.0).map(|below| Height(below + 1)) {
-        read_limits::check()?;
-        let block = store.block(height)?.ok_or(StoreError::Misplaced { height })?;
-        keys.extend(block.transactions().map(|operation| operation.key().to_owned()));
+    for block in past::blocks_above(store, height, until) {
+        keys.extend(block?.transactions().map(|operation| operation.key().to_owned()));
     }
     for key in keys {
         writes.extend(history::last_at(store.index(), &key, height)?.map(|place| (key, place)));

@@ -5,6 +5,7 @@ mod additions;
 mod audit;
 mod blocks;
 mod codebooks;
+mod collections;
 mod common;
 mod contracts;
 mod control;

@@ -22,14 +22,16 @@ mod proof;
 mod segments;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod update;
 
 pub use nodes::value_hash;
 use nodes::{Node, Nodes, Slot};
 use page::corrupt;
-pub(crate) use past::PastNode;
+pub(crate) use past::{PastNode, PastValues};
 use path::{Path, bit};
 pub use proof::{ProofError, StateProof};
+use undo::UndoLog;
 pub(crate) use update::Change;
 
 use crate::model::changeset::Changeset;
@@ -56,6 +58,7 @@ pub(crate) struct StateTree {
     lag_bytes: usize,
     /// The number of trees that divide the memory budget; 0 counts as 1.
     memory_shares: usize,
+    undo: UndoLog,
 }
 
 /// The keys whose hashes start with one byte.
@@ -77,7 +80,15 @@ impl StateTree {
     /// A tree of no keys, to be [filled](Self::fill) with those of a height.
     pub(crate) fn empty_at(height: Height) -> Self {
         let sectors = vec![Sector { saved_at: height, ..Sector::default() }; SECTORS];
-        Self { height, nodes: Nodes::default(), sectors, next: 0, lag_bytes: 0, memory_shares: 0 }
+        Self {
+            height,
+            nodes: Nodes::default(),
+            sectors,
+            next: 0,
+            lag_bytes: 0,
+            memory_shares: 0,
+            undo: UndoLog::since(height),
+        }
     }
 
     /// The tree as the index has it. Its root is that of a block only once the blocks above its height are applied.
@@ -111,7 +122,9 @@ impl StateTree {
     }
 
     /// This tree, if it has the root that a block has for it.
-    pub(crate) fn checked(self, root: StateRoot) -> Result<Self, IndexError> {
+    pub(crate) fn checked(mut self, root: StateRoot) -> Result<Self, IndexError> {
+        // A replay finds later values in the sectors that were saved later.
+        self.undo = UndoLog::since(self.height);
         if self.root() == root { Ok(self) } else { Err(corrupt(page::ROOT_KEY.to_vec())) }
     }
 
@@ -130,14 +143,15 @@ impl StateTree {
         let changes: Vec<_> = changes.collect();
         self.lag_bytes += changes.len() * OPERATION_BYTES;
         self.lag_bytes += changesets.iter().map(Changeset::encoded_len).sum::<usize>();
-        self.change(index, changes)?;
         self.height = height;
+        self.change(index, changes)?;
         Ok(self)
     }
 
     fn change(&mut self, index: &dyn Lookup, changes: Vec<Change>) -> Result<(), IndexError> {
         changes.iter().for_each(|change| self.sectors[usize::from(change.key_hash[0])].is_changed = true);
-        let removed = update::apply(&mut self.nodes, index, changes)?;
+        let removed =
+            update::apply(&mut self.nodes, index, changes, &mut |undo| self.undo.push(self.height, undo))?;
         for path in removed.into_iter().filter(|path| path.depth() > page::SECTOR_DEPTH) {
             self.sectors[usize::from(path.sector())].removed.push(path);
         }

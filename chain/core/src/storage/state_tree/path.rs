@@ -38,6 +38,11 @@ impl Path {
         self.depth
     }
 
+    /// The least key hash below it.
+    pub const fn bits(&self) -> Hash {
+        self.bits
+    }
+
     /// The first eight bits.
     pub const fn sector(&self) -> u8 {
         self.bits[0]

@@ -32,11 +32,12 @@ impl Visit<'_> {
 }
 
 /// Makes changes; of those to one key the last counts. Returns the pages that are gone. After an error the nodes are of
-/// no use.
+/// no use. `undo` gets the change that takes each back.
 pub(super) fn apply(
     nodes: &mut Nodes,
     index: &dyn Lookup,
     mut changes: Vec<Change>,
+    undo: &mut impl FnMut(Change),
 ) -> Result<Vec<Path>, IndexError> {
     changes.reverse();
     // By the first byte first, which mostly settles it without a call.
@@ -45,7 +46,7 @@ pub(super) fn apply(
     if changes.is_empty() {
         return Ok(Vec::new());
     }
-    let passed = descend(nodes, index, &changes)?;
+    let passed = descend(nodes, index, &changes, undo)?;
     Ok(ascend(nodes, &passed))
 }
 
@@ -54,6 +55,7 @@ fn descend<'c>(
     nodes: &mut Nodes,
     index: &dyn Lookup,
     changes: &'c [Change],
+    undo: &mut impl FnMut(Change),
 ) -> Result<Vec<(Visit<'c>, BranchId)>, IndexError> {
     let (mut level, mut below) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
     let mut passed = Vec::with_capacity(16 * changes.len());
@@ -61,7 +63,7 @@ fn descend<'c>(
     while !level.is_empty() {
         nodes.prefetch(level.iter().map(|visit| visit.slot));
         for visit @ Visit { depth, changes, .. } in level.drain(..) {
-            let Some(branch) = enter(nodes, index, visit)? else { continue };
+            let Some(branch) = enter(nodes, index, visit, undo)? else { continue };
             passed.push((visit, branch));
             let goes_right = |change: &Change| bit(&change.key_hash, depth);
             for changes in changes.chunk_by(|a, b| goes_right(a) == goes_right(b)) {
@@ -94,23 +96,29 @@ fn ascend(nodes: &mut Nodes, passed: &[(Visit<'_>, BranchId)]) -> Vec<Path> {
 
 /// The branch through which the changes go on: read from the index if need be, or new where keys have to be told apart.
 /// `None` where the slot is that of their only key, which has been changed.
-fn enter(nodes: &mut Nodes, index: &dyn Lookup, visit: Visit<'_>) -> Result<Option<BranchId>, IndexError> {
+fn enter(
+    nodes: &mut Nodes,
+    index: &dyn Lookup,
+    visit: Visit<'_>,
+    undo: &mut impl FnMut(Change),
+) -> Result<Option<BranchId>, IndexError> {
     let Visit { slot, depth, changes } = visit;
     let resident = match nodes.node(slot) {
         Node::Branch { branch, .. } => return Ok(Some(branch)),
         Node::Saved => return page::load(nodes, slot, index, visit.path()).map(Some),
-        Node::Leaf(leaf) => Some(nodes.leaf(leaf).key_hash),
+        Node::Leaf(leaf) => Some(*nodes.leaf(leaf)),
         Node::Empty => None,
     };
     if let &[Change { key_hash, value_hash }] = changes
-        && resident.is_none_or(|resident| resident == key_hash)
+        && resident.is_none_or(|resident| resident.key_hash == key_hash)
     {
+        undo(Change { key_hash, value_hash: resident.map(|resident| resident.value_hash) });
         nodes.set_leaf(slot, value_hash.map(|value_hash| Leaf { key_hash, value_hash }));
         return Ok(None);
     }
     let branch = nodes.new_branch();
     if let Some(resident) = resident {
-        nodes.shift(slot, branch.child(bit(&resident, depth)));
+        nodes.shift(slot, branch.child(bit(&resident.key_hash, depth)));
     }
     Ok(Some(branch))
 }

@@ -5,7 +5,7 @@
 //! write is one lookup even after it is deleted.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use crate::model::block::Block;
 use crate::model::operation::is_key;
@@ -140,6 +140,33 @@ pub(crate) fn of_key_from(
         ControlFlow::Continue(())
     })?;
     Ok(places)
+}
+
+/// The heights within a range at which a key with this prefix was written. It seeks once for each length of key.
+pub(crate) fn heights(
+    index: &dyn Index,
+    prefix: &str,
+    range: &RangeInclusive<Height>,
+) -> Result<BTreeSet<Height>, IndexError> {
+    let (prefix, mut heights) = (prefix.as_bytes(), BTreeSet::new());
+    let mut next_length = Some(prefix.len());
+    while let Some(length) = next_length.take().and_then(|length| u16::try_from(length).ok()) {
+        index.scan(
+            Keyspace::History,
+            &[],
+            Some(&[&length.to_be_bytes(), prefix].concat()),
+            &mut |row, _| {
+                let Some((key, place)) = parse(row) else { return ControlFlow::Continue(()) };
+                if !key.starts_with(prefix) {
+                    next_length = Some(key.len() + usize::from(key > prefix));
+                    return ControlFlow::Break(());
+                }
+                heights.extend(Some(place.height).filter(|height| range.contains(height)));
+                ControlFlow::Continue(())
+            },
+        )?;
+    }
+    Ok(heights)
 }
 
 /// Rows that a scan passes over before it seeks instead. Starting a scan can cost a flush of the index.

@@ -148,9 +148,14 @@ impl Encode for Record {
     }
 }
 
+/// The start of a record.
+fn decode_place(reader: &mut Reader<'_>) -> Result<OpPosition, DecodeError> {
+    Ok(OpPosition { height: Height(reader.u64()?), position: reader.u32()? })
+}
+
 impl Decode for Record {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let place = OpPosition { height: Height(reader.u64()?), position: reader.u32()? };
+        let place = decode_place(reader)?;
         let is_vector = reader.bool()?;
         let value = match reader.u8()? {
             0 => Kept::Here(reader.bytes()?.to_vec()),
@@ -265,14 +270,45 @@ pub(crate) fn list(
     after: Option<&str>,
     limit: usize,
 ) -> Result<Vec<String>, StoreError> {
+    list_where(index, prefix, after, limit, |_, _| true)
+}
+
+/// Visits the live keys that start with `prefix`, ascending from `from` on, each with the place of its last write.
+pub(crate) fn scan(
+    index: &dyn Index,
+    prefix: &str,
+    from: Option<&[u8]>,
+    mut visit: impl FnMut(&[u8], OpPosition) -> ControlFlow<()>,
+) -> Result<(), StoreError> {
+    let mut outcome = Ok(());
+    index.scan(Keyspace::State, prefix.as_bytes(), from, &mut |key, record| match decode_place(
+        &mut Reader::new(record),
+    ) {
+        Ok(place) => visit(key, place),
+        Err(source) => {
+            outcome = Err(StoreError::State { key: String::from_utf8_lossy(key).into_owned(), source });
+            ControlFlow::Break(())
+        }
+    })?;
+    outcome
+}
+
+/// Like [`list`], for the keys that pass a test of the key and its last write.
+pub(crate) fn list_where(
+    index: &dyn Index,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+    is_wanted: impl Fn(&[u8], OpPosition) -> bool,
+) -> Result<Vec<String>, StoreError> {
     let mut keys = Vec::new();
     // The least key above `after` is `after` and a zero byte.
     let from = after.map(|after| [after.as_bytes(), &[0]].concat());
-    index.scan(Keyspace::State, prefix.as_bytes(), from.as_deref(), &mut |key, _| {
+    scan(index, prefix, from.as_deref(), |key, place| {
         if keys.len() == limit {
             return ControlFlow::Break(());
         }
-        keys.push(key.to_vec());
+        keys.extend(is_wanted(key, place).then(|| key.to_vec()));
         ControlFlow::Continue(())
     })?;
     let text = |key: Vec<u8>| {

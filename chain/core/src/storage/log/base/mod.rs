@@ -263,7 +263,19 @@ impl Base {
 
     /// All rows, in [`order`].
     pub(crate) fn all_rows(&self) -> impl Iterator<Item = Result<BaseRow, LogError>> {
-        self.directory.iter().flat_map(|(first, position)| {
+        self.rows_around("")
+    }
+
+    /// The rows of those parts that may have a key with this prefix, in [`order`].
+    pub(crate) fn rows_around(&self, prefix: &str) -> impl Iterator<Item = Result<BaseRow, LogError>> {
+        let may_have = move |first: &str, next: &str| {
+            let is_outside = next <= prefix || first > prefix && !first.starts_with(prefix);
+            prefix.is_empty() || first.len() != next.len() || !is_outside
+        };
+        let parts = self.directory.iter().enumerate().filter(move |(number, (first, _))| {
+            self.directory.get(number + 1).is_none_or(|(next, _)| may_have(first, next))
+        });
+        parts.flat_map(|(_, (first, position))| {
             let rows = self.bytes.decode(*position, |reader| {
                 let rows = std::iter::from_fn(|| (reader.remaining() > 0).then(|| BaseRow::decode(reader)));
                 let rows = rows.collect::<Result<Vec<_>, _>>()?;
