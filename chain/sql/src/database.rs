@@ -42,6 +42,12 @@ pub trait Database: Send + Sync {
     /// Lists one page of keys, ascending.
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage>;
 
+    /// Like [`list`](Self::list), but it may leave out the keys of documents.
+    #[doc(hidden)]
+    async fn list_skipping_documents(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
+        self.list(range, view).await
+    }
+
     /// The exact nearest keys, nearest first and ties by key.
     async fn nearest(&self, search: &Search, view: &View) -> Result<Vec<Neighbor>>;
 

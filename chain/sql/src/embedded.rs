@@ -79,6 +79,17 @@ impl Database for Embedded {
         self.run(move |chain| local::list(chain, &range, height)).await
     }
 
+    async fn list_skipping_documents(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
+        let (KeyRange { prefix, after, limit }, height) = (range.clone(), Height(self.height(view)));
+        self.run(move |chain| {
+            Ok(local::page(
+                chain.list_skipping_documents(&prefix, after.as_deref(), limit.saturating_add(1), height)?,
+                limit,
+            ))
+        })
+        .await
+    }
+
     async fn nearest(&self, search: &Search, view: &View) -> Result<Vec<Neighbor>> {
         let (search, height) = (search.clone(), self.height(view));
         self.run(move |chain| local::nearest(chain, &search, height)).await

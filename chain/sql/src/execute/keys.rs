@@ -153,7 +153,7 @@ impl Scan {
     async fn list(&mut self, mut rest: Bounds) -> Result<()> {
         let after = rest.from.take().filter(|from| !from.is_empty());
         let range = KeyRange { prefix: rest.prefix.clone(), after, limit: (self.page * 8).min(MAX_LISTED) };
-        let page = self.state.database.list(&range, &self.state.view).await?;
+        let page = self.state.database.list_skipping_documents(&range, &self.state.view).await?;
         self.listed.resize(page.keys.iter().map(|key| 2 * size_of::<String>() + key.len()).sum())?;
         let is_within = |key: &String| rest.to.as_ref().is_none_or(|to| key <= to);
         let last = page.keys.last().filter(|last| page.more && is_within(last)).cloned();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use tensor_chain::contract::CONTRACT_KEY;
-use tensor_chain::document::{COLLECTION_KEY_PREFIX, is_collection_record};
+use tensor_chain::document::{COLLECTION_KEY_PREFIX, Collection, Document, is_collection_record, split_key};
 use tensor_chain::encoding::Decode;
 use tensor_chain::{
     CODEBOOK_KEY, Changeset, ChangesetError, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation,
@@ -18,8 +18,8 @@ const KEPT: [&str; 3] = [CODEBOOK_KEY, CONTRACT_KEY, "_crdt:checkpoint"];
 /// Most keys that are remembered as unchanged. Forgetting one costs only another comparison.
 const MAX_UNCHANGED: usize = 16_384;
 
-/// The changeset that turns the state at `from` into the state at `to`, apart from the codebook, the contract and the
-/// CRDT checkpoint. It begins at `from`. `None` if the states do not differ.
+/// The changeset that turns the state at `from` into the state at `to`, apart from the codebook, the contract, the
+/// collections and the CRDT checkpoint. It begins at `from`. `None` if the states do not differ.
 ///
 /// # Errors
 /// `to` is above `from`, the difference does not fit in one transaction, or storage cannot be read.
@@ -68,12 +68,26 @@ fn restore(chain: &TensorChain, key: &str, height: Height) -> Result<Operation> 
     let Some(data) = chain.get_at(key, height)? else {
         return Ok(Operation::Delete { key: key.to_owned() });
     };
+    if !can_be_restored(chain, key, &data, height)? {
+        return Ok(Operation::Delete { key: key.to_owned() });
+    }
     Ok(match DeltaVector::from_bytes(&data) {
         Ok(vector) if chain.get_vector(key, Some(height))?.is_some() => {
             Operation::Embed { key: key.to_owned(), vector }
         }
         _ => Operation::Put { key: key.to_owned(), data },
     })
+}
+
+/// A document counts as absent if it had been dropped by then, or if no present collection can hold it.
+fn can_be_restored(chain: &TensorChain, key: &str, value: &[u8], height: Height) -> Result<bool> {
+    let Some(((name, _), document)) = split_key(key).zip(Document::stored_in(key, value)) else {
+        return Ok(true);
+    };
+    let record = format!("{COLLECTION_KEY_PREFIX}{name}");
+    let collection = chain.get(&record)?.and_then(|value| Collection::stored_in(&record, &value));
+    Ok(collection.is_some_and(|collection| collection.dim() == document.vector().dim())
+        && !chain.is_leftover(key, height)?)
 }
 
 fn too_large(to: u64) -> Error {

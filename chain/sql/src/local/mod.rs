@@ -86,10 +86,14 @@ pub(crate) fn documents(chain: &TensorChain, scan: &DocumentScan, height: u64) -
 /// One page of the keys at a height.
 pub fn list(chain: &TensorChain, range: &KeyRange, height: u64) -> Result<KeyPage> {
     let one_more = range.limit.saturating_add(1);
-    let mut keys = chain.list_at(&range.prefix, range.after.as_deref(), one_more, Height(height))?;
-    let more = keys.len() > range.limit;
-    keys.truncate(range.limit);
-    Ok(KeyPage { keys, more })
+    Ok(page(chain.list_at(&range.prefix, range.after.as_deref(), one_more, Height(height))?, range.limit))
+}
+
+/// A page from a list that was allowed one key more than `limit`.
+pub(crate) fn page(mut keys: Vec<String>, limit: usize) -> KeyPage {
+    let more = keys.len() > limit;
+    keys.truncate(limit);
+    KeyPage { keys, more }
 }
 
 /// The nearest keys at a height.
