@@ -28,15 +28,6 @@ impl Client {
         self.search(self.question("/v1/collections", [("at", at.map(When::to_string))])).await
     }
 
-    pub(crate) async fn drop_collection(
-        &self,
-        name: &str,
-        after: Option<&str>,
-    ) -> Result<wire::Deleted, ClientError> {
-        self.json(&json_body(path(name, "/drop"), &wire::DropCollection { after: after.map(str::to_owned) }))
-            .await
-    }
-
     /// Returns the exact nearest documents of each query.
     pub async fn search_documents(
         &self,
@@ -62,14 +53,6 @@ impl Client {
         selection: &wire::DocumentSelection,
     ) -> Result<wire::DocumentCount, ClientError> {
         self.search(self.posted_read(&path(collection, "/count"), selection)).await
-    }
-
-    pub(crate) async fn delete_documents(
-        &self,
-        collection: &str,
-        deletion: &wire::DocumentDeletion,
-    ) -> Result<wire::Deleted, ClientError> {
-        self.json(&json_body(path(collection, "/delete"), deletion)).await
     }
 }
 

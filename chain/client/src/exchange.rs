@@ -316,7 +316,10 @@ impl<'e> Attempts<'e> {
             && !another_can
         {
             // An attempt before may have been applied nonetheless, unless this is what became of it.
-            return Err(match self.may_be_done && !problem.is_verdict() {
+            let lacks_collection =
+                matches!(problem, Problem::InvalidRequest { what, .. } if what == "collection");
+            let is_verdict = problem.is_verdict() || lacks_collection && self.request.session.is_some();
+            return Err(match self.may_be_done && !is_verdict {
                 true => ClientError::Unknown { last: error },
                 false => ClientError::Refused(problem.clone()),
             });

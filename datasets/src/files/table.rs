@@ -141,6 +141,18 @@ impl Table {
         warnings.collect()
     }
 
+    /// What [`TableWriter::set_property`] has stored in its first file.
+    #[doc(hidden)]
+    #[must_use]
+    #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "only Parquet has properties"))]
+    pub fn property(&self, name: &str) -> Option<String> {
+        #[cfg(feature = "parquet")]
+        if let Some(Part { source, encoding: Encoding::Parquet }) = self.parts.first() {
+            return super::parquet_file::property(source, name);
+        }
+        None
+    }
+
     /// The names of all columns.
     pub fn names(&self) -> Result<Vec<String>, LoadError> {
         self.all_names().map_err(|fault| self.error(fault))

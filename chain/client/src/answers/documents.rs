@@ -44,8 +44,7 @@ pub fn collection(chain: &TensorChain, name: &str, at: Height) -> Result<wire::C
     let (collection, key) = (chain.collection(name, Some(at))?, record_key(name).map_err(Error::Invalid)?);
     let created =
         chain.get_with_height(&key, at).map_err(VectorError::from)?.map_or(0, |(height, _)| height.0);
-    let (dim, metric) = (collection.dim(), collection.metric().into());
-    Ok(wire::Collection { name: name.to_owned(), dim, metric, created, documents: None })
+    Ok(described(&collection, created))
 }
 
 /// The collections whose records have keys that pass `is_wanted`, with their sizes if `counts`.
@@ -55,12 +54,16 @@ pub fn collections(
     counts: bool,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<wire::Collection>, Error> {
-    let described = |found: Collection| {
-        let documents = counts.then(|| count(chain, found.name(), &Value::Null, at)).transpose()?;
-        Ok(wire::Collection { documents, ..collection(chain, found.name(), at)? })
+    let described = |(found, created, documents): (Collection, Height, _)| wire::Collection {
+        documents,
+        ..described(&found, created.0)
     };
-    let all = chain.collections(Some(at))?.into_iter();
-    all.filter(|found| record_key(found.name()).is_ok_and(|key| is_wanted(&key))).map(described).collect()
+    Ok(chain.describe_collections(at, counts, &is_wanted)?.into_iter().map(described).collect())
+}
+
+pub(super) fn described(collection: &Collection, created: u64) -> wire::Collection {
+    let (name, dim, metric) = (collection.name().to_owned(), collection.dim(), collection.metric().into());
+    wire::Collection { name, dim, metric, created, documents: None }
 }
 
 /// The queries of a search. They are as many and as long as the collection allows before a sparse one is expanded.
@@ -84,7 +87,7 @@ pub fn search(
     search: &wire::DocumentSearch,
     at: Height,
 ) -> Result<wire::NearDocuments, Error> {
-    let query = query(name, search.k, &search.filter, at)?;
+    let query = query(name, search.k, &search.filter, at)?.returning(!search.ids_only, search.with_vectors);
     let query = search.metric.iter().fold(query, |query, metric| query.metric((*metric).into()));
     let found = chain.search_documents(&query, &vectors(search, &collection(chain, name, at)?)?)?;
     let documents = |found: Vec<_>| {
@@ -99,7 +102,8 @@ pub fn list(
     selection: &wire::DocumentSelection,
     at: Height,
 ) -> Result<wire::DocumentPage, Error> {
-    let query = query(name, selection.page_len(), &selection.filter, at)?;
+    let query =
+        query(name, selection.page_len(), &selection.filter, at)?.returning(true, selection.with_vectors);
     let page = chain.list_documents(&query, selection.after.as_deref())?;
     let next = page.documents.last().filter(|_| page.more).map(|last| last.id.clone());
     let documents = page.documents.into_iter().map(|found| wire::Document::of(found, selection.with_vectors));

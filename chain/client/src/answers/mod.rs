@@ -2,16 +2,18 @@
 //! so both give the same results.
 
 mod contract;
+pub mod document_writes;
 pub mod documents;
 
 use std::num::NonZeroUsize;
 
 use crate::text::{Data, hex};
 use crate::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
+use tensor_chain::audit::AuditError;
 use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Commit;
 use tensor_chain::{
-    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, Operation,
+    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, KeyProof, NearestQuery, Operation,
     TensorChain, VectorError,
 };
 use tensor_kernels::{Metric, SparseVec};
@@ -54,10 +56,15 @@ pub fn keys_at(
     limit: usize,
     height: Height,
 ) -> Result<wire::Keys, ChainError> {
-    let mut keys = chain.list_at(prefix, after, limit.saturating_add(1), height)?;
+    Ok(key_page(chain.list_at(prefix, after, limit.saturating_add(1), height)?, limit, height))
+}
+
+/// A page from a list that was allowed one key more than `limit`.
+#[must_use]
+pub fn key_page(mut keys: Vec<String>, limit: usize, height: Height) -> wire::Keys {
     let more = keys.len() > limit;
     keys.truncate(limit);
-    Ok(wire::Keys { height: height.0, keys, more })
+    wire::Keys { height: height.0, keys, more }
 }
 
 /// A part of a key's history, from a height on.
@@ -95,9 +102,18 @@ pub fn timed_history(
 /// # Errors
 /// Storage that cannot be read.
 pub fn proof(chain: &TensorChain, key: &str) -> Result<wire::Proof, ChainError> {
+    Ok(proof_in_json(key, &chain.prove(key)?))
+}
+
+/// As [`proof`], but it refuses to show a document that has been dropped.
+pub fn checked_proof(chain: &TensorChain, key: &str) -> Result<wire::Proof, AuditError> {
     let proof = chain.prove(key)?;
+    chain.check_document_proof(key, &proof).map(|()| proof_in_json(key, &proof))
+}
+
+fn proof_in_json(key: &str, proof: &KeyProof) -> wire::Proof {
     let block_hash = proof.header().hash().to_string();
-    Ok(wire::Proof { key: key.to_owned(), block_hash, proof: hex(&proof.to_bytes()) })
+    wire::Proof { key: key.to_owned(), block_hash, proof: hex(&proof.to_bytes()) }
 }
 
 /// Refuses a vector whose dimension is not the chain's. Call it before making a sparse vector dense.

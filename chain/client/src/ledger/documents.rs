@@ -1,21 +1,18 @@
 //! Collections and documents.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
-use tensor_chain::document::{Collection, DocumentFault, document_key, is_collection_record};
+use tensor_chain::document::{COLLECTION_KEY_PREFIX, Collection, document_key};
 use tensor_chain::encoding::Encode;
-use tensor_chain::{
-    ChainError, Changeset, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation, TensorChain, VectorError,
-};
+use tensor_chain::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation};
 
 use super::reads::height_of;
-use super::writes::{batch, commit, commit_one};
-use super::{Ledger, LedgerError, LedgerErrorKind, Result};
+use super::store::BlockingStore;
+use super::{Ledger, LedgerError, Result};
+use crate::answers::document_writes::{self as writes, RETRIES, Store};
 use crate::answers::documents::{self, DELETION_STEP};
-use crate::answers::keys_at;
 use crate::wire::{self, Problem, TxCommit, When};
-
-/// How often a step of a deletion starts again because another commit has changed one of its documents.
-const ATTEMPTS: usize = 32;
 
 impl From<documents::Error> for LedgerError {
     fn from(error: documents::Error) -> Self {
@@ -29,18 +26,7 @@ impl From<documents::Error> for LedgerError {
 impl Ledger {
     /// Creates a collection, unless it exists with the same dimension and metric.
     pub fn create_collection(&self, name: &str, new: wire::NewCollection) -> Result<wire::Collection> {
-        let operation =
-            Collection::new(name, new.dim, new.metric.into()).map_err(Problem::from)?.to_operation();
-        let local = |chain: &TensorChain| {
-            let read = || documents::collection(chain, name, chain.height());
-            let found = read().or_else(|_| {
-                // Another thread may have been faster.
-                let committed = commit_one(chain, operation);
-                read().or_else(|error| committed.and(Err(error.into())))
-            });
-            Ok(documents::same_as(found?, new)?)
-        };
-        self.either(local, |client| client.create_collection(name, new))
+        self.with_store(async |store| writes::create(store, name, new).await)
     }
 
     /// Returns a collection, now or in an earlier state. A missing one is refused as [`wire::Refused::NoCollection`].
@@ -62,36 +48,43 @@ impl Ledger {
     }
 
     /// Drops a collection at once, then deletes its documents' keys in as many transactions as it takes, and returns
-    /// their number. If that stops early, call it again. Their history remains.
+    /// their number. Their history remains. If that stops early, call [`delete_leftovers`](Self::delete_leftovers).
     pub fn drop_collection(&self, name: &str) -> Result<u64> {
-        let (key, prefix) =
-            (documents::record_key(name)?, Collection::prefix_of(name).map_err(Problem::from)?);
-        let local = |chain: &TensorChain, after: Option<&str>| {
-            let record = chain.get(&key)?.filter(|value| is_collection_record(&key, value));
-            let record = record
-                .ok_or_else(|| VectorError::from(DocumentFault::NoCollection { name: name.to_owned() }))?;
-            if let Some(collection) = Collection::stored_in(&key, &record).filter(|_| after.is_none()) {
-                commit_one(chain, collection.drop_operation())?;
+        self.with_store(async |store| writes::drop_collection(store, name).await)?;
+        self.delete_leftovers(name)
+    }
+
+    /// Deletes the keys that an interrupted drop has left, and returns their number. If the name has been used again, the
+    /// new collection keeps its documents.
+    pub fn delete_leftovers(&self, name: &str) -> Result<u64> {
+        in_steps(0, |after| self.with_store(async |store| writes::sweep(store, name, after).await))
+    }
+
+    /// Returns the names for which [`delete_leftovers`](Self::delete_leftovers) would delete keys, with the number of
+    /// those. It reads all documents.
+    pub fn leftovers(&self) -> Result<BTreeMap<String, u64>> {
+        let (records, mut found) =
+            (self.on_shard(None).keys(COLLECTION_KEY_PREFIX, None)?.keys, BTreeMap::new());
+        let names = records.iter().filter_map(|key| key.strip_prefix(COLLECTION_KEY_PREFIX));
+        for name in names.filter(|name| Collection::prefix_of(name).is_ok()) {
+            let step = |after: Option<&str>| {
+                self.with_store(async |store| {
+                    Ok(writes::leftovers(store, name, after, DELETION_STEP).await?.2)
+                })
+            };
+            match in_steps(RETRIES, step) {
+                Ok(0) => {}
+                // An ordinary key can look like a record.
+                Err(error) if BlockingStore::is_no_collection(&error) => {}
+                count => found.extend([(name.to_owned(), count?)]),
             }
-            let at = chain.height();
-            if chain.collection(name, Some(at)).is_ok() {
-                return Ok(wire::Deleted::default()); // it has been created again
-            }
-            let after = after.map(|id| format!("{prefix}{id}"));
-            let page = keys_at(chain, &prefix, after.as_deref(), DELETION_STEP, at)?;
-            let deleted = documents::swept(&prefix, &page);
-            documents::deletion(name, page.keys, at)?
-                .map(|changeset| commit(chain, changeset))
-                .transpose()?;
-            Ok(deleted)
-        };
-        in_steps(|after| {
-            self.either(|chain| local(chain, after), |client| client.drop_collection(name, after))
-        })
+        }
+        Ok(found)
     }
 
     /// Writes documents by id, in as many transactions as it takes. Only each of those is atomic: for more, put
-    /// [`WriteOperation::Document`](wire::WriteOperation::Document) in a [`commit`](Self::commit). All are checked first.
+    /// [`WriteOperation::Document`](wire::WriteOperation::Document) in a [`commit`](Self::commit). All are checked first,
+    /// and each transaction is applied exactly once even if the leader changes.
     pub fn put_documents(
         &self,
         collection: &str,
@@ -117,25 +110,21 @@ impl Ledger {
             }
             bytes += len;
         }
-        let write = |operations| {
-            let changeset = Changeset::new(None, [].into(), operations, None).map_err(ChainError::from)?;
-            match self.chain() {
-                Some(chain) => commit(chain, changeset),
-                None => self.on_shard(None).commit(batch(&changeset), None),
-            }
-        };
+        let write = |operations| self.with_store(async |store| writes::write(store, operations).await);
         batches.into_iter().map(write).collect()
     }
 
-    /// Returns the exact nearest documents of each query, among those that pass its filter.
-    pub fn search_documents(
+    /// Changes the text or the metadata of a document atomically, and keeps its vector. Returns `None` if there is no such
+    /// document.
+    pub fn update_document(
         &self,
         collection: &str,
-        search: &wire::DocumentSearch,
-    ) -> Result<wire::NearDocuments> {
-        let local =
-            |chain| Ok(documents::search(chain, collection, search, height_of(chain, search.at.as_ref())?)?);
-        self.either(local, |client| client.search_documents(collection, search))
+        update: &wire::DocumentUpdate,
+    ) -> Result<Option<TxCommit>> {
+        match self.with_store(async |store| writes::update(store, collection, update).await) {
+            Err(LedgerError::Invalid(Problem::NoValue { .. })) => Ok(None),
+            done => done.map(Some),
+        }
     }
 
     /// Returns one page of documents, by id. To get some by their ids, filter on `$id`.
@@ -166,27 +155,19 @@ impl Ledger {
     /// Deletes the documents that pass a filter, in transactions of at most 500, and returns their number. None is deleted
     /// that has been changed to fail the filter.
     pub fn delete_documents(&self, collection: &str, filter: &Map<String, Value>) -> Result<u64> {
-        in_steps(|after| {
+        in_steps(RETRIES, |after| {
             let deletion = wire::DocumentDeletion { filter: filter.clone(), after: after.map(str::to_owned) };
-            let local = |chain: &TensorChain| {
-                let at = chain.height();
-                let page = documents::list(chain, collection, &documents::to_delete(deletion.clone()), at)?;
-                let (keys, deleted) = documents::keys_of(collection, page)?;
-                documents::deletion(collection, keys, at)?
-                    .map(|changeset| commit(chain, changeset))
-                    .transpose()?;
-                Ok(deleted)
-            };
-            self.either(local, |client| client.delete_documents(collection, &deletion))
+            self.with_store(async |store| writes::delete(store, collection, deletion).await)
         })
     }
 }
 
-fn in_steps(step: impl Fn(Option<&str>) -> Result<wire::Deleted>) -> Result<u64> {
+/// Sums the steps of a deletion. Each is run again after up to `retries` conflicts.
+fn in_steps(retries: u32, step: impl Fn(Option<&str>) -> Result<wire::Deleted>) -> Result<u64> {
     let (mut deleted, mut after, mut conflicts) = (0, None::<String>, 0);
     loop {
         match step(after.as_deref()) {
-            Err(error) if error.kind() == LedgerErrorKind::Conflict && conflicts < ATTEMPTS => conflicts += 1,
+            Err(error) if BlockingStore::is_conflict(&error) && conflicts < retries => conflicts += 1,
             Err(error) => return Err(error),
             Ok(wire::Deleted { deleted: last, next: None }) => return Ok(deleted + last),
             Ok(done) => (deleted, after, conflicts) = (deleted + done.deleted, done.next, 0),

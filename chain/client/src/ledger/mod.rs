@@ -1,10 +1,12 @@
 //! [`Ledger`]: one blocking handle for a chain in this process and for a cluster.
 
+mod document_search;
 mod documents;
 mod error;
 mod reads;
 mod retention;
 mod rules;
+mod store;
 mod writes;
 
 use std::path::Path;
@@ -52,6 +54,8 @@ pub struct Ledger {
     tree: Arc<Mutex<BlockTree>>,
     /// Lets the client retry an import's write whose response was lost.
     session: Option<Arc<Session>>,
+    /// For other writes that are retried. Each has its session to itself, so no other thread can evict its outcome.
+    idle_sessions: Arc<Mutex<Vec<Session>>>,
     interrupt: Option<Interrupt>,
 }
 
@@ -100,7 +104,7 @@ impl Ledger {
     }
 
     fn at(place: Place) -> Self {
-        Self { place, tree: Arc::default(), session: None, interrupt: None }
+        Self { place, tree: Arc::default(), session: None, idle_sessions: Arc::default(), interrupt: None }
     }
 
     /// Ends this handle. The last one closes a directory cleanly, so that the next open also detects damage to the last

@@ -184,8 +184,8 @@ impl Ledger {
         self.either(local, |client| client.prove_value(key))
     }
 
-    /// Like [`prove`](Self::prove), for an earlier state. It discloses no other value, and takes time in proportion to
-    /// the size of that state.
+    /// Like [`prove`](Self::prove), for an earlier state. It discloses no other value, and its cost grows with the
+    /// writes since then: see [`TensorChain::prove_at`].
     pub fn prove_at(&self, key: &str, at: &When) -> Result<BlockProof> {
         let local = |chain: &TensorChain| {
             let (proof, identity) = (

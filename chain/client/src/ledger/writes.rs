@@ -100,7 +100,7 @@ impl Ledger {
         let mut outcomes = Vec::new();
         for WriteBatch { begin_height, ops, .. } in batches {
             let tx = Tx { begin: begin_height.map(|_| token.to_owned()), ..Tx::new(ops) };
-            outcomes.push(self.ask(|_| session.commit_tx(&tx)));
+            outcomes.push(retrying_aborts(|| self.ask(|_| session.commit_tx(&tx))));
             // The others would only wait for their timeouts.
             if outcomes.last().is_some_and(Result::is_err) {
                 break;
@@ -110,11 +110,24 @@ impl Ledger {
     }
 }
 
+/// Sends a transaction again if it was aborted, as one across shards is when its coordinator dies.
+pub(super) fn retrying_aborts(send: impl Fn() -> Result<TxCommit>) -> Result<TxCommit> {
+    let mut retries = 0..answers::document_writes::RETRIES;
+    loop {
+        match send() {
+            Err(error)
+                if matches!(error.refused(), Some(wire::Refused::Aborted { .. }))
+                    && retries.next().is_some() => {}
+            done => return done,
+        }
+    }
+}
+
 pub(super) fn commit(chain: &TensorChain, changeset: Changeset) -> Result<TxCommit> {
     Ok(TxCommit::new(answers::commit(chain.commit_changeset_detailed(changeset)?), None))
 }
 
-pub(super) fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
+fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
     commit(chain, Changeset::new(None, [].into(), vec![operation], None).map_err(ChainError::from)?)
 }
 

@@ -103,6 +103,57 @@ impl NewDocument {
     }
 }
 
+/// A change of a document that keeps its vector: the body of `POST /v1/collections/{name}/update`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DocumentUpdate {
+    /// The document's id.
+    pub id: String,
+    /// Its new text. Default: unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// A JSON merge patch (RFC 7396) of its metadata: fields that are not named stay, and null removes one.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Object))]
+    pub metadata: Map<String, Value>,
+}
+
+impl DocumentUpdate {
+    /// Names a document, and changes nothing until `text` or `metadata` is set.
+    #[must_use]
+    pub fn new(id: impl Into<String>) -> Self {
+        Self { id: id.into(), text: None, metadata: Map::new() }
+    }
+
+    pub(crate) fn applied_to(
+        &self,
+        old: &document::Document,
+    ) -> Result<document::Document, document::InvalidDocument> {
+        let text = self.text.as_deref().unwrap_or(old.text());
+        document::Document::with_vector(
+            old.vector().clone(),
+            text,
+            patched(Some(old.metadata()), &self.metadata),
+        )
+    }
+}
+
+fn patched(old: Option<&Map<String, Value>>, patch: &Map<String, Value>) -> Value {
+    let mut fields = old.cloned().unwrap_or_default();
+    for (name, value) in patch {
+        match value {
+            Value::Null => fields.remove(name),
+            Value::Object(inner) => {
+                fields.insert(name.clone(), patched(fields.get(name).and_then(Value::as_object), inner))
+            }
+            value => fields.insert(name.clone(), value.clone()),
+        };
+    }
+    fields.into()
+}
+
 /// A document that was read.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -163,6 +214,9 @@ pub struct DocumentSearch {
     /// Also return the documents' vectors.
     #[serde(default)]
     pub with_vectors: bool,
+    /// Leave the texts and the metadata empty. A result that is too large with them can then be listed by id.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ids_only: bool,
 }
 
 impl DocumentSearch {
@@ -170,7 +224,7 @@ impl DocumentSearch {
     #[must_use]
     pub fn new(vectors: impl IntoIterator<Item = impl AsRef<[f32]>>, k: usize) -> Self {
         let vectors = vectors.into_iter().map(|vector| Vector::base64(vector.as_ref())).collect();
-        Self { vectors, k, filter: Value::Null, at: None, metric: None, with_vectors: false }
+        Self { vectors, k, filter: Value::Null, at: None, metric: None, with_vectors: false, ids_only: false }
     }
 }
 
@@ -268,7 +322,7 @@ pub struct DocumentDeletion {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DropCollection {
-    /// `next` of the previous step.
+    /// `next` of the previous step. With it, nothing is dropped: `""` starts to delete what an earlier drop has left.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }

@@ -23,6 +23,7 @@ mod node;
 mod parameters;
 mod past;
 mod problem;
+mod readable;
 mod refused;
 mod requests;
 mod retention;
@@ -55,7 +56,8 @@ pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use device::DeviceUse;
 pub use documents::{
     Collection, Collections, Deleted, Document, DocumentCount, DocumentDeletion, DocumentPage,
-    DocumentSearch, DocumentSelection, DropCollection, NearDocuments, NewCollection, NewDocument,
+    DocumentSearch, DocumentSelection, DocumentUpdate, DropCollection, NearDocuments, NewCollection,
+    NewDocument,
 };
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
 pub use local_codebook::{LocalCodebook, LocalEntry};
@@ -67,6 +69,8 @@ pub use node::{
 pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
+#[doc(hidden)]
+pub use readable::{DocumentContents, ReadableChange};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{BatchError, Cas, OperationName, SimilarQuery, parse_vector};
 pub use retention::{Pruning, PruningReport, Usage};

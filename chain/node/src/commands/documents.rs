@@ -16,6 +16,8 @@ use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
+/// The property of an exported table that holds its collection's metric.
+pub(super) const METRIC_PROPERTY: &str = "tensorchain.metric";
 /// Characters of a text in a table. JSON has all.
 const SHOWN: usize = 100;
 
@@ -24,7 +26,8 @@ pub(super) const HELP: &str = r#"Examples:
   tensorchain document search notes --vector query.npy --filter '{"year": {"$gte": 2020}}'
   tensorchain document delete notes --filter '{"year": {"$lt": 2020}}'
 
-A filter has the operators $eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $and, $or and $not."#;
+A filter has the operators $eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $empty, $contains, $and, $or and $not.
+'{"$text": {"$contains": "word"}}' looks for a substring of the text."#;
 
 /// Subcommands of `collection`.
 #[derive(Debug, Subcommand)]
@@ -48,6 +51,14 @@ pub enum CollectionAction {
     #[non_exhaustive]
     Drop {
         /// Its name.
+        name: String,
+    },
+    /// Count the keys that interrupted drops have left, for each name. This reads all documents.
+    Leftovers,
+    /// Delete the keys that an interrupted drop has left. A new collection of that name keeps its documents.
+    #[non_exhaustive]
+    Clean {
+        /// The collection's name.
         name: String,
     },
 }
@@ -124,6 +135,20 @@ pub enum DocumentAction {
         #[arg(long, value_name = "JSON", value_parser = object)]
         filter: Option<Map<String, Value>>,
     },
+    /// Change the text or the metadata of a document atomically, and keep its vector. Exits with 8 if there is none.
+    #[non_exhaustive]
+    Update {
+        /// The collection.
+        collection: String,
+        /// The document's id.
+        id: String,
+        /// Its new text.
+        #[arg(long, required_unless_present = "metadata")]
+        text: Option<String>,
+        /// The fields to change, as a JSON object. Null removes a field.
+        #[arg(long, value_name = "JSON", value_parser = object)]
+        metadata: Option<Map<String, Value>>,
+    },
 }
 
 /// Which state to read.
@@ -169,7 +194,7 @@ impl DocumentAction {
             Self::Search { selection, .. } | Self::List { selection, .. } | Self::Count(selection) => {
                 Some(&selection.state)
             }
-            Self::Put { .. } | Self::Delete { .. } => None,
+            Self::Put { .. } | Self::Delete { .. } | Self::Update { .. } => None,
         }
     }
 }
@@ -228,6 +253,16 @@ pub(super) fn collection(config: &Config, action: CollectionAction) -> Result<()
                 &format!("{:width$}  dimension  metric    documents\n{lines}", "name"),
             )?)
         }
+        CollectionAction::Leftovers => {
+            let found = source::read(config, Freshness::default(), |ledger| Ok(ledger.leftovers()?))?;
+            let lines: String =
+                found.iter().map(|(name, keys)| format!("{name}: {}\n", counted(*keys, "key"))).collect();
+            let text = if found.is_empty() { "no drop has left any keys" } else { &lines };
+            Ok(output::answer_as(config.output, &json!({ "leftovers": found }), &text)?)
+        }
+        CollectionAction::Clean { name } => {
+            delete(config, "deleted the leftovers of", |ledger| ledger.delete_leftovers(&name))
+        }
         CollectionAction::Drop { name } => {
             delete(config, &format!("dropped {name} and deleted"), |ledger| ledger.drop_collection(&name))
         }
@@ -243,6 +278,16 @@ pub(super) fn document(config: &Config, action: DocumentAction) -> Result<(), Fa
                 config,
                 || chain_dir::open(config),
                 |ledger| Ok(ledger.put_documents(&collection, [(id, document)])?.remove(0)),
+            )
+        }
+        DocumentAction::Update { collection, id, text, metadata } => {
+            let mut update = wire::DocumentUpdate::new(&id);
+            (update.text, update.metadata) = (text, metadata.unwrap_or_default());
+            let missing = || Failure::new(Exit::Unexpected, format!("{collection} has no document {id:?}"));
+            source::write(
+                config,
+                || chain_dir::open(config),
+                |ledger| ledger.update_document(&collection, &update)?.ok_or_else(missing),
             )
         }
         DocumentAction::Get { collection, id, state } => {

@@ -3,8 +3,9 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
+use serde::Serialize;
 use tensor_client::LedgerError;
-use tensor_client::wire::{Added, Change, Refused, SparseVector, TimedChange};
+use tensor_client::wire::{Added, Change, ReadableChange, Refused, SparseVector, TimedChange};
 use tensor_tools::format::positive;
 use tensor_tools::{notice, output};
 
@@ -34,7 +35,16 @@ pub struct HistoryArgs {
     pub freshness: Freshness,
 }
 
-fn line(TimedChange { change, timestamp_ms, addition }: &TimedChange) -> String {
+#[derive(Serialize)]
+struct History {
+    key: String,
+    changes: Vec<ReadableChange>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<u64>,
+}
+
+fn line(ReadableChange { timed, document, .. }: &ReadableChange) -> String {
+    let TimedChange { change, timestamp_ms, addition } = timed;
     let Change { height, operation, value } = change;
     let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
     match (addition, value) {
@@ -42,6 +52,7 @@ fn line(TimedChange { change, timestamp_ms, addition }: &TimedChange) -> String 
             let note = if *applied { "" } else { " (left out as a duplicate)" };
             format!("{height:>8}  {time}  add     {}{note}\n", abridged(delta))
         }
+        _ if let Some(document) = document => format!("{height:>8}  {time}  {operation:<7} {document}\n"),
         (None, Some(value)) => format!("{height:>8}  {time}  {operation:<7} {value}\n"),
         (None, None) => format!("{height:>8}  {time}  {operation}\n"),
     }
@@ -80,6 +91,7 @@ pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
             _ => Ok(all?),
         }
     })?;
+    let all = History { changes: ReadableChange::all(&key, all.changes), key, next: all.next };
     output::answer_as(config.output, &all, &all.changes.iter().map(line).collect::<String>())?;
     if let Some(next) = all.next {
         notice::info(&config.local(), format_args!("more changes follow: continue with --from {next}"));

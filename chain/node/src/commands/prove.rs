@@ -76,7 +76,7 @@ pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
         )??,
         None => {
             return source::show(config, Freshness::default(), |ledger| {
-                ledger.either(|chain| Ok(answers::proof(chain, key)?), |client| client.prove(key))
+                ledger.either(|chain| Ok(answers::checked_proof(chain, key)?), |client| client.prove(key))
             });
         }
     };

@@ -101,7 +101,7 @@ pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), F
         C::Get(_) | C::List(_) | C::History(_) | C::Nearest(_) | C::Similar(_) | C::Export(_) => true,
         C::Watch(_) | C::Drift(_) | C::Conflicts(_) | C::Report(_) | C::Backup(_) | C::Verify(_) => true,
         C::Contract(action) => matches!(action, ContractAction::Check(_)),
-        C::Collection(action) => matches!(action, CollectionAction::List(_)),
+        C::Collection(action) => matches!(action, CollectionAction::List(_) | CollectionAction::Leftovers),
         C::Document(action) => action.state().is_some(),
         C::Prune(_) => on_cluster,
         C::Dump(args) => args.dir.is_none(),

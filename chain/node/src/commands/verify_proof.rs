@@ -10,6 +10,7 @@ use tensor_chain::document::Document;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DIM, Operation};
 use tensor_client::text::{Data, unhex};
+use tensor_client::wire::DocumentContents;
 use tensor_client::wire::{self, OperationName};
 use tensor_kernels::DeltaVector;
 use tensor_tools::output;
@@ -90,34 +91,7 @@ struct Value {
     vector: Option<Vec<f32>>,
     /// The parts, if the key and the bytes are those of a document.
     #[serde(skip_serializing_if = "Option::is_none")]
-    document: Option<Box<DocumentParts>>,
-}
-
-#[derive(Serialize)]
-struct DocumentParts {
-    text: String,
-    metadata: serde_json::Value,
-    vector: Vec<f32>,
-}
-
-impl DocumentParts {
-    fn of(document: &Document) -> Self {
-        Self {
-            text: document.text().to_owned(),
-            metadata: document.metadata().clone().into(),
-            vector: document.vector().to_sparse().to_dense(),
-        }
-    }
-}
-
-impl fmt::Display for DocumentParts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // JSON leaves characters as they are that would hide or reorder the statement on a terminal.
-        serde_json::to_string(self).map_err(|_| fmt::Error)?.chars().try_for_each(|c| match c {
-            ' '..='~' => write!(f, "{c}"),
-            _ => write!(f, "{}", c.escape_debug()),
-        })
-    }
+    document: Option<Box<DocumentContents>>,
 }
 
 impl Value {
@@ -128,7 +102,8 @@ impl Value {
         Self {
             value: Data::of(bytes),
             vector: vector.map(|vector| vector.to_sparse().to_dense()),
-            document: Document::stored_in(key, bytes).map(|document| Box::new(DocumentParts::of(&document))),
+            document: Document::stored_in(key, bytes)
+                .map(|document| Box::new(DocumentContents::of(&document, true))),
         }
     }
 }

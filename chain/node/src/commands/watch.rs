@@ -10,7 +10,7 @@ use tensor_chain::dir::holds_chain;
 use tensor_chain::{ChainError, DirWatch, Height};
 use tensor_client::Ledger;
 use tensor_client::text::Data;
-use tensor_client::wire::{BlockSeen, Refused};
+use tensor_client::wire::{BlockSeen, DocumentContents, Refused};
 use tensor_tools::{notice, output};
 
 use super::source;
@@ -154,9 +154,14 @@ impl Printer<'_> {
         }
         let mut lines = String::new();
         for operation in block.operations {
+            let document = DocumentContents::stored_in(&operation.key, operation.value.as_ref());
             // `Data` escapes control characters, so a key cannot forge a line.
             let (name, key) = (operation.operation, Data::Text(operation.key));
-            let value = operation.value.map(|value| format!(" = {value}")).unwrap_or_default();
+            let value = match (document, operation.value) {
+                (Some(document), _) => format!(" = {document}"),
+                (None, Some(value)) => format!(" = {value}"),
+                (None, None) => String::new(),
+            };
             // Writing to a string cannot fail.
             let _ = writeln!(lines, "{:>8}  {name:<7} {key}{value}", block.height);
         }

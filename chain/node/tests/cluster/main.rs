@@ -13,6 +13,7 @@ mod crdt_commands;
 mod crdt_copies;
 mod damage;
 mod disk;
+mod documents;
 mod foreign_keys;
 mod forwarding;
 mod gossip;

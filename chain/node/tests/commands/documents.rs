@@ -135,3 +135,75 @@ fn a_column_that_is_named_in_another_case_is_no_metadata() {
     dir.ok("import rows.csv --collection c --key-column id --value-column text --column vector");
     assert_eq!(dir.json("document get c a")["metadata"], serde_json::json!({"YEAR": 2020}));
 }
+
+#[test]
+fn an_export_and_an_import_keep_the_metric() {
+    let dir = Workdir::new();
+    dir.ok("collection create notes --dim 2 --metric l2");
+    dir.ok("document put notes a --vector [1,2] --text east");
+    let import = |rest: &str| format!("import {rest} --key-column id --value-column text --column vector");
+    dir.ok("export documents --collection notes --out out.parquet");
+    dir.ok(&import("out.parquet --collection copy"));
+    assert_eq!(dir.json("collection list")["collections"][0]["metric"], "l2");
+    assert!(dir.ok("export documents --collection notes --out out.jsonl").1.contains("--metric l2"));
+    dir.ok(&import("out.jsonl --collection another --metric l2"));
+    assert_eq!(dir.json("collection list")["collections"][0]["metric"], "l2");
+    dir.fails(&import("out.jsonl --collection copy --metric dot"), 1, "has l2");
+}
+
+#[test]
+fn people_read_the_text_and_the_metadata_in_a_history() {
+    let dir = imported();
+    let contents = r#"{"text":"north east","metadata":{"year":2022}}"#;
+    for command in
+        ["history _document:notes/c", "watch --values --from 1 --prefix _document:notes/c --count 1"]
+    {
+        assert!(dir.ok(command).0.contains(contents), "{command}");
+    }
+    let query = "SELECT value FROM history WHERE key = '_document:notes/c'";
+    let table = dir.command("sql -c").arg(query).output().unwrap();
+    assert!(String::from_utf8_lossy(&table.stdout).contains(contents), "{table:?}");
+    assert!(sql(&dir, query)[0][0].as_str().unwrap().starts_with(r"\x"));
+    dir.ok(r#"document update notes c --metadata {"year":null,"new":1}"#);
+    let last = &dir.json("history _document:notes/c")["changes"][1];
+    assert_eq!(last["document"], json!({"text": "north east", "metadata": {"new": 1}}));
+    dir.fails("document update notes d --text new", 8, "no document");
+}
+
+#[test]
+fn a_rollback_across_a_drop_restores_the_other_keys() {
+    let dir = imported();
+    let then = dir.json("put key old")["height"].take();
+    for change in ["collection drop notes", "collection create notes --dim 5"] {
+        dir.ok(change);
+        dir.ok("put key new");
+        sql(&dir, &format!("ROLLBACK CHAIN TO {then}"));
+        assert_eq!(sql(&dir, "SELECT key, value FROM kv"), json!([["key", "old"]]));
+        assert_eq!(sql(&dir, "SELECT id FROM documents"), json!([]));
+    }
+}
+
+#[test]
+fn leftovers_are_not_proved_and_are_deleted_beside_a_new_collection() {
+    let dir = Workdir::new();
+    let ok = |args: &str| dir.json(&format!("{args} --data-dir chain"));
+    ok("collection create notes --dim 1");
+    ok("document put notes old --vector [1]");
+    let ledger = tensor_client::Ledger::open(dir.path("chain")).unwrap();
+    let chain = ledger.chain().unwrap();
+    chain.auto_commit(chain.collection("notes", None).unwrap().drop_operation()).unwrap();
+    ledger.close().unwrap();
+    ok("collection create notes --dim 1");
+    ok("document put notes new --vector [1]");
+    for form in ["", " --signed", " --at 3"] {
+        dir.fails(
+            &format!("prove old --collection notes --data-dir chain{form}"),
+            1,
+            "collection clean notes",
+        );
+    }
+    assert_eq!(ok("collection leftovers")["leftovers"], json!({"notes": 1}));
+    assert_eq!(ok("collection clean notes")["deleted"], 1);
+    assert_eq!(ok("collection leftovers")["leftovers"], json!({}));
+    assert_eq!(ids(&ok("document list notes")["documents"]), "new");
+}

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
 use tensor_chain::{CODEBOOK_KEY, Changeset, Operation};
-use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Kind, Problem};
+use tensor_client::wire::{self, CRDT_CHECKPOINT_KEY, Kind, Problem};
 use tensor_cluster::api::{Applied, SessionRequest, SubmitError, Write, WriteError, WriteResult};
 use tensor_shards::cut::Cut;
 use tensor_shards::driver::{CommitError, Transaction};
@@ -37,6 +37,20 @@ impl Written {
     const fn in_one(applied: Applied, shard: Option<ShardId>) -> Self {
         Self { applied, shard, across: None }
     }
+
+    pub(crate) fn into_receipt(self) -> wire::TxCommit {
+        let mut receipt = wire::TxCommit::new(receipt_body(&self.applied), self.shard);
+        if let Some((id, participants)) = self.across {
+            (receipt.id, receipt.participants) = (Some(id), participants);
+        }
+        receipt
+    }
+}
+
+/// The part of a receipt that is the same with and without shards.
+pub(crate) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
+    let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
+    wire::Commit::new(receipt, merges)
 }
 
 /// The ledger's verdict on a write that the request was allowed to make.

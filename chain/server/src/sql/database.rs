@@ -200,7 +200,8 @@ impl Database for Cluster {
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
         let KeyRange { prefix, after, limit } = range.clone();
         let list = async {
-            let range = keys::KeyRange { prefix, after, limit };
+            // Only the scans of `kv` and `vectors` list keys.
+            let range = keys::KeyRange { prefix, after, limit, skips_documents: true };
             let wire::Keys { keys, more, .. } =
                 keys::list(&self.service, range, &self.view(view)).await?.1.page;
             Ok(KeyPage { keys, more })

@@ -49,6 +49,18 @@ pub(super) fn range_index(source: &Source) -> Option<String> {
     pandas["index_columns"][0]["name"].as_str().map(str::to_owned)
 }
 
+/// A value of the file's key-value metadata.
+pub(super) fn property(source: &Source, name: &str) -> Option<String> {
+    let file = open(source).ok()?;
+    file.metadata()
+        .file_metadata()
+        .key_value_metadata()?
+        .iter()
+        .find(|entry| entry.key == name)?
+        .value
+        .clone()
+}
+
 /// A row group whose number of rows is one that memory can hold something for.
 fn row_group(file: &Reader, group: usize) -> Result<Box<dyn RowGroupReader + '_>, Fault> {
     let group = file.get_row_group(group)?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ::parquet::basic::Compression;
 use ::parquet::data_type::{ByteArray, ByteArrayType, DoubleType, FloatType, Int64Type};
 use ::parquet::errors::ParquetError;
+use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
 use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use ::parquet::schema::parser::parse_message_type;
@@ -52,6 +53,10 @@ impl ParquetTable {
         let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, Vec::new()));
         let buffers = columns.iter().map(|column| Buffer::new(column.kind)).chain(others).collect();
         Ok(Self { writer, buffers, buffered_bytes: 0 })
+    }
+
+    pub(super) fn set_property(&mut self, name: &str, value: &str) {
+        self.writer.append_key_value_metadata(KeyValue::new(name.to_owned(), value.to_owned()));
     }
 
     pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {

@@ -3,13 +3,14 @@
 use tensor_client::Ledger;
 use tensor_client::wire::{self, When};
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
+use tensor_kernels::Metric;
 use tensor_tools::commands::files::Destination;
 use tensor_tools::format::counted;
 use tensor_tools::notice;
 use tensor_tools::progress::Progress;
 
 use super::ExportArgs;
-use crate::commands::documents::when_of;
+use crate::commands::documents::{METRIC_PROPERTY, when_of};
 use crate::config::Config;
 use crate::exit::Failure;
 
@@ -26,13 +27,22 @@ pub(super) fn write(
     );
     selection.at = args.at.map(when_of);
     let wire::DocumentCount { at, count, .. } = ledger.count_documents(name, &selection)?;
-    let dim = ledger.collection(name, Some(&at))?.dim as usize;
+    let collection = ledger.collection(name, Some(&at))?;
+    let (dim, metric) = (collection.dim as usize, Metric::from(collection.metric));
     let text = |name| Column::new(name, ColumnType::Text);
     // One cell, so that `--column vector` reads every format.
     let is_csv = matches!(destination.format(), FileFormat::Csv | FileFormat::Tsv);
     let vectors = if is_csv { text("vector") } else { Column::new("vector", ColumnType::Vector(dim)) };
     let columns = [text("id"), text("text"), text("metadata"), vectors];
     let mut table = destination.write(|file| TableWriter::new(file, destination.format(), &columns))?;
+    if !table.set_property(METRIC_PROPERTY, &metric.to_string()) && metric != Metric::Cosine {
+        notice::warning(
+            &config.local(),
+            format_args!(
+                "only .parquet keeps the collection's metric: import this file with --metric {metric}"
+            ),
+        );
+    }
     let (progress, mut altered) = (Progress::new(&config.local(), "exporting", count as usize), 0);
     (selection.at, selection.with_vectors) = (Some(at.clone()), true);
     loop {

@@ -69,6 +69,9 @@ pub struct ImportArgs {
     /// and all other columns their metadata.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["kind", "series", "value_columns"])]
     pub collection: Option<String>,
+    /// The metric of a new collection [default: the one that `export` has recorded in a Parquet file, or else cosine].
+    #[arg(long, requires = "collection", value_parser = super::documents::metric())]
+    pub metric: Option<tensor_kernels::Metric>,
     /// What the vectors become.
     #[arg(long = "as", value_name = "KIND", value_enum, default_value_t)]
     pub kind: ImportKind,
@@ -137,7 +140,7 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
     if let Some(name) = &args.collection {
         // An import into a collection that has been dropped since counts for nothing.
-        fingerprint ^= u128::from(spread::open_collection(config, &ledger, &table, name)?);
+        fingerprint ^= u128::from(spread::open_collection(config, &ledger, &table, name, args.metric)?);
     }
     let marker = Marker::new(fingerprint, table.rows(), &spread);
     let start = marker.read(&ledger, args.again)?;

@@ -1,8 +1,9 @@
 //! Opens the ledger that an import writes to, and finds the shards of its rows.
 
 use tensor_chain::{DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters};
-use tensor_client::wire::{MetricName, NewCollection, Refused};
+use tensor_client::wire::{NewCollection, Refused};
 use tensor_client::{Ledger, State};
+use tensor_kernels::Metric;
 use tensor_shards::map::tag_of;
 use tensor_tools::notice;
 
@@ -79,18 +80,26 @@ pub(super) fn open_collection(
     ledger: &Ledger,
     table: &Table<'_>,
     name: &str,
+    asked: Option<Metric>,
 ) -> Result<u64, Failure> {
+    let metric = asked.or_else(|| table.recorded_metric()).unwrap_or(Metric::Cosine);
     let (whole, dim) = (ledger.on_shard(None), table.dim().get());
     let collection = match whole.collection(name, None) {
         Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
             notice::info(
                 &config.local(),
-                format_args!("creating the collection {name} with dimension {dim} and the metric cosine"),
+                format_args!("creating the collection {name} with dimension {dim} and the metric {metric}"),
             );
-            whole.create_collection(name, NewCollection::new(dim, MetricName::Cosine))
+            whole.create_collection(name, NewCollection::new(dim, metric.into()))
         }
         found => found,
     }?;
+    let found = Metric::from(collection.metric);
+    if asked.is_some_and(|asked| asked != found) {
+        let message =
+            format!("--metric is {metric}, but the collection {name} has {found}; nothing was written");
+        return Err(Failure::new(Exit::Failed, message));
+    }
     let other = || {
         format!(
             "the rows have dimension {dim}, but the collection {name} has {}; nothing was written",

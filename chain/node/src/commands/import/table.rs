@@ -22,6 +22,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::documents::Metadata;
 use super::{ImportArgs, ImportKind, marker, texts};
+use crate::commands::documents::METRIC_PROPERTY;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -104,6 +105,11 @@ impl<'a> Table<'a> {
         let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();
         let all_indices = (0..dim.get()).collect();
         Ok(Self { args, loaded, dim, all_indices, column_keys, metadata, lengths: Vec::new() })
+    }
+
+    /// The metric of the collection that the file was exported from.
+    pub(super) fn recorded_metric(&self) -> Option<tensor_kernels::Metric> {
+        self.loaded.table.as_ref()?.property(METRIC_PROPERTY)?.parse().ok()
     }
 
     pub(super) const fn has_documents(&self) -> bool {

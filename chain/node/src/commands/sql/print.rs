@@ -3,7 +3,10 @@
 use std::fmt::Write;
 
 use serde_json::{Value, json};
-use tensor_client::wire::{SqlColumn, SqlEvent};
+use tensor_chain::document::Document;
+use tensor_chain::encoding::Decode;
+use tensor_client::text::unhex;
+use tensor_client::wire::{DocumentContents, SqlColumn, SqlEvent};
 use tensor_tools::format::counted;
 use tensor_tools::{notice, output};
 
@@ -113,9 +116,15 @@ impl<'c> Printer<'c> {
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) => escaped(text),
+        Value::String(text) => document_in(text).unwrap_or_else(|| escaped(text)),
         other => escaped(&other.to_string()),
     }
+}
+
+/// The text and the metadata, if a cell has the bytes of a document, as those of `history` can.
+fn document_in(cell: &str) -> Option<String> {
+    let document = Document::from_bytes(&unhex(cell.strip_prefix(r"\x")?)?).ok()?;
+    Some(DocumentContents::of(&document, false).to_string())
 }
 
 /// Stored text must not control the terminal, or forge a row.

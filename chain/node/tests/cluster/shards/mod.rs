@@ -177,7 +177,7 @@ fn sharded(proxied: bool) -> Cluster {
 }
 
 /// Waits until each shard has its three voters, and no other member has its files.
-fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
+pub fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
     let shards = await_shards(cluster, "every shard has its three voters", |shard| {
         shard.is_settled() && shard.voters.len() >= 3
     });
@@ -194,7 +194,7 @@ fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
     shards
 }
 
-fn leader_of(cluster: &Cluster, shard: usize) -> usize {
+pub fn leader_of(cluster: &Cluster, shard: usize) -> usize {
     let shards = await_shards(cluster, "every shard has a leader", |shard| shard.leader.is_some());
     cluster.nodes.iter().position(|node| Some(&node.id) == shards[shard].leader.as_ref()).unwrap()
 }

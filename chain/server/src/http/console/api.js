@@ -45,6 +45,13 @@ export async function json(path, options) {
   return (await request(path, options)).json();
 }
 
+/** Integers beyond 53 bits keep their digits, for `JSON.stringify`. */
+export const parseExactly = (text) =>
+  JSON.parse(text, (_, value, parsed) => (Math.abs(value) >= 2 ** 53 && /^-?\d+$/.test(parsed?.source) ? JSON.rawJSON(parsed.source) : value));
+
+/** Like `json`, for a response with the metadata of documents. */
+export const exactJson = async (path, options) => parseExactly(await (await request(path, options)).text());
+
 /** Any response at all shows that the node is there. A stopped process accepts connections, so this has a short timeout. */
 export async function probe() {
   const isThere = await fetch("/livez", { signal: AbortSignal.timeout(3_000), cache: "no-store" }).then(() => true, () => false);

@@ -1,6 +1,6 @@
 // The page Chain: blocks as they arrive, one block in detail, drift, the contract and the codebook.
 
-import { json, repeat, watch } from "./api.js";
+import { exactJson, json, repeat, watch } from "./api.js";
 import { Panel, clipped, count, el, figure, link, plot, quiet, short, table, time } from "./view.js";
 
 const LATEST_BLOCKS = 15;
@@ -11,8 +11,8 @@ const ANALYSED_BLOCKS = 2_000;
 const andMore = (all) => all.length > SHOWN_ROWS && quiet(`And ${count(all.length - SHOWN_ROWS)} more.`);
 const valueOf = (value) => (value ? clipped(value.text ?? `0x${value.hex}`) : "");
 
-function blockDetails({ hash, timestamp_ms, proposer, changesets, operations, delta, quantized_codes }) {
-  const row = ({ operation, key, value }) => [operation, clipped(key), valueOf(value)];
+function blockDetails({ hash, timestamp_ms, proposer, changesets, operations, documents, delta, quantized_codes }) {
+  const row = ({ operation, key, value }, at) => [operation, clipped(key), documents?.[at] ? clipped(JSON.stringify(documents[at])) : valueOf(value)];
   const components = (delta?.indices ?? []).map((index, at) => [index, delta.values[at]]);
   const code = quantized_codes?.length ? `; nearest codebook entry ${quantized_codes[0]}` : "";
   return [
@@ -60,7 +60,7 @@ export function chainPage({ signal, shard }) {
 
   function open(height) {
     wanted.value = height;
-    block.load(async () => blockDetails(await json(`/v1/blocks/${height}`, { params: { shard } })));
+    block.load(async () => blockDetails(await exactJson(`/v1/blocks/${height}`, { params: { shard } })));
   }
 
   // Rows are added and removed one by one, so that the keyboard's focus stays where it is.

@@ -1,20 +1,17 @@
 // The page Data: keys and documents, their histories, neighbours and proofs, all as of one height.
 
-import { Refusal, json, request } from "./api.js";
+import { Refusal, exactJson, json, parseExactly, request } from "./api.js";
 import { Panel, bytes, clipped, count, el, figure, link, pre, quiet, table, time } from "./view.js";
 
 const PAGE = 25;
 const NEIGHBOURS = 10;
 const HISTORY = 100;
+const DOCUMENT_TAG = "tensor-chain/document\0";
 
 function encoded(key) {
   if (key === "." || key === "..") throw new Refusal(400, "A browser cannot put this key in a URL. Use tensorchain get.");
   return encodeURIComponent(key);
 }
-
-/** Integers beyond 53 bits keep their digits, for `JSON.stringify`. */
-const parseExactly = (text) =>
-  JSON.parse(text, (_, value, parsed) => (Math.abs(value) >= 2 ** 53 && /^-?\d+$/.test(parsed?.source) ? JSON.rawJSON(parsed.source) : value));
 
 /** In quotes, if it has characters that would not show. */
 const visible = (key) => (/^\s|\s$|\s\s|\p{Cc}/u.test(key) ? JSON.stringify(key) : key);
@@ -39,6 +36,8 @@ const keys = (state, prefix) => ({
 
   async read(key) {
     const value = new Uint8Array(await (await request(`/v1/kv/${encoded(key)}`, { params: state })).arrayBuffer());
+    const [, name, id] = /^_document:([^/]+)\/(.+)$/s.exec(key) ?? [];
+    if (name && textOf(value.slice(0, DOCUMENT_TAG.length)) === DOCUMENT_TAG) return documentAsKey(documents(state, name, ""), id);
     // Only this route tells a vector from other bytes.
     const { vector } = await json(`/v1/vectors/${encoded(key)}`, { params: state }).catch((error) => {
       if (error.status === 0 || error.status >= 500) throw error;
@@ -53,6 +52,17 @@ const keys = (state, prefix) => ({
     return results.map(({ key, score }) => [key, figure(score)]);
   },
 });
+
+/** A document that was chosen among all keys. Its neighbours are those in its collection. */
+async function documentAsKey(collection, id) {
+  const nearest = async (vector) => (await collection.nearest(vector)).map(([id, , score]) => [collection.keyOf(id), score]);
+  try {
+    return { ...(await collection.read(id)), nearest };
+  } catch (error) {
+    if (error.status !== 404) throw error;
+    return { shown: [quiet("A document of a dropped collection. Delete it with tensorchain collection clean.")] };
+  }
+}
 
 /** The documents of a collection, narrowed by a filter in JSON. */
 function documents(state, name, filterText) {
@@ -76,8 +86,7 @@ function documents(state, name, filterText) {
 
     async read(id) {
       // The height is that of the document's own shard.
-      const response = await request(`/v1/documents/${encoded(name)}/${encoded(id)}`, { params: { at: state.at } });
-      const { vector, text, metadata } = parseExactly(await response.text());
+      const { vector, text, metadata } = await exactJson(`/v1/documents/${encoded(name)}/${encoded(id)}`, { params: { at: state.at } });
       return { vector, shown: [pre(text), pre(JSON.stringify(metadata, null, 2))] };
     },
 
@@ -144,16 +153,17 @@ export function dataPage({ shard }) {
       return [...shown, ...numbers, el("div", { className: "row" }, el("button", { onclick }, "Download proof"), note)];
     });
     neighbours.load(async () => {
-      const { vector } = await read;
-      return vector ? table([...from.headings, "score"], linked(await from.nearest(vector))) : quiet("It holds no vector.");
+      const { vector, nearest = from.nearest } = await read;
+      return vector ? table([...from.headings, "score"], linked(await nearest(vector))) : quiet("It holds no vector.");
     });
     history.load(() => historyFrom(key));
   }
 
   async function historyFrom(key, from) {
-    const { changes, next } = await json(`/v1/history/${encoded(key)}`, { params: { shard, from, limit: HISTORY } });
-    const row = ({ height, timestamp_ms, operation }) =>
-      [slider.disabled ? count(height) : link(count(height), () => goTo(height)), time(timestamp_ms), operation];
+    const { changes, next } = await exactJson(`/v1/history/${encoded(key)}`, { params: { shard, from, limit: HISTORY } });
+    const written = (operation, document) => (document ? `${operation} ${clipped(JSON.stringify(document))}` : operation);
+    const row = ({ height, timestamp_ms, operation, document }) =>
+      [slider.disabled ? count(height) : link(count(height), () => goTo(height)), time(timestamp_ms), written(operation, document)];
     const onclick = () => history.load(() => historyFrom(key, next));
     return [table(["height", "time", "operation"], changes.map(row), "No changes since the horizon."), next !== undefined && el("button", { onclick }, "Later changes")];
   }

@@ -85,11 +85,11 @@ pub(super) async fn proof(
                     .map_or(0, |height| height.0),
             ),
         };
-        auditor(&service).await?;
+        let auditor = auditor(&service).await?;
         let prove =
             move |chain: &TensorChain| chain.prove_at(&key, at.height(chain)?).map(|proof| (key, proof));
         let (key, proof) = service.search(prove).await?;
-        return signed(&service, move |tree, chain| tree.include(chain, &key, proof)).await;
+        return Ok(auditor.signed(move |tree, chain| tree.include(chain, &key, proof)).await?.to_string());
     }
     let make = move |tree: &mut BlockTree, chain: &TensorChain| match write {
         Some(height) => tree.prove_write(chain, &key, Height(height)),

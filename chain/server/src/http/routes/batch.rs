@@ -21,6 +21,7 @@ use crate::http::body::Json;
 use crate::http::dispatch::Named;
 use crate::http::request::{Params, Session};
 use crate::service::commit::Verdict;
+use crate::service::commit::receipt_body;
 use crate::service::refusal::{Refusal, invalid, of_write};
 use crate::service::shards::{check_key, needs_shard};
 use crate::service::{Consistency, Service, ledger};
@@ -203,7 +204,7 @@ pub(super) async fn batches(
         };
         let shard = outcome.as_ref().ok().and_then(|written| written.shard);
         let outcome = match outcome {
-            Ok(written) => CommitOutcome::Durable(kv::receipt_body(&written.applied)),
+            Ok(written) => CommitOutcome::Durable(receipt_body(&written.applied)),
             Err(Refusal { problem: problem @ Problem::DeltaConflict { .. }, .. })
                 if explained < MAX_EXPLAINED =>
             {

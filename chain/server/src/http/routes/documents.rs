@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use tensor_chain::Operation;
 use tensor_chain::document::document_key;
+use tensor_client::answers::document_writes as writes;
 use tensor_client::answers::documents::by_id;
 use tensor_client::wire::{self, Problem, When};
 
@@ -18,6 +19,7 @@ use crate::http::dispatch::Named;
 use crate::http::request::{Key, Name, Params, Session};
 use crate::service::Service;
 use crate::service::conditional::{self, Preconditions};
+use crate::service::ledger::store::ServiceStore;
 use crate::service::ledger::{Past, View, documents};
 use crate::service::refusal::{Refusal, invalid};
 
@@ -65,10 +67,10 @@ pub(super) async fn create(
     Name(name): Name,
     Json(new): Json<wire::NewCollection>,
 ) -> Result<Answer<wire::Collection>, Refusal> {
-    Box::pin(documents::create(&service, &name, new)).await.map(Answer)
+    Box::pin(writes::create(&ServiceStore(service), &name, new)).await.map(Answer)
 }
 
-/// Drops a collection at once, and deletes the keys of up to 500 of its documents. Repeat it until all are gone.
+/// Drops a collection at once, and deletes the keys of up to 500 of its documents. Repeat it with `after` until all are gone.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/drop", operation_id = "drop_collection", params(("name" = String, Path)),
     request_body = wire::DropCollection, responses(
     (status = 200, description = "The collection is dropped", body = wire::Deleted),
@@ -78,7 +80,11 @@ pub(super) async fn drop(
     Name(name): Name,
     Json(wire::DropCollection { after, .. }): Json<wire::DropCollection>,
 ) -> Result<Answer<wire::Deleted>, Refusal> {
-    Box::pin(documents::drop_step(&service, &name, after)).await.map(Answer)
+    let store = ServiceStore(service);
+    if after.is_none() {
+        Box::pin(writes::drop_collection(&store, &name)).await?;
+    }
+    Box::pin(writes::sweep(&store, &name, after.as_deref())).await.map(Answer)
 }
 
 /// Finds for each query the exact k nearest of the documents that pass a filter.
@@ -140,7 +146,20 @@ pub(super) async fn delete_many(
     Name(name): Name,
     Json(deletion): Json<wire::DocumentDeletion>,
 ) -> Result<Answer<wire::Deleted>, Refusal> {
-    Box::pin(documents::delete_step(&service, &name, deletion)).await.map(Answer)
+    Box::pin(writes::delete(&ServiceStore(service), &name, deletion)).await.map(Answer)
+}
+
+/// Changes the text or the metadata of a document atomically, and keeps its vector.
+#[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/update", operation_id = "update_document", params(("name" = String, Path)),
+    request_body = wire::DocumentUpdate, responses(
+    (status = 200, description = "Committed and durable", body = wire::TxCommit),
+    (status = 404, description = "There is no such document or collection", body = wire::ProblemBody))))]
+pub(super) async fn update(
+    State(service): State<Arc<Service>>,
+    Name(name): Name,
+    Json(update): Json<wire::DocumentUpdate>,
+) -> Result<Answer<wire::TxCommit>, Refusal> {
+    Box::pin(writes::update(&ServiceStore(service), &name, &update)).await.map(Answer)
 }
 
 /// The collection, the id and the key of `COLLECTION/ID`.

@@ -10,7 +10,6 @@ use serde::Deserialize;
 use tensor_chain::Operation;
 use tensor_client::text::Data;
 use tensor_client::wire::{self, BatchError, Problem, Refused};
-use tensor_cluster::api::Applied;
 
 use crate::http::admission;
 use crate::http::body::{Json, Raw};
@@ -175,24 +174,16 @@ pub(super) async fn cas(
 }
 
 /// The response that says where a write went, and how its additions merged.
-pub(super) fn receipt(Written { applied, shard, across }: Written) -> Response {
-    let headers = [(HEIGHT, applied.committed.height.0), (LOG_INDEX, applied.committed.log_index)];
-    let mut body = wire::TxCommit::new(receipt_body(&applied), shard);
-    if let Some((id, participants)) = across {
-        (body.id, body.participants) = (Some(id), participants);
-    }
+pub(super) fn receipt(written: Written) -> Response {
+    let committed = &written.applied.committed;
+    let headers = [(HEIGHT, committed.height.0), (LOG_INDEX, committed.log_index)];
+    let (shard, body) = (written.shard, written.into_receipt());
     (headers, shard.map(|shard| [(wire::SHARD_HEADER, u64::from(shard))]), axum::Json(body)).into_response()
 }
 
 /// A [`receipt`] with the entity tag of the value that was written.
 pub(super) fn tagged_receipt(value: &Fingerprint, written: Written) -> Response {
     ([(ETAG, value.tag(written.applied.committed.height))], receipt(written)).into_response()
-}
-
-/// The part of a [`receipt`] that is the same with and without shards.
-pub(super) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
-    let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
-    wire::Commit::new(receipt, merges)
 }
 
 #[derive(Debug, Deserialize)]
@@ -224,7 +215,7 @@ pub(super) async fn list(
     Named(shard): Named,
     Params(ListParams { prefix, after, at, limit, consistency }): Params<ListParams>,
 ) -> Result<Response, Refusal> {
-    let range = KeyRange { prefix, after, limit: limit.unwrap_or(MAX_PAGE) };
+    let range = KeyRange { prefix, after, limit: limit.unwrap_or(MAX_PAGE), skips_documents: false };
     let (point, page) = keys::list(&service, range, &View { shard, at, consistency }).await?;
     Ok(as_read_at(point, axum::Json(page)))
 }

@@ -103,6 +103,10 @@ pub(super) fn all() -> Vec<Route> {
             .post(WRITE, documents::delete_many)
             .narrowed()
             .without_session(REPEATABLE),
+        Route::new("/v1/collections/{name}/update", Ledger)
+            .post(WRITE, documents::update)
+            .narrowed()
+            .without_session(REPEATABLE),
         Route::new("/v1/documents/{key}", Ledger)
             .get(READ, documents::get)
             .put(WRITE, documents::put)

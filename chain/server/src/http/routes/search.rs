@@ -1,5 +1,6 @@
 //! Query routes: proofs, histories, heights by time, blocks, similarity search and drift.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::{ChainError, Height, VectorError};
 use tensor_client::answers;
 use tensor_client::wire::{self, SimilarBy};
+use tensor_cluster::audit::AuditorError;
 
 use super::{kv, vectors};
 use crate::http::body::Json;
@@ -48,7 +50,10 @@ pub(super) async fn proof(
     Params(params): Params<ReadParams>,
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
-    let proof = service.look_up(move |chain| answers::proof(chain, &key)).await?;
+    let proof = service
+        .look_up(move |chain| Ok(answers::checked_proof(chain, &key)))
+        .await?
+        .map_err(AuditorError::Audit)?;
     Ok(as_of(point, proof))
 }
 
@@ -74,7 +79,7 @@ pub(super) struct HistoryPage {
     /// The key.
     key: String,
     /// The operations.
-    changes: Vec<wire::TimedChange>,
+    changes: Vec<wire::ReadableChange>,
     /// If there are more operations, the `from` value of the next page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<u64>,
@@ -98,7 +103,7 @@ pub(super) async fn history(
         let wire::TimedHistory { key, changes, next } =
             answers::timed_history(chain, &key, Height(from), limit)?;
         let pruned_below = Some(chain.horizon().0).filter(|horizon| from == 0 && *horizon > 0);
-        Ok(HistoryPage { key, changes, next, pruned_below })
+        Ok(HistoryPage { changes: wire::ReadableChange::all(&key, changes), key, next, pruned_below })
     });
     Ok(as_of(point, history.await?))
 }
@@ -139,9 +144,20 @@ pub(super) struct BlockParams {
     consistency: Consistency,
 }
 
+/// A block with its delta, its codes and the documents that it wrote.
+#[derive(Debug, serde::Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct ReadableBlock {
+    #[serde(flatten)]
+    block: wire::BlockWithDelta,
+    /// The values that are documents, by their position in `operations`. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    documents: BTreeMap<String, wire::DocumentContents>,
+}
+
 /// Returns a block with its operations, delta and codes.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
-    (status = 200, description = "The block", body = wire::BlockWithDelta,
+    (status = 200, description = "The block", body = ReadableBlock,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
 )))]
@@ -158,7 +174,13 @@ pub(super) async fn block(
         if params.vectors {
             answers::add_vectors(&block, &mut answer.block.operations);
         }
-        Ok(answer)
+        let documents = answer.block.operations.iter().enumerate().filter_map(|(position, operation)| {
+            Some((
+                position.to_string(),
+                wire::DocumentContents::stored_in(&operation.key, operation.value.as_ref())?,
+            ))
+        });
+        Ok(ReadableBlock { documents: documents.collect(), block: answer })
     };
     let block = service.look_up(read).await?;
     Ok(as_of(point, block))

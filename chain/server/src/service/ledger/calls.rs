@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_message_keeps_its_bytes_and_a_cut_one_is_an_error() {
-        let range = KeyRange { prefix: "a\nb".to_owned(), after: None, limit: 3 };
+        let range = KeyRange { prefix: "a\nb".to_owned(), after: None, limit: 3, skips_documents: false };
         let question = Question::List { range, at: Some(At::Time(7)), consistency: Consistency::Stale };
         let message = encode(&question, b"\n\xff").unwrap();
         let (decoded, bytes) = decode::<Question>(&message).unwrap();

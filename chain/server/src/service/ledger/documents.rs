@@ -1,23 +1,21 @@
-//! Reads and deletions of documents, with or without shards. Every shard has every collection, and some of its documents.
+//! Reads of documents, with or without shards. Every shard has every collection, and some of its documents.
 
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tensor_chain::document::{Collection, document_key, is_collection_record};
+use tensor_chain::document::document_key;
 use tensor_chain::replicated::TokenScope;
-use tensor_chain::{Changeset, Height, Operation, TensorChain, VectorError};
-use tensor_client::answers::documents::{self as answers, DELETION_STEP, record_key};
+use tensor_chain::{Height, TensorChain, VectorError};
+use tensor_client::answers::documents::{self as answers, record_key};
 use tensor_client::at::At;
-use tensor_client::wire::{self, Problem, Refused, When};
-use tensor_cluster::api::Write;
+use tensor_client::wire::{self, When};
 use tensor_shards::cut::Cut;
 use tensor_shards::map::{ROOT, ShardId};
 
 use super::calls::{self, Question};
-use super::keys::{self, KeyRange};
 use super::merge::{Candidate, Ranking, Row};
-use super::{Past, View, height_in, latest, shards_of};
-use crate::service::refusal::{Refusal, of_write};
+use super::{View, shards_of};
+use crate::service::refusal::Refusal;
 use crate::service::{Consistency, ReadPoint, Service, scope};
 
 /// A read of one chain.
@@ -256,84 +254,4 @@ pub(crate) async fn count(
         .into_iter()
         .map(|(_, reply)| if let Reply::Count(count) = reply { Ok(count) } else { Err(wrong_reply()) });
     Ok(at.of_count(counts.sum::<Result<_, _>>()?))
-}
-
-/// Creates a collection, unless it exists with these parameters.
-pub(crate) async fn create(
-    service: &Service,
-    name: &str,
-    new: wire::NewCollection,
-) -> Result<wire::Collection, Refusal> {
-    let operation = Collection::new(name, new.dim, new.metric.into()).map_err(Problem::from)?.to_operation();
-    let found = match collection(service, name, &View::default()).await {
-        Err(Refusal { cause: Some(cause), .. }) if matches!(*cause, Refused::NoCollection { .. }) => {
-            // Another client may have been faster.
-            let committed = commit_one(service, operation).await;
-            collection(service, name, &View::default()).await.or_else(|refusal| committed.and(Err(refusal)))
-        }
-        found => found,
-    };
-    Ok(answers::same_as(found?, new)?)
-}
-
-/// Drops a collection if it exists, and deletes the first of its keys after an id.
-pub(crate) async fn drop_step(
-    service: &Service,
-    name: &str,
-    after: Option<String>,
-) -> Result<wire::Deleted, Refusal> {
-    let (key, prefix) = (record_key(name)?, Collection::prefix_of(name).map_err(Problem::from)?);
-    let state = async || {
-        let (cut, view) = latest_view(service).await?;
-        let record = keys::read(service, &key, &view, false).await?.value;
-        match is_collection_record(&key, &record) {
-            true => Ok((Collection::stored_in(&key, &record), cut, view)),
-            false => Err(Refusal::from(Refused::NoCollection { name: name.to_owned() })),
-        }
-    };
-    let mut found = state().await?;
-    if let (Some(collection), None) = (&found.0, &after) {
-        commit_one(service, collection.drop_operation()).await?;
-        found = state().await?;
-    }
-    // It has been created again otherwise.
-    let (None, cut, view) = found else { return Ok(wire::Deleted::default()) };
-    let range = KeyRange {
-        after: after.map(|id| format!("{prefix}{id}")),
-        prefix: prefix.clone(),
-        limit: DELETION_STEP,
-    };
-    let page = keys::list(service, range, &view).await?.1.page;
-    let deleted = answers::swept(&prefix, &page);
-    delete_keys(service, name, page.keys, cut).await.map(|()| deleted)
-}
-
-/// Deletes the first documents that pass a filter.
-pub(crate) async fn delete_step(
-    service: &Service,
-    name: &str,
-    deletion: wire::DocumentDeletion,
-) -> Result<wire::Deleted, Refusal> {
-    let (cut, view) = latest_view(service).await?;
-    let (keys, deleted) =
-        answers::keys_of(name, list(service, name, &answers::to_delete(deletion), &view).await?)?;
-    delete_keys(service, name, keys, cut).await.map(|()| deleted)
-}
-
-async fn latest_view(service: &Service) -> Result<(Cut, View), Refusal> {
-    let cut = latest(service).await?;
-    Ok((cut.clone(), View { at: Some(Past::Token(cut)), ..View::default() }))
-}
-
-async fn delete_keys(service: &Service, name: &str, keys: Vec<String>, begin: Cut) -> Result<(), Refusal> {
-    let Some(changeset) = answers::deletion(name, keys, height_in(service, "begin", &begin, ROOT)?)? else {
-        return Ok(());
-    };
-    let verdict = service.commit_transaction(Write { changeset, session: None }, Some(begin), 0).await?;
-    verdict.map(drop).map_err(|error| of_write(error, None))
-}
-
-async fn commit_one(service: &Service, operation: Operation) -> Result<(), Refusal> {
-    let changeset = Changeset::new(None, [].into(), vec![operation], None).map_err(wire::BatchError::from)?;
-    service.commit_changeset(changeset, None).await.map(drop)
 }

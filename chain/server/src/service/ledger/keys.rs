@@ -102,6 +102,9 @@ pub(crate) struct KeyRange {
     pub(crate) after: Option<String>,
     /// At most [`MAX_PAGE`] are returned.
     pub(crate) limit: usize,
+    /// Whether documents may be left out. A node of an earlier release lists them anyway.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) skips_documents: bool,
 }
 
 /// Lists one page of the keys that the token may see, ascending. The point is `None` if they are from all shards.
@@ -149,12 +152,14 @@ async fn list_prefix(
 pub(crate) async fn list_here(
     service: &Service,
     point: ReadPoint,
-    KeyRange { prefix, after, limit }: KeyRange,
+    KeyRange { prefix, after, limit, skips_documents }: KeyRange,
     at: Option<At>,
 ) -> Result<(ReadPoint, wire::Keys), Refusal> {
     let page = service.look_up(move |chain| {
         let height = at.map_or_else(|| Ok(chain.height()), |at| at.height(chain))?;
-        answers::keys_at(chain, &prefix, after.as_deref(), limit.clamp(1, MAX_PAGE), height)
+        let list = if skips_documents { TensorChain::list_skipping_documents } else { TensorChain::list_at };
+        let limit = limit.clamp(1, MAX_PAGE);
+        Ok(answers::key_page(list(chain, &prefix, after.as_deref(), limit + 1, height)?, limit, height))
     });
     let page = shortened(page.await?, limit);
     Ok((ReadPoint { height: Height(page.height), ..point }, page))

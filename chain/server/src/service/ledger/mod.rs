@@ -7,6 +7,7 @@ pub(crate) mod documents;
 pub(crate) mod keys;
 pub(crate) mod search;
 pub(crate) mod sql_calls;
+pub(crate) mod store;
 
 mod merge;
 
@@ -70,9 +71,11 @@ impl View {
     async fn cut(&self, service: &Service, sharding: &Sharding) -> Result<Cut, Refusal> {
         match &self.at {
             None => Ok(sharding.driver.cut().await?),
-            Some(Past::At(_)) => {
-                Err(needs_shard("a height or time in `at`", Some("pass the token of /v1/begin")))
-            }
+            Some(Past::At(_)) => Err(invalid(
+                "shard",
+                "each shard has its own chain and clock, so a height or time in `at` names no state of the whole ledger: \
+                 pass the token of /v1/begin or of an earlier answer. With shard=N (--shard N), only that shard's part is read",
+            )),
             Some(Past::Token(cut)) => height_in(service, "at", cut, ROOT).map(|_| cut.clone()),
         }
     }

@@ -12,8 +12,8 @@ use tensor_cluster::api::Write;
 use tensor_gossip::repair::Healing;
 
 use super::Local;
-use crate::http::routes::kv::receipt_body;
 use crate::monitor::metrics::gossip_counters;
+use crate::service::commit::receipt_body;
 use crate::service::refusal::{Refusal, of_write};
 use crate::service::{Consistency, Service};
 

@@ -32,7 +32,7 @@ use crate::service::Consistency;
         health::live, health::ready, health::health, health::metrics, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         documents::collections, documents::collection, documents::create, documents::drop, documents::search, documents::list,
-        documents::count, documents::delete_many, documents::get, documents::put, documents::delete,
+        documents::count, documents::delete_many, documents::update, documents::get, documents::put, documents::delete,
         vectors::get, vectors::put, vectors::add, vectors::nearest,
         codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
         contract::list, contract::put, contract::delete, contract::check,
