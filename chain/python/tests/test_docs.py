@@ -16,3 +16,12 @@ def test_the_examples_print_what_their_comments_say(page, tmp_path, monkeypatch,
     Path("page.py").write_text(code)
     runpy.run_path("page.py")
     assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*  # (.*)", code) != []
+
+
+def test_the_guide_to_documents_runs_twice_as_in_a_notebook(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    variables = {}
+    for cell in re.findall(r"```python\n(.*?)```", (DOCS / "guides/documents.md").read_text(), re.DOTALL):
+        Path("cell.py").write_text(cell * 2)
+        variables = runpy.run_path("cell.py", variables)
+        assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*  # (.*)", cell) * 2

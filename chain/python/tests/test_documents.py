@@ -60,6 +60,11 @@ def holds(name, operand, values):
         return not holds({"$ne": "$eq", "$nin": "$in"}[name], operand, values)
     if name == "$exists":
         return bool(values) == operand
+    if name == "$empty":
+        return all(value in (None, "", []) for value in values) == operand
+    if name == "$contains":
+        is_text = isinstance(operand, str) and not any(isinstance(value, (list, dict)) for value in values)
+        return holds("$eq", operand, values) or is_text and any(kind(v) is str and operand in v for v in values)
     if name == "$in":
         return any(holds("$eq", item, values) for item in operand)
     return any(kind(value) is kind(operand) and ORDERS.get(name, operator.eq)(value, operand) for value in values)
@@ -97,9 +102,9 @@ def random_filter(rng, depth=0):
     if shape < 5:
         ordered = [value for value in SCALARS if kind(value) in (float, str)]
         conditions = {name: rng.choice(ordered) for name in ORDERS}
-        conditions |= {name: rng.choice(SCALARS) for name in ("$eq", "$ne")}
+        conditions |= {name: rng.choice(SCALARS) for name in ("$eq", "$ne", "$contains")}
         conditions |= {name: rng.sample(SCALARS, rng.randrange(6)) for name in ("$in", "$nin")}
-        conditions["$exists"] = rng.random() < 0.5
+        conditions |= {name: rng.random() < 0.5 for name in ("$exists", "$empty")}
         return {rng.choice([*FIELDS, "c"]): dict(rng.sample(list(conditions.items()), rng.choice([1, 1, 2])))}
     if shape == 5:
         return {"$not": random_filter(rng, depth + 1)}

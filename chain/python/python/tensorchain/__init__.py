@@ -18,7 +18,7 @@ from ._int8 import Int8Rows, dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
 from ._matching import Deduplicated, Matches, dedupe, match
-from ._native import ConflictError, UnknownOutcomeError, __version__
+from ._native import ConflictError, NoCollectionError, UnknownOutcomeError, __version__
 from ._pairs import distances, pairs
 from ._read import read
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation
@@ -42,6 +42,7 @@ __all__ = [
     "Ledger",
     "Matches",
     "NearKey",
+    "NoCollectionError",
     "Pattern",
     "Proven",
     "Receipt",

@@ -13,7 +13,7 @@ import numpy as np
 
 from . import _native
 from ._inputs import Matrix, as_dense, integer
-from ._requests import receipt, request
+from ._requests import check_json, receipt, request
 from ._transaction import Receipt, Transaction, as_vector
 
 if TYPE_CHECKING:
@@ -91,6 +91,7 @@ class Collection:
         transaction: Transaction | None = None,
     ) -> Receipt | None:
         """Writes a document durably, or as part of a transaction. The vector is stored in 16-bit fixed point."""
+        _check_contents(id, text, metadata)
         document = self._new(vector, text, metadata)
         if transaction is None:
             return receipt(self._ask("put_documents", [[_id(id), document]])[0])
@@ -115,6 +116,7 @@ class Collection:
         for name, column in columns.items():
             if len(column) != len(names):
                 raise ValueError(f"{name}: got {len(column)}, expected {len(names)}, one for each id")
+        check_rows(names, columns["texts"], columns["metadata"])
         documents = []
         for row, (id, *fields) in enumerate(zip(names, *columns.values(), strict=True)):
             try:
@@ -123,13 +125,35 @@ class Collection:
                 raise type(error)(f"row {row}: {error}") from None
         return [receipt(done) for done in self._ask("put_documents", documents)]
 
+    def update(self, id: str, *, text: str | None = None, metadata: Mapping[str, Any] | None = None) -> Receipt:
+        """Changes a document's text or metadata atomically, and keeps its vector.
+
+        The fields of `metadata` are merged into the document's, at every depth, and None removes a field.
+
+        Raises:
+            KeyError: There is no such document.
+        """
+        if text is None and metadata is None:
+            raise TypeError("give a text, metadata or both")
+        _check_contents(id, "" if text is None else text, metadata)
+        done = self._ask("update_document", {"id": id, "text": text, "metadata": dict(metadata or {})})
+        if done is None:
+            raise KeyError(f"the collection {self.name} has no document {id!r}")
+        return receipt(done)
+
     def get(self, id: str, *, at: When | None = None, transaction: Transaction | None = None) -> Document | None:
         """Returns a document with its vector, or None. In a transaction, the commit then depends on it."""
         if transaction is None:
             return next(iter(self.get_many([id], at=at, with_vectors=True)), None)
         if at is not None:
             raise ValueError("at: a transaction reads the state in which it began")
-        return _decoded(self.name, id, transaction.get(_key(self.name, _id(id))))
+        key = _key(self.name, _id(id))
+        document, state = _decoded(self.name, id, transaction.get(key)), transaction._state_of(key)
+        if document is None or state is None:
+            return document
+        # A drop ends a document before it deletes its key, so the commit depends on the collection too.
+        transaction.get(f"_collection:{self.name}")
+        return document if request(self._store, "has_document", [self.name, id, state]) else None
 
     def get_many(
         self, ids: Iterable[str], *, at: When | None = None, with_vectors: bool = False
@@ -139,7 +163,7 @@ class Collection:
         at = self.state() if at is None and len(names) > IDS else at
         found = {
             document.id: document
-            for part in _parts(names, IDS)
+            for part in parts(names, IDS)
             for document in self.list({"$id": {"$in": part}}, at=at, with_vectors=with_vectors)
         }
         return [found[id] for id in names if id in found]
@@ -193,7 +217,7 @@ class Collection:
         """
         if (ids is None) == (filter is None):
             raise TypeError("give either ids or a filter")
-        filters = [filter] if ids is None else [{"$id": {"$in": part}} for part in _parts(_ids(ids), IDS)]
+        filters = [filter] if ids is None else [{"$id": {"$in": part}} for part in parts(_ids(ids), IDS)]
         return sum(int(self._ask("delete_documents", each)) for each in filters)
 
     def prove(self, id: str, *, at: When | None = None) -> str:
@@ -208,10 +232,6 @@ class Collection:
         return request(self._store, call, [self.name, argument])
 
     def _new(self, vector: ArrayLike, text: str, metadata: Mapping[str, Any] | None) -> dict[str, object]:
-        if not isinstance(text, str):
-            raise TypeError(f"text: got {type(text).__name__}, expected str")
-        if not isinstance(metadata, Mapping | None):
-            raise TypeError(f"metadata: got {type(metadata).__name__}, expected a dict")
         return {"vector": _encoded(vector, self.dim), "text": text, "metadata": dict(metadata or {})}
 
     def _search(
@@ -219,8 +239,8 @@ class Collection:
     ) -> builtins.list[builtins.list[Document]]:
         k = integer("k", k, 1, RESULTS)
         search, results = {"k": k, "filter": filter, "at": as_when(at), "with_vectors": with_vectors}, []
-        # A node holds 8 MiB of one request's results.
-        for part in _parts(queries, max(1, min(QUERIES, IDS // k))):
+        # The native module splits a request further if it has too many bytes for a node.
+        for part in parts(queries, max(1, min(QUERIES, IDS // k))):
             found = self._ask("search_documents", {**search, "vectors": part})
             search["at"] = found["at"]
             results += [[_document(document) for document in documents] for documents in found["results"]]
@@ -236,6 +256,27 @@ def verify_document(proof: str, collection: str, id: str, trust: str | Iterable[
     keys = trust if isinstance(trust, str) else "\n".join(trust)
     value, height = _native.verify_proof(proof, _key(collection, id), keys)
     return _decoded(collection, id, value), height
+
+
+def check_rows(ids: Iterable[str], texts: Iterable[str], metadata: Iterable[Mapping[str, Any] | None]) -> None:
+    """Raises an error that names the first row and field that JSON cannot hold."""
+    for row, contents in enumerate(zip(ids, texts, metadata, strict=False)):
+        try:
+            _check_contents(*contents)
+        except (TypeError, ValueError) as error:
+            raise type(error)(f"row {row}: {error}") from None
+
+
+def _check_contents(id: str, text: str, metadata: Mapping[str, Any] | None) -> None:
+    if not isinstance(text, str):
+        raise TypeError(f"text: got {type(text).__name__}, expected str")
+    if not isinstance(metadata, Mapping | None):
+        raise TypeError(f"metadata: got {type(metadata).__name__}, expected a dict")
+    for name, string in ("id", _id(id)), ("text", text):
+        if not string.isascii():
+            check_json(name, string)
+    if metadata:
+        check_json("metadata", dict(metadata))
 
 
 def as_when(at: When | None) -> int | str | None:
@@ -271,7 +312,7 @@ def _ids(ids: Iterable[str]) -> list[str]:
     return [_id(id) for id in ids]
 
 
-def _parts(items: Sequence[str], size: int) -> list[Sequence[str]]:
+def parts(items: Sequence[str], size: int) -> list[Sequence[str]]:
     return [items[start : start + size] for start in range(0, len(items), size)]
 
 
@@ -283,5 +324,5 @@ def _document(found: Mapping[str, Any]) -> Document:
 
 
 def _decoded(collection: str, id: str, value: bytes | None) -> Document | None:
-    parts = None if value is None else _native.decode_document(_key(collection, id), value)
-    return None if parts is None else Document(id, parts[0], json.loads(parts[1]), np.array(parts[2], np.float32))
+    found = None if value is None else _native.decode_document(_key(collection, id), value)
+    return None if found is None else Document(id, found[0], json.loads(found[1]), np.array(found[2], np.float32))

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import os
 import weakref
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import numpy as np
 
-from . import _native
+from . import _directories, _native
 from ._crdt import CrdtStore
 from ._documents import Collection, When, as_when
-from ._engine import engine
 from ._inputs import Matrix, as_dense, choice, column_names, integer, warn
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
 from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
@@ -56,6 +56,12 @@ class Change(NamedTuple):
     operation: str
     value: bytes | None
 
+    @property
+    def document(self) -> dict[str, Any] | None:
+        """The "text" and the "metadata", if the value is a document."""
+        parts = None if self.value is None else _native.decode_document("_document:any/id", self.value)
+        return None if parts is None else {"text": parts[0], "metadata": json.loads(parts[1])}
+
 
 class Proven(NamedTuple):
     """A key's value, or None if it is absent, after the block at `height`."""
@@ -69,6 +75,7 @@ class Ledger:
 
     Args:
         path: The data directory, which is created if needed and locked until `close`. None keeps the chain in memory.
+            The ledgers of one process share a directory, except that a `with` block admits no new one.
         dim: The dimension of its vectors and deltas. A new chain defaults to 128; an existing one must match.
         preset: The conflict thresholds of a new chain. Choose "dense" if deltas come from an embedding model.
 
@@ -93,14 +100,14 @@ class Ledger:
             path = os.path.abspath(path)
             if os.path.isdir(os.path.join(path, "shards")):
                 raise ValueError(f"{path} belongs to a sharded cluster: use tensorchain.connect")
-        self._attach(_native.Store.open(engine(None, "cpu"), path, dim, dense), path)
+        self._attach(_directories.open_store(path, dim, dense), path)
         if dim not in (None, self.dim):
             self.close()
             raise ValueError(f"dim: got {dim}, but the chain in {path} was created with {self.dim}")
 
     def _attach(self, store: _native.Store, location: object) -> None:
         self._store, self._location = store, location
-        self._close = weakref.finalize(self, store.close)
+        self._close = weakref.finalize(self, _directories.close, store)
         self._dim = store.dim()
 
     @property
@@ -152,7 +159,8 @@ class Ledger:
             warn(f"vectors: {note}")
         row_bytes = COMPONENT_BYTES * self.dim + max((len(key.encode()) for key in names), default=0) + 64
         step = min(BLOCK_OPERATIONS, max(1, BLOCK_BYTES // row_bytes - 1))
-        return [self._write(writes[start : start + step]) for start in range(0, len(writes), step)]
+        blocks = [writes[start : start + step] for start in range(0, len(writes), step)]
+        return [Receipt(*self._store.put_vectors(block)) for block in blocks]
 
     def add(self, key: str, vector: ArrayLike, *, begin: int | None = None, deduplicate: bool = False) -> Addition:
         """Adds a vector to the one that `key` holds. An absent key counts as zero.
@@ -226,6 +234,14 @@ class Ledger:
     def drop_collection(self, name: str) -> int:
         """Drops a collection, and returns the number of documents that it deleted. Their history remains."""
         return int(request(self._store, "drop_collection", name))
+
+    def leftovers(self) -> dict[str, int]:
+        """Returns the names whose drop was interrupted, each with the number of keys left. It reads all documents."""
+        return dict(request(self._store, "leftovers"))
+
+    def delete_leftovers(self, name: str) -> int:
+        """Deletes the keys that an interrupted drop has left, and returns their number. A new collection is kept."""
+        return int(request(self._store, "delete_leftovers", name))
 
     def similar(self, delta: ArrayLike, k: int = 10, *, prefix: str = "") -> list[SimilarTransaction]:
         """Returns the `k` transactions whose deltas, given by `set_delta`, have the highest cosine with `delta`."""
@@ -311,6 +327,8 @@ class Ledger:
         self._close()
 
     def __enter__(self) -> Self:
+        # Its caller relies on the directory being released at the end of the block.
+        _directories.stop_sharing(self._store)
         return self
 
     def __exit__(self, *_: object) -> None:

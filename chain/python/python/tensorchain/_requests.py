@@ -75,6 +75,20 @@ def request(store: _native.Store, name: str, arguments: object = None) -> Any:
     return json.loads(store.request(json.dumps({name: arguments}, allow_nan=False, default=_plain)))
 
 
+def check_json(name: str, value: object) -> None:
+    """Raises an error that names the innermost part of `value` that a request cannot carry."""
+    try:
+        _ENCODER.encode(value).encode("utf-16", "surrogatepass").decode("utf-16")
+    except (TypeError, ValueError) as error:
+        fields = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+        # The limit ends the descent into a value that contains itself.
+        for key, field in fields if len(name) < 500 else ():
+            check_json(f"{name}[{key!r}]", field)
+        cause = f"got {value}, expected a finite number" if isinstance(value, (float, np.floating)) else error
+        cause = "got a lone surrogate, which is not valid Unicode" if isinstance(error, UnicodeError) else cause
+        raise (TypeError if isinstance(error, TypeError) else ValueError)(f"{name}: {cause}") from None
+
+
 def receipt(response: Mapping[str, Any]) -> Receipt:
     return Receipt(response["height"], response["hash"], response.get("shard"))
 
@@ -83,3 +97,6 @@ def _plain(value: object) -> object:
     if isinstance(value, (np.ndarray, np.generic)):
         return value.tolist()
     raise TypeError(f"got {type(value).__name__}, expected a value that JSON can hold")
+
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, default=_plain)

@@ -151,6 +151,10 @@ class Transaction:
             self.commit()
         self.rollback()
 
+    def _state_of(self, key: str) -> str | None:
+        """The state in which `get` reads a key, as `at` takes it. None if the transaction has written the key."""
+        return None if key in self._writes else self._begin.at()
+
     def _write(self, key: str, value: bytes | NDArray[np.float32] | None) -> None:
         self._writes[as_key(key)] = value
         self._additions.pop(key, None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import uuid
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +11,8 @@ from langchain_core.documents import Document
 from langchain_core.vectorstores import VectorStore
 from langchain_core.vectorstores.utils import maximal_marginal_relevance
 
-from ._frameworks import Metric, Place, Target
+from ._documents import check_rows
+from ._frameworks import Metric, Place, Target, similarity
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
     from . import _documents
-    from ._documents import Filter, When
+    from ._documents import Collection, Filter, When
     from ._ledger import Ledger
 
 __all__ = ["TensorChainVectorStore"]
@@ -36,6 +38,7 @@ class TensorChainVectorStore(VectorStore):
         collection: The collection's name.
         metric: That of a new collection; cosine by default.
         at: Read this earlier state, and refuse writes.
+        token: The bearer token for a node.
     """
 
     def __init__(
@@ -46,9 +49,10 @@ class TensorChainVectorStore(VectorStore):
         *,
         metric: Metric | None = None,
         at: When | None = None,
+        token: str | None = None,
     ) -> None:
         self._embedding = embedding
-        self._target = Target(ledger, collection, metric, at)
+        self._target = Target(ledger, collection, metric, at, token)
 
     @property
     def embeddings(self) -> Embeddings:
@@ -58,6 +62,10 @@ class TensorChainVectorStore(VectorStore):
     def ledger(self) -> Ledger:
         """For proofs, and for other stores on the same directory."""
         return self._target.ledger
+
+    def close(self) -> None:
+        """Releases the directory or the connections, unless the store was given a `Ledger`."""
+        self._target.close()
 
     @classmethod
     def from_texts(
@@ -84,23 +92,22 @@ class TensorChainVectorStore(VectorStore):
         """Writes texts, in place of those with the same ids. One without an id gets a random one."""
         all_texts = list(texts)
         names = [id or str(uuid.uuid4()) for id in ([None] * len(all_texts) if ids is None else ids)]
-        self._target.for_deleting()
+        # Before the model runs, which may take long and cost money.
+        metadata = list(metadatas or [{}] * len(all_texts))
+        check_rows(names, all_texts, metadata)
+        self._target.check_writable()
         if all_texts:
             vectors = self._embedding.embed_documents(all_texts)
-            self._target.for_writing(len(vectors[0])).put_many(names, vectors, all_texts, metadatas or None)
+            self._target.write(len(vectors[0]), lambda found: found.put_many(names, vectors, all_texts, metadata))
         return names
 
     def delete(self, ids: list[str] | None = None, *, filter: Filter | None = None, **kwargs: Any) -> bool:
         """Deletes by ids or by a filter. The filter {} deletes all."""
-        if (collection := self._target.for_deleting()) is not None:
-            collection.delete(ids, filter=filter)
+        self._target.delete(lambda found: found.delete(ids, filter=filter))
         return True
 
     def get_by_ids(self, ids: Sequence[str], /) -> list[Document]:
-        collection = self._target.existing()
-        return (
-            [] if collection is None else [_document(found) for found in collection.get_many(ids, at=self._target.at)]
-        )
+        return self._target.read(lambda collection, at: [_document(found) for found in collection.get_many(ids, at=at)])
 
     def similarity_search(self, query: str, k: int = 4, **kwargs: Any) -> list[Document]:
         return self.similarity_search_by_vector(self._embedding.embed_query(query), k, **kwargs)
@@ -129,7 +136,19 @@ class TensorChainVectorStore(VectorStore):
         ]
 
     def _select_relevance_score_fn(self) -> Callable[[float], float]:
-        return lambda score: min(1.0, max(0.0, self._target.similarity(score)))
+        metrics = self._target.read(lambda collection, _: [collection.metric]) or ["cosine"]
+        return lambda score: _relevance(metrics[0], score)
+
+    # These use the metric of the state that was searched, which `at` may name.
+    def _similarity_search_with_relevance_scores(
+        self, query: str, k: int = 4, **kwargs: Any
+    ) -> list[tuple[Document, float]]:
+        return self.similarity_search_with_score(query, k, as_relevance=True, **kwargs)
+
+    async def _asimilarity_search_with_relevance_scores(
+        self, query: str, k: int = 4, **kwargs: Any
+    ) -> list[tuple[Document, float]]:
+        return await asyncio.to_thread(self._similarity_search_with_relevance_scores, query, k, **kwargs)
 
     def _search(
         self,
@@ -139,13 +158,19 @@ class TensorChainVectorStore(VectorStore):
         filter: Filter | None = None,
         at: When | None = None,
         with_vectors: bool = False,
+        as_relevance: bool = False,
     ) -> list[_documents.Document]:
-        target = self._target
-        collection = target.existing() if at is None else target.ledger.collection(target.name, at=at)
-        at = target.at if at is None else at
-        return (
-            [] if collection is None else collection.search(vector, k, filter=filter, at=at, with_vectors=with_vectors)
-        )
+        def search(collection: Collection, at: When | None) -> list[_documents.Document]:
+            nearest = collection.search(vector, k, filter=filter, at=at, with_vectors=with_vectors)
+            if as_relevance:
+                return [found._replace(score=_relevance(collection.metric, found.score)) for found in nearest]
+            return nearest
+
+        return self._target.read(search, at)
+
+
+def _relevance(metric: str, score: float | None) -> float:
+    return min(1.0, max(0.0, similarity(metric, score)))
 
 
 def _document(found: _documents.Document) -> Document:

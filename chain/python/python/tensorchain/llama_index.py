@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING, Any
 
 from llama_index.core.bridge.pydantic import PrivateAttr
@@ -15,12 +16,14 @@ from llama_index.core.vector_stores.types import (
 )
 from llama_index.core.vector_stores.utils import metadata_dict_to_node, node_to_metadata_dict
 
-from ._frameworks import Metric, Place, Target
+from ._documents import IDS, parts
+from ._frameworks import Metric, Place, Target, similarity
+from ._inputs import warn
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from ._documents import Document, When
+    from ._documents import Collection, Document, When
     from ._ledger import Ledger
 
 __all__ = ["TensorChainVectorStore"]
@@ -35,28 +38,35 @@ OPERATORS = {
     "in": "$in",
     "nin": "$nin",
     "any": "$in",
-    "contains": "$eq",
+    "contains": "$contains",
 }
 
 
 class TensorChainVectorStore(BasePydanticVectorStore):
-    """Exact search in a collection, now or as of an earlier state.
+    """Exact search in a collection, now or as of an earlier state. Async calls run in a thread.
 
     Args:
         ledger: A `Ledger`, a data directory, or the URL of a node.
         collection: The collection's name.
         metric: That of a new collection; cosine by default.
         at: Read this earlier state, and refuse writes. `query` takes it too.
+        token: The bearer token for a node.
     """
 
     stores_text: bool = True
     _target: Target = PrivateAttr()
 
     def __init__(
-        self, ledger: Place, collection: str = "llama_index", *, metric: Metric | None = None, at: When | None = None
+        self,
+        ledger: Place,
+        collection: str = "llama_index",
+        *,
+        metric: Metric | None = None,
+        at: When | None = None,
+        token: str | None = None,
     ) -> None:
         super().__init__(stores_text=True)
-        self._target = Target(ledger, collection, metric, at)
+        self._target = Target(ledger, collection, metric, at, token)
 
     @classmethod
     def class_name(cls) -> str:
@@ -67,65 +77,118 @@ class TensorChainVectorStore(BasePydanticVectorStore):
         """For proofs, and for other stores on the same directory."""
         return self._target.ledger
 
+    def close(self) -> None:
+        """Releases the directory or the connections, unless the store was given a `Ledger`."""
+        self._target.close()
+
     def add(self, nodes: Sequence[BaseNode], **kwargs: Any) -> list[str]:
         ids, vectors = [node.node_id for node in nodes], [node.get_embedding() for node in nodes]
         if nodes:
             texts = [node.get_content(MetadataMode.NONE) for node in nodes]
             metadata = [node_to_metadata_dict(node, remove_text=True) for node in nodes]
-            self._target.for_writing(len(vectors[0])).put_many(ids, vectors, texts, metadata)
+            self._target.write(len(vectors[0]), lambda found: found.put_many(ids, vectors, texts, metadata))
         return ids
 
     def delete(self, ref_doc_id: str, **delete_kwargs: Any) -> None:
-        self._delete({"ref_doc_id": ref_doc_id})
+        self._target.delete(lambda found: found.delete(filter={"ref_doc_id": ref_doc_id}))
 
     def delete_nodes(
         self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **delete_kwargs: Any
     ) -> None:
         if node_ids is not None or filters is not None and filters.filters:
-            self._delete(_selection(node_ids, filters))
+            self._target.delete(
+                lambda found: [found.delete(filter=part) for part in _selections(found, None, node_ids, filters)]
+            )
 
     def clear(self) -> None:
-        self._delete({})
+        self._target.delete(lambda found: found.delete(filter={}))
 
     def get_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None) -> list[BaseNode]:
-        if (collection := self._target.existing()) is None:
-            return []
-        selection = _selection(node_ids, filters)
-        return [_node(found) for found in collection.list(selection, at=self._target.at, with_vectors=True)]
+        def read(collection: Collection, at: When | None) -> list[BaseNode]:
+            selections = _selections(collection, at, node_ids, filters)
+            at = collection.state() if at is None and len(selections) > 1 else at
+            return [_node(found) for part in selections for found in collection.list(part, at=at, with_vectors=True)]
+
+        return self._target.read(read)
 
     def query(self, query: VectorStoreQuery, *, at: When | None = None, **kwargs: Any) -> VectorStoreQueryResult:
         if query.mode != VectorStoreQueryMode.DEFAULT or query.query_embedding is None:
             raise ValueError(f"only a search by an embedding is supported, got the mode {query.mode.value}")
-        # A retriever sends an empty list for no restriction.
-        selection = _selection(query.node_ids or None, query.filters)
-        if query.doc_ids:
-            selection["ref_doc_id"] = {"$in": query.doc_ids}
-        target, found = self._target, []
-        if collection := target.existing() if at is None else target.ledger.collection(target.name, at=at):
-            at = target.at if at is None else at
-            found = collection.search(query.query_embedding, query.similarity_top_k, filter=selection, at=at)
-        similarities = [target.similarity(document.score or 0.0) for document in found]
-        return VectorStoreQueryResult([_node(document) for document in found], similarities, [d.id for d in found])
+        vector, k = query.query_embedding, query.similarity_top_k
 
-    def _delete(self, selection: dict[str, Any]) -> None:
-        if (collection := self._target.for_deleting()) is not None:
-            collection.delete(filter=selection)
+        def search(collection: Collection, at: When | None) -> list[tuple[float, Document]]:
+            # A retriever sends an empty list for no restriction.
+            selections = _selections(collection, at, query.node_ids or None, query.filters)
+            selections = _restricted(selections, "ref_doc_id", query.doc_ids or None)
+            at = collection.state() if at is None and len(selections) > 1 else at
+            nearest = {
+                found.id: found for part in selections for found in collection.search(vector, k, filter=part, at=at)
+            }
+            scored = [(similarity(collection.metric, found.score), found) for found in nearest.values()]
+            return scored if len(selections) == 1 else sorted(scored, key=lambda pair: (-pair[0], pair[1].id))[:k]
+
+        scored = self._target.read(search, at)
+        nodes, ids = [_node(found) for _, found in scored], [found.id for _, found in scored]
+        return VectorStoreQueryResult(nodes, [score for score, _ in scored], ids)
+
+    async def async_add(self, nodes: Sequence[BaseNode], **kwargs: Any) -> list[str]:
+        return await asyncio.to_thread(self.add, nodes, **kwargs)
+
+    async def adelete(self, ref_doc_id: str, **delete_kwargs: Any) -> None:
+        await asyncio.to_thread(self.delete, ref_doc_id, **delete_kwargs)
+
+    async def adelete_nodes(
+        self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **delete_kwargs: Any
+    ) -> None:
+        await asyncio.to_thread(self.delete_nodes, node_ids, filters, **delete_kwargs)
+
+    async def aclear(self) -> None:
+        await asyncio.to_thread(self.clear)
+
+    async def aget_nodes(
+        self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None
+    ) -> list[BaseNode]:
+        return await asyncio.to_thread(self.get_nodes, node_ids, filters)
+
+    async def aquery(self, query: VectorStoreQuery, **kwargs: Any) -> VectorStoreQueryResult:
+        return await asyncio.to_thread(self.query, query, **kwargs)
 
 
-def _selection(ids: list[str] | None, filters: MetadataFilters | None) -> dict[str, Any]:
-    return ({} if ids is None else {"$id": {"$in": ids}}) | ({} if filters is None else _filter(filters))
+def _selections(
+    collection: Collection, at: When | None, ids: list[str] | None, filters: MetadataFilters | None
+) -> list[dict[str, Any]]:
+    """Filters that together select these nodes, in the order of their ids."""
+    selection, legacy = ({}, {}) if filters is None else (_filter(filters, False), _filter(filters, True))
+    if selection != legacy:
+        nothing: dict[str, Any] = {"$id": {"$in": []}}
+        try:
+            collection.count(nothing | {"field": {"$empty": True}}, at=at)
+        except ValueError:
+            collection.count(nothing, at=at)  # raises if the operator was not the cause
+            warn("on a node before 0.1.3, `contains` on a string means equality, and `is_empty` passes objects")
+            selection = legacy
+    return _restricted([selection], "$id", ids)
 
 
-def _filter(filters: MetadataFilters) -> dict[str, Any]:
-    parts = [
-        _filter(part) if isinstance(part, MetadataFilters) else _condition(part.key, part.operator.value, part.value)
+def _restricted(selections: list[dict[str, Any]], field: str, values: list[str] | None) -> list[dict[str, Any]]:
+    """One filter can list only so many values."""
+    if values is None:
+        return selections
+    return [selection | {field: {"$in": part}} for part in parts(sorted(set(values)), IDS) for selection in selections]
+
+
+def _filter(filters: MetadataFilters, for_old_node: bool) -> dict[str, Any]:
+    inner = [
+        _filter(part, for_old_node)
+        if isinstance(part, MetadataFilters)
+        else _condition(part.key, part.operator.value, part.value, for_old_node)
         for part in filters.filters
     ]
-    condition = "and" if filters.condition is None or not parts else filters.condition.value
-    return {"$not": {"$or": parts}} if condition == "not" else {f"${condition}": parts}
+    condition = "and" if filters.condition is None or not inner else filters.condition.value
+    return {"$not": {"$or": inner}} if condition == "not" else {f"${condition}": inner}
 
 
-def _condition(key: str, operator: str, value: Any) -> dict[str, Any]:
+def _condition(key: str, operator: str, value: Any, for_old_node: bool) -> dict[str, Any]:
     if key.startswith("$"):
         raise ValueError(f"a filter cannot name the field {key!r}")
     if operator == "all":
@@ -133,7 +196,9 @@ def _condition(key: str, operator: str, value: Any) -> dict[str, Any]:
     if operator == "is_empty":
         # Every scalar but null and "" is in one of these.
         filled = [{"$gt": ""}, {"$gte": 0}, {"$lt": 0}, {"$in": [True, False]}]
-        return {key: {"$not": {"$or": filled}}}
+        return {key: {"$not": {"$or": filled}} if for_old_node else {"$empty": True}}
+    if operator == "contains" and for_old_node:
+        return {key: {"$eq": value}}
     if operator not in OPERATORS:
         raise ValueError(f"the filter operator {operator} is not supported")
     return {key: {OPERATORS[operator]: value}}

@@ -21,11 +21,16 @@ pub(super) enum Call {
     Collection(String, Option<wire::When>),
     Collections(Option<wire::When>),
     DropCollection(String),
+    Leftovers(()),
+    DeleteLeftovers(String),
+    UpdateDocument(String, wire::DocumentUpdate),
     PutDocuments(String, Vec<(String, wire::NewDocument)>),
     SearchDocuments(String, wire::DocumentSearch),
     ListDocuments(String, wire::DocumentSelection),
     CountDocuments(String, wire::DocumentSelection),
     DeleteDocuments(String, serde_json::Map<String, serde_json::Value>),
+    /// Whether a collection has an id in the state of a transaction, which spans all shards.
+    HasDocument(String, String, wire::When),
     /// A key and a document. It returns the value in hexadecimal, for a transaction.
     EncodeDocument(String, wire::NewDocument),
     ProveAt(String, wire::When),
@@ -62,11 +67,24 @@ impl Call {
             },
             Self::Collections(at) => json(ledger.collections(at.as_ref())),
             Self::DropCollection(name) => json(ledger.drop_collection(&name)),
+            Self::Leftovers(()) => json(ledger.leftovers()),
+            Self::DeleteLeftovers(name) => json(ledger.delete_leftovers(&name)),
+            Self::UpdateDocument(name, update) => json(ledger.update_document(&name, &update)),
             Self::PutDocuments(name, documents) => json(ledger.put_documents(&name, documents)),
             Self::SearchDocuments(name, search) => json(ledger.search_documents(&name, &search)),
             Self::ListDocuments(name, selection) => json(ledger.list_documents(&name, &selection)),
             Self::CountDocuments(name, selection) => json(ledger.count_documents(&name, &selection)),
             Self::DeleteDocuments(name, filter) => json(ledger.delete_documents(&name, &filter)),
+            Self::HasDocument(name, id, at) => {
+                let mut selection = wire::DocumentSelection::new(serde_json::json!({ "$id": id }));
+                selection.at = Some(at);
+                match ledger.on_shard(None).list_documents(&name, &selection) {
+                    Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
+                        json(Ok(false))
+                    }
+                    page => json(page.map(|page| !page.documents.is_empty())),
+                }
+            }
             Self::EncodeDocument(key, document) => {
                 json(Ok(hex(&document.into_operation(key)?.written().unwrap_or_default())))
             }

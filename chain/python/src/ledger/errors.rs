@@ -4,7 +4,9 @@ use std::fmt::Display;
 
 use pyo3::exceptions::{PyConnectionError, PyOSError, PyPermissionError, PyRuntimeError, PyValueError};
 use pyo3::{PyErr, create_exception};
-use tensor_chain::{CommitError, Rejection};
+use tensor_chain::dir::DirError;
+use tensor_chain::{ChainError, CommitError, Rejection, StoreError};
+use tensor_client::wire::Refused;
 use tensor_client::{LedgerError, LedgerErrorKind as Kind};
 
 create_exception!(
@@ -19,6 +21,12 @@ create_exception!(
     PyRuntimeError,
     "The cluster did not confirm a write, which may or may not be applied. Read before you retry."
 );
+create_exception!(
+    tensorchain,
+    NoCollectionError,
+    PyValueError,
+    "The collection does not exist, or has been dropped."
+);
 
 pub(super) fn invalid(error: impl Display) -> PyErr {
     PyValueError::new_err(error.to_string())
@@ -29,6 +37,18 @@ pub(super) fn exception(error: impl Into<LedgerError>) -> PyErr {
     let (kind, message) = (error.kind(), error.to_string());
     match (error, kind) {
         (LedgerError::Interrupted(raised), _) => raised.downcast().map_or_else(invalid, |raised| *raised),
+        (LedgerError::Chain(ChainError::StorageError(ref error)), _)
+            if let StoreError::Dir(DirError::Locked { dir }) = &**error =>
+        {
+            PyOSError::new_err(format!(
+                "{} is in use: locked by another process, or by a `with` block of this one. For several worker \
+                 processes, run `tensorchain node` and give each its URL",
+                dir.display()
+            ))
+        }
+        (error, Kind::Invalid) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
+            NoCollectionError::new_err(message)
+        }
         // Callers catch a `ValueError` if a transaction on a directory began too long ago.
         (LedgerError::Commit(CommitError::Refused(refusal)), _)
             if !matches!(refusal.to_rejection(), Rejection::Conflict { .. }) =>

@@ -19,7 +19,7 @@ use tensor_client::wire::{self, InShard, TimedChange, Vector, WriteBatch, WriteO
 use tensor_client::{Client, ClientConfig, Credentials, Ledger, LedgerError, State};
 use tensor_kernels::{DeltaVector, Metric};
 
-use self::errors::{ConflictError, UnknownOutcomeError, exception, invalid};
+use self::errors::{ConflictError, NoCollectionError, UnknownOutcomeError, exception, invalid};
 use crate::engine::Engine;
 
 type Floats<'py> = PyReadonlyArray1<'py, f32>;
@@ -36,6 +36,7 @@ pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<Store>()?;
     module.add_class::<Begin>()?;
     module.add("ConflictError", module.py().get_type::<ConflictError>())?;
+    module.add("NoCollectionError", module.py().get_type::<NoCollectionError>())?;
     module.add("UnknownOutcomeError", module.py().get_type::<UnknownOutcomeError>())?;
     module.add_function(wrap_pyfunction!(encode_vector, module)?)?;
     module.add_function(wrap_pyfunction!(decode_vector, module)?)?;
@@ -53,16 +54,43 @@ enum Value<'py> {
 #[pyclass(frozen, module = "tensorchain._native")]
 struct Begin(State);
 
+#[pymethods]
+impl Begin {
+    /// The height or the token, as `at` takes it.
+    fn at(&self) -> PyResult<String> {
+        match &self.0 {
+            State::Height(height) => Ok(height.to_string()),
+            State::Token(token) => Ok(token.clone()),
+            other => Err(invalid(format!("cannot read documents in the state {other:?}"))),
+        }
+    }
+}
+
+type Connect = Box<dyn Fn() -> PyResult<Ledger> + Send + Sync>;
+
 #[pyclass(frozen, module = "tensorchain._native")]
 struct Store {
-    ledger: Mutex<Option<Ledger>>,
-    /// A forked child has neither the ledger's threads nor the right to write its files.
-    process: u32,
+    /// With the process that opened it. A forked child has neither its threads nor the right to use its files and sockets.
+    ledger: Mutex<Option<(Ledger, u32)>>,
+    /// Gives a forked child its own connection to a cluster.
+    reconnect: Option<Connect>,
 }
 
 impl Store {
-    fn new(ledger: Ledger) -> Self {
-        Self { ledger: Mutex::new(Some(ledger)), process: std::process::id() }
+    fn new(ledger: Ledger, reconnect: Option<Connect>) -> Self {
+        Self { ledger: Mutex::new(Some((ledger, std::process::id()))), reconnect }
+    }
+
+    fn ledger(&self) -> PyResult<Ledger> {
+        let mut open = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
+        let (ledger, process) = open.as_mut().ok_or_else(|| invalid("the ledger is closed"))?;
+        if *process != std::process::id() {
+            let inherited =
+                || PyRuntimeError::new_err("the ledger was opened before a fork: open it in this process");
+            std::mem::forget(std::mem::replace(ledger, self.reconnect.as_ref().ok_or_else(inherited)?()?));
+            *process = std::process::id();
+        }
+        Ok(ledger.clone())
     }
 
     fn call<T: Send>(
@@ -70,21 +98,15 @@ impl Store {
         py: Python<'_>,
         call: impl FnOnce(&Ledger) -> Result<T, LedgerError> + Send,
     ) -> PyResult<T> {
-        if self.process != std::process::id() {
-            return Err(PyRuntimeError::new_err(
-                "the ledger was opened before a fork: open it in this process",
-            ));
-        }
-        let ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let ledger = ledger.ok_or_else(|| invalid("the ledger is closed"))?;
+        let ledger = self.ledger()?;
         py.detach(move || call(&ledger).map_err(exception))
     }
 
     /// Takes the ledger, unless it is the parent's. That one is leaked: dropping it would wait for its threads.
     fn take(&self) -> Option<Ledger> {
-        let ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if self.process == std::process::id() {
-            return ledger;
+        let (ledger, process) = self.ledger.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+        if process == std::process::id() {
+            return Some(ledger);
         }
         std::mem::forget(ledger);
         None
@@ -117,7 +139,7 @@ impl Store {
             let chain = TensorChain::with_config(store, config.with_parameters(parameters));
             chain.initialize().map(|_| Ledger::from_chain(chain))
         };
-        py.detach(open).map(Self::new).map_err(exception)
+        py.detach(open).map(|ledger| Self::new(ledger, None)).map_err(exception)
     }
 
     #[staticmethod]
@@ -134,10 +156,18 @@ impl Store {
                 credentials.with_ca_file(&path).map_err(|error| PyOSError::new_err(error.to_string()))?;
         }
         let attempt_timeout = timeout.min(ClientConfig::default().attempt_timeout);
-        let client =
-            Client::with_credentials(urls, ClientConfig { attempt_timeout, deadline: timeout }, credentials);
-        let ledger = Ledger::from_client(client.map_err(exception)?).map_err(exception)?.on_shard(shard);
-        Ok(Self::new(ledger.with_interrupt(|| Ok(Python::attach(|py| py.check_signals())?))))
+        let connect = move || {
+            let config = ClientConfig { attempt_timeout, deadline: timeout };
+            let client = Client::with_credentials(&urls, config, credentials.clone());
+            let ledger = Ledger::from_client(client.map_err(exception)?).map_err(exception)?.on_shard(shard);
+            Ok(ledger.with_interrupt(|| Ok(Python::attach(|py| py.check_signals())?)))
+        };
+        Ok(Self::new(connect()?, Some(Box::new(connect))))
+    }
+
+    /// Another handle of the same directory, which stays open until both are closed.
+    fn share(&self) -> PyResult<Self> {
+        Ok(Self::new(self.ledger()?, None))
     }
 
     fn close(&self, py: Python<'_>) -> PyResult<()> {
@@ -218,6 +248,14 @@ impl Store {
             // Without a height, the keys need not be in the ledger's shard.
             None => ledger.on_shard(None).commit(batch, None),
         })?;
+        Ok((done.height(), done.commit.receipt.hash, done.shard))
+    }
+
+    /// Writes one block of a longer load, exactly once.
+    fn put_vectors(&self, py: Python<'_>, rows: Vec<(String, Floats<'_>)>) -> PyResult<Receipt> {
+        let embed = |(key, vector)| WriteOperation::Embed { key, vector: Vector::base64(&copy(&vector)) };
+        let operations = rows.into_iter().map(embed).collect();
+        let done = self.call(py, |ledger| ledger.commit_once(operations))?;
         Ok((done.height(), done.commit.receipt.hash, done.shard))
     }
 
