@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use proptest::prelude::*;
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::TestRunner;
 use serde_json::Value;
 use tensor_chain::document::{Collection, Document, DocumentQuery, document_key};
 use tensor_chain::{Changeset, Height, Operation, TensorChain, TensorStore};
@@ -44,10 +45,13 @@ fn sizes(chain: &TensorChain, at: Height) -> Vec<usize> {
         .collect()
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(4))]
-    #[test]
-    fn collections_agree_with_a_model(steps in proptest::collection::vec((0..20_u8, 0..NAMES.len(), 0..14_usize), 90)) {
+/// A fixed number of sequences, since each reopens and prunes a directory several times.
+#[test]
+fn collections_agree_with_a_model() {
+    let (sequences, mut runner) =
+        (proptest::collection::vec((0..20_u8, 0..NAMES.len(), 0..14_usize), 90), TestRunner::deterministic());
+    for _ in 0..6 {
+        let steps = sequences.new_tree(&mut runner).unwrap().current();
         let dir = tempfile::tempdir().unwrap();
         let (mut chain, mut model, mut states) = (open(dir.path()), Model::new(), Vec::new());
         for (action, name, number) in steps {
@@ -79,10 +83,11 @@ proptest! {
             states.push((chain.height(), model.clone()));
             states.retain(|(height, _)| *height >= chain.horizon());
             let (at, then) = &states[states.len().saturating_sub(1 + number % 3 * 3)];
-            prop_assert_eq!(sizes(&chain, *at), Vec::from_iter(then.values().map(BTreeSet::len)));
+            assert_eq!(sizes(&chain, *at), Vec::from_iter(then.values().map(BTreeSet::len)));
             if let Some((name, ids)) = then.iter().nth(number / 2) {
-                let found = chain.search_documents(&DocumentQuery::new(*name, 99).at(*at), &[vec![1.0]]).unwrap();
-                prop_assert_eq!(Vec::from_iter(found[0].iter().map(|found| &found.id)), Vec::from_iter(ids));
+                let found =
+                    chain.search_documents(&DocumentQuery::new(*name, 99).at(*at), &[vec![1.0]]).unwrap();
+                assert_eq!(Vec::from_iter(found[0].iter().map(|found| &found.id)), Vec::from_iter(ids));
             }
         }
     }
