@@ -21,7 +21,6 @@ mod bits;
 mod engine;
 mod joins;
 mod operations;
-pub(crate) mod prepared;
 
 pub(crate) use crate::simd::nearest::single::Lookup;
 pub(crate) use engine::Engine;

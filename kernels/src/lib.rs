@@ -1,24 +1,44 @@
-//! Exact sparse and dense similarity, conflict, codebook, int8 and search kernels.
+//! Exact similarity search, joins, k-means, conflict matrices and int8 quantisation, on SIMD and the GPU.
+//!
+//! ```
+//! use tensor_kernels::{DenseView, Index, Kernels, Metric, Query};
+//! let kernels = Kernels::detect()?;
+//! let mut index = Index::new(2)?;
+//! index.add(&[10, 20, 30], DenseView::new(&[1.0, 0.0, 0.0, 1.0, 0.6, 0.8], 3, 2)?)?;
+//!
+//! let run = index.query(&kernels, DenseView::new(&[0.0, 2.0], 1, 2)?, &Query::new(Metric::Cosine).top(2))?;
+//! assert_eq!(run.value.nearest[0].iter().map(|hit| hit.id).collect::<Vec<_>>(), [20, 30]);
+//! println!("{}", run.info); // e.g. simd (avx512, 2 threads) in 3.2µs
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! **Build with `--release`.** A debug build is far slower. To keep one usable, set `opt-level = 3` under
+//! `[profile.dev.package.tensor-kernels]`.
+//!
+//! # Tasks
+//!
+//! | to | call | types |
+//! |---|---|---|
+//! | search a matrix that you hold | [`Kernels::query`] | [`searching`] |
+//! | add, remove, save and search rows by id | [`Index::query`] | [`searching`] |
+//! | search approximately (IVF), or in a file larger than memory | [`Index::train`], [`MappedIndex`] | [`searching`] |
+//! | search sparse rows or packed bits | [`Kernels::search_sparse`], [`Kernels::search_bits`] | [`searching`] |
+//! | find all pairs that meet a threshold | [`Kernels::dense_join`], [`Kernels::sparse_join`] | [`joining`] |
+//! | compute all distances | [`Kernels::score_matrix`], [`Kernels::score_matrix_f32`] | [`joining`] |
+//! | cluster rows | [`Kernels::kmeans_fit`] | [`clustering`] |
+//! | classify pairs of changes | [`Kernels::conflict_matrix`] | [`conflicts`] |
+//! | store rows in fewer bits | [`Kernels::int8_quantize`] | [`Int8Rows`], [`wire`] |
+//! | choose threads, a CPU level or a GPU; cancel a call | [`Kernels::at_level`], [`Kernels::with_control`] | [`devices`] |
+//!
+//! Inputs such as [`DenseView`] and [`SparseBatch`] are checked once, by their constructors. [`OPERATIONS`] lists every
+//! operation with its formula and cost.
+//!
+//! # No answer depends on the hardware
 //!
 //! Every operation gives the same result, byte for byte, on the scalar reference backend and on every SIMD level, for
 //! any number of threads. Only the cosines of [`Kernels::all_pairs_scores`] may differ, within its stated bound. Low
 //! precision and reordered sums are used only as filters with a proved error bound; cases inside the bound are decided
 //! exactly.
-//!
-//! ```
-//! use tensor_kernels::{DenseView, Kernels, Metric, Wanted};
-//! let corpus = [1.0, 0.0, 0.0, 1.0, 0.6, 0.8];
-//! let run = Kernels::detect()?.search(
-//!     DenseView::new(&corpus, 3, 2)?, DenseView::new(&[0.0, 2.0], 1, 2)?, Metric::Cosine, Wanted::Top(2))?;
-//! assert_eq!(run.value[0].iter().map(|near| near.row).collect::<Vec<_>>(), [1, 2]);
-//! println!("{}", run.info); // e.g. simd (avx512, 2 threads) in 21.3µs
-//! # Ok::<(), tensor_kernels::KernelError>(())
-//! ```
-//!
-//! [`Kernels`] is the entry point and [`OPERATIONS`] lists the operations. The input types ([`SparseVec`],
-//! [`SparseBatch`], [`DenseView`], [`DeltaVector`], …) document what their constructors check. [`Index`] owns rows by
-//! id and saves them to a file, and [`wire`] serialises vectors. The feature `gpu` adds a module of that name with an
-//! [`Accelerator`] that filters candidates for the CPU; a [`Selector`] picks the faster of the two.
 
 #![deny(unsafe_code)]
 
@@ -35,6 +55,7 @@ mod kmeans;
 mod platform;
 mod run;
 mod scalar;
+mod search;
 mod shared;
 mod simd;
 mod types;
@@ -55,9 +76,7 @@ pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
-pub use index::{
-    Approximate, Hit, Index, IndexError, MappedIndex, Probing, SparseIndex, TrainOptions, Training,
-};
+pub use index::{Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainOptions, Training};
 pub use kmeans::{
     KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows,
@@ -72,6 +91,7 @@ pub use shared::kmeans_stream::{KMeansStream, StreamRate};
 pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
 pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
+pub use types::{Answers, Filter, Probing, Query, SearchMethod};
 pub use types::{BitMetric, BitPairs, BitView, DensePairs};
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
@@ -83,3 +103,43 @@ pub use types::{
 };
 pub use types::{Control, FloatSlice, Progress, SparseMetric};
 pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};
+
+/// Nearest rows: dense, sparse or bits; in a matrix, an index or a file.
+pub mod searching {
+    #[doc(no_inline)]
+    pub use crate::{
+        Answers, BitMetric, BitView, Corpus, Filter, Hit, Index, MappedIndex, Metric, Neighbor, Query,
+        RowMask, SearchMethod, SearchRows, SearchStats, SparseCorpus, SparseIndex, SparseMetric, Threshold,
+        TrainOptions,
+    };
+}
+
+/// Pairs of rows that meet a threshold.
+pub mod joining {
+    #[doc(no_inline)]
+    pub use crate::{
+        BitPairs, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinMethod, SparseJoinOptions, Threshold,
+    };
+}
+
+/// k-means and codebooks.
+pub mod clustering {
+    #[doc(no_inline)]
+    pub use crate::{
+        Codebook, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, KMeansStream,
+    };
+}
+
+/// Classes of pairs of changes.
+pub mod conflicts {
+    #[doc(no_inline)]
+    pub use crate::{
+        ClassMatrix, ConflictClass, ConflictInput, ConflictList, DeltaBatch, DeltaVector, KeySets, Thresholds,
+    };
+}
+
+/// What computes, and the report of it. The feature `gpu` adds a module of that name with an accelerator.
+pub mod devices {
+    #[doc(no_inline)]
+    pub use crate::{Accelerator, Backend, Control, CpuLevel, Kernels, Run, RunInfo, Selector, Threads};
+}

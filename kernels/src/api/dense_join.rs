@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::Kernels;
 use crate::run::Run;
+use crate::shared::score_matrix::Score;
 use crate::types::{DensePairs, KernelError, Metric, ScoredPair, SearchRows, Threshold};
 
 /// The most scores of a matrix: 8 GiB.
@@ -91,7 +92,24 @@ impl Kernels {
         right: impl Into<SearchRows<'a>>,
         metric: Metric,
     ) -> Result<Run<Vec<f64>>, KernelError> {
-        let pairs = DensePairs::between(left, right)?.for_metric(metric);
+        self.scores(DensePairs::between(left, right)?.for_metric(metric), metric)
+    }
+
+    /// The values of [`score_matrix`](Self::score_matrix), each rounded to the nearest f32, which is infinite beyond its
+    /// range. Distances take little more than half the time, and those of close rows still keep their digits.
+    ///
+    /// # Errors
+    /// As [`score_matrix`](Self::score_matrix).
+    pub fn score_matrix_f32<'a>(
+        &self,
+        left: impl Into<SearchRows<'a>>,
+        right: impl Into<SearchRows<'a>>,
+        metric: Metric,
+    ) -> Result<Run<Vec<f32>>, KernelError> {
+        self.scores(DensePairs::between(left, right)?.for_metric(metric), metric)
+    }
+
+    fn scores<T: Score>(&self, pairs: DensePairs<'_>, metric: Metric) -> Result<Run<Vec<T>>, KernelError> {
         let count = pairs.left.rows().saturating_mul(pairs.right.rows());
         if count > MAX_SCORES {
             return Err(KernelError::TooLarge { what: "scores in a matrix", got: count, limit: MAX_SCORES });

@@ -230,10 +230,6 @@ impl Kernels {
         accelerated.run(self, (task.operation(), work), on_device, on_cpu)
     }
 
-    pub(crate) const fn engine(&self) -> &Engine {
-        &self.engine
-    }
-
     /// Both sides, to be measured.
     pub(crate) fn both<'a>(&'a self, accelerator: &'a dyn Accelerator) -> Both<'a> {
         Both { accelerator, engine: &self.engine, pool: &self.pool }

@@ -1,20 +1,67 @@
 //! Exact similarity search.
 
-use super::{Kernels, same_dim};
-use crate::accelerator::{Accelerator, Request};
+use std::cell::Cell;
+use std::time::Instant;
+
+use super::{Kernels, same_dim, same_len};
+use crate::accelerator::Request;
+use crate::backend::Engine;
 use crate::corpus::Corpus;
 use crate::corpus::batching::BatchKey;
-use crate::run::{BackendKind, Run};
-use crate::shared::kd_tree::TreeSearch;
+use crate::run::Run;
+use crate::search::{Context, Job};
 use crate::types::{
-    FloatSlice, Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats,
-    Threshold, Wanted, Watch,
+    Answers, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchMethod,
+    SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted, Watch,
 };
 
 /// For each query its neighbours.
-type Answers = Vec<Vec<Neighbor>>;
+type Lists = Vec<Vec<Neighbor>>;
 
 impl Kernels {
+    /// For each of the `vectors`, the rows of the corpus that the query wants: nearest first, ties by the lower row.
+    ///
+    /// The order is that of the real numbers, and scores are f64 sums in ascending dimension. Rows and vectors may be f32,
+    /// f16, bf16 or signed bytes. A short call stays on the caller's thread. The `search` methods are shorthands for this one.
+    ///
+    /// ```
+    /// use tensor_kernels::{Corpus, DenseView, Filter, Kernels, Metric, Query};
+    /// let corpus = Corpus::unpacked(DenseView::new(&[1.0, 0.0, 0.0, 1.0, 0.6, 0.8], 3, 2)?);
+    /// let query = Query::new(Metric::Cosine).top(2).within("0.5".parse()?).among(Filter::Ids(&[0, 2]));
+    /// let answers = Kernels::detect()?.query(&corpus, DenseView::new(&[0.0, 2.0], 1, 2)?, &query)?.value;
+    /// assert_eq!(answers.nearest[0].iter().map(|near| near.row).collect::<Vec<_>>(), [2]);
+    /// println!("{}", answers.stats); // ends with the method
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Dimensions that differ (an empty corpus or no vectors fit any dimension); a mask for another number of rows; a
+    /// forced method that cannot answer the query; [`KernelError::Cancelled`].
+    pub fn query<'a>(
+        &self,
+        corpus: &Corpus<'_>,
+        vectors: impl Into<SearchRows<'a>>,
+        query: &Query<'_>,
+    ) -> Result<Run<Answers<Neighbor>>, KernelError> {
+        let (rows, vectors) = (corpus.rows(), vectors.into());
+        check_dim(rows, vectors)?;
+        let listed;
+        let only = match query.filter {
+            None => None,
+            Some(Filter::Mask(mask)) => {
+                same_len("row mask", mask.rows(), rows.rows()).map(|()| Some(mask))?
+            }
+            Some(Filter::Ids(ids)) => {
+                listed = RowMask::of(rows.rows(), ids.iter().filter_map(|&id| usize::try_from(id).ok()));
+                Some(&listed)
+            }
+        };
+        self.answer(
+            corpus,
+            &Job::new(self.context(), corpus.source(), vectors, SearchSpec { only, ..query.spec() }),
+        )
+    }
+
     /// The nearest rows of `corpus` for each query, nearest first, ties by the lower row.
     ///
     /// Agreement: exact: the order is that of the real numbers; scores are f64 sums in ascending
@@ -76,18 +123,10 @@ impl Kernels {
         queries: impl Into<SearchRows<'a>>,
         options: &SearchOptions<'_>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
-        let (rows, queries) = (corpus.rows(), queries.into());
-        check_dim(rows, queries)?;
-        match options.only {
-            Some(mask) if mask.rows() != rows.rows() => {
-                Err(KernelError::LengthMismatch { what: "row mask", got: mask.rows(), expected: rows.rows() })
-            }
-            _ => self.watched(|_| {
-                let mut run = self.search_together(corpus, queries.for_metric(options.metric), options);
-                options.metric.clamp_lists(&mut run.value);
-                run
-            }),
-        }
+        let (Goal { k, threshold }, filter) = (options.wanted.into(), options.only.map(Filter::Mask));
+        Ok(self
+            .query(corpus, queries, &Query { k, threshold, filter, ..Query::new(options.metric) })?
+            .map(|answers| answers.nearest))
     }
 
     /// [`search_with_stats`](Self::search_with_stats) in `rows × dim` values that are not checked yet, and are searched
@@ -115,46 +154,20 @@ impl Kernels {
         metric: Metric,
         k: Option<usize>,
         threshold: Option<Threshold>,
-    ) -> Result<Run<Answers>, KernelError> {
+    ) -> Result<Run<Lists>, KernelError> {
         let queries = queries.into();
-        let spec = SearchSpec::new(metric, k, threshold);
-        if !self.may_accelerate()
-            && let Some(search) = self.engine.one_pass_search(values, (rows, dim), queries, spec)
-            && let Run { value: Some(mut value), info } = self.run_watched(|_, watch| search(watch))?
+        if let Some(rows) =
+            values.shaped(rows, dim).filter(|_| queries.dim() == dim && !self.may_accelerate())
         {
-            metric.clamp_lists(&mut value);
-            return Ok(Run { value, info });
+            let (start, corpus) = (Instant::now(), Corpus::unpacked(rows));
+            let job =
+                Job::new(self.context(), corpus.source(), queries, SearchSpec::new(metric, k, threshold));
+            if let Some(nearest) = self.watched(|_| job.run_unchecked())? {
+                return Ok(self.ran(nearest, start));
+            }
         }
         let corpus = Corpus::unpacked(values.checked(rows, dim)?);
         Ok(self.search_with_stats(&corpus, queries, metric, k, threshold)?.0)
-    }
-
-    /// [`search_corpus`](Self::search_corpus) for any goal. The caller has checked the shapes.
-    pub(crate) fn search_to_spec(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        spec: SearchSpec<'_>,
-    ) -> Result<Run<Answers>, KernelError> {
-        if let Some(wanted) =
-            spec.goal.to_wanted().filter(|_| spec.limits.is_empty() || self.may_accelerate())
-        {
-            return self.search_corpus(
-                corpus,
-                queries,
-                &SearchOptions { metric: spec.metric, wanted, only: spec.only },
-            );
-        }
-        let by_scan = |watch: &Watch| self.run(|engine| engine.search_to_spec(corpus, queries, spec, watch));
-        let run = self
-            .watched(|watch| self.search_by_tree(corpus, queries, spec).unwrap_or_else(|| by_scan(watch)))?;
-        let mut run = run.map(|(answers, _)| answers);
-        spec.metric.clamp_lists(&mut run.value);
-        Ok(run)
-    }
-
-    pub(crate) fn may_accelerate(&self) -> bool {
-        self.accelerated.as_ref().is_some_and(|accelerated| accelerated.may_be_asked())
     }
 
     /// For each query, every row at least as near as `threshold`: a dot product or cosine of at least that, or a
@@ -197,52 +210,83 @@ impl Kernels {
         metric: Metric,
         k: Option<usize>,
         threshold: Option<Threshold>,
-    ) -> Result<(Run<Answers>, SearchStats), KernelError> {
+    ) -> Result<(Run<Lists>, SearchStats), KernelError> {
         let queries = queries.into();
-        check_dim(corpus.rows(), queries)?;
-        let on_cpu = || {
-            self.run(|engine| engine.search_with_stats(corpus, queries, metric, k, threshold, &self.watch))
-        };
-        let Run { value: (mut value, stats), info } =
-            self.watched(|_| match (Goal { k, threshold }).to_wanted() {
-                _ if let Some(run) =
-                    self.search_by_tree(corpus, queries, SearchSpec::new(metric, k, threshold)) =>
-                {
-                    run
-                }
-                None => on_cpu(),
-                Some(wanted) => {
-                    let options = SearchOptions::new(metric, wanted);
-                    let on_device = |accelerator: &dyn Accelerator| {
-                        let answers = accelerator.search(corpus, queries, &options)?;
-                        let stats = SearchStats::of(corpus.rows().rows(), &answers);
-                        Ok((answers, stats))
-                    };
-                    self.run_accelerated(&Request::Search(corpus, queries, &options), on_device, on_cpu)
-                }
+        if self.accelerated.is_none() && matches!(self.engine, Engine::Custom(_)) {
+            // A custom backend has a method of its own for this call.
+            check_dim(corpus.rows(), queries)?;
+            let Run { value: (mut value, stats), info } = self.run_watched(|engine, watch| {
+                engine.search_with_stats(corpus, queries, metric, k, threshold, watch)
             })?;
-        metric.clamp_lists(&mut value);
-        Ok((Run { value, info }, stats))
+            metric.clamp_lists(&mut value);
+            return Ok((Run { value, info }, stats));
+        }
+        let Run { value, info } =
+            self.query(corpus, queries, &Query { k, threshold, ..Query::new(metric) })?;
+        Ok((Run { value: value.nearest, info }, value.stats))
+    }
+
+    /// For a dense search by a caller that may be outside the pool.
+    pub(crate) fn context(&self) -> Context<'_> {
+        Context { pool: Some(&self.pool), ..self.engine.context(&self.watch) }
+    }
+
+    fn may_accelerate(&self) -> bool {
+        self.accelerated.as_ref().is_some_and(|accelerated| accelerated.may_be_asked())
+    }
+
+    /// Runs a search of this corpus, whose shapes have been checked.
+    pub(crate) fn answer(
+        &self,
+        corpus: &Corpus<'_>,
+        job: &Job<'_>,
+    ) -> Result<Run<Answers<Neighbor>>, KernelError> {
+        let start = Instant::now();
+        self.watched(|_| match self.delegated(job) {
+            Some(options) => Ok(self.delegate(corpus, job, &options)),
+            None => self.ran(job.run(), start).transpose(),
+        })?
+    }
+
+    /// The options of a search that is offered to an accelerator or a custom backend. A k-d tree beats both, but an
+    /// accelerator without a selector is always asked.
+    fn delegated<'a>(&self, job: &Job<'a>) -> Option<SearchOptions<'a>> {
+        let SearchSpec { metric, goal, only, limits, method } = job.spec;
+        let has_other = self.accelerated.is_some() || matches!(self.engine, Engine::Custom(_));
+        let wanted = (has_other && method.is_none() && job.within.is_none()).then(|| goal.to_wanted())??;
+        let is_offered = match job.method() {
+            SearchMethod::Tree => self.accelerated.is_some() && self.selector().is_none(),
+            SearchMethod::Bands if job.source.preparation.is_some() => self.may_accelerate(),
+            _ => limits.is_empty() || self.may_accelerate(),
+        };
+        (is_offered && job.source.is_sound()).then_some(SearchOptions { metric, wanted, only })
     }
 
     /// A search that may go to an accelerator, batched with those of other callers.
-    fn search_together(
+    fn delegate(
         &self,
         corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
+        job: &Job<'_>,
         options: &SearchOptions<'_>,
-    ) -> Run<Vec<Vec<Neighbor>>> {
-        if let Some(run) = self.search_by_tree(corpus, queries, options.into()) {
-            return run.map(|(answers, _)| answers);
-        }
+    ) -> Run<Answers<Neighbor>> {
+        let stats = Cell::new(SearchStats::default());
+        let on_cpu = |queries: SearchRows<'_>| {
+            if let Engine::Custom(_) = self.engine {
+                return self.run(|engine| engine.search(corpus, queries, options, &self.watch));
+            }
+            let start = Instant::now();
+            let answers = Job::new(job.context, job.source, queries, options.into()).run_unforced();
+            stats.set(answers.stats);
+            self.ran(answers.nearest, start)
+        };
         let search = |queries: SearchRows<'_>| {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),
                 |accelerator| accelerator.search(corpus, queries, options),
-                || self.run(|engine| engine.search(corpus, queries, options, &self.watch)),
+                || on_cpu(queries),
             )
         };
-        match &self.accelerated {
+        let run = match &self.accelerated {
             // A thread of the pool must not wait for another caller, who may need the pool. A call that can be
             // cancelled must not answer for others.
             Some(accelerated)
@@ -253,26 +297,17 @@ impl Kernels {
                     && self.pool.current_thread_index().is_none() =>
             {
                 let SearchOptions { metric, wanted, .. } = *options;
-                let key = BatchKey { accelerator: accelerated.id(), dim: queries.dim(), metric, wanted };
-                corpus.batcher().search(key, queries, search)
+                let key = BatchKey { accelerator: accelerated.id(), dim: job.queries.dim(), metric, wanted };
+                corpus.batcher().search(key, job.queries, search)
             }
-            _ => search(queries),
-        }
-    }
-
-    /// The result of a search, if a tree is the fastest way to it. The reference backend always scans, and an accelerator
-    /// without a selector is always asked.
-    fn search_by_tree(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        spec: SearchSpec<'_>,
-    ) -> Option<Run<(Vec<Vec<Neighbor>>, SearchStats)>> {
-        if self.kind() == BackendKind::Scalar || self.accelerator().is_some() && self.selector().is_none() {
-            return None;
-        }
-        let search = TreeSearch::choose(corpus.rows(), corpus.tree(), queries, spec)?;
-        Some(self.run(|engine| engine.search_tree(&search, &self.watch)))
+            _ => search(job.queries),
+        };
+        run.map(|mut nearest| {
+            options.metric.clamp_lists(&mut nearest);
+            let mut answers = Answers::exact(corpus.rows().rows(), nearest);
+            answers.stats += SearchStats { pairs: 0, returned: 0, ..stats.get() };
+            answers
+        })
     }
 }
 

@@ -102,3 +102,26 @@ fn a_slice_gives_the_results_and_errors_of_a_view() {
         }
     }
 }
+
+#[test]
+fn scores_in_f32_are_those_in_f64_rounded() {
+    // The rows are ever closer copies of the first, for which dot products keep ever fewer digits of the distance.
+    let mut draws = Draws::new(1);
+    let first: Vec<f64> = (0..70).map(|_| draws.unit()).collect();
+    let values: Vec<f32> = (0..640 * 70)
+        .map(|at| (first[at % 70] + draws.unit() * 0.98_f64.powf((at / 70) as f64)) as f32)
+        .collect();
+    let (rows, others) = (view(&values, 70), view(&values[333 * 70..], 70));
+    for (kernels, metric) in
+        every_level().flat_map(|kernels| [(kernels.clone(), Metric::L2), (kernels, Metric::Cosine)])
+    {
+        for left in [rows, others] {
+            let expected =
+                kernels.score_matrix(left, rows, metric).unwrap().value.into_iter().map(|score| score as f32);
+            assert!(
+                expected.eq(kernels.score_matrix_f32(left, rows, metric).unwrap().value),
+                "{metric}, {kernels:?}"
+            );
+        }
+    }
+}

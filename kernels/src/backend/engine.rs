@@ -11,16 +11,12 @@ use crate::corpus::Corpus;
 use crate::kmeans::{DensePoints, FloatPoints};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::shared::kd_tree::TreeSearch;
+use crate::search::{Context, Job};
 use crate::shared::sparse_search::{self, Goal, SparseCorpus};
+use crate::simd;
 use crate::types::{
-    Codebook, DenseView, FloatSlice, KernelError, Metric, Neighbor, SearchRows, SearchSpec, SearchStats,
-    SparseBatch, Watch,
+    Codebook, DenseView, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, SparseBatch, Watch,
 };
-use crate::{scalar, simd};
-
-/// For more queries, checking the values first is a small part of a search.
-const FEW_QUERIES: usize = 32;
 
 /// What computes on the CPU. Its methods take validated inputs.
 #[derive(Clone)]
@@ -62,58 +58,28 @@ impl Engine {
         }
     }
 
-    /// A search for any goal, with the row counts of each stage. Enough queries repay preparing the rows for one call.
-    pub(crate) fn search_to_spec(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        spec: SearchSpec<'_>,
-        watch: &Watch,
-    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        self.prepare_and_search(corpus, queries, spec, watch)
-            .unwrap_or_else(|| self.scan(corpus, queries, spec, watch))
-    }
-
-    /// The same by reading all columns.
-    pub(crate) fn scan(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        spec: SearchSpec<'_>,
-        watch: &Watch,
-    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        match self.simd() {
-            Some(level) => simd::search::search(level, corpus.view(), queries, spec, watch),
-            None if self.level() == CpuLevel::Portable => {
-                simd::search::portable::search(corpus.rows(), queries, spec, watch)
-            }
-            None => scalar::search::search(corpus.rows(), queries, spec, watch),
+    /// For a dense search with the built-in code, by a caller that is in its pool.
+    pub(crate) fn context<'a>(&self, watch: &'a Watch) -> Context<'a> {
+        let (level, simd) = (self.level(), self.simd());
+        // A custom backend may name a level that this machine lacks.
+        Context {
+            level: if simd.is_some() { level } else { level.min(CpuLevel::Portable) },
+            simd,
+            pool: None,
+            watch,
         }
     }
 
-    /// A search that checks the values as it reads them, where there is one and it pays. It gives `None` if a value is
-    /// not finite.
-    pub(crate) fn one_pass_search(
+    /// A search for any goal, with the row counts of each stage.
+    pub(super) fn search_to_spec(
         &self,
-        values: FloatSlice<'_>,
-        (rows, dim): (usize, usize),
+        corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-    ) -> Option<impl FnOnce(&Watch) -> Option<Vec<Vec<Neighbor>>>> {
-        let (level, rows) = (self.simd()?, values.shaped(rows, dim)?);
-        let pays = (1..=FEW_QUERIES).contains(&queries.rows())
-            && queries.dim() == dim
-            && spec.goal.k != Some(0)
-            && (spec.metric == Metric::L2 || !has_zero_row(queries));
-        pays.then_some(move |watch: &Watch| simd::search::search_unchecked(level, rows, queries, spec, watch))
-    }
-
-    pub(crate) fn search_tree(
-        &self,
-        search: &TreeSearch<'_>,
         watch: &Watch,
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        search.run(self.simd(), watch)
+        let answers = Job::new(self.context(watch), corpus.source(), queries, spec).run_unforced();
+        (answers.nearest, answers.stats)
     }
 
     pub(crate) fn search_sparse(
@@ -129,14 +95,7 @@ impl Engine {
 
     /// Dense rows, prepared for k-means.
     pub(crate) fn kmeans_points<'a>(&self, points: DensePoints<'a>, watch: &Watch) -> Box<FloatPoints<'a>> {
-        let watch = watch.clone();
-        match self.simd() {
-            Some(level) if points.dim() <= simd::coding::MAX_DIM => {
-                Box::new(simd::kmeans::Rows::new(level, points, watch))
-            }
-            None if self.level() != CpuLevel::Portable => Box::new(scalar::kmeans::Rows::new(points, watch)),
-            _ => Box::new(simd::kmeans::portable::Rows::new(points, watch)),
-        }
+        simd::kmeans::points(self.level(), points, watch)
     }
 
     /// The entries of [`quantize`](Self::quantize) without their scores, for a codebook that is not empty. It leaves
@@ -151,10 +110,4 @@ impl Engine {
                 .collect(),
         }
     }
-}
-
-/// By dot product and cosine, all rows tie for such a query, and no scan could drop any.
-fn has_zero_row(queries: SearchRows<'_>) -> bool {
-    let mut room = queries.room();
-    (0..queries.rows()).any(|query| queries.row(query, &mut room).iter().all(|&x| x == 0.0))
 }

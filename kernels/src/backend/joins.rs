@@ -12,8 +12,8 @@ use crate::platform::pool::install;
 use crate::run::BackendKind;
 use crate::shared::kd_tree::cosine;
 use crate::shared::kd_tree::join::{self, TreeJoin};
-use crate::shared::score_matrix::{Strip, is_mirrored, mirror};
-use crate::simd::search::join::Join as DenseJoin;
+use crate::shared::score_matrix::{Score, Strip, is_mirrored, mirror};
+use crate::simd::dense_join::Join as DenseJoin;
 use crate::simd::sparse_join;
 use crate::types::{
     ConflictClass, ConflictPair, Decimal, DensePairs, KernelError, Metric, Pairs, ScoredPair,
@@ -121,7 +121,12 @@ impl Engine {
         ControlFlow::Continue(())
     }
 
-    pub(crate) fn score_matrix(&self, pairs: DensePairs<'_>, metric: Metric, watch: &Watch) -> Vec<f64> {
+    pub(crate) fn score_matrix<T: Score>(
+        &self,
+        pairs: DensePairs<'_>,
+        metric: Metric,
+        watch: &Watch,
+    ) -> Vec<T> {
         let (count, threads) = (pairs.left.rows() * pairs.right.rows(), rayon::current_num_threads());
         watch.begin(count as u64);
         let (level, mut all) = (self.simd(), zeroed_vec(count));

@@ -196,7 +196,7 @@ operations! {
         Scalar => scalar::quantize::quantize(book, rows, watch),
         Portable => {
             let nearest = SearchSpec::new(book.metric(), Some(1), None);
-            let (found, _) = simd::search::portable::search(book.view().into(), rows.into(), nearest, watch);
+            let (found, _) = simd::search::float::portable::search(book.view().into(), rows.into(), nearest, watch);
             found.into_iter().map(|found| found.first().copied()).collect()
         },
         Simd(level) => simd::quantize::quantize(level, book, rows, watch),

@@ -4,10 +4,8 @@ pub(crate) mod batching;
 
 use self::batching::SearchBatcher;
 use crate::platform::isa::Level;
-use crate::shared::kd_tree::KeptTree;
-use crate::simd::search::CorpusView;
-use crate::simd::search::coded::CodedPanels;
-use crate::simd::search::picks::Picks;
+use crate::search::{Cache, Source};
+use crate::simd::search::int8::PackedRows;
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
@@ -19,7 +17,7 @@ use crate::types::{SearchRows, Watch};
 /// rows are read in full. Results are the same either way, and any [`Kernels`](crate::Kernels) may search a corpus that
 /// another one packed.
 ///
-/// A packed row takes its dimension rounded up to a multiple of 64 bytes, plus 12, plus 14 for each metric that it is
+/// A packed row takes 68 bytes for every 64 components or part of them, plus 12, plus 16 for each metric that it is
 /// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
 /// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
 /// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes a row. One call with
@@ -27,11 +25,8 @@ use crate::types::{SearchRows, Watch};
 #[derive(Debug)]
 pub struct Corpus<'a> {
     rows: SearchRows<'a>,
-    packed: Option<CodedPanels>,
+    pub(crate) cache: Cache,
     batcher: SearchBatcher,
-    tree: KeptTree,
-    /// Whether a search with very many queries may prepare the rows for itself.
-    pub(crate) may_be_prepared: bool,
     #[cfg(feature = "gpu")]
     plain: Residence,
     #[cfg(feature = "gpu")]
@@ -42,34 +37,25 @@ impl<'a> Corpus<'a> {
     /// The rows as they are: nothing is read or kept. For a corpus that is searched once, or too large for memory.
     #[must_use]
     pub fn unpacked(rows: impl Into<SearchRows<'a>>) -> Self {
-        Self::new(rows.into(), None)
+        Self::new(rows.into(), Cache::default())
     }
 
     /// Packs the rows for repeated search.
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>, watch: &Watch) -> Self {
-        watch.begin(rows.rows() as u64);
-        let packed = (rows.dim() < DIM_LIMIT)
-            .then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), None, watch));
-        Self::new(rows, packed)
+        let pack = || PackedRows::new(level, rows, rayon::current_num_threads(), watch);
+        Self::new(rows, Cache::new(true, (1..DIM_LIMIT).contains(&rows.dim()).then(pack).flatten()))
     }
 
-    const fn new(rows: SearchRows<'a>, packed: Option<CodedPanels>) -> Self {
+    pub(crate) const fn new(rows: SearchRows<'a>, cache: Cache) -> Self {
         Self {
             rows,
-            packed,
+            cache,
             batcher: SearchBatcher::new(),
-            tree: KeptTree::new(),
-            may_be_prepared: true,
             #[cfg(feature = "gpu")]
             plain: Residence::new(),
             #[cfg(feature = "gpu")]
             normalised: Residence::new(),
         }
-    }
-
-    /// For an owner that decides itself when to prepare.
-    pub(crate) fn never_prepared(self) -> Self {
-        Self { may_be_prepared: false, ..self }
     }
 
     /// The original rows.
@@ -81,21 +67,16 @@ impl<'a> Corpus<'a> {
     /// Bytes that packing, and searching since, have added.
     #[must_use]
     pub fn packed_bytes(&self) -> usize {
-        self.packed.as_ref().map_or(0, CodedPanels::bytes) + self.tree.bytes()
+        self.cache.bytes()
     }
 
-    pub(crate) const fn is_packed(&self) -> bool {
-        self.packed.is_some()
+    /// Whether it keeps what searches compute from its rows.
+    pub(crate) fn is_packed(&self) -> bool {
+        self.cache.keeps
     }
 
-    /// What the SIMD search reads.
-    pub(crate) const fn view(&self) -> CorpusView<'_> {
-        CorpusView { rows: self.rows, coded: self.packed.as_ref() }
-    }
-
-    /// Where a k-d tree of the rows is kept, unless nothing is.
-    pub(crate) fn tree(&self) -> Option<&KeptTree> {
-        self.is_packed().then_some(&self.tree)
+    pub(crate) const fn source(&self) -> Source<'_> {
+        Source::new(self.rows, &self.cache)
     }
 
     /// The searches that are in flight.

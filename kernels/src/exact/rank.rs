@@ -96,7 +96,7 @@ impl<'a> Refiner<'a> {
         Self { metric, corpus, query, query_square, measured_query_square, exact_rows }
     }
 
-    /// The row with its score, in O(dim). `room` is [`SearchRows::room`].
+    /// The row with its score, in O(dim). `room` is [`SearchRows::scratch`].
     pub(crate) fn candidate(&self, row: u32, room: &mut [f32]) -> Candidate {
         let values = self.corpus.row(row as usize, room);
         if self.metric == Metric::L2 {
@@ -123,17 +123,6 @@ impl<'a> Refiner<'a> {
             Metric::Cosine => (cosine_score(sum, self.query_square, square), 2.0 * gamma + 8.0 * U),
         };
         Candidate { row, key: Interval { value, bound }, chord: Interval::UNKNOWN, measured: OnceCell::new() }
-    }
-
-    /// What filters order rows by, greater for a nearer row: the dot product, −distance²/2, or the cosine minus 1.
-    pub(crate) fn nearness(&self, candidate: &Candidate) -> Interval {
-        let Interval { value, bound } = candidate.key;
-        match self.metric {
-            Metric::Dot => candidate.key,
-            Metric::L2 => Interval { value: -value / 2.0, bound: bound / 2.0 },
-            Metric::Cosine if candidate.chord.bound < bound => candidate.chord,
-            Metric::Cosine => Interval { value: value - 1.0, bound: bound + 2.0 * U },
-        }
     }
 
     /// The wanted ones of `candidates`, nearest first, ties by the lower row.
@@ -266,12 +255,12 @@ impl<'a> Refiner<'a> {
     fn is_query_itself(&self, candidate: &Candidate) -> bool {
         self.metric == Metric::Cosine
             && candidate.key.value == 1.0
-            && self.corpus.row(candidate.row as usize, &mut self.corpus.room()) == self.query
+            && self.corpus.row(candidate.row as usize, &mut self.corpus.scratch()) == self.query
     }
 
     fn measured<'c>(&self, candidate: &'c Candidate) -> &'c Measured {
         candidate.measured.get_or_init(|| {
-            let mut room = self.corpus.room();
+            let mut room = self.corpus.scratch();
             let values = self.corpus.row(candidate.row as usize, &mut room);
             let (sum, square) = match self.metric {
                 Metric::Dot => (Sum::dot(self.query, values), Sum::default()),
@@ -294,7 +283,7 @@ impl<'a> Refiner<'a> {
         let measured = self.measured(candidate);
         measured.exact.get_or_init(|| {
             self.exact_rows.fetch_add(1, Relaxed);
-            let mut room = self.corpus.room();
+            let mut room = self.corpus.scratch();
             let values = self.corpus.row(candidate.row as usize, &mut room);
             let pairs = || self.query.iter().copied().zip(values.iter().copied());
             let sum = measured.sum.exact().unwrap_or_else(|| match self.metric {

@@ -6,6 +6,7 @@ use super::nearest::{Filter, Shortlist, Source};
 use super::tile_rows::Secret;
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
+use crate::search::{Context, Job};
 use crate::simd;
 use crate::types::{
     Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted,
@@ -34,7 +35,8 @@ pub(super) fn quantize(
     }
     let (corpus, options) =
         (Corpus::unpacked(book.view()), SearchOptions::new(book.metric(), Wanted::Top(1)));
-    let found = simd::search::among(level, corpus.view(), rows.into(), &options, candidates);
+    let found = Job::new(Context::of(level), corpus.source(), rows.into(), (&options).into())
+        .complete(level, &candidates);
     let found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();
     let sample = Secret::sample(rows.rows());
     let expected = on_cpu(level, book, rows, &sample);

@@ -21,7 +21,7 @@ use super::submit::Dispatch;
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::simd;
+use crate::search::{self, Context};
 use crate::types::{DenseView, Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// The greatest dimension: products stay within ±2³⁰.
@@ -84,7 +84,8 @@ pub(super) fn search(
     let masks = masks.transpose()?;
     let request = SearchRequest { gpu, resident: &resident, masks: &masks, options, rows, findable };
     let decide = |(values, candidates): (Vec<f32>, Candidates)| {
-        simd::search::among(level, corpus.view(), queries.view_of(&values).into(), options, candidates)
+        search::Job::new(Context::of(level), corpus.source(), queries.view_of(&values).into(), options.into())
+            .complete(level, &candidates)
     };
     let (mut answers, mut previous) = (Vec::with_capacity(queries.rows()), None);
     for first in (0..queries.rows()).step_by(MOST_QUERIES) {

@@ -1,20 +1,20 @@
 //! The approximate search: the exact top k within the exactly nearest lists.
 
-use std::borrow::Cow;
+use std::sync::LazyLock;
 use std::time::Instant;
 
-use super::dense_rows::Dense;
-use super::segment::Segment;
-use super::training::{Probing, Training};
+use super::search::Masks;
+use super::training::Training;
 use super::{Hit, Index, IndexError};
 use crate::api::Kernels;
-use crate::backend::Engine;
-use crate::backend::prepared::Prepared;
 use crate::run::{Run, RunInfo};
-use crate::types::{Metric, RowMask, SearchRows, SearchSpec};
+use crate::search::Job;
+use crate::search::ivf::NearestLists;
+use crate::simd::bands::Members;
+use crate::types::{Answers, Filter, Metric, Probing, Query, RowMask, SearchRows};
 
-/// The most lists of all queries that are searched together.
-const LISTS_AT_ONCE: usize = 1 << 20;
+/// The most pairs of a query and a list that are held at once.
+const LISTS_AT_ONCE: usize = 1 << 22;
 
 /// The result of [`Index::search_approximate`].
 #[derive(Debug, Clone, PartialEq)]
@@ -62,148 +62,107 @@ impl Index {
         recall: f64,
         only: Option<&[u64]>,
     ) -> Result<Run<Approximate>, IndexError> {
-        let training = self.training().ok_or(IndexError::NotTrained)?;
+        let query = Query { filter: only.map(Filter::Ids), ..Query::new(metric).top(k) };
+        let (run, probing) = self.approximate(kernels, queries.into(), &query, recall)?;
+        Ok(run.map(|answers| Approximate { hits: answers.nearest, probing }))
+    }
+
+    pub(super) fn approximate(
+        &self,
+        kernels: &Kernels,
+        queries: SearchRows<'_>,
+        query: &Query<'_>,
+        recall: f64,
+    ) -> Result<(Run<Answers<Hit>>, Probing), IndexError> {
+        let (start, training) = (Instant::now(), self.training().ok_or(IndexError::NotTrained)?);
+        let (metric, k) = (query.metric, query.k.unwrap_or(usize::MAX));
         if metric != training.metric() {
             return Err(IndexError::OtherMetric { got: metric, trained: training.metric() });
         }
-        let (mut probing, queries) = (training.probing(k, recall)?, queries.into().for_metric(metric));
-        let masks = self.masks(only);
-        let count = |(segment, mask): (&Segment<Dense>, &Option<Cow<'_, RowMask>>)| match (mask, only) {
-            (Some(mask), Some(_)) => mask.counts().0,
-            _ => segment.live_rows(),
-        };
-        let passing: usize = self.segments.list.iter().zip(&masks).map(count).sum();
+        let (mut probing, masks) = (training.probing(k, recall)?, self.masks(query.filter));
+        let passing =
+            query.filter.map_or(self.len(), |_| masks.iter().flatten().map(|mask| mask.count()).sum());
         // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual share.
         let [few, all, probed, lists] =
             [passing, self.len(), probing.lists, training.lists()].map(|count| count as u128);
         if 2 * few * few * lists <= probed * all * all {
             probing = training.probing(k, 1.0)?;
         }
-        let run = if probing.is_exact || queries.rows() == 0 {
-            self.search_masked(kernels, queries, SearchSpec::new(metric, Some(k), None), &masks)?
-        } else {
-            self.segments.check_dim(queries.dim())?;
-            let filter = only.map(|_| &masks[..]);
-            self.probe(
-                kernels,
-                queries,
-                &Chooser { index: self, training, lists: probing.lists, k, masks: filter, passing },
-                &masks,
-            )?
-        };
-        Ok(run.map(|hits| Approximate { hits, probing }))
-    }
-
-    fn probe(
-        &self,
-        kernels: &Kernels,
-        queries: SearchRows<'_>,
-        chooser: &Chooser<'_>,
-        masks: &[Option<Cow<'_, RowMask>>],
-    ) -> Result<Run<Vec<Vec<Hit>>>, IndexError> {
-        let Chooser { training, lists, k, passing, .. } = *chooser;
-        let (start, metric) = (Instant::now(), training.metric());
+        if probing.is_exact || queries.rows() == 0 {
+            return Ok((self.exact(kernels, queries, query.spec(), &masks)?, probing));
+        }
+        self.segments.check_dim(queries.dim())?;
         self.prepare(kernels, metric)?;
-        let spec = SearchSpec::new(metric, Some(k), None);
-        // A filter raises the number of lists as much as it lowers that of the rows.
-        let expected = lists.saturating_mul(self.len() / passing).clamp(1, training.lists());
-        let (mut hits, mut info) = (vec![Vec::new(); queries.rows()], None);
-        for batch in Vec::from_iter(0..queries.rows()).chunks(LISTS_AT_ONCE.div_ceil(expected)) {
-            let values = queries.gather(batch.iter().copied());
-            let chosen =
-                kernels.run_watched(|engine, _| chooser.choose(engine, queries.view_of(&values).into()))?;
-            let (some, all): (Vec<_>, Vec<_>) =
-                batch.iter().zip(chosen.value).partition(|(_, lists)| lists.is_some());
-            for part in [some, all].into_iter().filter(|part| !part.is_empty()) {
-                let (places, lists): (Vec<usize>, Vec<_>) = part.into_iter().unzip();
-                let (values, lists) =
-                    (queries.gather(places.iter().copied()), Option::<Vec<_>>::from_iter(lists));
-                let asked = queries.view_of(&values).into();
-                let run = match &lists {
-                    Some(lists) => self.search_segments(kernels, asked, spec, masks, &|rows, asked, spec| {
-                        rows.search_lists(kernels, (asked, lists), spec)
-                    }),
-                    None => self.search_masked(kernels, asked, spec, masks),
-                }?;
-                places.into_iter().zip(run.value).for_each(|(place, found)| hits[place] = found);
-                info = info.or(Some(run.info));
+
+        let (live, ones) = (self.masks(None), vec![1; training.lists()]);
+        let (unfiltered, filtered) =
+            (LazyLock::new(|| self.sizes(training, &live)), LazyLock::new(|| self.sizes(training, &masks)));
+        let choose = |nearest: &NearestLists<'_>| {
+            let lists = nearest(&ones, probing.lists);
+            let rows = |sizes: &[u32]| lists.iter().map(|&list| sizes[list as usize] as usize).sum::<usize>();
+            if query.filter.is_none() && self.hold(training, &lists, &live, k) {
+                return lists;
+            }
+            let need = query.filter.map_or(k, |_| rows(&unfiltered).max(k));
+            if rows(&filtered) >= need { lists } else { nearest(&filtered, need) }
+        };
+        let (mut all, batch) = (
+            kernels.ran(Answers::exact(0, Vec::new()), start),
+            LISTS_AT_ONCE / training.lists().max(self.dim()) + 1,
+        );
+        for first in (0..queries.rows()).step_by(batch) {
+            let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
+            let probes = training.centroids.probe(kernels.context(), queries.view_of(&values), &choose);
+            let run = self.search_segments(
+                kernels,
+                queries.view_of(&values).into(),
+                query.spec(),
+                &masks,
+                &|rows, job| {
+                    // Only damaged rows are without lists.
+                    let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
+                    kernels.answer(rows.corpus(), &Job { within, ..job })
+                },
+            )?;
+            all.value.nearest.extend(run.value.nearest);
+            all.value.stats += run.value.stats;
+            all.info = RunInfo { elapsed: start.elapsed(), ..run.info };
+        }
+        Ok((all, probing))
+    }
+
+    /// The lists of each segment, with its mask.
+    fn members<'a>(
+        &'a self,
+        training: &'a Training,
+        masks: &'a Masks<'_>,
+    ) -> impl Iterator<Item = (&'a Members, Option<&'a RowMask>)> {
+        let segments = self.segments.list.iter().zip(masks);
+        segments.filter_map(|(segment, mask)| {
+            Some((&segment.rows.prepared(training.metric())?.members, mask.as_deref()))
+        })
+    }
+
+    /// Whether these lists hold `k` rows that the masks allow. The first list mostly does.
+    fn hold(&self, training: &Training, lists: &[u32], masks: &Masks<'_>, k: usize) -> bool {
+        let mut rows = self.members(training, masks).flat_map(|(members, mask)| {
+            lists
+                .iter()
+                .flat_map(|&list| members.of(list))
+                .filter(move |&&row| mask.is_none_or(|mask| mask.allows(row as usize)))
+        });
+        rows.nth(k - 1).is_some()
+    }
+
+    /// For each list, the number of its rows that the masks allow.
+    fn sizes(&self, training: &Training, masks: &Masks<'_>) -> Vec<u32> {
+        let mut sizes = vec![0; training.lists()];
+        for (members, mask) in self.members(training, masks) {
+            match mask.map(|mask| (mask.to_rows(), members.list_of_row())) {
+                Some((rows, lists)) => rows.iter().for_each(|&row| sizes[lists[row as usize] as usize] += 1),
+                None => sizes.iter_mut().zip(&members.sizes).for_each(|(size, more)| *size += more),
             }
         }
-        let info = info.unwrap_or_else(|| kernels.ran((), start).info);
-        Ok(Run { value: hits, info: RunInfo { elapsed: start.elapsed(), ..info } })
-    }
-}
-
-/// Decides which lists a query probes.
-struct Chooser<'a> {
-    index: &'a Index,
-    training: &'a Training,
-    lists: usize,
-    k: usize,
-    /// By segment, the live rows that pass the filter, if there is one.
-    masks: Option<&'a [Option<Cow<'a, RowMask>>]>,
-    /// Their number, or that of all live rows.
-    passing: usize,
-}
-
-impl Chooser<'_> {
-    /// The lists of each query, nearest first; `None` where they would hold all rows that pass.
-    fn choose(&self, engine: &Engine, queries: SearchRows<'_>) -> Vec<Option<Vec<u32>>> {
-        let segments = &self.index.segments.list;
-        let live: Vec<_> = segments.iter().map(|segment| segment.live()).collect();
-        let counts = |masks| Counts::new(self, masks);
-        let (mut unfiltered, mut filtered) = (counts(&live), counts(self.masks.unwrap_or(&live)));
-        let mut chosen: Vec<_> =
-            self.training.centroids.nearest(engine, queries, self.lists).into_iter().map(Some).collect();
-        let mut need = |lists: &Option<Vec<u32>>| match self.masks {
-            Some(_) => lists.iter().flatten().map(|&list| unfiltered.of(list)).sum::<usize>().max(self.k),
-            None => self.k,
-        };
-        let mut open: Vec<(usize, usize)> = chosen.iter().map(&mut need).enumerate().collect();
-        let mut known = self.lists;
-        loop {
-            open.retain(|&(query, need)| {
-                let Some(lists) = chosen[query].take().filter(|_| need < self.passing) else { return false };
-                let mut rows = 0;
-                let enough = lists.iter().position(|&list| {
-                    rows += filtered.of(list);
-                    rows >= need
-                });
-                chosen[query] = enough.map(|last| lists[..self.lists.max(last + 1)].to_vec());
-                enough.is_none()
-            });
-            if open.is_empty() || known >= self.training.lists() {
-                return chosen;
-            }
-            known = known.saturating_mul(2 * self.index.len() / self.passing);
-            let values = queries.gather(open.iter().map(|&(query, _)| query));
-            let longer = self.training.centroids.nearest(engine, queries.view_of(&values).into(), known);
-            open.iter().zip(longer).for_each(|(&(query, _), lists)| chosen[query] = Some(lists));
-        }
-    }
-}
-
-/// The rows of each list that some masks allow, counted when they are first needed.
-struct Counts<'a> {
-    segments: Vec<(&'a Prepared, Option<&'a RowMask>)>,
-    known: Vec<Option<u32>>,
-}
-
-impl<'a> Counts<'a> {
-    fn new(chooser: &Chooser<'a>, masks: &'a [Option<Cow<'a, RowMask>>]) -> Self {
-        let segments = chooser.index.segments.list.iter().zip(masks);
-        let metric = chooser.training.metric();
-        let segments =
-            segments.filter_map(|(segment, mask)| Some((segment.rows.prepared(metric)?, mask.as_deref())));
-        Self { segments: segments.collect(), known: vec![None; chooser.training.lists()] }
-    }
-
-    fn of(&mut self, list: u32) -> usize {
-        let count = |&(prepared, mask): &(&Prepared, Option<&RowMask>)| {
-            let rows = prepared.members.of(list);
-            mask.map_or(rows.len(), |mask| rows.iter().filter(|&&row| mask.allows(row as usize)).count())
-                as u32
-        };
-        *self.known[list as usize].get_or_insert_with(|| self.segments.iter().map(count).sum()) as usize
+        sizes
     }
 }

@@ -2,14 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytemuck::cast_slice;
 use crc32c::crc32c;
 
 use super::IndexError;
-use crate::simd::search::bands::codes::Codes;
-use crate::simd::search::bands::scan::Guard;
+use crate::simd::bands::{Codes, Guard};
 use crate::types::{Bytes, MappedRows, check_dense};
 
 /// Rows that have not been read, with what verifies them. The first damage that is found is kept.
@@ -22,6 +21,8 @@ pub(super) struct Checks {
     path: PathBuf,
     /// The checksum of each block of codes, and whether it has been verified.
     blocks: Vec<(u32, AtomicBool)>,
+    /// A bit for each row that has been verified.
+    verified: Vec<AtomicU64>,
     all_rows: OnceLock<bool>,
     damage: OnceLock<Damage>,
 }
@@ -42,27 +43,16 @@ impl Checks {
         (row_crcs, crc): (Option<Bytes>, u32),
         blocks: &[u32],
     ) -> Self {
+        // The bands leave single rows from all over the file.
+        rows.advise_random(!blocks.is_empty());
         let blocks = blocks.iter().map(|&crc| (crc, AtomicBool::new(false))).collect();
+        let verified = (0..rows.view().rows().div_ceil(64)).map(|_| AtomicU64::new(0)).collect();
         let (all_rows, damage) = Default::default();
-        Self { rows, row_crcs, crc, path: path.to_owned(), blocks, all_rows, damage }
+        Self { rows, row_crcs, crc, path: path.to_owned(), blocks, verified, all_rows, damage }
     }
 
-    /// Reads all rows, the first time.
-    pub(super) fn are_all_rows_sound(&self) -> bool {
-        let check = || {
-            let (view, values) = (self.rows.view(), self.rows.view().contiguous().unwrap_or_default());
-            match &self.row_crcs {
-                Some(crcs) => {
-                    self.holds(crc32c(crcs) == self.crc, MISMATCH)
-                        && (0..view.rows()).all(|row| self.is_sound_row(row))
-                }
-                None => {
-                    self.holds(check_dense(values, view.rows(), view.dim()).is_ok(), NOT_FINITE)
-                        && self.holds(crc32c(cast_slice(values)) == self.crc, MISMATCH)
-                }
-            }
-        };
-        self.damage.get().is_none() && *self.all_rows.get_or_init(check)
+    fn is_verified(&self, row: usize) -> bool {
+        self.verified[row / 64].load(Relaxed) >> (row % 64) & 1 == 1
     }
 
     fn holds(&self, holds: bool, otherwise: Damage) -> bool {
@@ -85,18 +75,47 @@ impl Checks {
 }
 
 impl Guard for Checks {
+    fn are_all_rows_sound(&self) -> bool {
+        let check = || {
+            self.rows.advise_random(false);
+            let (view, values) = (self.rows.view(), self.rows.view().contiguous().unwrap_or_default());
+            match &self.row_crcs {
+                Some(crcs) => {
+                    self.holds(crc32c(crcs) == self.crc, MISMATCH)
+                        && (0..view.rows()).all(|row| self.is_sound_row(row))
+                }
+                None => {
+                    self.holds(check_dense(values, view.rows(), view.dim()).is_ok(), NOT_FINITE)
+                        && self.holds(crc32c(cast_slice(values)) == self.crc, MISMATCH)
+                }
+            }
+        };
+        self.damage.get().is_none() && *self.all_rows.get_or_init(check)
+    }
+
     fn is_sound_block(&self, codes: &Codes, block: usize) -> bool {
         let (crc, is_verified) = &self.blocks[block];
-        if !is_verified.load(Relaxed) && self.holds(crc32c(codes.stored(block)) == *crc, Damage::Codes) {
+        if !is_verified.load(Relaxed) && self.holds(crc32c(codes.block(block)) == *crc, Damage::Codes) {
             is_verified.store(true, Relaxed);
         }
         is_verified.load(Relaxed)
     }
 
+    fn request_row(&self, row: usize) {
+        if !self.is_verified(row) {
+            self.rows.request(row);
+        }
+    }
+
     fn is_sound_row(&self, row: usize) -> bool {
         let Some(crcs) = &self.row_crcs else { return self.are_all_rows_sound() };
         let values = self.rows.view().row(row);
-        self.holds(check_dense(values, 1, values.len()).is_ok(), NOT_FINITE)
+        if !self.is_verified(row)
+            && self.holds(check_dense(values, 1, values.len()).is_ok(), NOT_FINITE)
             && self.holds(crc32c(cast_slice(values)).to_le_bytes() == crcs[4 * row..][..4], MISMATCH)
+        {
+            self.verified[row / 64].fetch_or(1 << (row % 64), Relaxed);
+        }
+        self.is_verified(row)
     }
 }

@@ -10,20 +10,19 @@ use crc32c::{crc32c, crc32c_append};
 
 use super::IndexError;
 use super::file::read_array;
-use crate::backend::Engine;
-use crate::backend::prepared::{Centroids, Fitted, Prepared};
 use crate::platform::aligned::AlignedBuf;
-use crate::simd::search::bands::codes::{BLOCK, Codes, Rounding};
-use crate::simd::search::bands::projection::{MAX_DIM, Projection};
-use crate::simd::search::bands::scan::Members;
-use crate::types::{Bytes, SearchRows, Watch};
+use crate::search::ivf::Centroids;
+use crate::search::{Context, Prepared};
+use crate::simd::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
+use crate::types::{Bytes, SearchRows};
 
 const MAGIC: [u8; 8] = *b"TCCODES\0";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Bytes of blocks that are coded and written at a time.
 const WRITTEN_AT_ONCE: usize = 8 << 20;
 
-/// The blocks follow at once, and then the *tables*: their checksums, the members, the centre and the rotation.
+/// The blocks follow at once, and then the *tables*: their checksums, the sizes and the rows of the lists, and the
+/// projection. Every version has the first four fields and the last one in the same places.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C)]
 struct Header {
@@ -33,11 +32,11 @@ struct Header {
     blocks: u32,
     /// The header of the index file, whose checksums cover all its content.
     index: [u8; 64],
-    step: f64,
-    share: f32,
+    step: f32,
+    defect: f32,
+    profile: Profile,
     tables_crc: u32,
-    rounding: Rounding,
-    padding: [u8; 28],
+    padding: [u32; 22],
     header_crc: u32,
 }
 
@@ -55,39 +54,49 @@ pub(super) fn path_of(index: &Path) -> PathBuf {
 /// Writes the lists and the codes of all `rows` of an index file. Codes that are not in memory are made piece by piece.
 pub(super) fn write(
     mut file: &File,
-    (index, rows): ([u8; 64], SearchRows<'_>),
+    index: [u8; 64],
+    rows: SearchRows<'_>,
     prepared: &Prepared,
-    (engine, watch): (&Engine, &Watch),
+    context: Context<'_>,
 ) -> io::Result<()> {
     let mut header = Header { magic: MAGIC, version: VERSION, index, ..Header::zeroed() };
     let (block_bytes, members, mut crcs) = (Codes::block_bytes(rows.dim()), &prepared.members, Vec::new());
-    file.seek(SeekFrom::Start(size_of::<Header>() as u64))?;
+    let (start, blocks) =
+        (file.seek(SeekFrom::Start(size_of::<Header>() as u64))?, Codes::blocks_for(members));
     let mut write_blocks = |blocks: &[u8]| {
         crcs.extend(blocks.chunks_exact(block_bytes).map(crc32c));
-        file.write_all(blocks)
+        { file }.write_all(blocks)
     };
-    let mut fitted = prepared.fitted();
-    if let Some(Some((codes, _))) = prepared.codes.get() {
+    let mut made = None;
+    if let Some(codes) = prepared.codes.get() {
         write_blocks(&codes.blocks)?;
-        header.rounding = codes.rounding;
-    } else if let Some(level) = engine.simd()
-        && let Some(made) = Fitted::new(level, rows, prepared.centroids.book.metric(), watch)
-    {
-        watch.begin(rows.rows() as u64);
-        for picked in members.rows.chunks(WRITTEN_AT_ONCE.div_ceil(block_bytes) * BLOCK) {
-            let mut blocks = AlignedBuf::zeroed(picked.len().div_ceil(BLOCK) * block_bytes);
-            header.rounding =
-                Codes::join(header.rounding, made.encode(level, (rows, picked), &mut blocks, watch));
-            watch.check().map_err(io::Error::other)?;
-            write_blocks(&blocks)?;
-        }
-        fitted = Some(made);
+    } else if let Some(level) = context.simd.filter(|_| prepared.suits_codes()) {
+        let store = |encoder: &Encoder<'_>| {
+            let piece = WRITTEN_AT_ONCE.div_ceil(block_bytes);
+            for first in (0..blocks).step_by(piece) {
+                let mut out = AlignedBuf::zeroed(piece.min(blocks - first) * block_bytes);
+                encoder.encode(first, &mut out, context.watch);
+                context.watch.check().map_err(io::Error::other)?;
+                write_blocks(&out)?;
+            }
+            Bytes::map(file, start, blocks as u64 * block_bytes as u64)
+        };
+        made = Some(prepared.encode(level, rows, None, store, context.watch)?);
+        context.watch.check().map_err(io::Error::other)?;
     }
     let mut tables: Vec<&[u8]> =
-        vec![cast_slice(&crcs), cast_slice(&members.starts), cast_slice(&members.rows)];
-    if let Some(Fitted { projection, share }) = &fitted {
-        (header.blocks, header.step, header.share) = (crcs.len() as u32, projection.step, *share);
-        tables.extend([cast_slice(&projection.centre), cast_slice(&projection.rotation)]);
+        vec![cast_slice(&crcs), cast_slice(&members.sizes), cast_slice(&members.rows)];
+    if let Some(Codes { projection, profile, .. }) =
+        made.as_ref().or(prepared.codes.get()).filter(|_| !crcs.is_empty())
+    {
+        header = Header {
+            blocks: blocks as u32,
+            step: projection.step,
+            defect: projection.defect,
+            profile: *profile,
+            ..header
+        };
+        tables.push(cast_slice(&projection.matrix.words));
     }
     for table in tables {
         header.tables_crc = crc32c_append(header.tables_crc, table);
@@ -96,6 +105,12 @@ pub(super) fn write(
     header.header_crc = header.checksum();
     file.rewind()?;
     file.write_all(bytes_of(&header))
+}
+
+/// Whether the codes file of an index is of an earlier version.
+pub(super) fn is_outdated(index_path: &Path) -> bool {
+    let header = File::open(path_of(index_path)).and_then(|file| read_array::<Header>(&file, 1));
+    header.is_ok_and(|header| header[0].magic == MAGIC && header[0].version < VERSION)
 }
 
 /// What the codes file of an index holds, and the checksums of its blocks, which are not verified yet. `None` if there is
@@ -126,38 +141,31 @@ fn read_file(
         return Ok(None);
     }
     let (dim, lists, blocks) = (centroids.book.dim(), centroids.book.len(), header.blocks as usize);
-    require(
-        blocks == 0
-            || blocks == rows.div_ceil(BLOCK)
-                && dim <= MAX_DIM
-                && header.step.is_normal()
-                && header.step > 0.0,
-    )?;
-    let (centre, rotation) = if blocks == 0 { (0, 0) } else { (dim, Projection::rotation_len(dim)) };
+    require(blocks == 0 || dim <= MAX_DIM && header.step.is_normal() && header.defect >= 0.0)?;
+    let weights = if blocks == 0 { 0 } else { bands(dim) * BAND * dim.div_ceil(2) };
     let (start, block_bytes) = (size_of::<Header>() as u64, blocks as u64 * Codes::block_bytes(dim) as u64);
-    let lengths = [blocks, lists + 1, rows, centre, rotation];
+    let lengths = [blocks, lists, rows, weights];
     require(
         file.metadata()?.len()
             == start + block_bytes + lengths.iter().map(|&len| 4 * len as u64).sum::<u64>(),
     )?;
 
     file.seek(SeekFrom::Start(start + block_bytes))?;
-    let mut tables: [Vec<u32>; 5] = Default::default();
+    let mut tables: [Vec<u32>; 4] = Default::default();
     for (table, len) in tables.iter_mut().zip(lengths) {
         *table = read_array(file, len)?;
     }
     require(tables.iter().fold(0, |crc, table| crc32c_append(crc, cast_slice(table))) == header.tables_crc)?;
-    let [crcs, starts, members, centre, weights] = tables;
-    let members = Members { starts, rows: members };
-    require(members.are_all_of(rows))?;
-    let codes = OnceLock::new();
+    let [crcs, sizes, members, weights] = tables;
+    require(Members::are_valid(&sizes, &members))?;
+    let (members, mut codes) = (Members::new(sizes, members), OnceLock::new());
     if blocks > 0 {
-        let mut rotation = AlignedBuf::zeroed(rotation);
-        rotation.copy_from_slice(cast_slice(&weights));
-        let (metric, centre) = (centroids.book.metric(), cast_slice(&centre).to_vec());
-        let projection = Arc::new(Projection { metric, step: header.step, centre, rotation });
-        let blocks = Bytes::map(file, start, block_bytes)?;
-        codes.get_or_init(|| Some((Codes { projection, rounding: header.rounding, blocks }, header.share)));
+        require(blocks == Codes::blocks_for(&members))?;
+        let mut matrix = Matrix::zeroed(bands(dim) * BAND, dim);
+        matrix.words.copy_from_slice(cast_slice(&weights));
+        let projection = Arc::new(Projection { dim, matrix, step: header.step, defect: header.defect });
+        codes = Codes { projection, profile: header.profile, blocks: Bytes::map(file, start, block_bytes)? }
+            .into();
     }
     Ok(Some((Prepared { centroids: centroids.clone(), members, codes }, crcs)))
 }

@@ -14,8 +14,8 @@ use super::segment::Segment;
 use super::training::{MAX_RANKS, Training};
 use super::{Index, IndexError, codes_file};
 use crate::api::Kernels;
-use crate::backend::prepared::Centroids;
-use crate::simd::search::bands::scan::Guard;
+use crate::search::ivf::Centroids;
+use crate::simd::bands::Guard;
 use crate::types::{Bytes, Codebook, MapError, MappedRows, Metric};
 
 const MAGIC: [u8; 8] = *b"TCINDEX\0";
@@ -55,6 +55,35 @@ impl Header {
     pub(super) fn checksum(&self) -> u32 {
         crc32c(&bytemuck::bytes_of(self)[..std::mem::offset_of!(Self, header_crc)])
     }
+}
+
+/// How an index file is opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// All rows and codes are verified at once.
+    Verified,
+    /// They are left to their [`Checks`].
+    Mapped,
+    /// The rows are verified, and the codes ignored.
+    RowsOnly,
+}
+
+/// Writes the codes file of an index file with this header, whose rows are one segment.
+fn save_codes(
+    kernels: &Kernels,
+    path: &Path,
+    header: Header,
+    rows: &Dense,
+    training: &Training,
+) -> Result<(), IndexError> {
+    let run = kernels.run_watched(|engine, watch| {
+        let (context, source) = (engine.context(watch), rows.corpus().source());
+        let Some(prepared) = source.sort(context, &training.centroids) else { return Ok(()) };
+        save(&codes_file::path_of(path), &|file| {
+            codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)
+        })
+    });
+    run?.value
 }
 
 impl Index {
@@ -102,16 +131,18 @@ impl Index {
                 &saved
             }
         };
-        rows.sort(kernels, &training.centroids)?;
-        let Some(prepared) = rows.prepared(training.metric()) else { return Ok(()) };
-        let content = (bytemuck::cast(header), rows.view().into());
-        kernels
-            .run_watched(|engine, watch| {
-                save(&codes_file::path_of(path), &|file| {
-                    codes_file::write(file, content, prepared, (engine, watch))
-                })
-            })?
-            .value
+        save_codes(kernels, path, header, rows, training)
+    }
+
+    /// Writes the codes of a saved index anew, and leaves its file as it is.
+    pub(super) fn rewrite_codes(kernels: &Kernels, path: &Path) -> Result<(), IndexError> {
+        let (index, header) = Self::read(path, Reading::RowsOnly)?;
+        let training = index.training().ok_or(IndexError::NotTrained)?;
+        index
+            .segments
+            .list
+            .iter()
+            .try_for_each(|segment| save_codes(kernels, path, header, &segment.rows, training))
     }
 
     /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded. So are the codes of
@@ -123,7 +154,7 @@ impl Index {
     /// # Errors
     /// The file cannot be read, is not an index, has a newer format, is truncated or is damaged.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Self::read(path.as_ref(), true)
+        Ok(Self::read(path.as_ref(), Reading::Verified)?.0)
     }
 
     fn write(&self, file: &File) -> io::Result<Header> {
@@ -175,8 +206,7 @@ impl Index {
         out.flush().map(|()| header)
     }
 
-    /// Unless `verifies_all`, rows and codes are left to their [`Checks`].
-    pub(super) fn read(path: &Path, verifies_all: bool) -> Result<Self, IndexError> {
+    pub(super) fn read(path: &Path, reading: Reading) -> Result<(Self, Header), IndexError> {
         let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
         require_little_endian().map_err(failed)?;
         let mut file = File::open(path).map_err(failed)?;
@@ -210,15 +240,18 @@ impl Index {
         }
 
         let content = (bytemuck::cast(header), ids.len());
-        let codes = index.training().map(|training| codes_file::read(path, content, &training.centroids));
+        let codes = index
+            .training()
+            .filter(|_| reading != Reading::RowsOnly)
+            .map(|training| codes_file::read(path, content, &training.centroids));
         let (prepared, block_crcs) = codes.transpose()?.flatten().unzip();
         let block_crcs = block_crcs.unwrap_or_default();
         let checks =
             Checks::new(path, map_rows(&file, path, &header)?, (row_crcs, header.values_crc), &block_crcs);
-        let mut rows = if verifies_all {
-            let codes = prepared.as_ref().and_then(|prepared| prepared.codes.get()?.as_ref());
+        let mut rows = if reading != Reading::Mapped {
+            let codes = prepared.as_ref().and_then(|prepared| prepared.codes.get());
             let _ = checks.are_all_rows_sound()
-                && codes.is_none_or(|(codes, _)| {
+                && codes.is_none_or(|codes| {
                     (0..block_crcs.len()).all(|block| checks.is_sound_block(codes, block))
                 });
             checks.result()?;
@@ -231,7 +264,7 @@ impl Index {
             rows.set_prepared(prepared.centroids.book.metric(), Some(prepared));
         }
         index.segments.list.extend((!ids.is_empty()).then(|| Segment::new(ids, rows)));
-        Ok(index)
+        Ok((index, header))
     }
 
     /// Reads the centroids, the ranks and the attachment at the file's position.

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use super::file::Reading;
 use super::{Approximate, Hit, Index, IndexError, Training, codes_file};
 use crate::api::Kernels;
 use crate::run::Run;
-use crate::simd::search::bands::scan::Guard;
-use crate::types::{Metric, SearchRows, Threshold};
+use crate::simd::bands::Guard;
+use crate::types::{Answers, Metric, Query, SearchRows, Threshold};
 
 /// A saved [`Index`], read-only, that may be larger than memory.
 ///
@@ -22,13 +23,29 @@ impl MappedIndex {
     /// # Errors
     /// As [`Index::open`], but for damage in rows and blocks.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Index::read(path.as_ref(), false).map(Self)
+        Ok(Self(Index::read(path.as_ref(), Reading::Mapped)?.0))
     }
 
     /// Where the codes of an index file are: its path with `.codes` added.
     #[must_use]
     pub fn codes_path(path: impl AsRef<Path>) -> PathBuf {
         codes_file::path_of(path.as_ref())
+    }
+
+    /// Whether the codes beside an index file are in an earlier format. They are then ignored: searches give the same
+    /// answers, but are slower until [`rewrite_codes`](Self::rewrite_codes) has run.
+    #[must_use]
+    pub fn has_outdated_codes(path: impl AsRef<Path>) -> bool {
+        codes_file::is_outdated(path.as_ref())
+    }
+
+    /// Writes the codes of a trained index file anew, atomically: if they are outdated, missing or damaged. The index file
+    /// itself is only read, and need not fit in memory.
+    ///
+    /// # Errors
+    /// As [`Index::open`] and [`Index::save_prepared`], and [`IndexError::NotTrained`].
+    pub fn rewrite_codes(kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
+        Index::rewrite_codes(kernels, path.as_ref())
     }
 
     /// Components of each row.
@@ -61,8 +78,8 @@ impl MappedIndex {
         self.0.attachment()
     }
 
-    /// As [`Index::prepared_bytes`]. It is 0 after opening if the codes file is missing or belongs to another index. Searches
-    /// then give the same answers, but read all rows.
+    /// As [`Index::prepared_bytes`]. It is 0 after opening if the codes file is missing, outdated or of another index.
+    /// Searches then give the same answers, but read all rows.
     #[must_use]
     pub fn prepared_bytes(&self) -> usize {
         self.0.prepared_bytes()
@@ -78,6 +95,19 @@ impl MappedIndex {
         };
         segment.rows.checks().map(|checks| checks.is_sound_row(position));
         self.unless_damaged(Ok(Some((segment.id(position), segment.rows.view().row(position)))))
+    }
+
+    /// As [`Index::query`].
+    ///
+    /// # Errors
+    /// As there, or a file is damaged.
+    pub fn query<'a>(
+        &self,
+        kernels: &Kernels,
+        vectors: impl Into<SearchRows<'a>>,
+        query: &Query<'_>,
+    ) -> Result<Run<Answers<Hit>>, IndexError> {
+        self.unless_damaged(self.0.query(kernels, vectors, query))
     }
 
     /// The exact search, as [`Index::search_among`].

@@ -25,7 +25,7 @@ pub use self::search::Hit;
 use self::segment::Segment;
 use self::segments::Segments;
 pub use self::sparse::SparseIndex;
-pub use self::training::{Probing, TrainOptions, Training};
+pub use self::training::{TrainOptions, Training};
 use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 
 /// An exact nearest-neighbour index that owns its f32 rows, each under a `u64` id.

@@ -1,21 +1,30 @@
 //! Searches every segment of an index and merges the results in exact order.
 
 use std::borrow::Cow;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use rayon::prelude::*;
-
-use super::Index;
-use super::dense_rows::{Dense, Found, Setting};
+use super::dense_rows::Dense;
 use super::merge::Merge;
+use super::segment::Segment;
+use super::{Index, IndexError};
 use crate::api::Kernels;
-use crate::backend::prepared::Prepared;
 use crate::corpus::Corpus;
+use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
+use crate::search::{Job, Preparation, Source};
 use crate::types::{
-    DenseView, KernelError, Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, Threshold,
-    Wanted,
+    Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,
+    SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
 };
+
+/// By segment, the rows that a search may return; `None` for all its rows.
+pub(super) type Masks<'a> = [Option<Cow<'a, RowMask>>];
+
+/// Runs the job of one segment.
+type RunJob<'a> = dyn Fn(&Dense, Job<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
+
+/// The nanoseconds of merging one result into those of other segments.
+const MERGING_NS: f64 = 20.0;
 
 /// One row found in an [`Index`]. Results are ordered nearest first, ties by the lower id.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -28,6 +37,58 @@ pub struct Hit {
 }
 
 impl Index {
+    /// For each of the `vectors`, the rows that the query wants: nearest first, ties by the lower id.
+    ///
+    /// Without a recall, the result is that of [`Kernels::query`] on all rows sorted by id. With one, it is as
+    /// [`search_approximate`](Self::search_approximate) defines it. The `search` methods are shorthands for this one.
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, Filter, Index, Kernels, Metric, Query};
+    /// let mut index = Index::new(1)?;
+    /// index.add(&[10, 20, 30], DenseView::new(&[1.0, 2.0, 3.0], 3, 1)?)?;
+    /// let query = Query::new(Metric::L2).top(1).among(Filter::Ids(&[20, 30]));
+    /// let answers = index.query(&Kernels::detect()?, DenseView::new(&[0.0], 1, 1)?, &query)?.value;
+    /// assert_eq!((answers.nearest[0][0].id, answers.nearest[0][0].score), (20, 2.0));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Kernels::query`], and with a recall as [`search_approximate`](Self::search_approximate).
+    pub fn query<'a>(
+        &self,
+        kernels: &Kernels,
+        vectors: impl Into<SearchRows<'a>>,
+        query: &Query<'_>,
+    ) -> Result<Run<Answers<Hit>>, IndexError> {
+        match query.recall {
+            Some(recall) => {
+                let (run, probing) = self.approximate(kernels, vectors.into(), query, recall)?;
+                Ok(run.map(|answers| Answers { probing: Some(probing), ..answers }))
+            }
+            None => Ok(self.exact(kernels, vectors.into(), query.spec(), &self.masks(query.filter))?),
+        }
+    }
+
+    /// Roughly how long a [`query`](Self::query) for so many vectors would take now on one thread, with any packing or
+    /// preparing that it would do. An event loop or an interpreter can run short calls in place, and hand long ones on.
+    #[must_use]
+    pub fn expected_time(&self, kernels: &Kernels, vectors: usize, query: &Query<'_>) -> Duration {
+        let allowed = match query.filter {
+            Some(Filter::Ids(ids)) => ids.len(),
+            Some(Filter::Mask(mask)) => mask.count(),
+            None => usize::MAX,
+        };
+        let time = |segment: &Segment<Dense>| {
+            segment.rows.source(self.preparation(query.metric)).expected_time(
+                kernels.context(),
+                vectors,
+                query,
+                allowed,
+            )
+        };
+        Duration::from_nanos(self.segments.list.iter().map(time).sum::<f64>() as u64)
+    }
+
     /// The nearest rows for each query, nearest first, ties by the lower id.
     ///
     /// The result is that of [`Kernels::search`] on all rows sorted by id. The [`RunInfo`] names the backend that
@@ -42,8 +103,8 @@ impl Index {
         metric: Metric,
         wanted: Wanted,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
-        self.search_masked(kernels, queries.into(), spec, &self.masks(None))
+        let Goal { k, threshold } = wanted.into();
+        self.search_among(kernels, queries, metric, k, threshold, None)
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row.
@@ -72,7 +133,9 @@ impl Index {
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
         let masks = self.segments.list.iter().map(|segment| Some(Cow::Owned(segment.passing(&mut filter))));
-        self.search_masked(kernels, queries.into(), spec, &masks.collect::<Vec<_>>())
+        Ok(self
+            .exact(kernels, queries.into(), spec, &masks.collect::<Vec<_>>())?
+            .map(|answers| answers.nearest))
     }
 
     /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be absent.
@@ -100,23 +163,27 @@ impl Index {
         threshold: Option<Threshold>,
         only: Option<&[u64]>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries.into(), SearchSpec::new(metric, k, threshold), &self.masks(only))
+        let (spec, masks) = (SearchSpec::new(metric, k, threshold), self.masks(only.map(Filter::Ids)));
+        Ok(self.exact(kernels, queries.into(), spec, &masks)?.map(|answers| answers.nearest))
     }
 
     /// Makes later searches by this metric faster, and changes none of their results.
     ///
-    /// The rows are sorted into k-means lists and coded along their principal directions, so that a search reads only as
-    /// many columns as it needs. That takes about 2.2 bytes a component, instead of the one of packed rows, and as long as
+    /// The rows are sorted into IVF lists and coded in four bits along their PCA directions, so that a search reads only as
+    /// many columns as it needs. That takes about 0.65 bytes a component, instead of the 1.1 of packed rows, and as long as
     /// several thousand queries. An index does it by itself once its searches would have repaid it.
     ///
     /// Nothing is kept for the dot product, for a flat spectrum, for fewer than 4,096 rows, or outside 112 to 4,096
-    /// components, unless the index is [trained](Self::train) for the metric.
+    /// components, unless the index is [trained](Self::train) for the metric. Fewer rows than dim² / 128 get no codes
+    /// either way, because their PCA would take longer than it can save.
     ///
     /// # Errors
     /// [`KernelError::Cancelled`].
     pub fn prepare(&self, kernels: &Kernels, metric: Metric) -> Result<(), KernelError> {
-        let mut segments = self.segments.list.iter();
-        segments.try_for_each(|segment| segment.rows.prepare(kernels, metric, &self.setting(metric, false)))
+        let prepare = |segment: &Segment<Dense>| {
+            segment.rows.source(self.preparation(metric)).prepare(kernels.context(), metric)
+        };
+        kernels.watched(|_| self.segments.list.iter().for_each(prepare))
     }
 
     /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then takes
@@ -128,26 +195,31 @@ impl Index {
     /// Bytes that packing and preparing have added to the rows, in memory or mapped.
     #[must_use]
     pub fn prepared_bytes(&self) -> usize {
-        self.segments.list.iter().map(|segment| segment.rows.derived_bytes()).sum()
+        self.segments.list.iter().map(|segment| segment.rows.corpus().packed_bytes()).sum()
     }
 
-    fn setting(&self, metric: Metric, prepares_by_itself: bool) -> Setting {
-        let training = self.training().filter(|training| training.metric() == metric);
-        let like = self
-            .segments
-            .list
-            .first()
-            .and_then(|segment| segment.rows.prepared(metric))
-            .and_then(Prepared::fitted);
-        Setting { centroids: training.map(|training| training.centroids.clone()), like, prepares_by_itself }
+    pub(super) fn preparation(&self, metric: Metric) -> Preparation<'_> {
+        let codes = self.segments.list.first().and_then(|segment| segment.rows.prepared(metric)?.codes.get());
+        Preparation {
+            centroids: self
+                .training()
+                .filter(|training| training.metric() == metric)
+                .map(|training| &training.centroids),
+            projection: codes.map(|codes| &codes.projection),
+            is_automatic: self.prepares_by_itself,
+        }
     }
 
-    /// By segment, the live rows that have one of the ids `only`; `None` for all its rows.
-    pub(super) fn masks(&self, only: Option<&[u64]>) -> Vec<Option<Cow<'_, RowMask>>> {
-        let segments = self.segments.list.iter();
-        segments
-            .map(|segment| only.map_or_else(|| segment.live(), |ids| Some(Cow::Owned(segment.mask_of(ids)))))
-            .collect()
+    /// The [`Masks`] of the live rows that pass a filter.
+    pub(super) fn masks(&self, filter: Option<Filter<'_>>) -> Vec<Option<Cow<'_, RowMask>>> {
+        let masks = self.segments.list.iter().map(|segment| match filter {
+            None => segment.live(),
+            Some(Filter::Ids(ids)) => Some(Cow::Owned(segment.mask_of(ids))),
+            Some(Filter::Mask(mask)) => {
+                Some(Cow::Owned(segment.passing(&mut |id| id.try_into().is_ok_and(|id| mask.allows(id)))))
+            }
+        });
+        masks.collect()
     }
 
     /// An exact search that leaves nothing in memory.
@@ -157,23 +229,21 @@ impl Index {
         queries: DenseView<'_>,
         spec: SearchSpec<'_>,
     ) -> Result<Vec<Vec<Hit>>, KernelError> {
-        let search = |rows: &Dense, queries: SearchRows<'_>, spec: SearchSpec<'_>| {
-            kernels.search_to_spec(&Corpus::unpacked(rows.view()).never_prepared(), queries, spec)
+        let run = |rows: &Dense, job: Job<'_>| {
+            let (corpus, preparation) = (Corpus::unpacked(rows.view()), Some(Preparation::default()));
+            kernels.answer(&corpus, &Job { source: Source { preparation, ..corpus.source() }, ..job })
         };
-        Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &search)?.value)
+        Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &run)?.value.nearest)
     }
 
-    pub(super) fn search_masked(
+    pub(super) fn exact(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        masks: &[Option<Cow<'_, RowMask>>],
-    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let search = |rows: &Dense, queries: SearchRows<'_>, spec: SearchSpec<'_>| {
-            rows.search(kernels, queries, spec, &self.setting(spec.metric, self.prepares_by_itself))
-        };
-        self.search_segments(kernels, queries, spec, masks, &search)
+        masks: &Masks<'_>,
+    ) -> Result<Run<Answers<Hit>>, KernelError> {
+        self.search_segments(kernels, queries, spec, masks, &|rows, job| kernels.answer(rows.corpus(), &job))
     }
 
     /// Searches the largest segment first. Each further one is asked only for rows that can join the results so far.
@@ -182,10 +252,10 @@ impl Index {
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        masks: &[Option<Cow<'_, RowMask>>],
-        search: &dyn Fn(&Dense, SearchRows<'_>, SearchSpec<'_>) -> Result<Found, KernelError>,
-    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let start = Instant::now();
+        masks: &Masks<'_>,
+        run: &RunJob<'_>,
+    ) -> Result<Run<Answers<Hit>>, KernelError> {
+        let (start, context) = (Instant::now(), kernels.context());
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
@@ -195,30 +265,33 @@ impl Index {
             if self.segments.list.len() > 1 { queries.gather(0..queries.rows()) } else { Vec::new() };
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
-        let (mut known, mut info) = (vec![Vec::new(); queries.rows()], None);
+        let (mut known, mut stats, mut info) =
+            (vec![Vec::new(); queries.rows()], SearchStats::default(), None);
         for (segment, only) in self.segments.list.iter().zip(masks) {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
-            let run = search(&segment.rows, queries, SearchSpec { only: only.as_deref(), limits, ..spec })?;
-            info = info.or(Some(run.info));
+            let source = segment.rows.source(self.preparation(spec.metric));
+            let found = run(
+                &segment.rows,
+                Job::new(context, source, queries, SearchSpec { only: only.as_deref(), limits, ..spec }),
+            )?;
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
                 let hit = |near: Neighbor| Hit { id: segment.id(near.row as usize), score: near.score };
                 let found: Vec<Hit> = found.into_iter().map(hit).collect();
                 if known.is_empty() {
                     *known = found;
-                } else if !found.is_empty() {
+                } else if !found.is_empty() && !context.watch.is_cancelled() {
                     *known = merges[query].join(known, &found);
                 }
             };
-            kernels.run_watched(|_, watch| {
-                let lists = known.par_iter_mut().zip(run.value).enumerate();
-                lists.filter(|_| !watch.is_cancelled()).for_each(add);
-            })?;
+            let lists = known.iter_mut().zip(found.value.nearest).enumerate();
+            context.on_threads(stats.returned as f64 * MERGING_NS, |threads| map_tasks(threads, lists, add));
+            stats += found.value.stats;
+            info = info.or(Some(found.info));
         }
-        let info = match info {
-            Some(info) => info,
-            None => kernels.run_watched(|_, _| ())?.info,
-        };
-        Ok(Run { value: known, info: RunInfo { elapsed: start.elapsed(), ..info } })
+        context.watch.finish()?;
+        stats.returned = known.iter().map(|hits| hits.len() as u64).sum();
+        let own = kernels.ran(Answers { nearest: known, stats, probing: None }, start);
+        Ok(Run { info: RunInfo { elapsed: own.info.elapsed, ..info.unwrap_or(own.info) }, ..own })
     }
 }

@@ -55,7 +55,11 @@ impl<R: Rows> Segment<R> {
 
     /// The live row with this id.
     pub(super) fn find(&self, id: u64) -> Option<usize> {
-        self.ids.binary_search(&id).ok().filter(|&row| self.live.allows(row))
+        // Ids are often consecutive, and a filter may have thousands.
+        let guess = id.checked_sub(*self.ids.first()?)? as usize;
+        let row =
+            if self.ids.get(guess) == Some(&id) { Some(guess) } else { self.ids.binary_search(&id).ok() };
+        row.filter(|&row| self.live.allows(row))
     }
 
     /// Marks the row with this id as removed and returns whether it was live.
@@ -74,10 +78,7 @@ impl<R: Rows> Segment<R> {
 
     /// The live rows that have one of these ids.
     pub(super) fn mask_of(&self, ids: &[u64]) -> RowMask {
-        let mut mask = RowMask::none(self.ids.len());
-        // The rows exist.
-        ids.iter().filter_map(|&id| self.find(id)).for_each(|row| _ = mask.allow(row));
-        mask
+        RowMask::of(self.ids.len(), ids.iter().filter_map(|&id| self.find(id)))
     }
 
     /// The live rows; `None` if they are all stored rows.

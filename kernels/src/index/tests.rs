@@ -11,7 +11,7 @@ use crate::corpus::Corpus;
 use crate::kmeans::draws::Draws;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Threads;
-use crate::types::{Control, DenseView, KernelError, Metric, Wanted};
+use crate::types::{Control, DenseView, Filter, KernelError, Metric, Query, SearchMethod, Wanted};
 
 const DIM: usize = 128;
 
@@ -87,13 +87,24 @@ fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Optio
     }
     for kernels in &KERNELS[1..] {
         assert_eq!(index.search_approximate(kernels, queries, metric, k, 0.8, only).unwrap().value, found);
+        let query = Query { filter: only.map(Filter::Ids), ..Query::new(metric).top(k).with_recall(0.8) };
+        for (&method, len) in
+            SearchMethod::ALL[..4].iter().flat_map(|method| [(method, 1), (method, queries.rows())])
+        {
+            let forced = index.query(kernels, queries.slice(0, len), &query.by(method)).unwrap().value;
+            assert_eq!(
+                (&forced.nearest[..], forced.probing),
+                (&found.hits[..len], Some(found.probing)),
+                "{method}"
+            );
+        }
     }
     found
 }
 
 #[test]
 fn preparing_changes_no_answer() {
-    let (values, queries) = (rows(4_500, 1), [rows(40, 2), vec![0.0; DIM]].concat());
+    let (values, queries) = (rows(9_000, 1), [rows(40, 2), vec![0.0; DIM]].concat());
     for metric in [Metric::Cosine, Metric::L2] {
         let search = |index: &Index, kernels, queries| {
             let within = Some(if metric == Metric::L2 { "0.04" } else { "0.97" }.parse().unwrap());
@@ -105,7 +116,7 @@ fn preparing_changes_no_answer() {
             let mut index = index_of(&values);
             index.prepare(kernels, metric).unwrap();
             let bytes = index.prepared_bytes() as f64 / values.len() as f64;
-            assert!((2.0..2.5).contains(&bytes), "{bytes} bytes a component");
+            assert!((0.6..0.8).contains(&bytes), "{bytes} bytes a component");
             (0..4_500).step_by(9).for_each(|id| assert!(index.remove(id)));
             index.upsert(&[1, 9_000], view(&queries[..2 * DIM])).unwrap();
             for queries in [view(&queries), view(&queries[..DIM])] {
@@ -122,36 +133,121 @@ fn preparing_changes_no_answer() {
 #[test]
 fn enough_searches_prepare_an_index_unless_that_is_turned_off() {
     let Some(kernels) = avx2() else { return };
-    let values = rows(10_000, 1);
-    let bytes = |index: &Index, queries: usize| {
-        index.search(&kernels, view(&values[..queries * DIM]), Metric::L2, Wanted::Top(1)).unwrap();
-        index.prepared_bytes() / values.len()
+    let (values, query) = (rows(20_000, 1), Query::new(Metric::L2).top(1));
+    let (mut index, vector) = (index_of(&values), view(&values[..DIM]));
+    let searches = |index: &Index, most| {
+        (0..most).position(|_| {
+            index.query(&kernels, vector, &query).unwrap().value.stats.method == Some(SearchMethod::Bands)
+        })
     };
-    let mut index = index_of(&values);
-    assert_eq!([bytes(&index, 6_000), bytes(&index, 6_000)], [1, 2]);
+    let needed = searches(&index, 10_000).unwrap();
+    assert!(needed > 100 && index.expected_time(&kernels, 1, &query).as_micros() < 300, "{needed}");
     index = index_of(&values);
+    assert!(index.expected_time(&kernels, 1, &query).as_micros() > 1_000, "it has to pack the rows");
     index.set_prepares_by_itself(false);
-    assert_eq!(bytes(&index, 10_000), 1);
+    assert_eq!(searches(&index, needed + 10), None);
 }
 
 #[test]
 fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
     let Some(kernels) = avx2() else { return };
-    let mut values = rows(10_000, 4);
+    let mut values = rows(30_000, 4);
     values[..DIM].fill(0.0);
     (1..50).for_each(|copy| values.copy_within(DIM..2 * DIM, copy * 200 * DIM));
-    let (corpus, all) = (Corpus::unpacked(view(&values)), view(&values));
-    let (run, stats) = kernels.search_with_stats(&corpus, all, Metric::Cosine, Some(4), None).unwrap();
-    let (expected, plain) =
-        kernels.search_with_stats(&corpus.never_prepared(), all, Metric::Cosine, Some(4), None).unwrap();
-    assert!(run.value == expected.value);
-    assert_eq!((stats.pairs, stats.returned, plain.prepared_queries), (plain.pairs, plain.returned, 0));
-    assert_eq!(stats.prepared_queries, 9_999);
+    let (corpus, all, query) =
+        (Corpus::unpacked(view(&values)), view(&values), Query::new(Metric::Cosine).top(2));
+    let found = kernels.query(&corpus, all, &query).unwrap().value;
+    assert!(
+        found.nearest[..2_000]
+            == kernels
+                .query(&corpus, all.slice(0, 2_000), &query.by(SearchMethod::Int8))
+                .unwrap()
+                .value
+                .nearest
+    );
+    assert_eq!((found.stats.prepared_queries, corpus.packed_bytes()), (30_000, 0));
+}
+
+/// The only thread of the pool is busy until the searches have ended.
+#[test]
+fn short_searches_need_no_other_thread() {
+    let Some(_) = avx2() else { return };
+    let (kernels, values) =
+        (Kernels::at_level(CpuLevel::best(), Threads::from_count(1)).unwrap(), rows(3_000, 1));
+    let (mut index, top) = (trained(&values, Metric::L2), Query::new(Metric::L2).top(3));
+    index.add(&[5_000], view(&values[..DIM])).unwrap();
+    index.prepare(&kernels, Metric::L2).unwrap();
+    let (done, has_ended) = std::sync::mpsc::channel::<()>();
+    let (index, kernels, vector) = (&index, &kernels, view(&values[..DIM]));
+    std::thread::scope(|scope| {
+        let search = move || {
+            let _running = done;
+            for query in [
+                top,
+                top.with_recall(0.9),
+                top.among(Filter::Ids(&[0, 7, 5_000])),
+                top.by(SearchMethod::Int8),
+            ] {
+                assert_eq!(
+                    ids(&index.query(kernels, vector, &query).unwrap().value.nearest[0])[..2],
+                    [0, 5_000]
+                );
+            }
+        };
+        let waited = kernels.install(move || {
+            scope.spawn(search);
+            has_ended.recv_timeout(std::time::Duration::from_secs(60))
+        });
+        assert_eq!(waited, Err(std::sync::mpsc::RecvTimeoutError::Disconnected));
+    });
+}
+
+#[test]
+fn a_small_index_of_wide_rows_gets_lists_but_no_pca() {
+    let (values, mut index) = (rows(12 * 1_100, 1), Index::new(12 * DIM).unwrap());
+    index.add(&Vec::from_iter(0..1_100), DenseView::new(&values, 1_100, 12 * DIM).unwrap()).unwrap();
+    index.train(best(), &TrainOptions { max_k: 1, ..TrainOptions::new(Metric::L2) }).unwrap();
+    index.prepare(best(), Metric::L2).unwrap();
+    assert!((4_400..5_000).contains(&index.prepared_bytes()), "{}", index.prepared_bytes());
+}
+
+#[test]
+fn codes_of_every_version_give_the_same_answers_and_old_ones_can_be_rewritten() {
+    let values = Vec::from_iter(
+        (0..1_024 * 8_u32).map(|at| (at.wrapping_mul(at).wrapping_mul(2_654_435_761) >> 24) as f32),
+    );
+    let (mut index, rows, dir) =
+        (Index::new(8).unwrap(), DenseView::new(&values, 1_024, 8).unwrap(), tempfile::tempdir().unwrap());
+    index.add(&Vec::from_iter(0..1_024), rows).unwrap();
+    index
+        .train(best(), &TrainOptions { lists: Some(16), max_k: 5, ..TrainOptions::new(Metric::Cosine) })
+        .unwrap();
+    let (path, query) = (dir.path().join("a.index"), Query::new(Metric::Cosine).top(5).with_recall(0.8));
+    index.save(&path).unwrap();
+    let expected = index.query(&KERNELS[0], rows, &query).unwrap().value.nearest;
+    let check = |is_outdated: bool| {
+        let (mapped, method) = (
+            MappedIndex::open(&path).unwrap(),
+            (!is_outdated && KERNELS.len() > 1).then_some(SearchMethod::Bands),
+        );
+        assert_eq!(
+            (MappedIndex::has_outdated_codes(&path), mapped.prepared_bytes() == 0),
+            (is_outdated, is_outdated)
+        );
+        assert!(mapped.query(best(), rows, &Query { method, ..query }).unwrap().value.nearest == expected);
+    };
+    for (codes, is_outdated) in [(&include_bytes!("v2.codes")[..], false), (include_bytes!("v1.codes"), true)]
+    {
+        fs::write(MappedIndex::codes_path(&path), codes).unwrap();
+        check(is_outdated);
+    }
+    MappedIndex::rewrite_codes(best(), &path).unwrap();
+    check(false);
 }
 
 #[test]
 fn an_approximate_search_is_the_exact_one_within_the_nearest_lists() {
-    let (mut values, queries) = (rows(3_000, 1), [rows(12, 2), vec![0.0; DIM]].concat());
+    let (mut values, queries) = (rows(3_000, 1), [rows(18, 2), vec![0.0; DIM]].concat());
     values[..3 * DIM].fill(0.0);
     for metric in [Metric::Cosine, Metric::L2] {
         let mut index = trained(&values, metric);
@@ -298,7 +394,7 @@ fn files_answer_as_the_index_did_with_or_without_their_codes() {
     };
     index.attach(b"names");
     // The codes are made while saving, left out, copied from memory, made from the saved rows, and left from before.
-    for (round, least_bytes) in [1_000_000, 18_000, 1_000_000, 1_000_000, 0].into_iter().enumerate() {
+    for (round, least_bytes) in [400_000, 18_000, 400_000, 400_000, 0].into_iter().enumerate() {
         match round {
             1 => trained(&rows(4_500, 1), Metric::Cosine).save_prepared(&KERNELS[0], &path),
             4 => index.save(&path),

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::{Index, IndexError};
 use crate::api::Kernels;
 use crate::backend::Engine;
-use crate::backend::prepared::Centroids;
 use crate::kmeans::KMeansFitOptions;
-use crate::types::{DenseView, KernelError, Metric, SearchRows, SearchSpec, Watch};
+use crate::search::ivf::Centroids;
+use crate::types::{DenseView, KernelError, Metric, Probing, SearchRows, SearchSpec, Watch};
 
 /// Rows of the sample for each list, and rounds of k-means on it.
 const SAMPLE_PER_LIST: usize = 32;
@@ -55,19 +55,6 @@ pub struct Training {
     pub(super) max_k: usize,
     /// The last `k` that was asked for, and for each number of lists how many of so many neighbours they hold.
     found: Mutex<(usize, Vec<u32>)>,
-}
-
-/// What a search does to reach a recall.
-#[derive(Debug, Clone, Copy, PartialEq)]
-#[non_exhaustive]
-pub struct Probing {
-    /// The lists that it probes for each query. A filter can add to them.
-    pub lists: usize,
-    /// The share of their true neighbours that the calibration queries find in so many lists. It is a mean: single queries
-    /// can find far fewer.
-    pub recall: f64,
-    /// Whether it searches all rows, because lists would not save enough, few rows pass a filter, or `k` exceeds [`Training::max_k`].
-    pub is_exact: bool,
 }
 
 impl Training {
@@ -165,8 +152,9 @@ impl Index {
             self.get(drawn[at]).into_iter().for_each(|row| out.copy_from_slice(row))
         };
         let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(lists) };
-        let cluster =
-            |engine: &_, watch: &_| Centroids::train(engine, (copy, sampled, self.dim()), means, watch);
+        let cluster = |engine: &Engine, watch: &_| {
+            Centroids::train(engine.context(watch), sampled, self.dim(), copy, means)
+        };
         let centroids = kernels.run_watched(cluster)?.value?;
 
         // Rows of the sample are nearer to the centroids than others, so they come last.
@@ -253,13 +241,15 @@ impl Index {
         ids.dedup();
         let copy =
             |at: usize, out: &mut Vec<f32>| out.extend_from_slice(self.get(ids[at]).unwrap_or_default());
-        let lists = centroids.assign(engine, (copy, ids.len()), watch)?;
+        let lists = centroids.assign(engine.context(watch), ids.len(), copy)?;
         let (mut ranks, mut rank_of) = (Vec::with_capacity(neighbours.len()), vec![0; centroids.book.len()]);
         let mut neighbours = neighbours.chunks((neighbours.len() / queries.rows()).max(1));
         for first in (0..queries.rows()).step_by(RANKED_AT_ONCE) {
             watch.check()?;
             let values = queries.gather(first..queries.rows().min(first + RANKED_AT_ONCE));
-            for order in centroids.nearest(engine, queries.view_of(&values).into(), rank_of.len()) {
+            for order in
+                centroids.nearest(engine.context(watch), queries.view_of(&values).into(), rank_of.len())
+            {
                 (0..).zip(order).for_each(|(rank, list)| rank_of[list as usize] = rank);
                 let list_of = |id: &u64| lists[ids.partition_point(|other| other < id)];
                 ranks.extend(neighbours.next().into_iter().flatten().map(|id| rank_of[list_of(id) as usize]));

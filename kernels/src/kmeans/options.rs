@@ -38,7 +38,7 @@ impl KMeansRows<'_> {
         match self {
             _ if metric != Metric::Cosine => vec![false; all.len()],
             Self::Dense(rows) => {
-                let mut room = rows.room();
+                let mut room = rows.scratch();
                 all.map(|row| rows.row(row, &mut room).iter().all(|&x| x == 0.0)).collect()
             }
             Self::Sparse(rows) => all.map(|row| rows.row(row).0.is_empty()).collect(),

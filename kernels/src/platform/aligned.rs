@@ -66,8 +66,8 @@ impl<T: Pod> AlignedBuf<T> {
 }
 
 /// Zeros for a result that the caller will own. A large one asks for huge pages, which take far fewer faults to fill.
-pub(crate) fn zeroed_vec(len: usize) -> Vec<f64> {
-    let values = vec![0.0; len];
+pub(crate) fn zeroed_vec<T: Pod>(len: usize) -> Vec<T> {
+    let values = vec![T::zeroed(); len];
     #[cfg(all(target_arch = "x86_64", target_os = "linux"))]
     {
         const HUGE_PAGE: usize = 2 << 20;

@@ -4,6 +4,20 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use rayon::ThreadPool;
+use rayon::prelude::*;
+
+/// The result of each task, in order. With one thread no pool is touched, so that a short call can stay on its caller's.
+pub(crate) fn map_tasks<T: Send, R: Send>(
+    threads: usize,
+    tasks: impl IntoIterator<Item = T>,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    let tasks = Vec::from_iter(tasks);
+    if threads == 1 || tasks.len() <= 1 {
+        return tasks.into_iter().map(work).collect();
+    }
+    tasks.into_par_iter().with_max_len(1).map(&work).collect()
+}
 
 /// Runs something on the worker threads and returns when it is done.
 pub(crate) fn install<T: Send>(pool: &ThreadPool, work: impl FnOnce() -> T + Send) -> T {

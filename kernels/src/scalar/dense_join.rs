@@ -13,7 +13,7 @@ pub(crate) fn pairs_of(
     threshold: Threshold,
     watch: &Watch,
 ) -> Vec<ScoredPair> {
-    let (mut left_room, mut right_room) = (pairs.left.room(), pairs.right.room());
+    let (mut left_room, mut right_room) = (pairs.left.scratch(), pairs.right.scratch());
     let mut found = Vec::new();
     for left in rows.take_while(|_| !watch.is_cancelled()) {
         let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));

@@ -13,7 +13,7 @@ pub(crate) fn search(
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
-    let mut room = corpus.room();
+    let mut room = corpus.scratch();
     let (mut scored, mut exact) = (0, 0);
     let answer = |query| {
         let refiner = Refiner::new(spec.metric, corpus, query);

@@ -2,6 +2,7 @@
 //!
 //! Right rows lie side by side, one in each lane, so the loops vectorise without changing the order of any sum.
 
+use bytemuck::Pod;
 use rayon::prelude::*;
 
 use crate::exact::cosine_score;
@@ -17,16 +18,43 @@ pub(crate) const GROUP: usize = 4;
 
 /// From this dimension on, a score is copied faster than it is computed.
 const MIRRORED_DIM: usize = 32;
+/// From this dimension on, distances in f32 come from dot products.
+const DOT_PRODUCT_DIM: usize = 32;
+
+/// The type of a matrix's entries.
+pub(crate) trait Score: Pod + Send + Sync {
+    const IS_ROUNDED: bool;
+
+    fn nearest(score: f64) -> Self;
+}
+
+impl Score for f64 {
+    const IS_ROUNDED: bool = false;
+
+    #[inline(always)]
+    fn nearest(score: f64) -> Self {
+        score
+    }
+}
+
+impl Score for f32 {
+    const IS_ROUNDED: bool = true;
+
+    #[inline(always)]
+    fn nearest(score: f64) -> Self {
+        score as Self
+    }
+}
 
 /// Consecutive rows of the matrix, to be filled.
-pub(crate) struct Strip<'a> {
+pub(crate) struct Strip<'a, T> {
     pub(crate) pairs: DensePairs<'a>,
     pub(crate) metric: Metric,
     /// The left row of the first scores.
     pub(crate) first: usize,
     /// Scores with lower right rows are left out. A multiple of 32.
     pub(crate) first_right: usize,
-    pub(crate) scores: &'a mut [f64],
+    pub(crate) scores: &'a mut [T],
     pub(crate) watch: &'a Watch,
 }
 
@@ -56,7 +84,7 @@ impl GroupSums for RowByRow {
     }
 }
 
-impl Strip<'_> {
+impl<T: Score> Strip<'_, T> {
     pub(crate) fn fill(self) {
         self.fill_by(RowByRow);
     }
@@ -67,13 +95,15 @@ impl Strip<'_> {
         let (dim, width) = (right.dim(), right.rows());
         let height = scores.len() / width;
         let (mut groups, mut squares) = (vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim], Vec::new());
-        let mut rooms = [(); GROUP].map(|()| left.room());
+        let mut buffers = [(); GROUP].map(|()| left.scratch());
         for (number, start) in (first..first + height).step_by(GROUP).enumerate() {
-            squares.extend(side_by_side(left, start, &mut rooms, &mut groups[number * dim..][..dim]));
+            squares.extend(side_by_side(left, start, &mut buffers, &mut groups[number * dim..][..dim]));
         }
-        let (mut panel, mut rooms) =
-            (AlignedBuf::<f64>::zeroed(LANES * dim), [(); BAND].map(|()| right.room()));
+        let (mut panel, mut buffers) =
+            (AlignedBuf::<f64>::zeroed(LANES * dim), [(); BAND].map(|()| right.scratch()));
         let panel = panel.as_chunks_mut::<BAND>().0;
+        // After rows that were too close for dot products, the next ones probably are too.
+        let mut pause = 0_usize;
         watch.advance((height * first_right) as u64);
         for start in (first_right..width).step_by(LANES) {
             if watch.is_cancelled() {
@@ -84,10 +114,23 @@ impl Strip<'_> {
                 lane_squares.as_chunks_mut().0.iter_mut().enumerate().take(lanes.div_ceil(BAND))
             {
                 *squares =
-                    side_by_side(right, start + band * BAND, &mut rooms, &mut panel[band * dim..][..dim]);
+                    side_by_side(right, start + band * BAND, &mut buffers, &mut panel[band * dim..][..dim]);
             }
             for (number, scores) in scores.chunks_mut(GROUP * width).enumerate() {
                 let (group, rows) = (&groups[number * dim..][..dim], GROUP.min(height - number * GROUP));
+                if T::IS_ROUNDED && metric == Metric::L2 && dim >= DOT_PRODUCT_DIM && pause == 0 {
+                    let (mut sums, mut are_sure) =
+                        (some_sums::<false>(&kernel, group, (rows, lanes), panel), true);
+                    for (row, sums) in sums.iter_mut().enumerate().take(rows) {
+                        are_sure &= to_distances(sums, squares[number * GROUP + row], &lane_squares, dim);
+                        store(sums, &mut scores[row * width + start..][..lanes]);
+                    }
+                    if are_sure {
+                        continue;
+                    }
+                    pause = 8;
+                }
+                pause = pause.saturating_sub(1);
                 let sums = match metric {
                     Metric::L2 => some_sums::<true>(&kernel, group, (rows, lanes), panel),
                     Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, (rows, lanes), panel),
@@ -108,12 +151,37 @@ impl Strip<'_> {
                             }
                         }
                     }
-                    scores[row * width + start..][..lanes].copy_from_slice(&sums[..lanes]);
+                    store(&sums, &mut scores[row * width + start..][..lanes]);
                 }
             }
             watch.advance((height * lanes) as u64);
         }
     }
+}
+
+#[inline(always)]
+fn store<T: Score>(scores: &[f64; LANES], out: &mut [T]) {
+    for (out, &score) in out.iter_mut().zip(scores) {
+        *out = T::nearest(score);
+    }
+}
+
+/// Turns dot products into distances, which takes a third of the operations of summing squared differences. Returns
+/// whether each is sure to round to the same f32 as the root of that sum does.
+///
+/// # Error bound
+/// Let u = 2⁻⁵³ and S = ‖x‖² + ‖y‖². The computed S and 2x·y are each off by at most dim · uS. The sum of squared
+/// differences is off by (dim + 2)u of itself, which is at most 2S. So the two results are within 4(dim + 4)uS of each
+/// other, with the roundings here; 1 % more covers higher orders. Taking the root and rounding are monotonic.
+#[inline(always)]
+fn to_distances(dots: &mut [f64; LANES], square: f64, others: &[f64; LANES], dim: usize) -> bool {
+    let (gamma, mut are_sure) = (2.02 * (dim + 4) as f64 * f64::EPSILON, true);
+    for (dot, other) in dots.iter_mut().zip(others) {
+        let (sum, error) = (square + other - 2.0 * *dot, gamma * (square + other));
+        *dot = (sum + error).sqrt();
+        are_sure &= (sum - error).sqrt() as f32 == *dot as f32;
+    }
+    are_sure
 }
 
 /// The sums of the first `rows` of a group.
@@ -154,12 +222,12 @@ fn sums<const IS_L2: bool>(group: &[[f64; GROUP]], row: usize, panel: &[[f64; BA
 fn side_by_side<const N: usize>(
     rows: SearchRows<'_>,
     first: usize,
-    rooms: &mut [Vec<f32>; N],
+    buffers: &mut [Vec<f32>; N],
     out: &mut [[f64; N]],
 ) -> [f64; N] {
     let mut values: [&[f32]; N] = [&[]; N];
-    for (lane, room) in rooms.iter_mut().enumerate() {
-        values[lane] = &rows.row((first + lane).min(rows.rows() - 1), room)[..out.len()];
+    for (lane, scratch) in buffers.iter_mut().enumerate() {
+        values[lane] = &rows.row((first + lane).min(rows.rows() - 1), scratch)[..out.len()];
     }
     let mut squares = [0.0; N];
     for at in 0..out.len() {
@@ -185,7 +253,7 @@ pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
 }
 
 /// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first` on.
-pub(crate) fn mirror(scores: &mut [f64], width: usize, first: usize, height: usize, watch: &Watch) {
+pub(crate) fn mirror<T: Score>(scores: &mut [T], width: usize, first: usize, height: usize, watch: &Watch) {
     let rows = scores.len() / width;
     if rows <= height || watch.is_cancelled() {
         return;

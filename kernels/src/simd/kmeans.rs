@@ -20,9 +20,20 @@ use self::yinyang::Yinyang;
 use super::coding::{CodedRows, Frame};
 use super::nearest;
 use super::scores::LabelledRows;
-use crate::kmeans::{Clusters, DensePoints, Move, Plain, Points, Rounds, Seeds, TASK};
+use crate::kmeans::{Clusters, DensePoints, FloatPoints, Move, Plain, Points, Rounds, Seeds, TASK};
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::types::{DenseView, Metric, Watch};
+
+/// Dense rows, prepared for the k-means of a level.
+pub(crate) fn points<'a>(level: CpuLevel, points: DensePoints<'a>, watch: &Watch) -> Box<FloatPoints<'a>> {
+    let watch = watch.clone();
+    match Level::open(level) {
+        Some(level) if points.dim() <= super::coding::MAX_DIM => Box::new(Rows::new(level, points, watch)),
+        None if level != CpuLevel::Portable => Box::new(crate::scalar::kmeans::Rows::new(points, watch)),
+        _ => Box::new(portable::Rows::new(points, watch)),
+    }
+}
 
 /// Rows of at most [`MAX_DIM`](super::coding::MAX_DIM) columns.
 pub(crate) struct Rows<'a> {

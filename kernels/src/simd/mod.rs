@@ -2,17 +2,18 @@
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
+pub(crate) mod bands;
 pub(crate) mod coding;
 pub(crate) mod conflict_matrix;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;
+pub(crate) mod dense_join;
 mod f32x8;
 pub(crate) mod half;
 pub(crate) mod int8;
 mod intersect;
 pub(crate) mod kmeans;
 pub(crate) mod kmeans_codes;
-mod lanes;
 pub(crate) mod nearest;
 pub(crate) mod pairs;
 mod portable;

@@ -1,4 +1,4 @@
-//! Rounds rows to int8 under one scale and measures the residual, for certified filters.
+//! The steps of rounding rows to int8 on vectors of any width.
 //!
 //! Floats are computed in lanes and turned into bytes by a loop of its own: one that writes both is compiled a lane at a
 //! time.
@@ -15,70 +15,6 @@ pub(super) const BLOCK: usize = 256;
 
 /// Bytes between values that come from memory and those that it is asked for meanwhile.
 pub(super) const AHEAD: usize = 3 << 10;
-
-/// What is known of a row x that is held as `scale · codes`; f32 sums in lanes.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Rounded {
-    /// Σ x².
-    pub(super) square: f32,
-    /// Σ code².
-    pub(super) codes: f32,
-    /// Σ (x − scale · code)².
-    pub(super) rest: f32,
-}
-
-/// Writes round(x · `inverse`) for each value; magnitudes of the products must not exceed 127.
-#[inline(always)]
-pub(super) fn round<S: Simd>(
-    simd: S,
-    values: &[f32],
-    (scale, inverse): (f32, f32),
-    codes: &mut [i8],
-) -> Rounded {
-    let mut sums = Sums { minus_scale: -scale, inverse, lanes: [simd.splat_f32s(0.0); 3] };
-    let mut shifted = [0.0; BLOCK];
-    for (values, codes) in values.chunks(BLOCK).zip(codes.chunks_mut(BLOCK)) {
-        let (values, tail) = S::as_simd_f32s(values);
-        let (lanes, shifted_tail) = S::as_mut_simd_f32s(&mut shifted[..codes.len()]);
-        for (shifted, &x) in lanes.iter_mut().zip(values) {
-            *shifted = sums.code(simd, x);
-        }
-        if !tail.is_empty() {
-            let last = sums.code(simd, simd.partial_load_f32s(tail));
-            simd.partial_store_f32s(shifted_tail, last);
-        }
-        to_bytes(&shifted, codes);
-    }
-    let [square, codes, rest] = sums.lanes;
-    Rounded {
-        square: simd.reduce_sum_f32s(square),
-        codes: simd.reduce_sum_f32s(codes),
-        rest: simd.reduce_sum_f32s(rest),
-    }
-}
-
-struct Sums<S: Simd> {
-    minus_scale: f32,
-    inverse: f32,
-    /// As in [`Rounded`].
-    lanes: [S::f32s; 3],
-}
-
-impl<S: Simd> Sums<S> {
-    /// The codes of some values, with [`ROUNDER`] added.
-    #[inline(always)]
-    fn code(&mut self, simd: S, x: S::f32s) -> S::f32s {
-        let rounder = simd.splat_f32s(ROUNDER);
-        let shifted = simd.mul_add_f32s(x, simd.splat_f32s(self.inverse), rounder);
-        let code = simd.sub_f32s(shifted, rounder);
-        let rest = simd.mul_add_f32s(simd.splat_f32s(self.minus_scale), code, x);
-        let [square, codes, rests] = &mut self.lanes;
-        *square = simd.mul_add_f32s(x, x, *square);
-        *codes = simd.mul_add_f32s(code, code, *codes);
-        *rests = simd.mul_add_f32s(rest, rest, *rests);
-        shifted
-    }
-}
 
 /// The low bytes of as many floats as there are codes.
 #[inline(always)]

@@ -3,18 +3,18 @@
 use pulp::{Simd, WithSimd};
 
 use crate::platform::isa::Level;
-use crate::shared::score_matrix::{BAND, GROUP, GroupSums, LANES, Strip};
+use crate::shared::score_matrix::{BAND, GROUP, GroupSums, LANES, Score, Strip};
 
 /// Vectors of a panel that meet a group at once: eight sums, which fit the registers of every level.
 const VECTORS: usize = 2;
 
-pub(crate) fn fill(level: Level, strip: Strip<'_>) {
+pub(crate) fn fill<T: Score>(level: Level, strip: Strip<'_, T>) {
     level.dispatch(Fill(strip));
 }
 
-struct Fill<'a>(Strip<'a>);
+struct Fill<'a, T>(Strip<'a, T>);
 
-impl WithSimd for Fill<'_> {
+impl<T: Score> WithSimd for Fill<'_, T> {
     type Output = ();
 
     #[inline(always)]

@@ -3,7 +3,7 @@
 
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
-use crate::types::{Decimal, Metric};
+use crate::types::{Decimal, Metric, SearchMethod};
 
 /// An input that a kernel type or a kernel refused.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -224,6 +224,14 @@ pub enum KernelError {
         what: &'static str,
         /// How much was asked for.
         bytes: usize,
+    },
+    /// A [`Query`](crate::Query) forces a method that cannot answer it.
+    #[error("the search method \"{method}\" needs {needs}")]
+    MethodUnavailable {
+        /// The method that was forced.
+        method: SearchMethod,
+        /// What this search lacks.
+        needs: &'static str,
     },
 }
 

@@ -89,6 +89,20 @@ impl MappedRows {
         Ok(Self { map, rows, dim })
     }
 
+    /// Tells the system whether single rows will be read, around which it should not read ahead.
+    #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix takes advice"))]
+    pub(crate) fn advise_random(&self, is_random: bool) {
+        #[cfg(unix)]
+        let _ = self.map.advise(if is_random { memmap2::Advice::Random } else { memmap2::Advice::Normal });
+    }
+
+    /// Starts reading a row from the disk.
+    #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix takes advice"))]
+    pub(crate) fn request(&self, row: usize) {
+        #[cfg(unix)]
+        let _ = self.map.advise_range(memmap2::Advice::WillNeed, 4 * row * self.dim, 4 * self.dim);
+    }
+
     /// The rows; costs nothing, the values have been checked.
     #[must_use]
     pub fn view(&self) -> DenseView<'_> {

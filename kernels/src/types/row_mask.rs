@@ -1,6 +1,7 @@
 //! Which rows of a corpus a search may return.
 
 use super::KernelError;
+use crate::platform::bit_count::set_bits;
 
 /// Rows of a word.
 const WORD: usize = 32;
@@ -35,6 +36,13 @@ impl RowMask {
             *word =
                 (0..WORD.min(rows - first)).fold(0, |word, bit| word | u32::from(allows(first + bit)) << bit);
         }
+        mask
+    }
+
+    /// Those of the `allowed` rows that are below `rows`.
+    pub(crate) fn of(rows: usize, allowed: impl Iterator<Item = usize>) -> Self {
+        let mut mask = Self::none(rows);
+        allowed.filter(|&row| row < rows).for_each(|row| mask.words[row / WORD] |= 1 << (row % WORD));
         mask
     }
 
@@ -80,20 +88,20 @@ impl RowMask {
         self.words.get(row / WORD).is_some_and(|word| word >> (row % WORD) & 1 == 1)
     }
 
-    /// Number of rows in the set, and of [words](Self::word) that have any.
-    pub(crate) fn counts(&self) -> (usize, usize) {
-        let add =
-            |(rows, words), &word: &u32| (rows + word.count_ones() as usize, words + usize::from(word != 0));
-        self.words.iter().fold((0, 0), add)
+    /// Number of rows in the set.
+    pub(crate) fn count(&self) -> usize {
+        self.words.iter().map(|word| word.count_ones() as usize).sum()
     }
 
     /// The rows in the set, in ascending order.
     pub(crate) fn to_rows(&self) -> Vec<u32> {
         let mut rows = Vec::new();
-        for (index, mut word) in self.words.iter().copied().enumerate() {
-            while word != 0 {
-                rows.push((index * WORD) as u32 + word.trailing_zeros());
-                word &= word - 1;
+        for (index, &word) in self.words.iter().enumerate().filter(|(_, word)| **word != 0) {
+            let first = (index * WORD) as u32;
+            if word == u32::MAX {
+                rows.extend(first..first + WORD as u32);
+            } else {
+                rows.extend(set_bits(word).map(|bit| first + bit as u32));
             }
         }
         rows

@@ -1,6 +1,6 @@
 //! The options of a search.
 
-use super::{Metric, RowMask, Threshold, Wanted};
+use super::{Metric, RowMask, SearchMethod, Threshold, Wanted};
 
 /// How near is measured, which rows are wanted, and among which.
 #[derive(Debug, Clone, Copy)]
@@ -68,18 +68,26 @@ pub(crate) struct SearchSpec<'a> {
     pub(crate) only: Option<&'a RowMask>,
     /// By query, or empty: a score that a row must reach to be of use to the caller. A search may leave out the others.
     pub(crate) limits: &'a [Option<f64>],
+    /// Overrides the planner.
+    pub(crate) method: Option<SearchMethod>,
 }
 
 impl<'a> From<&SearchOptions<'a>> for SearchSpec<'a> {
     fn from(options: &SearchOptions<'a>) -> Self {
-        Self { metric: options.metric, goal: options.wanted.into(), only: options.only, limits: &[] }
+        Self {
+            metric: options.metric,
+            goal: options.wanted.into(),
+            only: options.only,
+            limits: &[],
+            method: None,
+        }
     }
 }
 
 impl SearchSpec<'_> {
     /// A search among all rows.
     pub(crate) const fn new(metric: Metric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
-        Self { metric, goal: Goal { k, threshold }, only: None, limits: &[] }
+        Self { metric, goal: Goal { k, threshold }, only: None, limits: &[], method: None }
     }
 
     /// Whether the row may be found.

@@ -36,13 +36,13 @@ impl<'a> SearchRows<'a> {
         }
     }
 
-    /// Room for a row in f32, which rows of f32 do not need.
-    pub(crate) fn room(&self) -> Vec<f32> {
+    /// Scratch space for a row in f32, which rows of f32 do not need.
+    pub(crate) fn scratch(&self) -> Vec<f32> {
         if matches!(self, Self::F32(_)) { Vec::new() } else { vec![0.0; self.dim()] }
     }
 
-    /// The components of a row in f32: the row itself, or [`room`](Self::room), once they are written there.
-    pub(crate) fn row<'r>(&self, row: usize, room: &'r mut [f32]) -> &'r [f32]
+    /// The components of a row in f32: the row itself, or [`scratch`](Self::scratch), once they are written there.
+    pub(crate) fn row<'r>(&self, row: usize, scratch: &'r mut [f32]) -> &'r [f32]
     where
         'a: 'r,
     {
@@ -50,7 +50,7 @@ impl<'a> SearchRows<'a> {
             Self::F32(rows) => return rows.row(row),
             Self::Half(rows) => {
                 let bits = &rows.bits()[row * rows.dim()..][..rows.dim()];
-                for (out, &bits) in room.iter_mut().zip(bits) {
+                for (out, &bits) in scratch.iter_mut().zip(bits) {
                     *out = match rows.kind() {
                         HalfKind::F16 => f16::from_bits(bits).to_f32(),
                         HalfKind::Bf16 => bf16::from_bits(bits).to_f32(),
@@ -59,12 +59,12 @@ impl<'a> SearchRows<'a> {
             }
             Self::Bytes(rows) => {
                 let scale = rows.scale(row).unwrap_or(1.0);
-                for (out, &code) in room.iter_mut().zip(rows.row(row)) {
+                for (out, &code) in scratch.iter_mut().zip(rows.row(row)) {
                     *out = (f32::from(code) * scale).clamp(f32::MIN, f32::MAX);
                 }
             }
         }
-        room
+        scratch
     }
 
     /// The rows as a search by this metric reads them: positive scales cancel in a cosine.
@@ -73,19 +73,6 @@ impl<'a> SearchRows<'a> {
             (Self::Bytes(rows), Metric::Cosine) => Self::Bytes(rows.directions()),
             _ => self,
         }
-    }
-
-    /// Whether both are the very same floats in memory.
-    pub(crate) fn is_same(self, other: SearchRows<'_>) -> bool {
-        let is_alike = match (self, other) {
-            (Self::F32(_), SearchRows::F32(_)) => true,
-            (Self::Half(own), SearchRows::Half(other)) => own.kind() == other.kind(),
-            _ => false,
-        };
-        // Two rows give the start, the dimension and the stride.
-        is_alike
-            && self.rows() == other.rows()
-            && (0..self.rows().min(2)).all(|row| std::ptr::eq(self.stored(row), other.stored(row)))
     }
 
     /// Whether these are signed bytes without scales.
@@ -114,10 +101,10 @@ impl<'a> SearchRows<'a> {
 
     /// The greatest magnitude of any component.
     pub(crate) fn greatest_magnitude(&self) -> f32 {
-        let mut room = self.room();
+        let mut scratch = self.scratch();
         // Magnitudes order as their bits do; integers compare faster.
         let of_row =
-            |row| self.row(row, &mut room).iter().fold(0, |greatest, x| x.abs().to_bits().max(greatest));
+            |row| self.row(row, &mut scratch).iter().fold(0, |greatest, x| x.abs().to_bits().max(greatest));
         f32::from_bits((0..self.rows()).map(of_row).max().unwrap_or(0))
     }
 
@@ -136,10 +123,10 @@ impl<'a> SearchRows<'a> {
 
     /// Some rows in f32, one after the other.
     pub(crate) fn gather(&self, rows: impl Iterator<Item = usize>) -> Vec<f32> {
-        let mut room = vec![0.0; self.dim()];
+        let mut scratch = vec![0.0; self.dim()];
         let mut values = Vec::with_capacity(rows.size_hint().0 * self.dim());
         for row in rows {
-            values.extend_from_slice(self.row(row, &mut room));
+            values.extend_from_slice(self.row(row, &mut scratch));
         }
         values
     }

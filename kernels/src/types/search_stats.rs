@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::AddAssign;
 
+use super::SearchMethod;
+
 /// Row counts of the stages of a search, summed over its queries. `+=` sums the counts of several searches.
 ///
 /// They explain a running time. Unlike the result, they may differ between instruction sets, thread counts and runs,
@@ -10,9 +12,12 @@ use std::ops::AddAssign;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct SearchStats {
+    /// How the CPU searched; `None` if it did not. A sum keeps the first method, which in an index is that of the
+    /// largest segment.
+    pub method: Option<SearchMethod>,
     /// Queries times rows: what the scan starts from.
     pub pairs: u64,
-    /// Rows that the int8 or f32 scan could not rule out, and that were read again in f64.
+    /// Rows that the method could not rule out, and that were read again.
     pub candidates: u64,
     /// Rows that were given their final score.
     pub scored: u64,
@@ -20,7 +25,7 @@ pub struct SearchStats {
     pub exact: u64,
     /// Rows in the result.
     pub returned: u64,
-    /// Queries that were scanned in f32, because the int8 scan left too many rows or was not worth preparing.
+    /// Queries that were scanned in f32.
     pub f32_queries: u64,
     /// Queries that a k-d tree answered instead of a scan. Their `candidates` are the rows of the leaves that were read.
     pub tree_queries: u64,
@@ -38,6 +43,7 @@ impl SearchStats {
 
 impl AddAssign for SearchStats {
     fn add_assign(&mut self, other: Self) {
+        self.method = self.method.or(other.method);
         self.pairs = self.pairs.saturating_add(other.pairs);
         self.candidates += other.candidates;
         self.scored += other.scored;
@@ -51,8 +57,17 @@ impl AddAssign for SearchStats {
 
 impl fmt::Display for SearchStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pairs, candidates, scored, exact, returned, f32_queries, tree_queries, prepared_queries } =
-            self;
+        let Self {
+            method,
+            pairs,
+            candidates,
+            scored,
+            exact,
+            returned,
+            f32_queries,
+            tree_queries,
+            prepared_queries,
+        } = self;
         write!(
             f,
             "{pairs} pairs, {candidates} left by the scan, {scored} scored, {exact} compared with big integers, \
@@ -64,6 +79,6 @@ impl fmt::Display for SearchStats {
         if *prepared_queries > 0 {
             write!(f, ", {prepared_queries} answered from prepared rows")?;
         }
-        Ok(())
+        method.map_or(Ok(()), |method| write!(f, "; method: {method}"))
     }
 }

@@ -63,7 +63,7 @@ impl Work {
                 Self::cosines(class, rows.rows(), rows.dim()).without_sending(on_device)
             }
             Request::Search(corpus, queries, _) => {
-                Self::search(corpus.rows().rows(), queries.rows(), queries.dim(), corpus.packed_bytes() > 0)
+                Self::search(corpus.rows().rows(), queries.rows(), queries.dim(), corpus.is_packed())
             }
             Request::KMeansCodes(codes, dim, options) => {
                 let rows = codes.len() / (dim as usize).max(1);

@@ -38,7 +38,7 @@ use rayon::prelude::*;
 use tensor_shaders::search::{FRACTION, Query};
 
 use super::side::{Head, Side};
-use crate::simd::search::splitter::{Split, Splitter};
+use crate::simd::coding::splitter::{Split, Splitter};
 use crate::types::{DenseView, Metric, SearchRows, Wanted};
 
 /// The greatest magnitude of a code. Bytes that are coded as themselves may also be −128.
@@ -150,7 +150,7 @@ impl Coding {
     pub(super) fn code(&self, rows: SearchRows<'_>, range: Range<usize>, multiple: usize) -> (Side, Worst) {
         let greatest = [const { AtomicU64::new(0) }; 3];
         let coded = Side::new((range.len(), rows.dim(), self.directions()), multiple, |row, codes| {
-            let row = self.row(rows.row(range.start + row, &mut rows.room()));
+            let row = self.row(rows.row(range.start + row, &mut rows.scratch()));
             let coded = row.encode(self.inverse, codes);
             for (greatest, value) in greatest.iter().zip([coded.rest, coded.tail, row.square.sqrt()]) {
                 // The bits of numbers that are not negative are ordered as they are.

@@ -15,7 +15,7 @@ use super::coded::{Coding, Worst};
 use super::side::Sums;
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
-use crate::simd::search::splitter::Splitter;
+use crate::simd::coding::splitter::Splitter;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are filled up to whole ones.

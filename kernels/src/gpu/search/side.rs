@@ -10,7 +10,7 @@ use super::super::device::Gpu;
 use super::super::fault::Fault;
 use super::super::memory::Lease;
 use super::super::tile_rows::{TileRows, WeightedSums, weighted};
-use crate::simd::search::splitter::Splitter;
+use crate::simd::coding::splitter::Splitter;
 
 /// The coordinates of a head with [`FRACTION`] bits of fraction, then zeros.
 pub(super) type Head = [i32; Splitter::MAX_DIRECTIONS];

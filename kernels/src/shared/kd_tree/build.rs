@@ -15,7 +15,7 @@ const PLACE_ROWS: u32 = 64;
 pub(super) const TOGETHER: usize = 8;
 
 #[derive(Debug)]
-pub(super) struct Tree {
+pub(crate) struct Tree {
     pub(super) root: Node,
     /// The most cuts above a leaf.
     pub(super) depth: usize,
@@ -54,7 +54,7 @@ struct Entry {
 
 impl Tree {
     /// The tree of all rows, or those of a mask. `None` if the call is cancelled.
-    pub(super) fn new(rows: SearchRows<'_>, only: Option<&RowMask>, watch: &Watch) -> Option<Self> {
+    pub(crate) fn new(rows: SearchRows<'_>, only: Option<&RowMask>, watch: &Watch) -> Option<Self> {
         let allowed = (0..rows.rows()).filter(|&row| only.is_none_or(|mask| mask.allows(row)));
         let mut entries = Vec::with_capacity(if only.is_none() { rows.rows() } else { 0 });
         entries.extend(allowed.map(|row| Entry { point: point(rows, row), row: row as u32 }));
@@ -81,7 +81,7 @@ impl Tree {
         nodes.map(|node| node.start)
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         size_of_val(&self.rows[..]) * (1 + self.columns.len()) + self.root.splits() * size_of::<Split>()
     }
 }

@@ -37,7 +37,8 @@ pub(crate) fn units(rows: SearchRows<'_>, threshold: Threshold) -> Vec<f32> {
 /// Those of some pairs, in ascending order, that reach the threshold, with their cosines.
 pub(crate) fn decide(pairs: DensePairs<'_>, threshold: Threshold, close: &[ScoredPair]) -> Vec<ScoredPair> {
     let task = |close: &[ScoredPair]| {
-        let (mut found, mut left_room, mut right_room) = (Vec::new(), pairs.left.room(), pairs.right.room());
+        let (mut found, mut left_room, mut right_room) =
+            (Vec::new(), pairs.left.scratch(), pairs.right.scratch());
         for of_row in close.chunk_by(|a, b| a.left == b.left) {
             let left = of_row[0].left;
             let refiner =

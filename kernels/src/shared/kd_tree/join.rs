@@ -9,10 +9,14 @@ use rayon::prelude::*;
 
 use super::build::Tree;
 use super::walk::Walk;
-use super::{MIN_QUERIES, TASK, by_place, points_of, row_of, suits};
+use super::{MAX_DIM, TASK, by_place, points_of, row_of};
 use crate::platform::isa::Level;
 use crate::types::{DensePairs, Goal, Metric, ScoredPair, Threshold, Watch};
 
+/// A scan of fewer rows takes no longer than a walk.
+pub(super) const MIN_ROWS: usize = 512;
+/// Building takes about as long as scanning for this many left rows.
+pub(super) const MIN_QUERIES: usize = 256;
 /// A round that finds more pairs is given up for a shorter one. Each is held twice while they are put in order.
 const MOST_PAIRS: usize = 1 << 21;
 /// Left rows of the first round.
@@ -24,7 +28,10 @@ const LEAST_ROWS: usize = 64;
 pub(crate) fn pays(pairs: DensePairs<'_>, metric: Metric) -> bool {
     // In one dimension every cosine is ±1 or 0.
     let metric = if metric == Metric::Cosine && pairs.right.dim() > 1 { Metric::L2 } else { metric };
-    suits(pairs.right, metric) && pairs.left.rows() >= MIN_QUERIES
+    metric == Metric::L2
+        && (1..=MAX_DIM).contains(&pairs.right.dim())
+        && pairs.right.rows() >= MIN_ROWS
+        && pairs.left.rows() >= MIN_QUERIES
 }
 
 /// A join under way.

@@ -1,12 +1,16 @@
 //! The tree against the reference backend, on rows with many ties.
 
+use super::join::{MIN_QUERIES, MIN_ROWS};
 use std::ops::ControlFlow;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::*;
-use crate::types::{Control, DensePairs, DenseView, KernelError, RowMask, SearchOptions, Wanted};
+use crate::types::{
+    Control, DensePairs, DenseView, KernelError, Metric, Query, RowMask, SearchMethod, SearchOptions,
+    SearchSpec, Wanted,
+};
 use crate::{CpuLevel, Kernels, Threads};
 
 const SHAPES: [&str; 7] = ["uniform", "copies", "one point", "grid", "line", "offset", "scales"];
@@ -42,20 +46,29 @@ fn searches_equal_the_scan() {
     for (shape, dim) in SHAPES.into_iter().flat_map(|shape| (1..=MAX_DIM).map(move |dim| (shape, dim))) {
         let values = values(shape, 700, dim);
         let rows = DenseView::new(&values, 700, dim).unwrap();
-        let [many, few] = [MIN_QUERIES, 12].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
+        let [many, few] = [256, 12].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
         let corpus = kernels.corpus(rows).value;
         let search = |kernels: &Kernels, queries, k, radius: Option<&str>| {
             let radius = radius.map(|radius| radius.parse().unwrap());
             let (run, stats) = kernels.search_with_stats(&corpus, queries, Metric::L2, k, radius).unwrap();
             (run.value, stats.tree_queries)
         };
-        assert_eq!(search(&kernels, few, Some(1), None).1, 0, "few queries do not repay a tree");
-        assert_eq!(search(&kernels, many, Some(1), None).1, MIN_QUERIES as u64);
+        assert_eq!(search(&kernels, few.slice(0, 1), Some(1), None).1, 0, "few queries do not repay a tree");
+        assert_eq!(search(&kernels, many, Some(1), None).1, 256);
         let goals = [(Some(1), None), (Some(7), None), (Some(40), None), (Some(5), Some("1"))];
         for (k, radius) in goals.into_iter().chain(["2", "0", "-1", "1e-200"].map(|r| (None, Some(r)))) {
             let expected = search(&oracle, few, k, radius).0;
             assert_eq!(search(&portable, few, k, radius).0, expected);
-            assert_eq!(search(&kernels, few, k, radius), (expected, 12), "{shape} {dim} {k:?} {radius:?}");
+            let query = Query {
+                k,
+                threshold: radius.map(|radius| radius.parse().unwrap()),
+                ..Query::new(Metric::L2)
+            };
+            assert_eq!(
+                kernels.query(&corpus, few, &query.by(SearchMethod::Tree)).unwrap().value.nearest,
+                expected,
+                "{shape} {dim} {k:?} {radius:?}"
+            );
         }
         let options = SearchOptions::new(Metric::L2, Wanted::Top(3)).only(&mask);
         let expected = oracle.search_corpus(&corpus, few, &options).unwrap().value;
@@ -134,9 +147,7 @@ fn no_shape_makes_a_query_read_many_rows() {
     for (shape, dim) in SHAPES.into_iter().flat_map(|shape| [(shape, 2), (shape, 4)]) {
         let values = values(shape, 20_000, dim);
         let [rows, queries] = [20_000, 500].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
-        let search =
-            TreeSearch::choose(rows.into(), None, queries.into(), SearchSpec::new(Metric::L2, Some(5), None));
-        let read = search.unwrap().run(None, &Watch::default()).1.candidates / 500;
+        let read = rows_read(rows.into(), queries.into()) / 500;
         assert!((5..600).contains(&read), "{shape} {dim}: {read}");
     }
 }
@@ -159,7 +170,11 @@ fn a_query_beside_a_line_reads_few_rows() {
     let values = values("line", 20_000, 2);
     let beside: Vec<f32> = (0..500).flat_map(|at| [at as f32, 2_000.0]).collect();
     let [rows, queries] = [&values, &beside].map(|v| DenseView::new(v, v.len() / 2, 2).unwrap().into());
-    let search = TreeSearch::choose(rows, None, queries, SearchSpec::new(Metric::L2, Some(5), None));
-    let read = search.unwrap().run(None, &Watch::default()).1.candidates / 500;
+    let read = rows_read(rows, queries) / 500;
     assert!((5..3_000).contains(&read), "{read}");
+}
+
+fn rows_read(rows: SearchRows<'_>, queries: SearchRows<'_>) -> u64 {
+    let (tree, goal) = (Tree::new(rows, None, Watch::NONE).unwrap(), Goal { k: Some(5), threshold: None });
+    tree.search(None, rows, queries, goal, 1, Watch::NONE).1.candidates
 }

@@ -31,7 +31,7 @@ pub(super) fn exhaustive_queries(
     range: Range<usize>,
     goal: Goal<'_>,
 ) -> Vec<u32> {
-    let allowed = goal.only.map_or(1.0, |mask| mask.counts().0 as f64 / mask.rows() as f64);
+    let allowed = goal.only.map_or(1.0, |mask| mask.count() as f64 / mask.rows() as f64);
     let cost = |query| {
         let query = queries.row(query);
         (scan_ns(corpus, query, goal), exhaustive_ns(corpus, query, goal, allowed).unwrap_or(f64::INFINITY))

@@ -1,10 +1,11 @@
 //! How the two sides of a product are stored.
 
-use bytemuck::{Zeroable, cast_slice};
+use bytemuck::Zeroable;
 use rayon::prelude::*;
 
-use super::coder::{Coder, PanelTerms, SEGMENT, Segment, Terms};
+use super::coder::{Coder, PanelTerms, Terms};
 use super::frame::Frame;
+use super::quantizer::{SEGMENT, Segment};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::{BytePanels, DIM_LIMIT};
@@ -57,8 +58,8 @@ impl CodedRows {
 
 /// Coded vectors, sixteen side by side. Lanes beyond the last vector are [far](super::FAR) from every row.
 pub(in crate::simd) struct Panels {
-    len: usize,
-    dim: usize,
+    pub(super) len: usize,
+    pub(super) dim: usize,
     /// Quads of columns in each panel: a multiple of four.
     depth: usize,
     /// `[panel][quad][lane]`, each byte `code + 128`.
@@ -92,12 +93,7 @@ impl Panels {
                 for lane in 0..PANEL.min(self.len - panel * PANEL) {
                     let Some(values) = changed(panel * PANEL + lane) else { continue };
                     terms.set(lane, coder.encode(values, segments));
-                    for (quads, segment) in quads.chunks_mut(SEGMENT / 4).zip(&*segments) {
-                        quads
-                            .iter_mut()
-                            .zip(&segment.quads)
-                            .for_each(|(out, quad)| out[lane] = quad ^ TOP_BITS);
-                    }
+                    set_lane(quads, lane, segments);
                 }
             },
         );
@@ -112,17 +108,32 @@ impl Panels {
 
     /// Copies the codes for the tiles, where those [suit](Self::suit_tiles).
     pub(crate) fn add_tiles(&mut self, level: Level) {
-        let fill = |vector: usize, out: &mut [i8]| {
-            for (out, quads) in out.chunks_mut(4).zip(self.panel(vector / PANEL)) {
-                out.copy_from_slice(&cast_slice(&[quads[vector % PANEL] ^ TOP_BITS])[..out.len()]);
+        self.tiles = Self::suit_tiles(level, self.len, self.dim).then(|| {
+            let mut tiles = BytePanels::zeroed(self.len, self.dim);
+            for (panel, quads) in self.quads.chunks_exact(self.depth).enumerate() {
+                tiles
+                    .halves_mut(panel / 2)
+                    .iter_mut()
+                    .zip(quads)
+                    .for_each(|(out, quad)| out[panel % 2] = *quad);
             }
-        };
-        let suit = Self::suit_tiles(level, self.len, self.dim);
-        self.tiles = suit.then(|| BytePanels::pack_with(self.len, self.dim, fill));
+            tiles
+        });
+    }
+
+    /// Writes the codes of one vector, for a caller that keeps its own terms.
+    pub(crate) fn set_codes(&mut self, vector: usize, segments: &[Segment]) {
+        set_lane(&mut self.quads[vector / PANEL * self.depth..][..self.depth], vector % PANEL, segments);
     }
 
     #[inline(always)]
     pub(super) fn panel(&self, panel: usize) -> &[[i32; PANEL]] {
         &self.quads[panel * self.depth..][..self.depth]
+    }
+}
+
+fn set_lane(quads: &mut [[i32; PANEL]], lane: usize, segments: &[Segment]) {
+    for (quads, segment) in quads.chunks_mut(SEGMENT / 4).zip(segments) {
+        quads.iter_mut().zip(&segment.quads).for_each(|(out, quad)| out[lane] = quad ^ TOP_BITS);
     }
 }

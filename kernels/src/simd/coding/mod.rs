@@ -1,22 +1,35 @@
 //! Vectors as byte codes, and certified bounds on their distances from the products of those codes.
 //!
 //! 1. A [`Frame`] scales and centres vectors, which changes no ranking.
-//! 2. A [`Coder`] rounds each one to bytes with a step of its own, and measures what that loses.
+//! 2. A [`Quantizer`] rounds each one to bytes with a step of its own, and measures what that loses.
 //! 3. One side of a product is stored as [`CodedRows`]. They are row-major, so any list of rows can be multiplied. The
 //!    other side is stored as [`Panels`], with one vector in each lane, so that no sum crosses lanes.
 //! 4. A [`Multiplier`] computes the exact integer products, and [`PanelTerms`] turn them into intervals.
 //!
+//! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its vectors.
+//! Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
+//!
 //! Codes depend on the level. They only ever filter, so answers do not.
 
 mod coder;
+pub(super) mod fetch;
 mod frame;
+pub(super) mod heads;
 mod layout;
+pub(super) mod principal;
 mod products;
+mod quantizer;
+pub(crate) mod sample;
+pub(super) mod selection;
+#[cfg(feature = "gpu")]
+pub(crate) mod splitter;
 #[cfg(test)]
 mod tests;
+pub(super) mod wide;
 
 pub(super) use coder::{Coder, PanelTerms, Terms};
 pub(crate) use frame::MAX_DIM;
 pub(super) use frame::{FAR, Frame, MAX_NORM, Rounding, TINY};
 pub(super) use layout::{CodedRows, PANEL, Panels};
-pub(super) use products::{BATCH, Multiplier};
+pub(super) use products::{BATCH, Dots, Multiplier, Product};
+pub(super) use quantizer::{Quantized, Quantizer, SEGMENT, Segment};

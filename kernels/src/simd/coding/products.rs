@@ -2,10 +2,10 @@
 
 use bytemuck::cast_slice;
 
-use super::coder::Segment;
 use super::layout::{CodedRows, PANEL, Panels};
+use super::{SEGMENT, Segment};
 use crate::platform::isa::Level;
-use crate::simd::stream::prefetch_lines;
+use crate::simd::stream::{prefetch, prefetch_lines};
 use crate::simd::tile::{self, ByteRows, SIDE};
 
 #[cfg(target_arch = "aarch64")]
@@ -19,7 +19,7 @@ pub(in crate::simd) const BATCH: usize = SIDE;
 const MIN_TILE_ROWS: usize = 8;
 
 /// The products of one row with a panel.
-pub(super) type Dots = [i32; PANEL];
+pub(in crate::simd) type Dots = [i32; PANEL];
 
 /// Multiplies batches of rows with panels, on one thread.
 pub(in crate::simd) struct Multiplier<'a> {
@@ -34,7 +34,6 @@ pub(in crate::simd) struct Multiplier<'a> {
 /// The operands of AMX.
 struct Tiles {
     rows: ByteRows,
-    codes: Vec<i32>,
     dots: tile::Aligned,
     _configuration: tile::Prepared,
 }
@@ -43,7 +42,7 @@ impl<'a> Multiplier<'a> {
     pub(crate) fn new(level: Level, panels: &'a Panels) -> Self {
         let tiles = panels.tiles.as_ref().map(|tiles| {
             let (rows, dots) = (ByteRows::zeroed(BATCH, tiles.dim()), tile::Aligned::default());
-            Box::new(Tiles { rows, codes: Vec::new(), dots, _configuration: tile::prepare(level) })
+            Box::new(Tiles { rows, dots, _configuration: tile::prepare(level) })
         });
         Self { level, panels, ahead: 0, dots: [Dots::default(); BATCH], tiles }
     }
@@ -56,15 +55,35 @@ impl<'a> Multiplier<'a> {
     /// The products of at most [`BATCH`] listed rows with a panel. `continues` says that the last call had the same
     /// rows and the panel before this one.
     pub(crate) fn times(&mut self, rows: &CodedRows, list: &[u32], panel: usize, continues: bool) -> &[Dots] {
-        let (segments, stride, dots) = (&rows.segments[..], rows.stride, &mut self.dots[..list.len()]);
+        self.times_segments(&rows.segments, list, &[], panel, continues)
+    }
+
+    /// The same for the bare codes of rows. Meanwhile it prefetches one of the ascending `upcoming` rows for each listed one.
+    pub(crate) fn times_segments(
+        &mut self,
+        segments: &[Segment],
+        list: &[u32],
+        upcoming: &[u32],
+        panel: usize,
+        continues: bool,
+    ) -> &[Dots] {
+        let (stride, dots) = (self.panels.dim.div_ceil(SEGMENT), &mut self.dots[..list.len()]);
+        let product = Product {
+            segments,
+            stride,
+            list,
+            upcoming,
+            panel: self.panels.panel(panel),
+            ahead: self.ahead,
+            is_half: self.panels.len - panel * PANEL <= PANEL / 2,
+        };
         if let (Some(tiles), Some(pairs), MIN_TILE_ROWS..) = (&mut self.tiles, &self.panels.tiles, list.len())
         {
             for (at, &row) in list.iter().enumerate().take_while(|_| !continues) {
-                tiles.codes.clear();
-                segments[row as usize * stride..][..stride]
-                    .iter()
-                    .for_each(|part| tiles.codes.extend(part.quads));
-                tiles.rows.set(at, &cast_slice(&tiles.codes)[..pairs.dim()]);
+                let row = &segments[row as usize * stride..][..stride];
+                let start = (!self.level.lacks_vnni()).then_some(row[stride - 1].start);
+                tiles.rows.set_lines(at, row.iter().map(|segment| segment.quads), start);
+                product.prefetch(at);
             }
             if !continues || panel.is_multiple_of(2) {
                 tiles.rows.block(0).times(self.level, pairs.panel(panel / 2), &mut tiles.dots.0);
@@ -72,11 +91,7 @@ impl<'a> Multiplier<'a> {
             dots.iter_mut().zip(&tiles.dots.0).for_each(|(out, both)| *out = cast_slice(both)[panel % 2]);
             return dots;
         }
-        let product = Product { segments, stride, list, panel: self.panels.panel(panel), ahead: self.ahead };
-        #[cfg(target_arch = "x86_64")]
-        x86::multiply(self.level, &product, dots);
-        #[cfg(target_arch = "aarch64")]
-        arm::multiply(self.level, &product, dots);
+        product.multiply(self.level, dots);
         dots
     }
 }
@@ -98,15 +113,39 @@ pub(super) trait Kernel: Copy {
 }
 
 /// The operands of a [`Kernel`].
-pub(super) struct Product<'a> {
-    pub(super) segments: &'a [Segment],
-    pub(super) stride: usize,
-    pub(super) list: &'a [u32],
-    pub(super) panel: &'a [[i32; PANEL]],
-    pub(super) ahead: usize,
+#[derive(Default)]
+pub(in crate::simd) struct Product<'a> {
+    pub(crate) segments: &'a [Segment],
+    pub(crate) stride: usize,
+    pub(crate) list: &'a [u32],
+    pub(crate) upcoming: &'a [u32],
+    pub(crate) panel: &'a [[i32; PANEL]],
+    pub(crate) ahead: usize,
+    /// Whether only the first eight lanes are needed.
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code, reason = "only AVX2 gains from it"))]
+    pub(crate) is_half: bool,
 }
 
 impl Product<'_> {
+    /// Writes the products of each listed row.
+    pub(crate) fn multiply(&self, level: Level, out: &mut [Dots]) {
+        #[cfg(target_arch = "x86_64")]
+        x86::multiply(level, self, out);
+        #[cfg(target_arch = "aarch64")]
+        arm::multiply(level, self, out);
+    }
+
+    /// Starts loading one of the upcoming rows, if there are so many.
+    #[inline(always)]
+    fn prefetch(&self, at: usize) {
+        if let Some(&row) = self.upcoming.get(at) {
+            let bytes = self.stride * size_of::<Segment>();
+            for line in 0..=bytes / 64 {
+                prefetch(self.segments, row as usize * bytes + 64 * line);
+            }
+        }
+    }
+
     #[inline(always)]
     pub(super) fn run<K: Kernel>(&self, kernel: K, out: &mut [Dots]) {
         let mut first = 0;
@@ -129,7 +168,18 @@ impl Product<'_> {
         for (row, &number) in rows.iter_mut().zip(&self.list[first..][..R]) {
             *row = &self.segments[number as usize * self.stride..][..self.stride];
         }
-        kernel.times(rows, self, &mut out[first..].as_chunks_mut().0[0]);
+        let (upcoming, mut ahead) = (self.upcoming.get(first..first + R).unwrap_or_default(), self.ahead);
+        match upcoming.first().zip(upcoming.last()) {
+            // The kernel prefetches a panel's worth of bytes as it goes, which a burst before it would hold up.
+            Some((&next, &last)) if last - next < PANEL as u32 - 2 => {
+                ahead = self.segments[next as usize * self.stride..]
+                    .as_ptr()
+                    .addr()
+                    .wrapping_sub(self.panel.as_ptr().addr());
+            }
+            _ => (first..first + upcoming.len()).for_each(|at| self.prefetch(at)),
+        }
+        kernel.times(rows, &Product { ahead, ..*self }, &mut out[first..].as_chunks_mut().0[0]);
         R
     }
 }

@@ -78,14 +78,14 @@ fn products_are_exact_in_models_of_the_wider_instructions() {
     fn check(level: Level, kernel: impl Kernel, sums_in_16_bits: bool, dim: usize) {
         let (values, frame) = (extreme_rows(PANEL, dim), Frame::new(&vec![0.0; dim], 0, true));
         let (mut coder, mut rows) = (Coder::new(level, &frame), CodedRows::zeroed(PANEL, dim));
-        coder.sums_in_16_bits = sums_in_16_bits;
+        coder.quantizer.sums_in_16_bits = sums_in_16_bits;
         let mut panel = vec![[0; PANEL]; dim.div_ceil(16) * 4];
         for (lane, values) in values.chunks(dim).enumerate() {
             rows.set(&mut coder, lane, values);
             panel.iter_mut().zip(quads(&rows, lane)).for_each(|(out, quad)| out[lane] = quad ^ !0x7F7F_7F7F);
         }
         let (list, mut out) = (&Vec::from_iter(0..13), [[0; PANEL]; 13]);
-        Product { segments: &rows.segments, stride: rows.stride, list, panel: &panel, ahead: 0 }
+        Product { segments: &rows.segments, stride: rows.stride, list, panel: &panel, ..Product::default() }
             .run(kernel, &mut out);
         for (at, &dot) in out.as_flattened().iter().enumerate() {
             assert_eq!(i64::from(dot), plain_product(&rows, at / PANEL, at % PANEL), "{dim}");

@@ -7,7 +7,7 @@
 #[cfg_attr(not(target_arch = "x86_64"), path = "portable.rs")]
 mod arch;
 
-pub(super) use arch::{Cpu, F32x8};
+pub(super) use arch::{Cpu, F32x8, I32x8};
 
 pub(super) use crate::platform::bit_count::set_bits as bits;
 

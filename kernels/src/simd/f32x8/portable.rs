@@ -1,10 +1,10 @@
 //! Eight lanes outside x86-64: two NEON registers on Arm. `x86.rs` documents the methods.
 
 use std::array::from_fn;
-use std::ops::{Add, BitAnd, BitOr, Mul, Sub};
+use std::ops::{Add, BitAnd, BitOr, BitXor, Mul, Sub};
 
 use bytemuck::cast;
-use wide::{f32x4, f32x8, i32x8, u32x8};
+use wide::{f32x4, f32x8, i16x16, i32x8, u32x8};
 
 use super::EightRows;
 use crate::platform::isa::Level;
@@ -14,6 +14,9 @@ pub(in crate::simd) struct Cpu;
 
 #[derive(Debug, Clone, Copy)]
 pub(in crate::simd) struct F32x8(f32x8);
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::simd) struct I32x8(i32x8);
 
 #[inline(always)]
 fn padded<const N: usize>(values: &[f32]) -> [f32; N] {
@@ -47,6 +50,47 @@ impl Cpu {
     }
 
     #[inline(always)]
+    pub(crate) fn load_words(self, words: &[i32; 8]) -> I32x8 {
+        I32x8(cast(*words))
+    }
+
+    #[inline(always)]
+    pub(crate) fn splat_word(self, word: i32) -> I32x8 {
+        I32x8(i32x8::splat(word))
+    }
+
+    #[inline(always)]
+    pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
+        let [a, b]: [[i8; 64]; 2] = cast([*a, *b]);
+        let dot = (0..64).map(|at| i32::from(a[at]) * i32::from(b[at])).sum();
+        self.load_words(&[dot, 0, 0, 0, 0, 0, 0, 0])
+    }
+
+    #[inline(always)]
+    pub(crate) fn sum_each(self, vectors: [I32x8; 8]) -> I32x8 {
+        self.load_words(&vectors.map(|vector| vector.0.reduce_add()))
+    }
+
+    #[inline(always)]
+    pub(crate) fn ordered_sums<const IS_L2: bool>(
+        self,
+        a: &EightRows<'_>,
+        b: &EightRows<'_>,
+        _: &EightRows<'_>,
+    ) -> [f64; 8] {
+        let mut sums = [0.0; 8];
+        for quad in 0..a.dim / 4 {
+            for (x, y) in self.columns(a, quad).into_iter().zip(self.columns(b, quad)) {
+                let (x, y) = (x.to_array().map(f64::from), y.to_array().map(f64::from));
+                sums = from_fn(|at| {
+                    sums[at] + if IS_L2 { (x[at] - y[at]) * (x[at] - y[at]) } else { x[at] * y[at] }
+                });
+            }
+        }
+        sums
+    }
+
+    #[inline(always)]
     pub(crate) fn convert(self, values: &[i32; 8]) -> F32x8 {
         F32x8(i32x8::from_array(*values).round_float())
     }
@@ -77,6 +121,11 @@ impl F32x8 {
     #[inline(always)]
     pub(crate) fn to_array(self) -> [f32; 8] {
         self.0.to_array()
+    }
+
+    #[inline(always)]
+    pub(crate) fn to_bits(self) -> I32x8 {
+        I32x8(cast(self.0))
     }
 
     #[inline(always)]
@@ -151,9 +200,41 @@ impl F32x8 {
     }
 }
 
+impl I32x8 {
+    #[inline(always)]
+    pub(crate) fn to_array(self) -> [i32; 8] {
+        self.0.to_array()
+    }
+
+    #[inline(always)]
+    pub(crate) fn to_f32(self) -> F32x8 {
+        F32x8(self.0.round_float())
+    }
+
+    #[inline(always)]
+    pub(crate) fn reinterpret(self) -> F32x8 {
+        F32x8(cast(self.0))
+    }
+
+    #[inline(always)]
+    pub(crate) fn shift_left<const BITS: i32>(self) -> Self {
+        Self(self.0 << BITS.cast_unsigned())
+    }
+
+    #[inline(always)]
+    pub(crate) fn shift_right<const BITS: i32>(self) -> Self {
+        Self(self.0 >> BITS.cast_unsigned())
+    }
+
+    #[inline(always)]
+    pub(crate) fn dot_of_halves(self, other: Self) -> Self {
+        Self(cast::<_, i16x16>(self.0).dot(cast(other.0)))
+    }
+}
+
 macro_rules! operators {
-    ($($operator:ident::$method:ident),*) => {$(
-        impl $operator for F32x8 {
+    ($lanes:ident: $($operator:ident::$method:ident),*) => {$(
+        impl $operator for $lanes {
             type Output = Self;
 
             #[inline(always)]
@@ -164,4 +245,5 @@ macro_rules! operators {
     )*};
 }
 
-operators!(Add::add, Sub::sub, Mul::mul, BitAnd::bitand, BitOr::bitor);
+operators!(I32x8: Add::add, BitXor::bitxor, BitAnd::bitand);
+operators!(F32x8: Add::add, Sub::sub, Mul::mul, BitAnd::bitand, BitOr::bitor);

@@ -3,7 +3,7 @@
 #![expect(unsafe_code, reason = "masked loads exist only on pointers")]
 
 use std::arch::x86_64::{__m256, __m256i, _CMP_LE_OQ, _mm_loadu_ps, _mm_maskload_ps, _mm256_maskload_ps};
-use std::ops::{Add, BitAnd, BitOr, Mul, Sub};
+use std::ops::{Add, BitAnd, BitOr, BitXor, Mul, Sub};
 
 use bytemuck::{cast, cast_slice, pod_read_unaligned};
 use pulp::x86::V3;
@@ -18,6 +18,10 @@ pub(in crate::simd) struct Cpu(V3);
 /// Eight f32 lanes. A comparison returns a mask, whose lanes have all bits set or none.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::simd) struct F32x8(V3, __m256);
+
+/// Eight i32 lanes, with wrapping arithmetic.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::simd) struct I32x8(V3, __m256i);
 
 /// A mask of the first `count` ≤ 8 lanes.
 #[inline(always)]
@@ -53,6 +57,77 @@ impl Cpu {
     pub(crate) fn load_partial(self, values: &[f32]) -> F32x8 {
         // SAFETY: `self` proves AVX, and the mask selects only lanes inside the slice.
         F32x8(self.0, unsafe { _mm256_maskload_ps(values.as_ptr(), first_lanes(values.len().min(8))) })
+    }
+
+    #[inline(always)]
+    pub(crate) fn load_words(self, words: &[i32; 8]) -> I32x8 {
+        I32x8(self.0, cast(*words))
+    }
+
+    #[inline(always)]
+    pub(crate) fn splat_word(self, word: i32) -> I32x8 {
+        I32x8(self.0, self.0.avx._mm256_set1_epi32(word))
+    }
+
+    /// Lanes that add up to the dot product of 64 signed bytes, none of which is −128.
+    #[inline(always)]
+    pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
+        let (f, mut sum) = (self.0.avx2, self.splat_word(0));
+        for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
+            let (a, b) = (self.load_words(a).1, self.load_words(b).1);
+            let pairs = f._mm256_maddubs_epi16(f._mm256_abs_epi8(a), f._mm256_sign_epi8(b, a));
+            sum = sum + I32x8(self.0, pairs).dot_of_halves(self.splat_word(0x0001_0001));
+        }
+        sum
+    }
+
+    /// The sum of the lanes of each vector.
+    #[inline(always)]
+    pub(crate) fn sum_each(self, v: [I32x8; 8]) -> I32x8 {
+        let f = self.0.avx2;
+        let low =
+            f._mm256_hadd_epi32(f._mm256_hadd_epi32(v[0].1, v[1].1), f._mm256_hadd_epi32(v[2].1, v[3].1));
+        let high =
+            f._mm256_hadd_epi32(f._mm256_hadd_epi32(v[4].1, v[5].1), f._mm256_hadd_epi32(v[6].1, v[7].1));
+        I32x8(self.0, f._mm256_blend_epi32::<0xF0>(low, high))
+            + I32x8(self.0, f._mm256_permute2x128_si256::<0x21>(low, high))
+    }
+
+    /// The products, or squared differences, of eight pairs of rows, summed in f64 in ascending order over the whole
+    /// quads of columns. The terms are transposed instead of the rows, so the pairs need not share a row.
+    #[inline(always)]
+    pub(crate) fn ordered_sums<const IS_L2: bool>(
+        self,
+        a: &EightRows<'_>,
+        b: &EightRows<'_>,
+        next: &EightRows<'_>,
+    ) -> [f64; 8] {
+        let f = self.0.avx;
+        let mut sums = [f._mm256_setzero_pd(); 2];
+        for quad in 0..a.dim.min(b.dim) / 4 {
+            next.prefetch(quad);
+            for (half, sum) in sums.iter_mut().enumerate() {
+                let mut terms = [*sum; 4];
+                for (lane, term) in terms.iter_mut().enumerate() {
+                    let (x, y) = (a.rows[4 * half + lane].as_ptr(), b.rows[4 * half + lane].as_ptr());
+                    // SAFETY: every row has `dim` values, so it has this quad.
+                    let (x, y) = unsafe { (_mm_loadu_ps(x.add(4 * quad)), _mm_loadu_ps(y.add(4 * quad))) };
+                    let (x, y) = (f._mm256_cvtps_pd(x), f._mm256_cvtps_pd(y));
+                    let difference = f._mm256_sub_pd(x, y);
+                    *term =
+                        if IS_L2 { f._mm256_mul_pd(difference, difference) } else { f._mm256_mul_pd(x, y) };
+                }
+                let even =
+                    [f._mm256_unpacklo_pd(terms[0], terms[1]), f._mm256_unpacklo_pd(terms[2], terms[3])];
+                let odd =
+                    [f._mm256_unpackhi_pd(terms[0], terms[1]), f._mm256_unpackhi_pd(terms[2], terms[3])];
+                *sum = f._mm256_add_pd(*sum, f._mm256_permute2f128_pd::<0x20>(even[0], even[1]));
+                *sum = f._mm256_add_pd(*sum, f._mm256_permute2f128_pd::<0x20>(odd[0], odd[1]));
+                *sum = f._mm256_add_pd(*sum, f._mm256_permute2f128_pd::<0x31>(even[0], even[1]));
+                *sum = f._mm256_add_pd(*sum, f._mm256_permute2f128_pd::<0x31>(odd[0], odd[1]));
+            }
+        }
+        cast(sums)
     }
 
     /// The nearest f32 of each integer.
@@ -118,6 +193,11 @@ impl F32x8 {
     #[inline(always)]
     pub(crate) fn to_array(self) -> [f32; 8] {
         cast(self.1)
+    }
+
+    #[inline(always)]
+    pub(crate) fn to_bits(self) -> I32x8 {
+        I32x8(self.0, cast(self.1))
     }
 
     /// The nearest integers.
@@ -196,20 +276,64 @@ impl F32x8 {
     }
 }
 
+impl I32x8 {
+    #[inline(always)]
+    pub(crate) fn to_array(self) -> [i32; 8] {
+        cast(self.1)
+    }
+
+    /// The nearest f32 of each lane.
+    #[inline(always)]
+    pub(crate) fn to_f32(self) -> F32x8 {
+        F32x8(self.0, self.0.avx._mm256_cvtepi32_ps(self.1))
+    }
+
+    /// The f32 that have the same bits.
+    #[inline(always)]
+    pub(crate) fn reinterpret(self) -> F32x8 {
+        F32x8(self.0, cast(self.1))
+    }
+
+    #[inline(always)]
+    pub(crate) fn shift_left<const BITS: i32>(self) -> Self {
+        Self(self.0, self.0.avx2._mm256_slli_epi32::<BITS>(self.1))
+    }
+
+    /// Keeps the sign.
+    #[inline(always)]
+    pub(crate) fn shift_right<const BITS: i32>(self) -> Self {
+        Self(self.0, self.0.avx2._mm256_srai_epi32::<BITS>(self.1))
+    }
+
+    /// In each lane, the dot product of two pairs of i16.
+    #[inline(always)]
+    pub(crate) fn dot_of_halves(self, other: Self) -> Self {
+        Self(self.0, self.0.avx2._mm256_madd_epi16(self.1, other.1))
+    }
+}
+
 macro_rules! operators {
-    ($($operator:ident::$method:ident = $instruction:ident;)*) => {$(
-        impl $operator for F32x8 {
+    ($lanes:ident in $set:ident: $($operator:ident::$method:ident = $instruction:ident;)*) => {$(
+        impl $operator for $lanes {
             type Output = Self;
 
             #[inline(always)]
             fn $method(self, other: Self) -> Self {
-                Self(self.0, self.0.avx.$instruction(self.1, other.1))
+                Self(self.0, self.0.$set.$instruction(self.1, other.1))
             }
         }
     )*};
 }
 
 operators! {
+    I32x8 in avx2:
+    Add::add = _mm256_add_epi32;
+    BitAnd::bitand = _mm256_and_si256;
+    BitXor::bitxor = _mm256_xor_si256;
+}
+
+operators! {
+    F32x8 in avx:
     Add::add = _mm256_add_ps;
     Sub::sub = _mm256_sub_ps;
     Mul::mul = _mm256_mul_ps;

@@ -18,7 +18,7 @@ use rayon::prelude::*;
 use self::narrow::FloatCentroids;
 use super::coding::{Frame, MAX_DIM, Panels};
 use super::f32x8::Cpu;
-use super::search::{CorpusView, search};
+use super::search::Search;
 use crate::exact::Refiner;
 use crate::kmeans::nearest;
 use crate::platform::isa::Level;
@@ -96,9 +96,15 @@ impl<'a> Nearest<'a> {
             None => out.fill(UNDECIDED),
         }
         decide_rest(rows, out, |rest| {
-            let corpus = CorpusView { rows: self.centroids.into(), coded: None };
             let spec = SearchSpec::new(self.metric, Some(1), None);
-            let (found, _) = search(self.level, corpus, rest.into(), spec, Watch::NONE);
+            let search = Search::new(self.level, self.centroids.into(), spec, 1, Watch::NONE);
+            // Many rows are left where a few columns dominate, which the int8 scan splits off.
+            let are_many = rest.rows() > MANY && rest.dim() < super::tile::DIM_LIMIT;
+            let found = if are_many {
+                search.by_int8(rest.into(), None, None)
+            } else {
+                search.by_floats(rest.into())
+            };
             found.iter().map(|found| found.first().map_or(0, |nearest| nearest.row)).collect()
         });
     }

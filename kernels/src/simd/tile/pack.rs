@@ -51,6 +51,26 @@ impl ByteRows {
         }
     }
 
+    /// Writes one row from its padded cache lines. `start` is −128 · Σ codes, if the caller knows it.
+    #[inline]
+    pub(crate) fn set_lines(
+        &mut self,
+        row: usize,
+        lines: impl Iterator<Item = [i32; 16]>,
+        start: Option<i32>,
+    ) {
+        let codes = &mut self.codes[row * self.stride..][..self.stride];
+        codes
+            .as_chunks_mut::<DEPTH>()
+            .0
+            .iter_mut()
+            .zip(lines)
+            .for_each(|(out, line)| *out = bytemuck::cast(line));
+        self.starts[row] = start.map_or_else(|| start_of(codes), |start| [start; 16]);
+        #[cfg(target_arch = "x86_64")]
+        self.splits[row / SIDE].take();
+    }
+
     /// Writes one row.
     pub(crate) fn set(&mut self, row: usize, codes: &[i8]) {
         assert!(row < self.rows && codes.len() == self.dim, "a row of the packed shape");
@@ -143,22 +163,10 @@ impl BytePanels {
         Self { rows, dim, depth, codes }
     }
 
-    /// A copy of some rows.
-    pub(crate) fn gather(&self, rows: &[usize]) -> Self {
-        let mut gathered = Self::zeroed(rows.len(), self.dim);
-        let panels = gathered.codes.par_chunks_exact_mut(self.panel_bytes().max(1));
-        panels.zip(rows.par_chunks(SIDE)).for_each(|(out, rows)| {
-            let out: &mut [[u32; SIDE]] = bytemuck::cast_slice_mut(out);
-            for (lane, row) in (0..SIDE).zip(rows) {
-                let from: &[[u32; SIDE]] = bytemuck::cast_slice(self.panel(row / SIDE));
-                out.iter_mut().zip(from).for_each(|(out, from)| out[lane] = from[row % SIDE]);
-            }
-        });
-        gathered
-    }
-
-    pub(crate) const fn rows(&self) -> usize {
-        self.rows
+    /// A panel as `[dimension / 4][half][row]`.
+    pub(crate) fn halves_mut(&mut self, panel: usize) -> &mut [[[i32; SIDE / 2]; 2]] {
+        let bytes = self.panel_bytes();
+        bytemuck::cast_slice_mut(&mut self.codes[panel * bytes..][..bytes])
     }
 
     pub(crate) const fn dim(&self) -> usize {

@@ -10,7 +10,7 @@ use pulp::aarch64::Neon;
 use super::{Dots, Kernel, Product};
 use crate::platform::isa::Level;
 use crate::platform::tokens_arm::Dot;
-use crate::simd::coding::coder::Segment;
+use crate::simd::coding::Segment;
 use crate::simd::stream::prefetch;
 use crate::simd::tile::dot::Instruction;
 

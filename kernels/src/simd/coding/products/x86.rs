@@ -6,13 +6,14 @@ use bytemuck::{Zeroable, cast, cast_slice, pod_read_unaligned};
 
 use super::{Dots, Kernel, Product};
 use crate::platform::isa::Level;
-use crate::simd::coding::coder::Segment;
+use crate::simd::coding::Segment;
 use crate::simd::stream::prefetch;
 use crate::simd::tile::madd::{Madd, load};
 use crate::simd::tile::vnni::Dpbusd;
 
 pub(super) fn multiply(level: Level, product: &Product<'_>, out: &mut [Dots]) {
     match level {
+        Level::Avx2(token) if product.is_half => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
         Level::Avx2(token) => token.vectorize(Run(Wrapping::<_, 2>(token), product, out)),
         Level::Avx512(token) => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
         Level::AvxVnni(_, token) => with_vnni::<_, 2>(token, product, out),
@@ -37,7 +38,7 @@ impl<K: Kernel> pulp::NullaryFnOnce for Run<'_, K> {
     }
 }
 
-/// `pmaddubsw` and a wrapping addition. The [coder](crate::simd::coding::coder) makes them exact within a segment.
+/// `pmaddubsw` and a wrapping addition. The [quantizer](crate::simd::coding::quantizer) makes them exact within a segment.
 #[derive(Clone, Copy)]
 pub(in crate::simd::coding) struct Wrapping<S, const V: usize>(pub(crate) S);
 
@@ -69,7 +70,7 @@ impl<S: Madd, const V: usize> Kernel for Wrapping<S, V> {
             }
         }
         for r in 0..R {
-            out[r] = cast(totals[r]);
+            out[r][..V * S::LANES].copy_from_slice(cast_slice(&totals[r]));
         }
     }
 }

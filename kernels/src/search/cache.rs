@@ -1,0 +1,73 @@
+//! What searches have computed from some rows, and keep for later ones.
+//!
+//! Nothing is computed under a lock, since a pool thread that waits for its part of the work may run another search of the
+//! same rows.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use super::Prepared;
+use super::copies::Copies;
+use crate::shared::kd_tree::Tree;
+use crate::simd::bands::Profile;
+use crate::simd::search::int8::PackedRows;
+use crate::types::Metric;
+
+#[derive(Debug, Default)]
+pub(crate) struct Cache {
+    /// Whether searches add the packed rows and the k-d tree. Only a [`Preparation`](super::Preparation) adds bands.
+    pub(crate) keeps: bool,
+    packed: Mutex<Option<Arc<PackedRows>>>,
+    pub(super) tree: OnceLock<Tree>,
+    pub(super) copies: OnceLock<Copies>,
+    /// By metric.
+    slots: [Slot; 3],
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Slot {
+    pub(super) prepared: OnceLock<Box<Prepared>>,
+    /// What bands are expected to read, from just before they are built.
+    pub(super) guessed: OnceLock<Profile>,
+    /// Set once bands have turned out too slow, or too large for the memory.
+    pub(super) declined: OnceLock<()>,
+    /// [`Shape::forgone`](super::plan::Shape::forgone).
+    pub(super) forgone: AtomicU64,
+}
+
+impl Cache {
+    pub(crate) fn new(keeps: bool, packed: Option<PackedRows>) -> Self {
+        Self { keeps, packed: packed.map(Arc::new).into(), ..Self::default() }
+    }
+
+    pub(super) fn packed(&self) -> MutexGuard<'_, Option<Arc<PackedRows>>> {
+        self.packed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) const fn slot(&self, metric: Metric) -> &Slot {
+        &self.slots[metric as usize]
+    }
+
+    pub(crate) fn prepared(&self, metric: Metric) -> Option<&Prepared> {
+        self.slot(metric).prepared.get().map(Box::as_ref)
+    }
+
+    /// Replaces what was prepared for a metric.
+    pub(crate) fn set_prepared(&mut self, metric: Metric, prepared: Option<Prepared>) {
+        let prepared = prepared.map_or_else(OnceLock::new, |prepared| Box::new(prepared).into());
+        self.slots[metric as usize] = Slot { prepared, ..Slot::default() };
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        let prepared =
+            self.slots.iter().filter_map(|slot| slot.prepared.get()).map(|prepared| prepared.bytes());
+        self.packed().as_ref().map_or(0, |packed| packed.bytes())
+            + self.tree.get().map_or(0, Tree::bytes)
+            + prepared.sum::<usize>()
+    }
+}
+
+/// The content of a slot, which is made first if it is empty and `make` succeeds.
+pub(super) fn get_or_make<T>(slot: &OnceLock<T>, make: impl FnOnce() -> Option<T>) -> Option<&T> {
+    slot.get().or_else(|| make().map(|made| slot.get_or_init(|| made)))
+}

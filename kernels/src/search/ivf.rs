@@ -1,0 +1,203 @@
+//! The centroids of the IVF lists: trains them, assigns rows to them, and finds the lists that are nearest to a query.
+//!
+//! All of that is exact, with ties to the lower list, because it defines the answers of an approximate search.
+
+use std::sync::{Arc, OnceLock};
+
+use super::{Cache, Context, Job, Source, costs};
+use crate::kmeans::{DensePoints, KMeansFitOptions, KMeansInit, fit, random_rows};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::platform::pool::map_tasks;
+use crate::simd::bands::{CodedCentroids, Located, MAX_DIM, Probe};
+use crate::simd::search::Search;
+use crate::simd::{kmeans, nearest};
+use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, SearchSpec, Watch};
+
+/// Rows for each centroid, and rounds of k-means, where lists only order the rows.
+const ROUGH_SAMPLE: usize = 16;
+const ROUGH_ROUNDS: usize = 3;
+/// Values of rows that are assigned at a time.
+const ASSIGNED_VALUES: usize = 1 << 21;
+/// Queries whose lists one task chooses.
+const TASK_QUERIES: usize = 32;
+
+#[derive(Debug)]
+pub(crate) struct Centroids {
+    pub(crate) book: Codebook,
+    coded: OnceLock<CodedCentroids>,
+}
+
+/// Given a weight for each list and a positive total, the fewest of a query's nearest lists that weigh so much, or all.
+pub(crate) type NearestLists<'a> = dyn Fn(&[u32], usize) -> Vec<u32> + 'a;
+
+impl Centroids {
+    /// `book` is not empty.
+    pub(crate) fn new(book: Codebook) -> Arc<Self> {
+        Arc::new(Self { book, coded: OnceLock::new() })
+    }
+
+    pub(crate) fn coded(&self) -> &CodedCentroids {
+        self.coded.get_or_init(|| CodedCentroids::new(&self.book))
+    }
+
+    /// For each query its `count` nearest lists, in order.
+    pub(crate) fn nearest(
+        &self,
+        context: Context<'_>,
+        queries: SearchRows<'_>,
+        count: usize,
+    ) -> Vec<Vec<u32>> {
+        let (cache, spec) = (Cache::default(), SearchSpec::new(self.book.metric(), Some(count), None));
+        let job = Job::new(
+            Context { watch: Watch::NONE, ..context },
+            Source::new(self.book.view().into(), &cache),
+            queries,
+            spec,
+        );
+        job.run_unforced().nearest.iter().map(|found| found.iter().map(|near| near.row).collect()).collect()
+    }
+
+    /// For each query the lists that `choose` takes from its nearest ones.
+    pub(crate) fn probe(
+        &self,
+        context: Context<'_>,
+        queries: DenseView<'_>,
+        choose: &(dyn Fn(&NearestLists<'_>) -> Vec<u32> + Sync),
+    ) -> Vec<Probe> {
+        let Some(level) = context.simd.filter(|_| self.book.dim() <= MAX_DIM) else {
+            let probe = |order: Vec<u32>| Probe {
+                lists: choose(&|weights, need| prefix(order.iter().copied(), weights, need).collect()),
+                located: None,
+            };
+            return self.nearest(context, queries.into(), self.book.len()).into_iter().map(probe).collect();
+        };
+        let queries = Vec::from_iter(queries.iter());
+        let task = |queries: &[&[f32]]| {
+            let probe = |(query, located): (&&[f32], Located)| Probe {
+                lists: choose(&|weights, need| self.nearest_lists(level, query, &located, weights, need)),
+                located: Some(located),
+            };
+            Vec::from_iter(queries.iter().zip(self.coded().locate(level, queries)).map(probe))
+        };
+        let time = costs::locating(queries.len(), self.book.len(), self.book.dim());
+        context
+            .on_threads(time, |threads| map_tasks(threads, queries.chunks(TASK_QUERIES), task))
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// [`NearestLists`]. Only the set matters, so just the centroids whose estimates lie near its edge are ranked.
+    fn nearest_lists(
+        &self,
+        level: Level,
+        query: &[f32],
+        located: &Located,
+        weights: &[u32],
+        need: usize,
+    ) -> Vec<u32> {
+        let ([low, high], doubt) = (located.bracket(level, weights, need), 2.0 * located.error);
+        let (mut lists, mut len) = (vec![0; weights.len()], 0);
+        for (list, &estimate) in (0..).zip(&located.estimates) {
+            lists[len] = list;
+            len += usize::from(estimate >= low - doubt);
+        }
+        lists.truncate(len);
+        let edge: Vec<u32> =
+            lists.extract_if(.., |list| located.estimates[*list as usize] < high + doubt).collect();
+        let need = need - lists.iter().map(|&list| weights[list as usize] as usize).sum::<usize>();
+        if edge.len() == 1 {
+            lists.extend(edge);
+        } else {
+            let search = Search::new(
+                level,
+                self.book.view().into(),
+                SearchSpec::new(self.book.metric(), None, None),
+                1,
+                Watch::NONE,
+            );
+            lists.extend(prefix(search.rank(query, &edge).iter().map(|near| near.row), weights, need));
+        }
+        lists
+    }
+
+    /// At least one centroid, by k-means from random rows of a sample. `copy` writes each of its `count` rows.
+    pub(crate) fn train(
+        context: Context<'_>,
+        count: usize,
+        dim: usize,
+        mut copy: impl FnMut(usize, &mut [f32]),
+        options: KMeansFitOptions<'_>,
+    ) -> Result<Arc<Self>, KernelError> {
+        let (mut sample, mut len) = (AlignedBuf::zeroed(count * dim), 0);
+        for at in 0..count {
+            let row = &mut sample[len..][..dim];
+            copy(at, row);
+            if options.metric == Metric::L2 || row.iter().any(|&x| x != 0.0) {
+                len += dim;
+            }
+        }
+        if len == 0 {
+            return Codebook::new(options.metric, 1, dim, vec![1.0; dim]).map(Self::new);
+        }
+        let points = DensePoints::in_place(&mut sample[..len], dim, options.metric);
+        let options = KMeansFitOptions { init: KMeansInit::Random, ..options };
+        Ok(Self::new(
+            fit(&*kmeans::points(context.level, points, context.watch), dim, &options, &[])?.codebook,
+        ))
+    }
+
+    /// About √rows centroids that are good enough to order the rows.
+    pub(super) fn rough(
+        context: Context<'_>,
+        rows: SearchRows<'_>,
+        metric: Metric,
+    ) -> Result<Arc<Self>, KernelError> {
+        let k = rows.rows().isqrt();
+        let (drawn, mut scratch) =
+            (random_rows(rows.rows(), None, rows.rows().min(k * ROUGH_SAMPLE), 0), rows.scratch());
+        let copy = |at: usize, out: &mut [f32]| out.copy_from_slice(rows.row(drawn[at], &mut scratch));
+        let options = KMeansFitOptions { metric, max_iterations: ROUGH_ROUNDS, ..KMeansFitOptions::new(k) };
+        Self::train(context, drawn.len(), rows.dim(), copy, options)
+    }
+
+    /// The nearest list of each of `count` rows, which `rows` appends to a buffer.
+    pub(crate) fn assign(
+        &self,
+        context: Context<'_>,
+        count: usize,
+        rows: impl Fn(usize, &mut Vec<f32>),
+    ) -> Result<Vec<u32>, KernelError> {
+        let (mut lists, mut values) = (Vec::with_capacity(count), Vec::new());
+        let batch = ASSIGNED_VALUES.div_ceil(self.book.dim());
+        context.watch.begin(count as u64);
+        for first in (0..count).step_by(batch) {
+            context.watch.check()?;
+            values.clear();
+            (first..count.min(first + batch)).for_each(|row| rows(row, &mut values));
+            let view = SearchRows::from(self.book.view()).view_of(&values);
+            match context.simd {
+                Some(level) => lists.extend(nearest::labels(
+                    level,
+                    self.book.metric(),
+                    self.book.view(),
+                    view,
+                    Watch::NONE,
+                )),
+                None => lists.extend(self.nearest(context, view.into(), 1).into_iter().flatten()),
+            }
+            context.watch.advance(view.rows() as u64);
+        }
+        Ok(lists)
+    }
+}
+
+/// The first lists, until they weigh `need`.
+fn prefix(lists: impl Iterator<Item = u32>, weights: &[u32], mut need: usize) -> impl Iterator<Item = u32> {
+    lists.take_while(move |&list| {
+        let is_needed = need > 0;
+        need = need.saturating_sub(weights[list as usize] as usize);
+        is_needed
+    })
+}

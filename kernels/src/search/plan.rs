@@ -1,0 +1,120 @@
+//! Chooses the method of a dense search: the one that is expected to take the least time.
+//!
+//! A k-d tree and the bands must be built first. They are chosen once the time that they would have saved, in this call
+//! and in earlier ones, has reached the time of building them. So no sequence of calls takes more than twice as long as
+//! it must, and calls that would not gain never cause any building.
+
+use super::costs;
+use crate::platform::cpu_level::CpuLevel;
+use crate::shared::kd_tree;
+use crate::simd::bands::{self, Profile};
+use crate::simd::tile::DIM_LIMIT;
+use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
+use crate::types::{Goal, KernelError, Metric};
+
+/// All that the choice depends on.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shape {
+    pub(super) level: CpuLevel,
+    pub(super) metric: Metric,
+    pub(super) goal: Goal,
+    pub(super) queries: usize,
+    pub(super) dim: usize,
+    pub(super) rows: usize,
+    /// The rows that pass the filter.
+    pub(super) allowed: usize,
+    /// The share of the IVF lists that a query probes, in an approximate search.
+    pub(super) probed: Option<f64>,
+    pub(super) int8: Availability,
+    pub(super) tree: Availability,
+    pub(super) bands: Availability,
+    pub(super) profile: Profile,
+    /// The nanoseconds that a tree or bands would have saved so far.
+    pub(super) forgone: f64,
+    /// Whether the rows are in a file that a scan would have to read and verify first.
+    pub(super) is_unread: bool,
+}
+
+/// Whether the data of a method exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Availability {
+    Ready,
+    /// They may be built, and will be kept.
+    ToKeep,
+    /// They may be built, for this call alone.
+    ForCall,
+    Never,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Plan {
+    pub(super) method: SearchMethod,
+    /// The expected nanoseconds on one thread, and the part of them that goes to building.
+    pub(super) time: f64,
+    pub(super) building: f64,
+    /// What is to be added to [`Shape::forgone`].
+    pub(super) forgone: f64,
+}
+
+impl Plan {
+    fn of(shape: &Shape, method: SearchMethod) -> Self {
+        let building = costs::building(shape, method);
+        Self { method, time: building + costs::searching(shape, method), building, forgone: 0.0 }
+    }
+
+    /// The plan with a given method, if that can answer such a search.
+    pub(super) fn forced(shape: &Shape, method: SearchMethod) -> Result<Self, KernelError> {
+        lacks(shape, method)
+            .map_or_else(|| Ok(Self::of(shape, method)), |needs| Err(method.unavailable(needs)))
+    }
+}
+
+pub(super) fn plan(shape: &Shape) -> Plan {
+    let mut best = Plan::of(shape, Direct);
+    let mut least = best.time;
+    for method in [Float, Int8, Bands, Tree].into_iter().filter(|&method| lacks(shape, method).is_none()) {
+        let (plan, availability) = (Plan::of(shape, method), shape.availability(method));
+        let searching = plan.time - plan.building;
+        let time = match (method, availability) {
+            (_, Availability::Never) => continue,
+            // Packing is repaid within a few calls.
+            (Int8, Availability::ToKeep) => searching,
+            (_, Availability::ToKeep) => searching + (plan.building - shape.forgone).max(0.0),
+            _ => plan.time,
+        };
+        if time < least {
+            (best, least) = (plan, time);
+        } else if availability == Availability::ToKeep {
+            best.forgone = best.forgone.max(least - searching);
+        }
+    }
+    best
+}
+
+/// What a method needs and the search does not have.
+fn lacks(shape: &Shape, method: SearchMethod) -> Option<&'static str> {
+    let Shape { level, metric, dim, goal, .. } = *shape;
+    Some(match method {
+        Float | Tree if level == CpuLevel::Scalar => "a level above scalar",
+        Int8 | Bands if level <= CpuLevel::Portable => "a level above portable",
+        Int8 if dim >= DIM_LIMIT => "fewer than 131,072 columns",
+        Bands if metric == Metric::Dot => "the metric cosine or l2",
+        Bands if dim > bands::MAX_DIM => "at most 4,096 columns",
+        Tree if metric != Metric::L2 || dim > kd_tree::MAX_DIM => "the metric l2 and at most four columns",
+        Tree if shape.probed.is_some() || goal.k.is_none() && goal.threshold.is_none() => {
+            "an exact search with k or a threshold"
+        }
+        _ => return None,
+    })
+}
+
+impl Shape {
+    pub(super) const fn availability(&self, method: SearchMethod) -> Availability {
+        match method {
+            Direct | Float => Availability::Ready,
+            Int8 => self.int8,
+            Bands => self.bands,
+            Tree => self.tree,
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Prepares rows for many searches: sorts them into IVF lists, and codes them in [bands](crate::simd::bands).
+//!
+//! The lists may define an approximate search. The codes never affect an answer, and a level without SIMD has none.
+
+use std::sync::{Arc, OnceLock};
+
+use super::cache::get_or_make;
+use super::ivf::Centroids;
+use super::plan::{Availability, Shape, plan};
+use super::{Context, Source, costs};
+use crate::kmeans::Clusters;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::simd::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
+use crate::types::{Bytes, Metric, SearchMethod, SearchRows, SearchSpec, Watch};
+
+/// How a segment of an index is prepared for one metric.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Preparation<'a> {
+    /// The lists, if the index was trained for this metric.
+    pub(crate) centroids: Option<&'a Arc<Centroids>>,
+    /// That of a larger segment, which spares this one its own PCA.
+    pub(crate) projection: Option<&'a Arc<Projection>>,
+    /// Whether a search may do it, once that is repaid.
+    pub(crate) is_automatic: bool,
+}
+
+/// What has been computed from some rows for one metric.
+#[derive(Debug)]
+pub(crate) struct Prepared {
+    pub(crate) centroids: Arc<Centroids>,
+    pub(crate) members: Members,
+    pub(crate) codes: OnceLock<Codes>,
+}
+
+impl Prepared {
+    /// Sorts rows into lists, unless that is cancelled.
+    fn new(context: Context<'_>, rows: SearchRows<'_>, centroids: Arc<Centroids>) -> Option<Box<Self>> {
+        let copy = |row, out: &mut Vec<f32>| match rows {
+            SearchRows::F32(rows) => out.extend_from_slice(rows.row(row)),
+            _ => out.extend(rows.gather(row..row + 1)),
+        };
+        let lists = centroids.assign(context, rows.rows(), copy).ok()?;
+        let (starts, rows) = Clusters::group(&lists, centroids.book.len()).into_parts();
+        let members = Members::new(starts.windows(2).map(|ends| (ends[1] - ends[0]) as u32).collect(), rows);
+        Some(Box::new(Self { centroids, members, codes: OnceLock::new() }))
+    }
+
+    /// Whether the rows of these trained lists are to get codes.
+    pub(crate) fn suits_codes(&self) -> bool {
+        costs::suits_bands(self.members.rows.len(), self.centroids.book.dim(), Some(self.members.sizes.len()))
+    }
+
+    /// Codes the rows. `store` has the encoder write all blocks, and returns them.
+    pub(crate) fn encode<E>(
+        &self,
+        level: Level,
+        rows: SearchRows<'_>,
+        projection: Option<&Arc<Projection>>,
+        store: impl FnOnce(&Encoder<'_>) -> Result<Bytes, E>,
+        watch: &Watch,
+    ) -> Result<Codes, E> {
+        let (centroids, members) = (self.centroids.coded(), &self.members);
+        let projection =
+            projection.cloned().unwrap_or_else(|| Arc::new(Projection::fit(level, centroids, rows, watch)));
+        watch.begin(rows.rows() as u64);
+        let blocks = store(&Encoder { level, rows, centroids, members, projection: &projection })?;
+        let codes = Codes { projection, profile: Profile::TYPICAL, blocks };
+        Ok(Codes { profile: Profile::measure(level, rows, self.banded(&codes), watch), ..codes })
+    }
+
+    pub(super) fn banded<'a>(&'a self, codes: &'a Codes) -> Banded<'a> {
+        Banded { centroids: self.centroids.coded(), members: &self.members, codes, guard: None }
+    }
+
+    /// Bytes of the lists and the codes.
+    pub(super) fn bytes(&self) -> usize {
+        let codes = self.codes.get().map_or(0, |codes| codes.blocks.len());
+        codes + size_of_val(&self.members.rows[..]) + size_of_val(&self.members.sizes[..])
+    }
+}
+
+impl<'a> Source<'a> {
+    /// Sorts the rows into the lists of a trained index. `None` if that is cancelled, or a row is damaged.
+    pub(crate) fn sort(&self, context: Context<'_>, centroids: &Arc<Centroids>) -> Option<&'a Prepared> {
+        let sort = || context.in_pool(|_| Prepared::new(context, self.rows, centroids.clone()));
+        get_or_make(&self.cache.slot(centroids.book.metric()).prepared, || self.is_sound().then(sort)?)
+            .map(Box::as_ref)
+    }
+
+    /// Does what is missing of the preparation of an index, as far as its searches can gain.
+    pub(crate) fn prepare(&self, context: Context<'_>, metric: Metric) {
+        let centroids = self.preparation.and_then(|preparation| preparation.centroids);
+        let is_trained = centroids.is_some_and(|centroids| self.sort(context, centroids).is_some());
+        let guess = || *self.cache.slot(metric).guessed.get_or_init(|| Profile::guess(self.rows));
+        if context.simd.is_some()
+            && self.lacks_bands(metric)
+            && (is_trained || self.would_choose_bands(context, metric, guess(), 1))
+        {
+            self.build_bands(context, metric, false);
+        }
+    }
+
+    /// Whether bands may be built. Codes in memory would defeat the purpose of a file that is only mapped.
+    pub(super) fn lacks_bands(&self, metric: Metric) -> bool {
+        let lists = self
+            .preparation
+            .and_then(|preparation| preparation.centroids)
+            .map(|centroids| centroids.book.len());
+        self.guard.is_none()
+            && self.codes(metric).is_none()
+            && self.cache.slot(metric).declined.get().is_none()
+            && costs::suits_bands(self.rows.rows(), self.rows.dim(), lists)
+    }
+
+    pub(crate) fn codes(&self, metric: Metric) -> Option<&'a Codes> {
+        self.cache.prepared(metric)?.codes.get()
+    }
+
+    /// Adds bands to the cache. Unless they are `forced` or the index is trained, they are dropped again if their trial
+    /// shows that they do not even help a single query.
+    pub(super) fn build_bands(&self, context: Context<'_>, metric: Metric, is_forced: bool) {
+        let (slot, rows, watch) = (self.cache.slot(metric), self.rows.for_metric(metric), context.watch);
+        let encode = |prepared: &Prepared| {
+            let mut blocks = AlignedBuf::try_zeroed(
+                Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim()),
+            )?;
+            let store = |encoder: &Encoder<'_>| {
+                encoder.encode(0, &mut blocks, watch);
+                watch.check().map(|()| Bytes::Memory(blocks))
+            };
+            let projection = self.preparation.and_then(|preparation| preparation.projection);
+            prepared
+                .encode(context.simd?, rows, projection, store, watch)
+                .ok()
+                .filter(|_| !watch.is_cancelled())
+        };
+        let codes =
+            context.in_pool(|_| match self.preparation.and_then(|preparation| preparation.centroids) {
+                Some(centroids) => self
+                    .sort(context, centroids)
+                    .and_then(|sorted| get_or_make(&sorted.codes, || encode(sorted))),
+                None => {
+                    let mut prepared =
+                        Prepared::new(context, rows, Centroids::rough(context, rows, metric).ok()?)?;
+                    let codes = encode(&prepared).filter(|codes| {
+                        is_forced || self.would_choose_bands(context, metric, codes.profile, 1)
+                    });
+                    prepared.codes = codes?.into();
+                    slot.prepared.get_or_init(|| prepared).codes.get()
+                }
+            });
+        match codes {
+            // A search that still needs the packed rows packs them again.
+            Some(codes) if self.would_choose_bands(context, metric, codes.profile, 256) => {
+                *self.cache.packed() = None
+            }
+            None if !watch.is_cancelled() => _ = slot.declined.set(()),
+            _ => {}
+        }
+    }
+
+    /// Whether such bands would be faster than packed rows, for the ten neighbours of so many queries.
+    fn would_choose_bands(
+        &self,
+        context: Context<'_>,
+        metric: Metric,
+        profile: Profile,
+        queries: usize,
+    ) -> bool {
+        let shape = self.shape(context, queries, &SearchSpec::new(metric, Some(10), None));
+        let shape = Shape { int8: Availability::Ready, bands: Availability::Ready, profile, ..shape };
+        plan(&shape).method == SearchMethod::Bands
+    }
+}

@@ -1,0 +1,283 @@
+//! Carries out a dense search: builds what its plan needs, and calls the kernel of its method.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::cache::get_or_make;
+use super::copies::Copies;
+use super::plan::Availability::Ready;
+use super::plan::{Plan, Shape, plan};
+use super::{Cache, Context, Source, costs};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
+use crate::platform::pool::map_tasks;
+use crate::scalar;
+use crate::shared::kd_tree;
+use crate::simd::bands::{Banded, Members, Probe, Profile};
+use crate::simd::search::Search;
+use crate::simd::search::float::portable;
+use crate::simd::search::int8::{PackedRows, WithinLists};
+use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
+use crate::types::{
+    Answers, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats, Watch,
+};
+
+/// What a kernel returns.
+type Found = (Vec<Vec<Neighbor>>, SearchStats);
+
+/// One search. Its answers mean nothing if it is cancelled, or if the guard of its rows has found damage.
+#[derive(Clone, Copy)]
+pub(crate) struct Job<'a> {
+    pub(crate) context: Context<'a>,
+    pub(crate) source: Source<'a>,
+    pub(crate) queries: SearchRows<'a>,
+    pub(crate) spec: SearchSpec<'a>,
+    /// For an approximate search: the rows of the IVF lists, and the lists of each query.
+    pub(crate) within: Option<(&'a Members, &'a [Probe])>,
+}
+
+impl<'a> Job<'a> {
+    pub(crate) fn new(
+        context: Context<'a>,
+        source: Source<'a>,
+        queries: SearchRows<'a>,
+        spec: SearchSpec<'a>,
+    ) -> Self {
+        Self { context, source, queries: queries.for_metric(spec.metric), spec, within: None }
+    }
+
+    fn shape(&self) -> Shape {
+        let share = |(members, probes): (&Members, &[Probe])| {
+            probes.iter().map(|probe| probe.lists.len()).sum::<usize>() as f64
+                / (probes.len() * members.sizes.len()) as f64
+        };
+        Shape {
+            probed: self.within.map(share),
+            ..self.source.shape(self.context, self.queries.rows(), &self.spec)
+        }
+    }
+
+    /// What the planner would choose.
+    pub(crate) fn method(&self) -> SearchMethod {
+        plan(&self.shape()).method
+    }
+
+    /// # Errors
+    /// The spec forces a method that cannot answer it.
+    pub(crate) fn run(&self) -> Result<Answers<Neighbor>, KernelError> {
+        let Some(method) = self.spec.method else { return Ok(self.run_unforced()) };
+        let shape = self.shape();
+        Ok(self.carry_out(&shape, Plan::forced(&shape, method)?))
+    }
+
+    pub(crate) fn run_unforced(&self) -> Answers<Neighbor> {
+        let shape = self.shape();
+        self.carry_out(&shape, plan(&shape))
+    }
+
+    /// The answers in rows whose values nobody has checked, if they are finite and the f32 scan is the method. That sees
+    /// other values in its sums, so the rows are read once.
+    pub(crate) fn run_unchecked(&self) -> Option<Vec<Vec<Neighbor>>> {
+        let (shape, level, mut scratch) = (self.shape(), self.context.simd?, self.queries.scratch());
+        let Plan { method, time, .. } = plan(&shape);
+        // A query of zeros needs no scan.
+        if method != Float
+            || is_trivial(&shape)
+            || self.queries.row(0, &mut scratch).iter().all(|&x| x == 0.0)
+        {
+            return None;
+        }
+        self.context.on_threads(time, |threads| {
+            let search = self.search(level, threads);
+            let mut nearest = search.by_floats(self.queries);
+            self.spec.metric.clamp_lists(&mut nearest);
+            (!search.met_non_finite()).then_some(nearest)
+        })
+    }
+
+    fn carry_out(&self, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
+        let reads_all = plan.method != Bands || shape.bands != Ready;
+        if is_trivial(shape) || self.context.watch.is_cancelled() || reads_all && !self.source.is_sound() {
+            return Answers::exact(shape.rows, vec![Vec::new(); shape.queries]);
+        }
+        if plan.method == Bands && shape.bands != Ready {
+            return self.prepare_and_run();
+        }
+        if plan.forgone > 0.0 {
+            self.source.cache.slot(shape.metric).forgone.fetch_add(plan.forgone as u64, Relaxed);
+        }
+        let needs_pool = match plan.method {
+            Tree => shape.tree != Ready || shape.queries > kd_tree::TASK,
+            method => method == Float && self.context.simd.is_none(),
+        };
+        let (mut nearest, stats) =
+            self.context.on_threads(if needs_pool { f64::INFINITY } else { plan.time }, |threads| {
+                let thinned = self.without_copies(shape, plan);
+                Job { spec: SearchSpec { only: thinned.as_ref().or(self.spec.only), ..self.spec }, ..*self }
+                    .by(plan.method, threads)
+            });
+        shape.metric.clamp_lists(&mut nearest);
+        let [f32_queries, tree_queries, prepared_queries] =
+            [Float, Tree, Bands].map(|method| if method == plan.method { shape.queries as u64 } else { 0 });
+        let (SearchStats { pairs, returned, .. }, method) =
+            (SearchStats::of(shape.rows, &nearest), Some(plan.method));
+        Answers {
+            nearest,
+            stats: SearchStats {
+                method,
+                pairs,
+                returned,
+                f32_queries,
+                tree_queries,
+                prepared_queries,
+                ..stats
+            },
+            probing: None,
+        }
+    }
+
+    /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the codes.
+    fn prepare_and_run(&self) -> Answers<Neighbor> {
+        let (metric, is_forced) = (self.spec.metric, self.spec.method.is_some());
+        let slot = self.source.cache.slot(metric);
+        if !is_forced && slot.guessed.get().is_none() {
+            slot.guessed.get_or_init(|| Profile::guess(self.source.rows));
+            return self.run_unforced();
+        }
+        // Other callers do not start the same work meanwhile, and a cancelled attempt is not repeated at once.
+        slot.forgone.store(0, Relaxed);
+        let own = Cache::default();
+        let source =
+            if self.source.preparation.is_some() { self.source } else { Source::new(self.source.rows, &own) };
+        source.build_bands(self.context, metric, is_forced);
+        let job = Job { source, ..*self };
+        let shape = job.shape();
+        job.carry_out(
+            &shape,
+            Plan::forced(&shape, Bands)
+                .ok()
+                .filter(|_| is_forced && shape.bands == Ready)
+                .unwrap_or_else(|| plan(&shape)),
+        )
+    }
+
+    /// The mask of a scan without its surplus [`Copies`], where looking for them is repaid.
+    fn without_copies(&self, shape: &Shape, plan: Plan) -> Option<RowMask> {
+        let Source { rows, cache, guard, .. } = self.source;
+        let is_repaid = cache.keeps || plan.time > costs::LONG_CALL && shape.queries > 1;
+        let may_read = guard.is_none() || plan.method != Bands;
+        let pays =
+            plan.method != Tree && shape.level != CpuLevel::Scalar && shape.allowed >= costs::MIN_KEPT_ROWS;
+        let find = || (is_repaid && may_read).then(|| Copies::find(rows, self.context.watch))?;
+        pays.then(|| get_or_make(&cache.copies, find))??.thinned(shape.rows, &self.spec)
+    }
+
+    fn by(&self, method: SearchMethod, threads: usize) -> Found {
+        let Self {
+            context: Context { simd, watch, .. },
+            source: Source { rows, cache, guard, .. },
+            queries,
+            spec,
+            within,
+        } = *self;
+        let with = |level, kernel: &dyn Fn(&Search<'_>) -> Vec<Vec<Neighbor>>| {
+            let search = self.search(level, threads);
+            (kernel(&search), search.stats())
+        };
+        match (method, simd, within) {
+            (Tree, ..) => {
+                let own = Default::default();
+                let slot = if spec.only.is_none() && cache.keeps { &cache.tree } else { &own };
+                let tree = get_or_make(slot, || kd_tree::Tree::new(rows, spec.only, watch));
+                tree.map(|tree| tree.search(simd, rows, queries, spec.goal, threads, watch))
+                    .unwrap_or_default()
+            }
+            (Bands, Some(level), _)
+                if let Some((prepared, codes)) =
+                    cache.prepared(spec.metric).zip(self.source.codes(spec.metric)) =>
+            {
+                with(level, &|search| {
+                    search.by_bands(
+                        queries,
+                        Banded { guard, ..prepared.banded(codes) },
+                        within.map(|within| within.1),
+                    )
+                })
+            }
+            (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => {
+                let packed = self.packed(level, threads);
+                let within = within.map(|(members, probes)| WithinLists {
+                    probes,
+                    list_of_row: members.list_of_row(),
+                    lists: members.sizes.len(),
+                });
+                with(level, &|search| search.by_int8(queries, packed.as_deref(), within))
+            }
+            (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
+            (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),
+            (Direct, None, _) => scalar::search::search(rows, queries, spec, watch),
+            (_, Some(level), _) => with(level, &|search| search.by_floats(queries)),
+            (_, None, _) => portable::search(rows, queries, spec, watch),
+        }
+    }
+
+    fn search(&self, level: Level, threads: usize) -> Search<'a> {
+        self.context.watch.begin(self.queries.rows() as u64 * self.source.rows.rows() as u64);
+        Search::new(level, self.source.rows, self.spec, threads, self.context.watch)
+    }
+
+    /// The packed rows, if they are to be kept.
+    fn packed(&self, level: Level, threads: usize) -> Option<Arc<PackedRows>> {
+        let Source { rows, cache, .. } = self.source;
+        let kept = cache.packed().clone();
+        kept.or_else(|| {
+            let packed = cache.keeps.then(|| PackedRows::new(level, rows, threads, self.context.watch))??;
+            Some(cache.packed().get_or_insert(Arc::new(packed)).clone())
+        })
+    }
+
+    /// Searches for each query by itself, with the rows of its lists as the filter.
+    fn one_by_one(&self, method: SearchMethod, members: &Members, probes: &[Probe], threads: usize) -> Found {
+        let found = map_tasks(threads, probes.iter().enumerate(), |(query, probe)| {
+            let rows = probe.lists.iter().flat_map(|&list| members.of(list)).map(|&row| row as usize);
+            let mask = RowMask::of(members.rows.len(), rows.filter(|&row| self.spec.allows(row)));
+            if mask.count() == 0 || self.context.watch.is_cancelled() {
+                return Found::default();
+            }
+            let (values, context) =
+                (self.queries.gather(query..query + 1), Context { watch: Watch::NONE, ..self.context });
+            let spec = SearchSpec {
+                only: Some(&mask),
+                limits: self.spec.limits.get(query..=query).unwrap_or_default(),
+                ..self.spec
+            };
+            Job::new(context, self.source, self.queries.view_of(&values).into(), spec)
+                .by(method, threads.div_ceil(probes.len()))
+        });
+        let mut all = Found::default();
+        for (mut nearest, stats) in found {
+            all.0.push(nearest.pop().unwrap_or_default());
+            all.1 += stats;
+        }
+        all
+    }
+
+    /// The answers, given for some queries all rows that may be wanted. The others are searched for here.
+    #[cfg(feature = "gpu")]
+    pub(crate) fn complete(&self, level: Level, candidates: &[Option<Vec<u32>>]) -> Vec<Vec<Neighbor>> {
+        let search = self.search(level, rayon::current_num_threads());
+        let mut nearest = search.among(self.queries, &|query| candidates[query].clone().unwrap_or_default());
+        let open = || (0..candidates.len()).filter(|&query| candidates[query].is_none());
+        let values = self.queries.gather(open());
+        let found = Job { queries: self.queries.view_of(&values).into(), ..*self }.run_unforced();
+        open().zip(found.nearest).for_each(|(query, found)| nearest[query] = found);
+        nearest
+    }
+}
+
+/// Whether every answer is empty. The filters compare squared distances, so they would keep rows within a negative radius.
+fn is_trivial(shape: &Shape) -> bool {
+    let is_negative_radius =
+        shape.metric == Metric::L2 && shape.goal.threshold.is_some_and(|t| t.to_f64() < 0.0);
+    shape.goal.k == Some(0) || shape.allowed == 0 || shape.queries == 0 || is_negative_radius
+}

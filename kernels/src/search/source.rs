@@ -1,0 +1,121 @@
+//! What a search runs on: the processor with its threads, and the rows with what is known of them.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use rayon::ThreadPool;
+
+use super::plan::Availability::{ForCall, Never, Ready, ToKeep};
+use super::plan::{Shape, plan};
+use super::{Cache, Preparation, costs};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
+use crate::platform::pool::install;
+use crate::simd::bands::{Guard, Profile};
+use crate::types::SearchMethod::Bands;
+use crate::types::{Goal, Query, RowMask, SearchRows, SearchSpec, Watch};
+
+/// The processor and the threads of a call.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    pub(crate) level: CpuLevel,
+    pub(crate) simd: Option<Level>,
+    /// `None` for the pool that the caller is in.
+    pub(crate) pool: Option<&'a ThreadPool>,
+    pub(crate) watch: &'a Watch,
+}
+
+impl Context<'_> {
+    /// For a caller that is in its pool, and is not to be cancelled.
+    #[cfg(any(test, feature = "gpu"))]
+    pub(crate) const fn of(level: Level) -> Self {
+        Self { level: level.cpu_level(), simd: Some(level), pool: None, watch: Watch::NONE }
+    }
+
+    /// Runs work of about so many nanoseconds, which is told how many threads it has. Short work gets only the caller's.
+    pub(crate) fn on_threads<T: Send>(self, time: f64, work: impl FnOnce(usize) -> T + Send) -> T {
+        let is_alone = self.pool.is_some_and(|pool| pool.current_num_threads() == 1);
+        if time < if is_alone { costs::SHORT_CALL_ON_ONE_THREAD } else { costs::SHORT_CALL } {
+            work(1)
+        } else {
+            self.in_pool(work)
+        }
+    }
+
+    pub(super) fn in_pool<T: Send>(self, work: impl FnOnce(usize) -> T + Send) -> T {
+        let work = || work(rayon::current_num_threads());
+        if let Some(pool) = self.pool { install(pool, work) } else { work() }
+    }
+}
+
+/// The rows of a search, and what is known of them.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub(crate) rows: SearchRows<'a>,
+    pub(crate) cache: &'a Cache,
+    /// For an index. Other rows are prepared only for one call.
+    pub(crate) preparation: Option<Preparation<'a>>,
+    /// For rows and codes that nobody has verified yet.
+    pub(crate) guard: Option<&'a dyn Guard>,
+}
+
+impl<'a> Source<'a> {
+    pub(crate) const fn new(rows: SearchRows<'a>, cache: &'a Cache) -> Self {
+        Self { rows, cache, preparation: None, guard: None }
+    }
+
+    /// Whether all rows may be read.
+    pub(crate) fn is_sound(&self) -> bool {
+        self.guard.is_none_or(Guard::are_all_rows_sound)
+    }
+
+    /// The expected nanoseconds of a query on one thread, if at most `allowed` rows pass its filter.
+    pub(crate) fn expected_time(
+        &self,
+        context: Context<'_>,
+        queries: usize,
+        query: &Query<'_>,
+        allowed: usize,
+    ) -> f64 {
+        let shape =
+            Shape { allowed: allowed.min(self.rows.rows()), ..self.shape(context, queries, &query.spec()) };
+        let prepares = query.recall.is_some()
+            && (self.cache.prepared(query.metric).is_none()
+                || context.simd.is_some() && self.lacks_bands(query.metric));
+        plan(&shape).time + if prepares { costs::building(&shape, Bands) } else { 0.0 }
+    }
+
+    pub(super) fn shape(&self, context: Context<'_>, queries: usize, spec: &SearchSpec<'_>) -> Shape {
+        let (&SearchSpec { metric, goal, only, .. }, cache, rows, dim) =
+            (spec, self.cache, self.rows.rows(), self.rows.dim());
+        let (slot, codes, keeps) = (cache.slot(metric), self.codes(metric), cache.keeps);
+        let missing = if keeps { ToKeep } else { ForCall };
+        let kept = |is_ready: bool| if is_ready { Ready } else { missing };
+        let bands = match self.preparation {
+            _ if codes.is_some() => Ready,
+            Some(Preparation { is_automatic: true, .. }) if self.lacks_bands(metric) => ToKeep,
+            None if self.lacks_bands(metric) && (keeps || rows * dim <= costs::MAX_PASSING_VALUES) => ForCall,
+            _ => Never,
+        };
+        Shape {
+            level: context.level,
+            metric,
+            // Limits come from larger segments, which have most of the wanted rows.
+            goal: Goal { k: goal.k.map(|k| if spec.limits.is_empty() { k } else { k.div_ceil(4) }), ..goal },
+            queries,
+            dim,
+            rows,
+            allowed: only.map_or(rows, RowMask::count),
+            probed: None,
+            int8: kept(cache.packed().as_ref().is_some_and(|packed| packed.has_terms(metric))),
+            // A mask gets a tree of its own rows, so that no walk passes rows that it may not return.
+            tree: if only.is_some() { ForCall } else { kept(cache.tree.get().is_some()) },
+            bands,
+            profile: codes
+                .map(|codes| codes.profile)
+                .or(slot.guessed.get().copied())
+                .unwrap_or(Profile::TYPICAL),
+            forgone: slot.forgone.load(Relaxed) as f64,
+            is_unread: self.guard.is_some(),
+        }
+    }
+}

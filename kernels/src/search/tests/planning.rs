@@ -1,0 +1,53 @@
+//! What the planner chooses, for levels that this machine need not have.
+
+use crate::platform::cpu_level::CpuLevel;
+use crate::search::plan::Availability::{ForCall, Never, Ready, ToKeep};
+use crate::search::plan::{Plan, Shape, plan};
+use crate::simd::bands::Profile;
+use crate::types::SearchMethod::{Bands, Direct, Float, Int8, Tree};
+use crate::types::{Goal, Metric};
+
+const BATCH: Shape = Shape {
+    level: CpuLevel::Avx2,
+    metric: Metric::L2,
+    goal: Goal { k: Some(10), threshold: None },
+    queries: 200,
+    dim: 384,
+    rows: 50_000,
+    allowed: 50_000,
+    probed: None,
+    int8: Ready,
+    tree: ForCall,
+    bands: Ready,
+    profile: Profile::TYPICAL,
+    forgone: 0.0,
+    is_unread: false,
+};
+
+#[test]
+fn each_method_has_its_searches() {
+    for (shape, method) in [
+        (BATCH, Bands),
+        (Shape { level: CpuLevel::Amx, ..BATCH }, Int8),
+        (Shape { level: CpuLevel::Amx, queries: 1, ..BATCH }, Bands),
+        (Shape { level: CpuLevel::Amx, probed: Some(0.3), ..BATCH }, Int8),
+        (Shape { level: CpuLevel::Portable, ..BATCH }, Float),
+        (Shape { allowed: 500, ..BATCH }, Int8),
+        (Shape { allowed: 30, ..BATCH }, Direct),
+        (Shape { queries: 1, int8: ForCall, bands: ForCall, ..BATCH }, Float),
+        (Shape { dim: 3, queries: 255, int8: ForCall, bands: Never, ..BATCH }, Tree),
+    ] {
+        assert_eq!(plan(&shape).method, method, "{shape:?}");
+    }
+    let refusal = Plan::forced(&BATCH, Tree).unwrap_err().to_string();
+    assert_eq!(refusal, r#"the search method "k-d tree" needs the metric l2 and at most four columns"#);
+}
+
+#[test]
+fn only_searches_that_would_gain_count_toward_preparing() {
+    let unprepared = Shape { bands: ToKeep, ..BATCH };
+    assert!(plan(&unprepared).forgone > 0.0 && plan(&Shape { forgone: 1e10, ..unprepared }).method == Bands);
+    for shape in [Shape { level: CpuLevel::Amx, ..unprepared }, Shape { allowed: 500, ..unprepared }] {
+        assert!(plan(&shape).forgone == 0.0 && plan(&Shape { forgone: 1e10, ..shape }).method == Int8);
+    }
+}

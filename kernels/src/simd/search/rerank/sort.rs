@@ -1,0 +1,130 @@
+//! Puts scored rows in their exact order. Scores decide, except in stretches where each is within rounding of the next.
+
+use crate::exact::ScoreError;
+use crate::shared::short_sort::{SHORT, ShortSort};
+use crate::simd::search::shortlist::ordered;
+use crate::simd::search::{QueryRow, Search};
+use crate::types::{Metric, Neighbor};
+
+/// The rows that have been scored for one query.
+#[derive(Clone, Default)]
+pub(crate) struct Ranking {
+    pub(crate) found: Vec<Neighbor>,
+    /// For a dot product, at least the greatest magnitude of any component of these rows.
+    pub(crate) greatest: f32,
+}
+
+/// Sorts one ranking after the other.
+pub(in crate::simd) struct Sorter<'a> {
+    search: &'a Search<'a>,
+    /// Turns a score into a number that is less for a nearer row.
+    sign: f64,
+    short: ShortSort,
+    keys: Vec<i64>,
+    copy: Vec<Neighbor>,
+}
+
+impl<'a> Sorter<'a> {
+    pub(crate) fn new(search: &'a Search<'a>) -> Self {
+        let sign = if search.spec.metric == Metric::L2 { 1.0 } else { -1.0 };
+        Self { search, sign, short: ShortSort::default(), keys: Vec::new(), copy: Vec::new() }
+    }
+
+    /// A score that every wanted row reaches, given the rows of this ranking.
+    pub(crate) fn limit(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) -> Option<f64> {
+        let (sign, error, found) = (self.sign, self.error(query, ranking), &mut ranking.found[..]);
+        let Some(k) = self.search.spec.goal.k.filter(|&k| k <= found.len()) else { return query.limit };
+        if found.len() <= SHORT / 2 {
+            self.sort(found);
+        } else {
+            found.select_nth_unstable_by_key(k - 1, |near| ordered_f64(sign * near.score));
+        }
+        let own = sign * found[k - 1].score + error.of(found[k - 1].score);
+        Some(sign * query.limit.map_or(own, |limit| own.min(sign * limit)))
+    }
+
+    /// Leaves the wanted rows, nearest first, ties by the lower row.
+    pub(crate) fn order(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) {
+        let (search, sign, error) = (self.search, self.sign, self.error(query, ranking));
+        let (k, threshold) = (search.spec.goal.k.unwrap_or(usize::MAX), search.threshold());
+        if search.watch.is_cancelled() {
+            return ranking.found.clear();
+        }
+        if let Some(limit) = if ranking.found.len() > k.saturating_mul(2).max(SHORT / 2) {
+            self.limit(query, ranking)
+        } else {
+            query.limit
+        } {
+            let most = sign * limit + 2.0 * error.of(limit);
+            ranking.found.retain(|near| sign * near.score <= most);
+        }
+        let found = &mut ranking.found;
+        self.sort(found);
+        let is_inside =
+            |score: f64| threshold.is_none_or(|t| sign * score < sign * t && !error.are_close(score, t));
+        let (mut start, mut len) = (0, 0);
+        while start < found.len() && len < k {
+            let (first, mut end) = (found[start], start + 1);
+            while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
+                end += 1;
+            }
+            let is_copy =
+                |other: &Neighbor| search.rows.are_identical(first.row as usize, other.row as usize);
+            if !is_inside(first.score) || !found[start + 1..end].iter().all(is_copy) {
+                let ranked =
+                    search.rank(query.values, &Vec::from_iter(found[start..end].iter().map(|near| near.row)));
+                found[len..][..ranked.len()].copy_from_slice(&ranked);
+                len += ranked.len();
+            } else {
+                found[start..end].sort_unstable_by_key(|near| near.row);
+                if len < start {
+                    found.copy_within(start..end, len);
+                }
+                len += end - start;
+            }
+            start = end;
+        }
+        found.truncate(len.min(k));
+    }
+
+    fn error(&self, query: &QueryRow<'_>, ranking: &Ranking) -> ScoreError {
+        ScoreError::new(self.search.spec.metric, query.values, || ranking.greatest)
+    }
+
+    /// Sorts by score. Plain integers sort fastest, so they take the leading bits of the scores first.
+    fn sort(&mut self, found: &mut [Neighbor]) {
+        let sign = self.sign;
+        let is_sorted = |found: &[Neighbor]| found.is_sorted_by_key(|near| sign * near.score);
+        if is_sorted(found) {
+            return;
+        }
+        if found.len() <= SHORT {
+            // Differences from one of the scores keep more of their digits.
+            let origin = found[0].score;
+            let bits = |near: &Neighbor| ((sign * (near.score - origin)) as f32).to_bits().cast_signed();
+            self.short.sort(Some(self.search.level), found, |at, near| {
+                ordered(bits(near)) & !0xFF | i32::from(at as u8)
+            });
+        } else {
+            let places = found.len().next_power_of_two().cast_signed() as i64 - 1;
+            self.keys.clear();
+            self.keys
+                .extend((0..).zip(&*found).map(|(at, near)| ordered_f64(sign * near.score) & !places | at));
+            self.keys.sort_unstable();
+            found[..].clone_into(&mut self.copy);
+            found
+                .iter_mut()
+                .zip(&self.keys)
+                .for_each(|(near, key)| *near = self.copy[(key & places) as usize]);
+        }
+        if !is_sorted(found) {
+            found.sort_unstable_by_key(|near| ordered_f64(sign * near.score));
+        }
+    }
+}
+
+/// An integer that sorts as the number does.
+const fn ordered_f64(value: f64) -> i64 {
+    let bits = value.to_bits().cast_signed();
+    bits ^ ((bits >> 63) & i64::MAX)
+}
