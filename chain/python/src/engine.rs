@@ -12,6 +12,8 @@ use crate::error::{Error, Result};
 
 /// Calls of fewer multiply-adds end too soon to need interrupting, so they do not pay for starting a thread.
 const SHORT: usize = 1 << 27;
+/// The same for a call whose time is known.
+const SHORT_TIME: Duration = Duration::from_millis(25);
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(50);
 
 thread_local! {
@@ -60,6 +62,16 @@ impl Engine {
             py.detach(|| if work < SHORT { call(&self.kernels) } else { self.interruptible(call) })?;
         LAST_RUN.set(info.or(LAST_RUN.get()));
         Ok(value)
+    }
+
+    /// As [`run`](Self::run), for a call whose `time` can be estimated. `None` stands for a long one.
+    pub(crate) fn run_estimated<T: Send>(
+        &self,
+        py: Python<'_>,
+        time: Option<Duration>,
+        call: impl FnOnce(&Kernels) -> Result<Run<T>> + Send,
+    ) -> Result<T> {
+        self.run(py, if time.is_some_and(|time| time < SHORT_TIME) { 0 } else { usize::MAX }, call)
     }
 
     /// Python runs signal handlers only on its main thread, so the call moves to another and the caller polls.

@@ -3,12 +3,13 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use tensor_datasets::files::Origin;
-use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex, TrainOptions};
+use tensor_kernels::{Filter, IndexError, Kernels, Query, Run, SparseBatch, SparseIndex, TrainOptions};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -54,8 +55,7 @@ impl Kind {
         let most = either!(self, index => index.len()).min(k.unwrap_or(usize::MAX));
         match self {
             Self::Dense(index) => {
-                let (metric, threshold) =
-                    (metric.parse().map_err(Error::value)?, threshold.map(str::parse).transpose()?);
+                let Query { metric, threshold, .. } = dense_query((metric, k, threshold), only)?;
                 in_batches(queries.count, most, |range| {
                     Ok(index.search_among(
                         kernels,
@@ -88,6 +88,16 @@ impl Kind {
     }
 }
 
+fn dense_query<'a>(
+    (metric, k, threshold): (&str, Option<usize>, Option<&str>),
+    only: Option<&'a [u64]>,
+) -> Result<Query<'a>> {
+    let mut query = Query::new(metric.parse().map_err(Error::value)?);
+    (query.k, query.threshold, query.filter) =
+        (k, threshold.map(str::parse).transpose()?, only.map(Filter::Ids));
+    Ok(query)
+}
+
 fn needs_dense() -> Error {
     Error::value("a sparse index cannot be prepared or trained, and its search is always exact")
 }
@@ -99,7 +109,7 @@ struct State {
     next_id: u64,
 }
 
-/// The lock is only ever taken without the GIL, so that a thread waiting for it does not stop the interpreter.
+/// The lock is only ever waited for without the GIL, so that a thread waiting for it does not stop the interpreter.
 #[derive(Debug)]
 #[pyclass(frozen, module = "tensorchain._native")]
 pub(crate) struct Index {
@@ -131,9 +141,20 @@ impl Index {
         py.detach(|| call(&self.locked()))
     }
 
-    /// The first search also packs the rows, which costs about as much as eight queries.
-    fn work(&self, py: Python<'_>, queries: &Rows<'_>) -> usize {
-        self.count(py).saturating_mul(queries.work() + 8 * self.dim.min(4096))
+    /// How long a search is expected to take; `None` if it would have to wait for a change, or the query is invalid.
+    fn expected_time(
+        &self,
+        engine: &Engine,
+        queries: &Rows<'_>,
+        query: Option<Query<'_>>,
+    ) -> Option<Duration> {
+        match &self.state.try_read().ok()?.kind {
+            Kind::Dense(index) => Some(index.expected_time(&engine.kernels, queries.count, &query?)),
+            // The first search also indexes the rows, which costs about as much as eight queries.
+            Kind::Sparse(index) => Some(Duration::from_nanos(
+                index.len().saturating_mul(queries.work() + 8 * self.dim.min(4096)) as u64 / 5,
+            )),
+        }
     }
 
     fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> T {
@@ -169,6 +190,11 @@ impl Index {
                 highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1).max(next_id))),
             }
         })
+    }
+
+    #[staticmethod]
+    fn has_outdated_codes(path: PathBuf) -> bool {
+        tensor_kernels::MappedIndex::has_outdated_codes(path)
     }
 
     fn save(&self, py: Python<'_>, engine: Option<&Engine>, path: PathBuf) -> Result<()> {
@@ -306,7 +332,8 @@ impl Index {
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
         let wanted = (wanted.0.as_str(), wanted.1, wanted.2.as_deref());
         let search = |kernels: &Kernels| self.locked().kind.search(kernels, queries, wanted, only);
-        Ok(engine.run(py, self.work(py, &queries), search)?.into_arrays(py))
+        let time = self.expected_time(engine, &queries, dense_query(wanted, only).ok());
+        Ok(engine.run_estimated(py, time, search)?.into_arrays(py))
     }
 
     /// `wanted` is the metric, k and the recall. Also returns the measured recall, the lists and whether it was exact.
@@ -319,19 +346,21 @@ impl Index {
         only: Option<PyReadonlyArray1<'py, u64>>,
     ) -> Result<(PyLists<'py>, (f64, usize, bool))> {
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
-        let (metric, (_, k, recall)) = (wanted.0.parse().map_err(Error::value)?, wanted);
+        let (metric, k, recall) = wanted;
         let mut probing = (1.0, 0, true);
-        let lists = engine.run(py, self.work(py, &queries), |kernels| {
-            let state = self.locked();
-            let index = state.kind.dense()?;
-            in_batches(queries.count, k.min(index.len()), |range| {
-                let batch = queries.searchable_part(range)?;
-                let Run { value, info } =
-                    index.search_approximate(kernels, batch, metric, k, recall, only)?;
-                probing = (value.probing.recall, value.probing.lists, value.probing.is_exact);
-                Ok(Run { value: value.hits, info })
-            })
-        })?;
+        let query = dense_query((&metric, Some(k), None), only)?.with_recall(recall);
+        let lists =
+            engine.run_estimated(py, self.expected_time(engine, &queries, Some(query)), |kernels| {
+                let state = self.locked();
+                let index = state.kind.dense()?;
+                in_batches(queries.count, k.min(index.len()), |range| {
+                    let batch = queries.searchable_part(range)?;
+                    let Run { value, info } =
+                        index.search_approximate(kernels, batch, query.metric, k, recall, only)?;
+                    probing = (value.probing.recall, value.probing.lists, value.probing.is_exact);
+                    Ok(Run { value: value.hits, info })
+                })
+            })?;
         Ok((lists.into_arrays(py), probing))
     }
 }

@@ -2,10 +2,10 @@
 
 use std::ops::ControlFlow;
 
-use numpy::{IntoPyArray, PyArray1};
+use numpy::IntoPyArray;
 use pyo3::prelude::*;
 use tensor_kernels::{
-    BitPairs, DensePairs, Pairs, Run, ScoredPair, Similarity, SparseJoinOptions, Threshold,
+    BitPairs, DensePairs, Kernels, Pairs, Run, ScoredPair, Similarity, SparseJoinOptions, Threshold,
 };
 
 use crate::engine::Engine;
@@ -72,11 +72,19 @@ pub(crate) fn score_matrix<'py>(
     left: PyRows<'py>,
     right: PyRows<'py>,
     metric: &str,
-) -> Result<Bound<'py, PyArray1<f64>>> {
+    in_f32: bool,
+) -> Result<Bound<'py, PyAny>> {
     let (left, right, metric) = (left.borrow()?, right.borrow()?, metric.parse().map_err(Error::value)?);
-    check_bytes(left.count.saturating_mul(right.count).saturating_mul(size_of::<f64>()), "the scores")?;
-    let scores = engine.run(py, left.work_with(&right), |kernels| {
-        Ok(kernels.score_matrix(left.searchable()?, right.searchable()?, metric)?)
-    })?;
-    Ok(scores.into_pyarray(py))
+    let (bytes, work) = (if in_f32 { size_of::<f32>() } else { size_of::<f64>() }, left.work_with(&right));
+    check_bytes(left.count.saturating_mul(right.count).saturating_mul(bytes), "the scores")?;
+    Ok(if in_f32 {
+        let scores = |kernels: &Kernels| {
+            Ok(kernels.score_matrix_f32(left.searchable()?, right.searchable()?, metric)?)
+        };
+        engine.run(py, work, scores)?.into_pyarray(py).into_any()
+    } else {
+        let scores =
+            |kernels: &Kernels| Ok(kernels.score_matrix(left.searchable()?, right.searchable()?, metric)?);
+        engine.run(py, work, scores)?.into_pyarray(py).into_any()
+    })
 }

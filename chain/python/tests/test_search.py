@@ -73,6 +73,10 @@ def test_pairs_and_distances(layout, metric, other):
     assert isinstance(found, sp.csr_array) and found.has_canonical_format and found.nnz == kept.sum() > 0
     np.testing.assert_allclose(found.toarray(), expected * kept, atol=1e-12)
     np.testing.assert_allclose(tc.distances(*operands, metric), expected, atol=1e-12)
+    rounded = tc.distances(*operands, metric, dtype="float32")
+    assert rounded.tobytes() == tc.distances(*operands, metric).astype(np.float32).tobytes()
+    with pytest.raises(ValueError, match="dtype: got int8, expected float32 or float64"):
+        tc.distances(*operands, metric, dtype="int8")
 
 
 @layouts

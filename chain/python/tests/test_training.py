@@ -4,6 +4,7 @@ import copy
 import os
 import pickle
 import subprocess
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -26,7 +27,7 @@ def test_preparing_changes_no_answer():
     index = tc.Index(128)
     index.add(ROWS)
     index.prepare("l2")
-    assert 2 < index.prepared_bytes / ROWS.size < 2.5
+    assert 0.5 < index.prepared_bytes / ROWS.size < 0.8
     np.testing.assert_array_equal(index.search(QUERIES, 5, "l2"), tc.search(ROWS, QUERIES, 5, "l2"))
 
 
@@ -81,3 +82,14 @@ def test_wrong_requests_name_their_cause(trained):
             call()
     with pytest.raises(TypeError, match="recall"):
         trained.search(QUERIES, recall="high")
+
+
+def test_outdated_codes_give_a_warning_and_the_same_answers(trained, tmp_path):
+    old = Path(__file__).parents[3] / "kernels/src/index/v1.codes"
+    if not old.exists():
+        pytest.skip("SKIPPED: the fixture is only in the repository")
+    trained.save(tmp_path / "a.index")
+    (tmp_path / "a.index.codes").write_bytes(old.read_bytes())
+    with pytest.warns(UserWarning, match="earlier format, so the first searches are slower"):
+        opened = tc.Index.open(tmp_path / "a.index")
+    np.testing.assert_array_equal(opened.search(QUERIES, recall=0.9), trained.search(QUERIES, recall=0.9))

@@ -71,6 +71,13 @@ fn lost_codes_cost_only_time_and_damage_is_an_error() {
     fs::remove_file(dir.path("grid.index.codes")).unwrap();
     let (found, notices) = dir.ok(search);
     assert!(found == expected && notices.contains("grid.index.codes is missing"), "{notices}");
+
+    dir.write("grid.index.codes", include_bytes!("../../../../kernels/src/index/v1.codes"));
+    let (found, notices) = dir.ok(search);
+    assert!(found == expected && notices.contains("are slower; `index prepare grid.index`"), "{notices}");
+    dir.ok("index prepare grid.index");
+    let (found, notices) = dir.ok(&format!("{search} -v"));
+    assert!(found == expected && !notices.contains("slower") && notices.contains("; method: "), "{notices}");
 }
 
 #[test]

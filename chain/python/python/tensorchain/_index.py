@@ -28,6 +28,7 @@ from ._inputs import (
     integer,
     scipy_sparse,
     threshold_text,
+    warn,
 )
 from ._search import Lists, Neighbors, padded
 
@@ -92,6 +93,8 @@ class Index:
         """
         index = cls.__new__(cls)
         index._index = _native.Index.open(os.fspath(path), 0)
+        if index.training and _native.Index.has_outdated_codes(os.fspath(path)):
+            warn(f"{path}.codes has an earlier format, so the first searches are slower; save the index to rewrite it")
         return index
 
     def save(self, path: str | os.PathLike[str]) -> None:

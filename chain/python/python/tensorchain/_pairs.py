@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from numpy.typing import NDArray
+from numpy.typing import DTypeLike, NDArray
 
 from . import _native
 from ._bits import check_any_metric, comparable_bits, searchable
@@ -63,24 +63,28 @@ def distances(
     metric: str = "l2",
     *,
     packed: bool = False,
+    dtype: DTypeLike = np.float64,
     threads: int | None = None,
     device: str = "cpu",
-) -> NDArray[np.float64]:
+) -> NDArray[Any]:
     """The score that `search` gives each row of `X` with each row of `Y`, or of `X` again.
 
     For ``l2`` and ``hamming`` that is the distance, which is exactly 0 for equal rows. Otherwise it is the similarity.
+    With ``dtype="float32"`` each score is rounded to that type, which is faster for the ``l2`` of dense rows.
 
     >>> import tensorchain as tc
     >>> tc.distances([[0, 0], [3, 4]]).tolist()
     [[0.0, 5.0], [5.0, 0.0]]
     """
     metric = check_any_metric(metric, packed)
+    if (kind := np.dtype(dtype)) not in (np.float32, np.float64):
+        raise ValueError(f"dtype: got {kind}, expected float32 or float64")
     left, right = searchable(("X", X), None if Y is None else ("Y", Y), metric, packed)
     shape, pool = (left.rows, right.rows), engine(threads, device)
     if not left.is_sparse and metric not in ("jaccard", "hamming"):
-        return _native.score_matrix(pool, left, right, metric).reshape(shape)
+        return _native.score_matrix(pool, left, right, metric, kind == np.float32).reshape(shape)
     _native.check_results(left.rows * right.rows)
     _, ids, scores = _native.search(pool, right, left, metric, None, None)
-    result = np.empty(shape)
+    result = np.empty(shape, kind)
     np.put_along_axis(result, ids.reshape(shape), scores.reshape(shape), axis=1)
     return result

@@ -13,8 +13,8 @@ use crate::format::counted;
 use crate::notice;
 use crate::progress::Progress;
 
-/// For fewer queries than this, preparing the corpus costs more than it saves.
-const PREPARE_FROM_QUERIES: usize = 8;
+/// So few queries take one or two calls of the kernel, which codes the rows itself if that pays.
+const FEW_QUERIES: usize = 64;
 
 impl Comparison<'_> {
     /// Calls `visit` with each query's neighbours, nearest first, in query order. Without `queries`, the corpus is
@@ -47,11 +47,10 @@ impl Comparison<'_> {
         };
         let stages = match (corpus, asked, self.metric.dense()) {
             (RowsView::Dense(rows), RowsView::Dense(queries), Some(metric)) => {
-                let prepared =
-                    match queries.rows() < PREPARE_FROM_QUERIES || !can_pack(rows.rows(), rows.dim()) {
-                        true => Corpus::unpacked(rows),
-                        false => kernels.corpus(rows).value,
-                    };
+                let prepared = match queries.rows() <= FEW_QUERIES || !can_pack(rows.rows(), rows.dim()) {
+                    true => Corpus::unpacked(rows),
+                    false => kernels.corpus(rows).value,
+                };
                 let mut total = SearchStats::default();
                 run_batches(&mut |batch, k| {
                     let mut values = Vec::new();
@@ -123,13 +122,13 @@ fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize
     }
 }
 
-/// Whether to keep the int8 copy of a packed [`Corpus`]: rows padded to 64 bytes, and up to 58 more for each.
+/// Whether to keep the int8 copy of a packed [`Corpus`]: 68 bytes for 64 columns, and up to 60 more for each row.
 ///
 /// It must fit in memory and, from 128 columns on, add at most a third to the f32 rows, plus 32 MiB. Otherwise each
 /// batch of queries packs the rows piece by piece.
 fn can_pack(rows: usize, dim: usize) -> bool {
     let (rows, dim) = (rows as u64, dim as u64);
-    let copy = rows.saturating_mul(dim.next_multiple_of(64) + 58);
+    let copy = rows.saturating_mul(68 * dim.div_ceil(64) + 60);
     let third = rows.saturating_mul(dim).saturating_mul(4) / 3;
     fits_in_memory(copy) && (dim < 128 || copy <= third + (32 << 20))
 }

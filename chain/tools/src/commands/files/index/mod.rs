@@ -1,10 +1,11 @@
-//! `index build` and `index info`, and `search` in an index file. All of them work on files larger than memory.
+//! `index build`, `index prepare` and `index info`, and `search` in an index file. All of them work on files larger than memory.
 
 mod build;
 mod info;
+mod prepare;
 pub(super) mod search;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use tensor_kernels::{IndexError, MappedIndex};
@@ -19,7 +20,7 @@ use crate::notice;
 pub enum IndexCommand {
     /// Build an index of the vectors in a file, for faster exact search and for search with a recall.
     ///
-    /// Writes FILE.index and FILE.index.codes, together about 1.6 times the size of the vectors in float32. The same input
+    /// Writes FILE.index and FILE.index.codes, together about 1.2 times the size of the vectors in float32. The same input
     /// gives the same answers on every machine.
     #[command(after_help = "Examples:
   tensorchain index build docs.parquet --column embedding --id-column url --out docs.index
@@ -27,12 +28,17 @@ pub enum IndexCommand {
     Build(build::BuildArgs),
     /// Show the size of an index, and measure its speed at several recalls.
     Info(info::InfoArgs),
+    /// Write the codes of an index again, if they are outdated, missing or damaged.
+    ///
+    /// Replaces FILE.codes, and only reads the index itself. Searches give the same answers as before.
+    Prepare(prepare::PrepareArgs),
 }
 
 pub(super) fn run(config: &Config, command: &IndexCommand) -> Result<(), Failure> {
     match command {
         IndexCommand::Build(args) => build::run(config, args),
         IndexCommand::Info(args) => info::run(config, args),
+        IndexCommand::Prepare(args) => prepare::run(config, args),
     }
 }
 
@@ -41,11 +47,14 @@ pub(super) fn is_index(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("index")) && !path.is_dir()
 }
 
+/// The codes lie beside the file that a link points to.
+fn resolve(path: &Path) -> PathBuf {
+    std::fs::canonicalize(path).ok().filter(|_| path.is_symlink()).unwrap_or_else(|| path.to_owned())
+}
+
 /// Opens an index, and warns if it has lost its codes.
 fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
-    // The codes lie beside the file that a link points to.
-    let target = std::fs::canonicalize(path).ok().filter(|_| path.is_symlink());
-    let path = target.as_deref().unwrap_or(path);
+    let path = &resolve(path);
     let index = MappedIndex::open(path).map_err(|error| match error {
         IndexError::WrongKind { .. } => Failure::new(
             Exit::Failed,
@@ -55,11 +64,17 @@ fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
     })?;
     if index.training().is_some() && !index.is_empty() && index.prepared_bytes() == 0 {
         let codes = MappedIndex::codes_path(path);
+        let fault = if MappedIndex::has_outdated_codes(path) {
+            "has an earlier format"
+        } else {
+            "is missing or belongs to another index"
+        };
         notice::warning(
             config,
             format_args!(
-                "{} is missing or belongs to another index, so searches read all rows; `index build` writes it",
-                codes.display()
+                "{} {fault}, so searches read all rows and are slower; `index prepare {}` writes it",
+                codes.display(),
+                path.display()
             ),
         );
     }

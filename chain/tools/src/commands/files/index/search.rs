@@ -7,7 +7,7 @@ use std::time::Instant;
 use serde::Serialize;
 use tensor_datasets::files::Origin;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_kernels::{DenseView, IndexError, Metric, Probing};
+use tensor_kernels::{DenseView, IndexError, Metric, Probing, Query, SearchStats};
 
 use super::super::batches::{MAX_BATCH, for_each_query};
 use super::super::comparison::{MetricArg, Summary};
@@ -17,10 +17,10 @@ use super::super::loading::{check_dim, read_same_columns};
 use super::super::results::{Results, integer};
 use super::super::search::{COLUMNS, DEFAULT_K, SearchArgs};
 use crate::config::Config;
-use crate::device;
 use crate::exit::{Exit, Failure};
 use crate::format::grouped;
 use crate::progress::Progress;
+use crate::{device, notice};
 
 /// The summary of a search, and what its recall was.
 #[derive(Serialize)]
@@ -116,20 +116,18 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let mut results = Results::new(config, out, &Vec::from_iter(COLUMNS.into_iter().chain(ids)), &[], &[])?;
     let (began, progress) = (Instant::now(), Progress::new(config, "searching", queries.rows()));
     let (mut backends, mut cells) = (std::collections::BTreeSet::new(), Vec::new());
+    let mut stats = SearchStats::default();
     queries.with_dense(|rows| {
         let search = |batch: std::ops::Range<usize>, k: Option<usize>| {
             let values: Vec<f32> = batch.clone().flat_map(|query| rows.row(query)).copied().collect();
             let batch = DenseView::new(&values, batch.len(), rows.dim())?;
-            let (hits, info) = match args.recall.zip(k) {
-                Some((recall, k)) => index
-                    .search_approximate(&kernels, batch, metric, k, recall, None)
-                    .map(|run| (run.value.hits, run.info)),
-                None => index
-                    .search_among(&kernels, batch, metric, k, args.threshold, None)
-                    .map(|run| (run.value, run.info)),
-            }?;
-            backends.insert(info.backend);
-            Ok(hits)
+            let mut query = Query::new(metric);
+            (query.k, query.recall) = (k, args.recall);
+            query.threshold = args.threshold.filter(|_| args.recall.zip(k).is_none());
+            let run = index.query(&kernels, batch, &query)?;
+            backends.insert(run.info.backend);
+            stats += run.value.stats;
+            Ok(run.value.nearest)
         };
         for_each_query((rows.rows(), MAX_BATCH), index.len(), k, search, |query, hits| {
             progress.step();
@@ -146,6 +144,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         })
     })?;
     drop(progress);
+    notice::detail(config, format_args!("search stages: {stats}"));
     let (lists, probed) =
         (training.map_or(0, |training| training.lists()), probing.filter(|probing| !probing.is_exact));
     let report = Report {
