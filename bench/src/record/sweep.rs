@@ -3,7 +3,7 @@
 //! The cases of one curve share a workload. A variant begins with the label of its setting and a colon.
 
 use super::names::KERNELS;
-use super::ratios::{best_peer, time};
+use super::ratios::{best_peer, is_ours, time};
 use super::timing::least;
 use super::{Case, Record};
 
@@ -15,12 +15,14 @@ pub const VALUE: &str = "value";
 pub const CHOICE: &str = "choice";
 /// A setting is listed if it costs more than this many times the prediction.
 pub const TOLERANCE: f64 = 1.5;
+/// It is also listed if the search method that the planner chose takes more than this many times as long as another.
+pub const METHOD_TOLERANCE: f64 = 1.25;
 
 /// A setting in which we are slow.
 #[derive(Debug)]
 pub struct Finding<'a> {
     pub case: &'a Case,
-    /// The best peer and our time over its time, if it is faster.
+    /// The best peer or forced search method, and our time over its time, if it is faster.
     pub loss: Option<(&'a Case, f64)>,
     /// Our cost over the prediction, if that exceeds the tolerance.
     pub excess: Option<f64>,
@@ -58,6 +60,11 @@ pub fn findings(record: &Record) -> Vec<Finding<'_>> {
             let loss = best_peer(record, case)
                 .map(|peer| (peer, time(case) / time(peer)))
                 .filter(|loss| loss.1 > 1.0);
+            let methods = record.cases.iter().filter(|other| other.same_work(case) && is_ours(other));
+            let fastest = methods
+                .map(|other| (other, costs[at] / least(&other.cpu_s)))
+                .max_by(|a, b| a.1.total_cmp(&b.1));
+            let loss = fastest.filter(|fastest| fastest.1 > METHOD_TOLERANCE).or(loss);
             if loss.is_some() || excess.is_some() {
                 findings.push(Finding { case, loss, excess });
             }
@@ -125,6 +132,12 @@ mod tests {
     #[test]
     fn choices_are_compared_with_the_first_and_the_worst_comes_first() {
         assert_eq!(found(curve(CHOICE, KERNELS, &[2.0, 0.5, 4.0, 2.9, 8.0])), ["4 4.00", "2 2.00"]);
+    }
+
+    #[test]
+    fn a_forced_method_is_found_if_it_is_a_quarter_faster() {
+        let forced = curve(VALUE, &format!("{KERNELS} by int8 scan"), &[2.5, 1.7, 1.0]);
+        assert_eq!(found([curve(VALUE, KERNELS, &[2.0; 3]), forced].concat()), ["2 2.00"]);
     }
 
     #[test]

@@ -33,7 +33,8 @@ fn a_sweep_varies_every_property_and_each_curve_is_drawn() {
     let folder = tempfile::tempdir().unwrap();
     let (printed, record) = run(folder.path(), &["sweep", "--threads", "1,2"]);
     assert_eq!(parts(&record, 1), ["join", "kmeans", "search"].into());
-    let properties = "batch batch-without-index dimension duplicates element filter-per-mille history k metric order \
+    let properties = "batch batch-of-points prepared-batch prepared-k \
+                      batch-without-index dimension duplicates element filter-per-mille history k metric order \
                       rows threads threshold-partners";
     assert_eq!(parts(&record, 2), properties.split(' ').collect());
     assert!(

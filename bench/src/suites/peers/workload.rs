@@ -75,6 +75,8 @@ pub fn position(value: f64) -> Option<usize> {
 /// A contender that was linked into this program, and what it is called.
 pub type Linked<'a> = (&'static str, Box<dyn Contender + 'a>);
 
+pub type Forced<'a> = (String, Box<dyn Contender + 'a>);
+
 /// One workload with its input in memory.
 pub trait Workload {
     /// What is computed on which input.
@@ -105,6 +107,11 @@ pub trait Workload {
 
     /// Our own side; `None` where there is no such operation yet.
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError>;
+
+    /// Our own side by each search method that could run, with its name.
+    fn forced<'a>(&'a self, _kernels: &'a Kernels) -> Result<Vec<Forced<'a>>, BenchError> {
+        Ok(Vec::new())
+    }
 
     /// The peers that were linked in.
     fn linked(&self, _threads: usize) -> Vec<Linked<'_>> {

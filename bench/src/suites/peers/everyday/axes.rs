@@ -105,6 +105,11 @@ pub fn of(task: &str, base: Setting, available: usize, quick: bool) -> Vec<Axis>
     );
     let filtered = |share: usize| Setting { filter: Some(share as f64 / 1e3), store: ONE_ADD, ..base };
     add("filter-per-mille", up_to(1_000, &[1, 10, 100, 300, 500, 900], &filtered));
+    let prepared = Setting { store: ONE_ADD, has_bands: true, ..base };
+    add("prepared-batch", up_to(used / 4, &batches, &|queries| Setting { queries, ..prepared }));
+    add("prepared-k", up_to(used / 4, &[1, 10, 100, 1_000], &|k| Setting { k, queries: 2, ..prepared }));
+    let points = Setting { dim: Some(3), metric: Metric::L2, store: Store::Plain, ..base };
+    add("batch-of-points", up_to(used / 4, &batches, &|queries| Setting { queries, ..points }));
     let index = |step, removed| Setting { store: Store::Index(step), removed, ..base };
     let histories = [
         ("one add", Setting { store: ONE_ADD, ..base }),

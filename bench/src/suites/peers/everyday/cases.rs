@@ -54,9 +54,11 @@ pub fn all(vnni: bool) -> Vec<Everyday> {
     let (base, faiss) = (Setting::SEARCH, Against::Peer("faiss"));
     let sentences = |setting| Input::Dense(SENTENCES, setting);
 
-    for (name, share) in [("0.1", 0.001), ("1", 0.01), ("10", 0.1)] {
+    for (name, share, goals) in
+        [("0.1", 0.001, (0.55, 1.0)), ("1", 0.01, (1.1, 1.8)), ("10", 0.1, (1.8, 2.7))]
+    {
         let setting = Setting { filter: Some(share), store: ONE_ADD, ..base };
-        add(&format!("filter/{name}-percent"), sentences(setting), faiss, (1.0, 2.0));
+        add(&format!("filter/{name}-percent"), sentences(setting), faiss, goals);
     }
     for (name, k, removed) in [("top100", 100, 0.0), ("top1000", 1_000, 0.0), ("removals", 100, 0.1)] {
         let setting = Setting { k, removed, store: Store::Index(100), ..base };
@@ -78,8 +80,8 @@ pub fn all(vnni: bool) -> Vec<Everyday> {
         let setting = Setting { element, queries: 1, store: Store::Plain, ..base };
         add(&format!("no-index/{name}"), sentences(setting), faiss, (0.9, 1.3));
     }
-    add("many-results/top100", sentences(Setting { k: 100, ..base }), faiss, (1.6, 3.0));
-    add("many-results/top1000", sentences(Setting { k: 1_000, ..base }), faiss, (1.2, 2.0));
+    add("many-results/top100", sentences(Setting { k: 100, ..base }), faiss, (1.8, 2.7));
+    add("many-results/top1000", sentences(Setting { k: 1_000, ..base }), faiss, (1.5, 2.7));
     for (name, data, rows) in [
         ("places-30k", PLACES, 30_000),
         ("places-200k", PLACES, 200_000),
@@ -105,6 +107,8 @@ pub fn all(vnni: bool) -> Vec<Everyday> {
     add("narrow-classes/128", Input::Classes, Against::Peer(""), (1.2, 1.8));
     let distances = Setting { task: Task::Distances, metric: Metric::L2, ..base };
     add("distances/l2", sentences(distances), Against::Peer("scikit-learn"), (0.7, 1.0));
+    let rounded = Setting { task: Task::DistancesF32, ..distances };
+    add("distances/l2-f32", sentences(rounded), Against::Peer("scikit-learn"), (1.1, 1.5));
     let singles = Setting { task: Task::SingleSearches, queries: 40, ..base };
     let within = |score| Setting { reach: Some(Reach::Score(score)), ..singles };
     add(

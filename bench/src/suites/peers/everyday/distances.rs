@@ -1,4 +1,4 @@
-//! The Euclidean distance of every query from every row, in f64.
+//! The Euclidean distance of every query from every row, in f64 or rounded to f32.
 
 use std::io;
 use std::path::Path;
@@ -20,13 +20,23 @@ pub struct DistancesWork {
     work: Work,
     rows: Dense,
     queries: Dense,
+    in_f32: bool,
 }
 
 impl DistancesWork {
     /// `input` describes the rows.
-    pub fn new(id: &str, input: &str, rows: Dense, queries: Dense) -> Self {
-        let variant = format!("{input}, distances of {} queries", queries.rows());
-        Self { work: Work::new(id, variant, ((rows.rows() * queries.rows()) as f64, "pairs")), rows, queries }
+    pub fn new(id: &str, input: &str, rows: Dense, queries: Dense, in_f32: bool) -> Self {
+        let variant = format!(
+            "{input}, distances of {} queries{}",
+            queries.rows(),
+            if in_f32 { " in f32" } else { "" }
+        );
+        Self {
+            work: Work::new(id, variant, ((rows.rows() * queries.rows()) as f64, "pairs")),
+            rows,
+            queries,
+            in_f32,
+        }
     }
 }
 
@@ -46,10 +56,20 @@ impl Workload for DistancesWork {
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let (rows, queries) = (self.rows.view()?, self.queries.view()?);
+        if self.in_f32 {
+            let run = move || kernels.score_matrix_f32(queries, rows, Metric::L2);
+            return Ok(Some(Box::new(Resident::new(kernels.level().name(), run, |found| {
+                found.iter().flat_map(|run| &run.value).map(|&distance| distance.into()).collect()
+            }))));
+        }
         let run = move || kernels.score_matrix(queries, rows, Metric::L2);
         Ok(Some(Box::new(Resident::new(kernels.level().name(), run, |found| {
             found.as_ref().map(|run| run.value.clone()).unwrap_or_default()
         }))))
+    }
+
+    fn tolerance(&self) -> f64 {
+        if self.in_f32 { f64::from(f32::EPSILON) } else { 0.0 }
     }
 
     /// The error is relative where distances exceed 1.

@@ -5,19 +5,22 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::rc::Rc;
 
 use tensor_kernels::{
-    DensePairs, DenseView, Index, KernelError, Kernels, Metric, SearchOptions, Threshold, Wanted,
+    Answers, Corpus, DensePairs, DenseView, Filter, Index, IndexError, Kernels, Metric, Query, RowMask,
+    SearchMethod, SearchOptions, Threshold, Wanted,
 };
 
 use super::super::contender::{Contender, Resident};
 use super::super::exchange::{self, integer};
 use super::super::knn::{metric_code, norm, score};
 use super::super::oracle::sampled;
-use super::super::workload::{Verdict, Workload, position, worse};
+use super::super::workload::{Forced, Verdict, Workload, position, worse};
 use super::setting::{ONE_ADD, Reach, Setting, Store, Task, Typed, uniform};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
+use crate::record::names::KERNELS;
 use crate::record::work::Work;
 
 /// Queries that are answered by brute force.
@@ -103,7 +106,7 @@ impl ListsWork {
         }
     }
 
-    fn index(&self, step: usize) -> Result<Index, BenchError> {
+    fn index(&self, kernels: &Kernels, step: usize) -> Result<Index, BenchError> {
         let (rows, dim) = (self.rows.wide.view()?, self.rows.wide.dim());
         let mut index = Index::new(dim).map_err(io::Error::other)?;
         let is_added = |&row: &usize| self.setting.store != ONE_ADD || !is_removed(&self.setting, row);
@@ -115,6 +118,9 @@ impl ListsWork {
         for row in (0..rows.rows()).filter(|&row| is_removed(&self.setting, row)) {
             index.remove(row as u64);
         }
+        if self.setting.has_bands {
+            index.prepare(kernels, self.setting.metric)?;
+        }
         Ok(index)
     }
 
@@ -122,7 +128,7 @@ impl ListsWork {
     fn contender<'a, T: 'a>(
         &'a self,
         kernels: &Kernels,
-        run: impl FnMut() -> Result<Vec<Vec<T>>, KernelError> + 'a,
+        run: impl FnMut() -> Result<Vec<Vec<T>>, IndexError> + 'a,
         row: fn(&T) -> f64,
     ) -> Box<dyn Contender + 'a> {
         Box::new(Resident::new(kernels.level().name(), run, move |found| {
@@ -253,7 +259,7 @@ impl Workload for ListsWork {
                 self.contender(kernels, search, |near| f64::from(near.row))
             }
             (_, Store::Index(step), _) => {
-                let (index, passes) = (self.index(step)?, move |id: u64| self.allowed[id as usize]);
+                let (index, passes) = (self.index(kernels, step)?, move |id: u64| self.allowed[id as usize]);
                 let search = move || match filter {
                     Some(_) => Ok(index.search_filtered(kernels, queries, metric, top, passes)?.value),
                     None => Ok(index.search(kernels, queries, metric, top)?.value),
@@ -288,6 +294,47 @@ impl Workload for ListsWork {
         }))
     }
 
+    fn forced<'a>(&'a self, kernels: &'a Kernels) -> Result<Vec<Forced<'a>>, BenchError> {
+        let (Setting { task, metric, store, filter, has_bands, .. }, mut forced) = (self.setting, Vec::new());
+        // The segments of a grown index each get their own method.
+        if task != Task::Search || matches!(store, Store::Index(step) if step < self.rows.wide.rows()) {
+            return Ok(forced);
+        }
+        let (rows, queries) = (self.rows.view()?, self.queries.view()?);
+        let index =
+            if let Store::Index(step) = store { Some(Rc::new(self.index(kernels, step)?)) } else { None };
+        let has_bands = has_bands && index.as_ref().is_some_and(|index| index.prepared_bytes() > 0);
+        for &method in SearchMethod::ALL.iter().filter(|&&method| method != SearchMethod::Bands || has_bands)
+        {
+            let (index, kept) =
+                (index.clone(), (store == Store::Prepared).then(|| kernels.corpus(rows).value));
+            // It does all that the chosen side does: it checks plain rows, and evaluates a filter.
+            let search = move || -> Result<Vec<Vec<u64>>, IndexError> {
+                let mask = filter.map(|_| RowMask::from_fn(self.allowed.len(), |row| self.allowed[row]));
+                let mut query = Query::new(metric).by(method);
+                (query.k, query.threshold) = (self.threshold.is_none().then_some(self.k), self.threshold);
+                query.filter = mask.as_ref().map(Filter::Mask);
+                Ok(match (&index, &kept) {
+                    (Some(index), _) => ids(index.query(kernels, queries, &query)?.value, |hit| hit.id),
+                    (_, Some(corpus)) => {
+                        ids(kernels.query(corpus, queries, &query)?.value, |near| near.row.into())
+                    }
+                    _ => ids(
+                        kernels.query(&Corpus::unpacked(self.rows.view()?), queries, &query)?.value,
+                        |near| near.row.into(),
+                    ),
+                })
+            };
+            if search().is_ok() {
+                forced.push((
+                    format!("{KERNELS} by {method}"),
+                    self.contender(kernels, search, |&id| id as f64),
+                ));
+            }
+        }
+        Ok(forced)
+    }
+
     fn check(&self, answer: &[f64]) -> Verdict {
         let verdict = match self.threshold {
             Some(threshold) => self.check_within(answer, threshold),
@@ -295,6 +342,10 @@ impl Workload for ListsWork {
         };
         verdict.unwrap_or(Verdict::WRONG)
     }
+}
+
+fn ids<T>(answers: Answers<T>, id: fn(&T) -> u64) -> Vec<Vec<u64>> {
+    answers.nearest.iter().map(|list| list.iter().map(id).collect()).collect()
 }
 
 #[cfg(test)]

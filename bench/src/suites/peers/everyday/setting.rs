@@ -28,6 +28,8 @@ pub enum Task {
     KMeans,
     /// The score of every query with every row.
     Distances,
+    /// The same, rounded to f32.
+    DistancesF32,
 }
 
 /// A threshold in place of k.
@@ -94,6 +96,8 @@ pub struct Setting {
     /// The share of the rows that repeat an earlier one.
     pub duplicates: f64,
     pub store: Store,
+    /// Whether the index is prepared before the search.
+    pub has_bands: bool,
 }
 
 impl Setting {
@@ -114,6 +118,7 @@ impl Setting {
         alike: 0,
         duplicates: 0.0,
         store: Store::Prepared,
+        has_bands: false,
     };
 
     /// The workload on `data`, which has at least two rows and is called `name`.
@@ -138,7 +143,13 @@ impl Setting {
         let input = self.describe(name, &rows.wide);
         Ok(match self.task {
             Task::KMeans => Box::new(SeededWork::new(id, &input, self, rows)),
-            Task::Distances => Box::new(DistancesWork::new(id, &input, rows.wide, queries.wide)),
+            Task::Distances | Task::DistancesF32 => Box::new(DistancesWork::new(
+                id,
+                &input,
+                rows.wide,
+                queries.wide,
+                self.task == Task::DistancesF32,
+            )),
             _ => Box::new(ListsWork::new(id, &input, *self, rows, queries)?),
         })
     }

@@ -2,7 +2,7 @@
 
 use tensor_kernels::{DenseView, Kernels};
 
-use super::super::{Comparison, check_searchable};
+use super::super::{Comparison, check_searchable, table};
 use super::axes::{self, Point};
 use crate::error::BenchError;
 use crate::harness::inputs::points;
@@ -61,6 +61,9 @@ impl Comparison<'_> {
         let workload = point.setting.workload(&id, name, data)?;
         let mut race = self.start(&id, &*workload, kernels)?;
         self.run_peers(&mut race, workload.family().unwrap_or(&id), "")?;
+        for (name, forced) in workload.forced(kernels)? {
+            self.print(&table::row(race.against(&name, Ok(forced))?));
+        }
         let mut outcomes = race.finish()?;
         let (key, value) = point.value.map_or((CHOICE, at as f64), |value| (VALUE, value));
         for case in outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut()) {
