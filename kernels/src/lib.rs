@@ -21,7 +21,7 @@
 //! |---|---|---|
 //! | search a matrix that you hold | [`Kernels::query`] | [`searching`] |
 //! | add, remove, save and search rows by id | [`Index::query`] | [`searching`] |
-//! | search approximately (IVF), or in a file larger than memory | [`Index::train`], [`MappedIndex`] | [`searching`] |
+//! | search approximately (IVF lists or a graph), or in a file larger than memory | [`Index::train`], [`MappedIndex`] | [`searching`] |
 //! | search sparse rows or packed bits | [`Kernels::search_sparse`], [`Kernels::search_bits`] | [`searching`] |
 //! | find all pairs that meet a threshold | [`Kernels::dense_join`], [`Kernels::sparse_join`] | [`joining`] |
 //! | compute all distances | [`Kernels::score_matrix`], [`Kernels::score_matrix_f32`] | [`joining`] |
@@ -50,6 +50,7 @@ mod corpus;
 mod exact;
 #[cfg(feature = "gpu")]
 pub mod gpu;
+mod graph;
 mod index;
 mod kmeans;
 mod platform;
@@ -76,7 +77,9 @@ pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
-pub use index::{Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainOptions, Training};
+pub use index::{
+    Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainMethod, TrainOptions, Training,
+};
 pub use kmeans::{
     KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows,
@@ -110,7 +113,7 @@ pub mod searching {
     pub use crate::{
         Answers, BitMetric, BitView, Corpus, Filter, Hit, Index, MappedIndex, Metric, Neighbor, Query,
         RowMask, SearchMethod, SearchRows, SearchStats, SparseCorpus, SparseIndex, SparseMetric, Threshold,
-        TrainOptions,
+        TrainMethod, TrainOptions,
     };
 }
 

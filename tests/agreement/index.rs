@@ -252,7 +252,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
 fn wrong_content_under_valid_checksums_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(usize, &[u8], &str); 5] = [
-        (8, &[3], "format version 3, but this release reads version 2"),
+        (8, &[4], "format version 4, but this release reads version 3"),
         (12, &[0], "its dimension is 0"),
         (12, &[0xff; 8], "is truncated"),
         (64, &f32::NAN.to_le_bytes(), "not finite"),

@@ -1,20 +1,11 @@
-//! The approximate search: the exact top k within the exactly nearest lists.
+//! The search with a recall: decides between the lists, the graph and an exact search.
 
-use std::sync::LazyLock;
-use std::time::Instant;
-
-use super::search::Masks;
-use super::training::Training;
+use super::graph_search::GraphSearch;
+use super::training::Structure;
 use super::{Hit, Index, IndexError};
 use crate::api::Kernels;
-use crate::run::{Run, RunInfo};
-use crate::search::Job;
-use crate::search::ivf::NearestLists;
-use crate::simd::bands::Members;
-use crate::types::{Answers, Filter, Metric, Probing, Query, RowMask, SearchRows};
-
-/// The most pairs of a query and a list that are held at once.
-const LISTS_AT_ONCE: usize = 1 << 22;
+use crate::run::Run;
+use crate::types::{Answers, Filter, Metric, Probing, Query, SearchRows};
 
 /// The result of [`Index::search_approximate`].
 #[derive(Debug, Clone, PartialEq)]
@@ -22,18 +13,22 @@ const LISTS_AT_ONCE: usize = 1 << 22;
 pub struct Approximate {
     /// For each query its neighbours, nearest first, ties by the lower id.
     pub hits: Vec<Vec<Hit>>,
-    /// How many lists were probed, and the recall that was measured for that.
+    /// How many lists or nodes were probed, and the recall that was measured for that.
     pub probing: Probing,
 }
 
 impl Index {
-    /// For each query the exact `k` nearest rows within its nearest lists, of which there are as many as `recall` needs.
+    /// For each query `k` near rows with their exact scores, which on average are the share `recall` of the `k` nearest.
     ///
-    /// A row is in the list whose centroid is exactly nearest to it, and lists are ordered exactly too; ties go to the lower
-    /// list. So the answer is the same on every machine, for any thread count and any history of changes after
-    /// [`train`](Self::train). More lists are added until they hold `k` rows. With `only`, rows of other ids do not count,
-    /// and lists are added until as many rows pass as the query would read without it. If so few pass that reading all of
-    /// them is faster, the search is exact. The first search [prepares](Self::prepare) the rows that are not yet.
+    /// The answer is the same on every machine, for any thread count and any order of the changes after
+    /// [`train`](Self::train). With `only`, rows of other ids do not count, and the search goes on until it has met as many
+    /// rows that pass as it would meet without it. If so few pass that reading all of them is faster, the search is exact.
+    ///
+    /// With lists, the answer is the exact top `k` within the nearest lists, of which there are as many as `recall` and `k`
+    /// need. A row is in the list whose centroid is exactly nearest to it, and lists are ordered exactly too; ties go to the
+    /// lower list. The first search [prepares](Self::prepare) the rows that are not yet.
+    ///
+    /// With a graph, it is the exact top `k` of the rows that a walk finds and of those that came after training.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Index, Kernels, Metric, TrainOptions};
@@ -74,95 +69,39 @@ impl Index {
         query: &Query<'_>,
         recall: f64,
     ) -> Result<(Run<Answers<Hit>>, Probing), IndexError> {
-        let (start, training) = (Instant::now(), self.training().ok_or(IndexError::NotTrained)?);
-        let (metric, k) = (query.metric, query.k.unwrap_or(usize::MAX));
-        if metric != training.metric() {
-            return Err(IndexError::OtherMetric { got: metric, trained: training.metric() });
+        let training = self.training().ok_or(IndexError::NotTrained)?;
+        if query.metric != training.metric() {
+            return Err(IndexError::OtherMetric { got: query.metric, trained: training.metric() });
         }
-        let (mut probing, masks) = (training.probing(k, recall)?, self.masks(query.filter));
+        let (wanted, masks) =
+            (training.probing(query.k.unwrap_or(usize::MAX), recall)?, self.masks(query.filter));
         let passing =
             query.filter.map_or(self.len(), |_| masks.iter().flatten().map(|mask| mask.count()).sum());
-        // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual share.
-        let [few, all, probed, lists] =
-            [passing, self.len(), probing.lists, training.lists()].map(|count| count as u128);
-        if 2 * few * few * lists <= probed * all * all {
-            probing = training.probing(k, 1.0)?;
+        if queries.rows() > 0 {
+            self.segments.check_dim(queries.dim())?;
         }
-        if probing.is_exact || queries.rows() == 0 {
-            return Ok((self.exact(kernels, queries, query.spec(), &masks)?, probing));
-        }
-        self.segments.check_dim(queries.dim())?;
-        self.prepare(kernels, metric)?;
-
-        let (live, ones) = (self.masks(None), vec![1; training.lists()]);
-        let (unfiltered, filtered) =
-            (LazyLock::new(|| self.sizes(training, &live)), LazyLock::new(|| self.sizes(training, &masks)));
-        let choose = |nearest: &NearestLists<'_>| {
-            let lists = nearest(&ones, probing.lists);
-            let rows = |sizes: &[u32]| lists.iter().map(|&list| sizes[list as usize] as usize).sum::<usize>();
-            if query.filter.is_none() && self.hold(training, &lists, &live, k) {
-                return lists;
+        let approximate = match &training.structure {
+            _ if wanted.is_exact => None,
+            Structure::Lists(lists) => {
+                // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual share.
+                let [few, all, probed, count] =
+                    [passing, self.len(), wanted.lists, lists.len()].map(|count| count as u128);
+                let search = || self.search_lists(kernels, queries, query, &masks, (lists, wanted.lists));
+                (2 * few * few * count > probed * all * all).then(|| (search(), wanted))
             }
-            let need = query.filter.map_or(k, |_| rows(&unfiltered).max(k));
-            if rows(&filtered) >= need { lists } else { nearest(&filtered, need) }
+            Structure::Graph(graph, _) => {
+                let search = GraphSearch::new(self, graph, &masks, passing);
+                let run = |beam| search.run(kernels, queries, query.spec(), (wanted.beam, beam));
+                search.widened(wanted.beam).map(|beam| (run(beam), Probing { beam, ..wanted }))
+            }
         };
-        let (mut all, batch) = (
-            kernels.ran(Answers::exact(0, Vec::new()), start),
-            LISTS_AT_ONCE / training.lists().max(self.dim()) + 1,
-        );
-        for first in (0..queries.rows()).step_by(batch) {
-            let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
-            let probes = training.centroids.probe(kernels.context(), queries.view_of(&values), &choose);
-            let run = self.search_segments(
-                kernels,
-                queries.view_of(&values).into(),
-                query.spec(),
-                &masks,
-                &|rows, job| {
-                    // Only damaged rows are without lists.
-                    let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
-                    kernels.answer(rows.corpus(), &Job { within, ..job })
-                },
-            )?;
-            all.value.nearest.extend(run.value.nearest);
-            all.value.stats += run.value.stats;
-            all.info = RunInfo { elapsed: start.elapsed(), ..run.info };
-        }
-        Ok((all, probing))
+        let (run, probing) = approximate
+            .unwrap_or_else(|| (self.exact(kernels, queries, query.spec(), &masks), training.exact()));
+        Ok((run?, Probing { is_stale: self.is_stale(), ..probing }))
     }
 
-    /// The lists of each segment, with its mask.
-    fn members<'a>(
-        &'a self,
-        training: &'a Training,
-        masks: &'a Masks<'_>,
-    ) -> impl Iterator<Item = (&'a Members, Option<&'a RowMask>)> {
-        let segments = self.segments.list.iter().zip(masks);
-        segments.filter_map(|(segment, mask)| {
-            Some((&segment.rows.prepared(training.metric())?.members, mask.as_deref()))
-        })
-    }
-
-    /// Whether these lists hold `k` rows that the masks allow. The first list mostly does.
-    fn hold(&self, training: &Training, lists: &[u32], masks: &Masks<'_>, k: usize) -> bool {
-        let mut rows = self.members(training, masks).flat_map(|(members, mask)| {
-            lists
-                .iter()
-                .flat_map(|&list| members.of(list))
-                .filter(move |&&row| mask.is_none_or(|mask| mask.allows(row as usize)))
-        });
-        rows.nth(k - 1).is_some()
-    }
-
-    /// For each list, the number of its rows that the masks allow.
-    fn sizes(&self, training: &Training, masks: &Masks<'_>) -> Vec<u32> {
-        let mut sizes = vec![0; training.lists()];
-        for (members, mask) in self.members(training, masks) {
-            match mask.map(|mask| (mask.to_rows(), members.list_of_row())) {
-                Some((rows, lists)) => rows.iter().for_each(|&row| sizes[lists[row as usize] as usize] += 1),
-                None => sizes.iter_mut().zip(&members.sizes).for_each(|(size, more)| *size += more),
-            }
-        }
-        sizes
+    /// [`Probing::is_stale`].
+    pub(super) fn is_stale(&self) -> bool {
+        self.training().is_some_and(|training| training.changed_rows() > self.len() / 5)
     }
 }

@@ -6,7 +6,7 @@ use super::checks::Checks;
 use super::segment::Rows;
 use crate::corpus::Corpus;
 use crate::platform::aligned::AlignedBuf;
-use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, Source};
+use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, Source, get_or_make};
 use crate::types::{DenseView, MappedRows, Metric, SearchRows};
 
 enum Storage {
@@ -33,6 +33,8 @@ impl Storage {
 struct Derived<'a> {
     corpus: Corpus<'a>,
     greatest_magnitude: OnceLock<f32>,
+    /// The rows that the graph of the index does not cover.
+    uncovered: OnceLock<Vec<u32>>,
 }
 
 self_cell::self_cell!(
@@ -71,6 +73,7 @@ impl Dense {
             Derived {
                 corpus: Corpus::new(storage.view().into(), Cache::new(keeps, None)),
                 greatest_magnitude: OnceLock::new(),
+                uncovered: OnceLock::new(),
             }
         })
     }
@@ -114,6 +117,21 @@ impl Dense {
 
     pub(super) fn prepared(&self, metric: Metric) -> Option<&Prepared> {
         self.corpus().cache.prepared(metric)
+    }
+
+    /// The rows that the graph of the index does not cover, which are found first if they are not known.
+    pub(super) fn uncovered(&self, find: impl FnOnce() -> Vec<u32>) -> &[u32] {
+        get_or_make(&self.borrow_dependent().uncovered, || Some(find())).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn knows_uncovered(&self) -> bool {
+        self.borrow_dependent().uncovered.get().is_some()
+    }
+
+    pub(super) fn set_uncovered(&mut self, rows: Option<Vec<u32>>) {
+        self.with_dependent_mut(|_, derived| {
+            derived.uncovered = rows.map_or_else(OnceLock::new, OnceLock::from)
+        });
     }
 
     /// Replaces what was prepared for a metric.

@@ -1,7 +1,7 @@
 //! Errors of [`Index`](crate::Index) and [`SparseIndex`](crate::SparseIndex).
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::types::{KernelError, Metric};
 
@@ -103,15 +103,15 @@ pub enum IndexError {
         /// Which condition does not hold.
         reason: &'static str,
     },
-    /// An approximate search was asked of an index without lists.
+    /// An approximate search was asked of an index that is not trained.
     #[error("a search with a recall needs a trained index")]
     NotTrained,
-    /// An approximate search was asked for another metric than that of the lists.
+    /// An approximate search was asked for another metric than that of the training.
     #[error("the index was trained for the metric {trained}, not for {got}")]
     OtherMetric {
         /// The metric of the search.
         got: Metric,
-        /// The metric of the lists.
+        /// The metric of the training.
         trained: Metric,
     },
     /// The recall is out of range, or no number.
@@ -120,4 +120,10 @@ pub enum IndexError {
         /// What was asked for.
         got: f64,
     },
+}
+
+impl IndexError {
+    pub(super) fn opening(path: &Path, error: io::Error) -> Self {
+        Self::Io { action: "open", path: path.to_owned(), error }
+    }
 }

@@ -10,10 +10,12 @@ use crc32c::{crc32c, crc32c_append};
 
 use super::checks::Checks;
 use super::dense_rows::Dense;
+use super::lists::Lists;
 use super::segment::Segment;
-use super::training::{MAX_RANKS, Training};
-use super::{Index, IndexError, codes_file};
+use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
+use super::{Index, IndexError, codes_file, graph_file};
 use crate::api::Kernels;
+use crate::graph::Graph;
 use crate::search::ivf::Centroids;
 use crate::simd::bands::Guard;
 use crate::types::{Bytes, Codebook, MapError, MappedRows, Metric};
@@ -23,7 +25,11 @@ pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
 pub(super) const VERSION: u32 = 1;
 /// Of a dense index with lists or an attachment. Any other is written as before, so that earlier releases open it.
 const TRAINED_VERSION: u32 = 2;
-/// The metrics of lists, by their numbers in the header.
+/// Of one with a graph.
+const GRAPH_VERSION: u32 = 3;
+/// The bit of [`Header::nnz`] for [`Lists::has_copies`].
+const HAS_COPIES: u32 = 1 << 31;
+/// The metrics of a training, by their numbers in the header.
 const METRICS: [Metric; 2] = [Metric::Cosine, Metric::L2];
 pub(super) const HEADER_BYTES: u64 = size_of::<Header>() as u64;
 
@@ -37,7 +43,7 @@ pub(super) struct Header {
     pub(super) rows: u32,
     pub(super) values_crc: u32,
     pub(super) ids_crc: u32,
-    /// Stored values of sparse rows; 0 for dense rows.
+    /// Stored values of sparse rows. A trained index keeps [`HAS_COPIES`] and its count of changed rows here.
     pub(super) nnz: u32,
     /// These are 0 in version 1.
     pub(super) attachment_bytes: u64,
@@ -51,6 +57,10 @@ pub(super) struct Header {
 }
 
 impl Header {
+    pub(super) fn metric(&self) -> Option<Metric> {
+        METRICS.get(self.metric as usize).copied()
+    }
+
     /// CRC-32C of everything before `header_crc`.
     pub(super) fn checksum(&self) -> u32 {
         crc32c(&bytemuck::bytes_of(self)[..std::mem::offset_of!(Self, header_crc)])
@@ -74,11 +84,11 @@ fn save_codes(
     path: &Path,
     header: Header,
     rows: &Dense,
-    training: &Training,
+    lists: &Lists,
 ) -> Result<(), IndexError> {
     let run = kernels.run_watched(|engine, watch| {
         let (context, source) = (engine.context(watch), rows.corpus().source());
-        let Some(prepared) = source.sort(context, &training.centroids) else { return Ok(()) };
+        let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(()) };
         save(&codes_file::path_of(path), &|file| {
             codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)
         })
@@ -90,7 +100,8 @@ impl Index {
     /// Writes the index to `path` atomically: after a crash the file has its old or its new content.
     ///
     /// The whole index is written to a temporary file beside `path`, synced and renamed. `path` may be the file that
-    /// this index was opened from. Indexes with the same ids, rows, training and attachment give the same bytes.
+    /// this index was opened from. Indexes with the same ids, rows, training, count of
+    /// [changed rows](Training::changed_rows) and attachment give the same bytes.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Index};
@@ -109,7 +120,7 @@ impl Index {
         save(path.as_ref(), &|file| self.write(file)).map(drop)
     }
 
-    /// [`save`](Self::save), and for a trained index its lists and codes in a second file, whose name ends in `.codes`.
+    /// [`save`](Self::save), and for an index with lists their rows and codes in a second file, whose name ends in `.codes`.
     ///
     /// The index is then fast from the first search after [`open`](Self::open), and [`MappedIndex`](crate::MappedIndex) can
     /// search it without loading it. The codes are written piece by piece, so they need not fit in memory. They belong to
@@ -119,7 +130,7 @@ impl Index {
     /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be saved without its codes.
     pub fn save_prepared(&self, kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
         let path = path.as_ref();
-        let Some(training) = self.training() else { return self.save(path) };
+        let Some(lists) = self.training().and_then(Training::as_lists) else { return self.save(path) };
         // The handle keeps this content, whoever replaces the file next.
         let (file, header) = save(path, &|file| Ok((file.try_clone()?, self.write(file)?)))?;
         let saved;
@@ -131,18 +142,17 @@ impl Index {
                 &saved
             }
         };
-        save_codes(kernels, path, header, rows, training)
+        save_codes(kernels, path, header, rows, lists)
     }
 
     /// Writes the codes of a saved index anew, and leaves its file as it is.
     pub(super) fn rewrite_codes(kernels: &Kernels, path: &Path) -> Result<(), IndexError> {
         let (index, header) = Self::read(path, Reading::RowsOnly)?;
         let training = index.training().ok_or(IndexError::NotTrained)?;
-        index
-            .segments
-            .list
-            .iter()
-            .try_for_each(|segment| save_codes(kernels, path, header, &segment.rows, training))
+        let Some((lists, segment)) = training.as_lists().zip(index.segments.list.first()) else {
+            return Ok(());
+        };
+        save_codes(kernels, path, header, &segment.rows, lists)
     }
 
     /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded. So are the codes of
@@ -159,7 +169,11 @@ impl Index {
 
     fn write(&self, file: &File) -> io::Result<Header> {
         let is_plain = self.training.is_none() && self.attachment().is_empty();
-        let version = if is_plain { VERSION } else { TRAINED_VERSION };
+        let version = match self.training().and_then(Training::as_graph) {
+            Some(_) => GRAPH_VERSION,
+            None if is_plain => VERSION,
+            None => TRAINED_VERSION,
+        };
         // Both are at most `LIMIT`.
         let mut header = Header {
             magic: MAGIC,
@@ -190,10 +204,19 @@ impl Index {
                 header.metric = u32::from(training.metric() == METRICS[1]);
                 [header.lists, header.queries, header.max_k] =
                     [training.lists(), training.queries(), training.max_k()].map(|count| count as u32);
-                parts.splice(
-                    ..0,
-                    [cast_slice(training.centroids.book.centroids()), cast_slice(&training.ranks)],
-                );
+                header.nnz = training.changed_rows as u32;
+                match &training.structure {
+                    Structure::Lists(lists) => {
+                        header.nnz |= if lists.has_copies { HAS_COPIES } else { 0 };
+                        parts.splice(
+                            ..0,
+                            [cast_slice(lists.centroids.book.centroids()), cast_slice(&lists.ranks)],
+                        );
+                    }
+                    Structure::Graph(graph, recall) => {
+                        graph_file::write(&mut out, graph, recall, &self.uncovered_among(graph, &ids))?;
+                    }
+                }
             }
             for part in parts {
                 header.training_crc = crc32c_append(header.training_crc, part);
@@ -218,32 +241,45 @@ impl Index {
             [header.rows, header.dim, header.lists, header.queries, header.max_k].map(u64::from);
         let ids_at = (rows * dim).saturating_mul(4).saturating_add(HEADER_BYTES);
         let crcs_at = ids_at.saturating_add(8 * rows);
-        let training = [
-            4 * rows,
-            (lists * dim).saturating_mul(4),
-            (queries * max_k).saturating_mul(4),
-            header.attachment_bytes,
-        ];
-        let is_plain = header.version == VERSION;
+        let (is_plain, training_at) = (header.version == VERSION, crcs_at.saturating_add(4 * rows));
+        let graph =
+            (header.version == GRAPH_VERSION).then(|| graph_file::Head::read(&file, path, training_at));
+        let graph = graph.transpose()?;
+        let lists_bytes = (lists * dim).saturating_add(queries * max_k).saturating_mul(4);
+        let attachment_at =
+            training_at.saturating_add(graph.map_or(lists_bytes, |graph| graph.bytes(&header)));
         check_len(
             &file,
             path,
-            if is_plain { crcs_at } else { training.into_iter().fold(crcs_at, u64::saturating_add) },
+            if is_plain { crcs_at } else { attachment_at.saturating_add(header.attachment_bytes) },
         )?;
         file.seek(SeekFrom::Start(ids_at)).map_err(failed)?;
         let ids = read_ids(&file, path, &header)?;
-        let row_crcs =
-            (!is_plain).then(|| Bytes::map(&file, crcs_at, 4 * rows)).transpose().map_err(failed)?;
+        let (mut row_crcs, mut uncovered) = (None, None);
         if !is_plain {
-            file.seek(SeekFrom::Start(crcs_at + 4 * rows)).map_err(failed)?;
-            index.read_training(&file, path, &header)?;
+            row_crcs = Some(Bytes::map(&file, crcs_at, 4 * rows).map_err(failed)?);
+            index.attachment =
+                Some(Bytes::map(&file, attachment_at, header.attachment_bytes).map_err(failed)?);
+            file.seek(SeekFrom::Start(training_at)).map_err(failed)?;
+            let structure = match graph {
+                Some(head) => {
+                    check_training_crc(path, &header, &[index.attachment()])?;
+                    let (graph, rows) = head.read_body(&file, path, &header)?;
+                    uncovered = Some(rows);
+                    Some(graph)
+                }
+                None => read_lists(&file, path, &header, index.attachment())?.map(Structure::Lists),
+            };
+            let changed_rows = header.nnz as usize & MAX_CHANGED_ROWS;
+            index.training = structure.map(|structure| Training { structure, changed_rows });
         }
 
         let content = (bytemuck::cast(header), ids.len());
         let codes = index
             .training()
+            .and_then(Training::as_lists)
             .filter(|_| reading != Reading::RowsOnly)
-            .map(|training| codes_file::read(path, content, &training.centroids));
+            .map(|lists| codes_file::read(path, content, &lists.centroids));
         let (prepared, block_crcs) = codes.transpose()?.flatten().unzip();
         let block_crcs = block_crcs.unwrap_or_default();
         let checks =
@@ -260,6 +296,7 @@ impl Index {
             index.prepares_by_itself = false;
             Dense::unchecked(checks)
         };
+        rows.set_uncovered(uncovered);
         if let Some(prepared) = prepared {
             rows.set_prepared(prepared.centroids.book.metric(), Some(prepared));
         }
@@ -267,40 +304,54 @@ impl Index {
         Ok((index, header))
     }
 
-    /// Reads the centroids, the ranks and the attachment at the file's position.
-    fn read_training(&mut self, mut file: &File, path: &Path, header: &Header) -> Result<(), IndexError> {
-        let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
-        let [lists, queries, max_k] =
-            [header.lists, header.queries, header.max_k].map(|count| count as usize);
-        let centroids: Vec<f32> = read_array(file, lists * self.dim()).map_err(failed)?;
-        let ranks: Vec<u32> = read_array(file, queries * max_k).map_err(failed)?;
-        let attachment = file
-            .stream_position()
-            .and_then(|at| Bytes::map(file, at, header.attachment_bytes))
-            .map_err(failed)?;
-        if [cast_slice(&centroids), cast_slice(&ranks), &attachment[..]].into_iter().fold(0, crc32c_append)
-            != header.training_crc
-        {
-            return Err(damaged(path, "the checksum of the lists does not match"));
+    /// The positions of the rows that the graph does not cover, among all ids in ascending order.
+    fn uncovered_among(&self, graph: &Graph, ids: &[u64]) -> Vec<u32> {
+        let mut positions = Vec::new();
+        for segment in &self.segments.list {
+            let rows =
+                segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row));
+            positions.extend(rows.map(|row| ids.partition_point(|&id| id < segment.id(row)) as u32));
         }
-        self.attachment = Some(attachment);
-        if lists > 0 {
-            let are_ranks = ranks.len() <= MAX_RANKS
-                && ranks.is_empty() == (max_k == 0)
-                && ranks.iter().all(|&rank| rank < header.lists);
-            let metric = METRICS.get(header.metric as usize).filter(|_| are_ranks);
-            let book = metric.and_then(|&metric| Codebook::new(metric, lists, self.dim(), centroids).ok());
-            self.training = Some(Training::new(
-                book.map(Centroids::new).ok_or_else(|| damaged(path, "its lists are not valid"))?,
-                ranks,
-                max_k,
-            ));
-        }
-        Ok(())
+        positions.sort_unstable();
+        positions
     }
 }
 
-fn damaged(path: &Path, reason: &'static str) -> IndexError {
+/// Reads the centroids and the ranks at the file's position; `None` if the index is not trained.
+fn read_lists(
+    file: &File,
+    path: &Path,
+    header: &Header,
+    attachment: &[u8],
+) -> Result<Option<Lists>, IndexError> {
+    let failed = |error| IndexError::opening(path, error);
+    let [dim, lists, queries, max_k] =
+        [header.dim, header.lists, header.queries, header.max_k].map(|count| count as usize);
+    let centroids: Vec<f32> = read_array(file, lists * dim).map_err(failed)?;
+    let ranks: Vec<u32> = read_array(file, queries * max_k).map_err(failed)?;
+    check_training_crc(path, header, &[cast_slice(&centroids), cast_slice(&ranks), attachment])?;
+    if lists == 0 {
+        return Ok(None);
+    }
+    let are_ranks = ranks.len() <= MAX_RANKS
+        && ranks.is_empty() == (max_k == 0)
+        && ranks.iter().all(|&rank| rank < header.lists);
+    let book = header
+        .metric()
+        .filter(|_| are_ranks)
+        .and_then(|metric| Codebook::new(metric, lists, dim, centroids).ok());
+    let centroids = Centroids::new(book.ok_or_else(|| damaged(path, "its lists are not valid"))?);
+    Ok(Some(Lists::new(centroids, ranks, max_k, header.nnz & HAS_COPIES != 0)))
+}
+
+fn check_training_crc(path: &Path, header: &Header, parts: &[&[u8]]) -> Result<(), IndexError> {
+    if parts.iter().copied().fold(0, crc32c_append) != header.training_crc {
+        return Err(damaged(path, "the checksum of the lists and the attachment does not match"));
+    }
+    Ok(())
+}
+
+pub(super) fn damaged(path: &Path, reason: &'static str) -> IndexError {
     IndexError::Damaged { path: path.to_owned(), reason }
 }
 
@@ -331,7 +382,7 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
     if header.checksum() != header.header_crc {
         return Err(IndexError::Damaged { path, reason: "the checksum of the header does not match" });
     }
-    let supported = if magic == MAGIC { TRAINED_VERSION } else { VERSION };
+    let supported = if magic == MAGIC { GRAPH_VERSION } else { VERSION };
     if !(VERSION..=supported).contains(&header.version) {
         return Err(IndexError::UnsupportedVersion { path, got: header.version, supported });
     }

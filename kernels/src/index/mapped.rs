@@ -11,7 +11,7 @@ use crate::types::{Answers, Metric, Query, SearchRows, Threshold};
 
 /// A saved [`Index`], read-only, that may be larger than memory.
 ///
-/// Opening loads 12 bytes a row, and maps the rest. Each row and each block of codes is verified when a search reaches it.
+/// Opening loads 12 bytes a row and a graph, if there is one, and maps the rest. Each row and each block of codes is verified when a search reaches it.
 /// Damage is an error of that search and of all later ones, and never a wrong answer. The files must not be modified in
 /// place: see [`MappedRows`](crate::MappedRows).
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl MappedIndex {
     }
 
     /// Writes the codes of a trained index file anew, atomically: if they are outdated, missing or damaged. The index file
-    /// itself is only read, and need not fit in memory.
+    /// itself is only read, and need not fit in memory. An index with a graph has no codes file, and is only verified.
     ///
     /// # Errors
     /// As [`Index::open`] and [`Index::save_prepared`], and [`IndexError::NotTrained`].

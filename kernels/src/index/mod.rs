@@ -2,11 +2,16 @@
 //! A dense index can also be trained for approximate search, and [`MappedIndex`] searches its files in place.
 
 mod approximate;
+mod calibration;
 mod checks;
 mod codes_file;
 mod dense_rows;
 mod error;
 mod file;
+mod graph_file;
+mod graph_search;
+mod list_search;
+mod lists;
 mod mapped;
 mod merge;
 mod search;
@@ -25,7 +30,7 @@ pub use self::search::Hit;
 use self::segment::Segment;
 use self::segments::Segments;
 pub use self::sparse::SparseIndex;
-pub use self::training::{TrainOptions, Training};
+pub use self::training::{TrainMethod, TrainOptions, Training};
 use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 
 /// An exact nearest-neighbour index that owns its f32 rows, each under a `u64` id.
@@ -154,11 +159,17 @@ impl Index {
     /// The numbers of ids and rows differ, the rows have another dimension, an id is given twice, or the index would
     /// exceed `u32::MAX` rows.
     pub fn upsert(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
-        self.segments.upsert(ids, rows.dim(), rows.iter())
+        let is_change = |&(&id, row): &(&u64, &[f32])| self.get(id) != Some(row);
+        let changes = self.training().map_or(0, |_| ids.iter().zip(rows.iter()).filter(is_change).count());
+        self.segments.upsert(ids, rows.dim(), rows.iter())?;
+        self.training.iter_mut().for_each(|training| training.count_changes(changes));
+        Ok(())
     }
 
     /// Removes the row with this id and returns whether there was one.
     pub fn remove(&mut self, id: u64) -> bool {
-        self.segments.remove(id)
+        let is_removed = self.segments.remove(id);
+        self.training.iter_mut().for_each(|training| training.count_changes(is_removed.into()));
+        is_removed
     }
 }

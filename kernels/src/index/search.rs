@@ -4,14 +4,16 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use super::dense_rows::Dense;
+use super::graph_search::FEW_UNCOVERED;
 use super::merge::Merge;
 use super::segment::Segment;
-use super::{Index, IndexError};
+use super::{Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::corpus::Corpus;
+use crate::graph::Graph;
 use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
-use crate::search::{Job, Preparation, Source};
+use crate::search::{Job, Preparation, Source, costs};
 use crate::types::{
     Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,
     SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
@@ -22,6 +24,20 @@ pub(super) type Masks<'a> = [Option<Cow<'a, RowMask>>];
 
 /// Runs the job of one segment.
 type RunJob<'a> = dyn Fn(&Dense, Job<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
+
+/// Rows of one segment that are searched together.
+pub(super) struct Part<'a> {
+    pub(super) segment: &'a Segment<Dense>,
+    pub(super) scope: Scope<'a>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    /// The same rows for every query; `None` for all.
+    Masked(Option<&'a RowMask>),
+    /// A few for each query, which are simply scored.
+    Listed(&'a [Vec<u32>]),
+}
 
 /// The nanoseconds of merging one result into those of other segments.
 const MERGING_NS: f64 = 20.0;
@@ -78,15 +94,29 @@ impl Index {
             Some(Filter::Mask(mask)) => mask.count(),
             None => usize::MAX,
         };
-        let time = |segment: &Segment<Dense>| {
-            segment.rows.source(self.preparation(query.metric)).expected_time(
-                kernels.context(),
-                vectors,
-                query,
-                allowed,
-            )
+        let scanning = |segment: &Segment<Dense>, allowed: usize| {
+            let source = segment.rows.source(self.preparation(query.metric));
+            source.expected_time(kernels.context(), vectors, query, allowed)
         };
-        Duration::from_nanos(self.segments.list.iter().map(time).sum::<f64>() as u64)
+        // With a filter or stale rows, the walk may give way to an exact search.
+        let walk =
+            self.training().filter(|_| query.filter.is_none() && !self.is_stale()).and_then(|training| {
+                let probing =
+                    training.probing(query.k?, query.recall?).ok().filter(|probing| !probing.is_exact)?;
+                Some((training.as_graph()?, probing.beam))
+            });
+        let time = |segment: &Segment<Dense>| match walk {
+            None => scanning(segment, allowed),
+            Some(_) if !segment.rows.knows_uncovered() => {
+                scanning(segment, allowed) + costs::coding_for_graph(segment.stored_rows(), self.dim())
+            }
+            Some((graph, _)) => match segment.uncovered(graph).len() {
+                ..=FEW_UNCOVERED => 0.0,
+                rows => scanning(segment, rows),
+            },
+        };
+        let walking = walk.map_or(0.0, |(_, beam)| costs::walking(vectors, beam, self.dim()));
+        Duration::from_nanos((walking + self.segments.list.iter().map(time).sum::<f64>()) as u64)
     }
 
     /// The nearest rows for each query, nearest first, ties by the lower id.
@@ -174,7 +204,7 @@ impl Index {
     /// several thousand queries. An index does it by itself once its searches would have repaid it.
     ///
     /// Nothing is kept for the dot product, for a flat spectrum, for fewer than 4,096 rows, or outside 112 to 4,096
-    /// components, unless the index is [trained](Self::train) for the metric. Fewer rows than dim² / 128 get no codes
+    /// components, unless the index has [trained](Self::train) lists for the metric. Fewer rows than dim² / 128 get no codes
     /// either way, because their PCA would take longer than it can save.
     ///
     /// # Errors
@@ -192,10 +222,11 @@ impl Index {
         self.prepares_by_itself = prepares;
     }
 
-    /// Bytes that packing and preparing have added to the rows, in memory or mapped.
+    /// Bytes that packing, preparing and a graph have added to the rows, in memory or mapped.
     #[must_use]
     pub fn prepared_bytes(&self) -> usize {
-        self.segments.list.iter().map(|segment| segment.rows.corpus().packed_bytes()).sum()
+        let graph = self.training().and_then(Training::as_graph).map_or(0, Graph::bytes);
+        graph + self.segments.list.iter().map(|segment| segment.rows.corpus().packed_bytes()).sum::<usize>()
     }
 
     pub(super) fn preparation(&self, metric: Metric) -> Preparation<'_> {
@@ -204,7 +235,7 @@ impl Index {
             centroids: self
                 .training()
                 .filter(|training| training.metric() == metric)
-                .map(|training| &training.centroids),
+                .and_then(|training| Some(&training.as_lists()?.centroids)),
             projection: codes.map(|codes| &codes.projection),
             is_automatic: self.prepares_by_itself,
         }
@@ -246,7 +277,7 @@ impl Index {
         self.search_segments(kernels, queries, spec, masks, &|rows, job| kernels.answer(rows.corpus(), &job))
     }
 
-    /// Searches the largest segment first. Each further one is asked only for rows that can join the results so far.
+    /// Searches all segments, the largest first.
     pub(super) fn search_segments(
         &self,
         kernels: &Kernels,
@@ -255,26 +286,40 @@ impl Index {
         masks: &Masks<'_>,
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
+        let segments = self.segments.list.iter().zip(masks);
+        let parts = segments.map(|(segment, mask)| Part { segment, scope: Scope::Masked(mask.as_deref()) });
+        self.search_parts(kernels, queries, spec, &Vec::from_iter(parts), run)
+    }
+
+    /// No two parts share a row. Each is asked only for rows that can join the results of those before it.
+    pub(super) fn search_parts(
+        &self,
+        kernels: &Kernels,
+        queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
+        parts: &[Part<'_>],
+        run: &RunJob<'_>,
+    ) -> Result<Run<Answers<Hit>>, KernelError> {
         let (start, context) = (Instant::now(), kernels.context());
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
         // The merge must rank by the same values as the segments do.
         let queries = queries.for_metric(spec.metric);
-        let values =
-            if self.segments.list.len() > 1 { queries.gather(0..queries.rows()) } else { Vec::new() };
+        let values = if parts.len() > 1 { queries.gather(0..queries.rows()) } else { Vec::new() };
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
         let (mut known, mut stats, mut info) =
             (vec![Vec::new(); queries.rows()], SearchStats::default(), None);
-        for (segment, only) in self.segments.list.iter().zip(masks) {
+        for &Part { segment, scope } in parts {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
             let source = segment.rows.source(self.preparation(spec.metric));
-            let found = run(
-                &segment.rows,
-                Job::new(context, source, queries, SearchSpec { only: only.as_deref(), limits, ..spec }),
-            )?;
+            let job = |only| Job::new(context, source, queries, SearchSpec { only, limits, ..spec });
+            let found = match scope {
+                Scope::Masked(only) => run(&segment.rows, job(only))?,
+                Scope::Listed(rows) => kernels.ran(job(None).run_among(rows), start),
+            };
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
                 let hit = |near: Neighbor| Hit { id: segment.id(near.row as usize), score: near.score };
                 let found: Vec<Hit> = found.into_iter().map(hit).collect();

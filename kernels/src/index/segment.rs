@@ -53,6 +53,10 @@ impl<R: Rows> Segment<R> {
         self.ids[row]
     }
 
+    pub(super) fn is_live(&self, row: usize) -> bool {
+        self.live.allows(row)
+    }
+
     /// The live row with this id.
     pub(super) fn find(&self, id: u64) -> Option<usize> {
         // Ids are often consecutive, and a filter may have thousands.
@@ -60,6 +64,15 @@ impl<R: Rows> Segment<R> {
         let row =
             if self.ids.get(guess) == Some(&id) { Some(guess) } else { self.ids.binary_search(&id).ok() };
         row.filter(|&row| self.live.allows(row))
+    }
+
+    /// The same, given a row that is likely to have it.
+    pub(super) fn find_from(&self, guess: usize, id: u64) -> Option<usize> {
+        if self.ids.get(guess) == Some(&id) {
+            self.live.allows(guess).then_some(guess)
+        } else {
+            self.find(id)
+        }
     }
 
     /// Marks the row with this id as removed and returns whether it was live.

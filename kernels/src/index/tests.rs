@@ -1,11 +1,14 @@
 //! Prepared and trained indexes: the answers of their definitions on every level, and files that cannot lie.
 
+mod graph;
+mod recall;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use super::{Approximate, Hit, Index, IndexError, MappedIndex, TrainOptions};
+use super::{Approximate, Hit, Index, IndexError, MappedIndex, TrainMethod, TrainOptions};
 use crate::api::Kernels;
 use crate::corpus::Corpus;
 use crate::kmeans::draws::Draws;
@@ -57,6 +60,14 @@ fn trained(values: &[f32], metric: Metric) -> Index {
 
 fn ids(hits: &[Hit]) -> Vec<u64> {
     hits.iter().map(|hit| hit.id).collect()
+}
+
+/// The share of the first `k` true neighbours that were found.
+fn recall_of(found: &[Vec<Hit>], truth: &[Vec<Hit>], k: usize) -> f64 {
+    let common = |(found, truth): (&Vec<Hit>, &Vec<Hit>)| {
+        found.iter().filter(|hit| ids(&truth[..k]).contains(&hit.id)).count()
+    };
+    found.iter().zip(truth).map(common).sum::<usize>() as f64 / (found.len() * k) as f64
 }
 
 /// Checks an approximate search against its definition, by exact searches.
@@ -211,19 +222,16 @@ fn a_small_index_of_wide_rows_gets_lists_but_no_pca() {
     assert!((4_400..5_000).contains(&index.prepared_bytes()), "{}", index.prepared_bytes());
 }
 
+/// The index is as release 0.1.2 trained it. Its rows repeat, so training would give other lists today.
 #[test]
 fn codes_of_every_version_give_the_same_answers_and_old_ones_can_be_rewritten() {
-    let values = Vec::from_iter(
-        (0..1_024 * 8_u32).map(|at| (at.wrapping_mul(at).wrapping_mul(2_654_435_761) >> 24) as f32),
-    );
-    let (mut index, rows, dir) =
-        (Index::new(8).unwrap(), DenseView::new(&values, 1_024, 8).unwrap(), tempfile::tempdir().unwrap());
-    index.add(&Vec::from_iter(0..1_024), rows).unwrap();
-    index
-        .train(best(), &TrainOptions { lists: Some(16), max_k: 5, ..TrainOptions::new(Metric::Cosine) })
-        .unwrap();
-    let (path, query) = (dir.path().join("a.index"), Query::new(Metric::Cosine).top(5).with_recall(0.8));
-    index.save(&path).unwrap();
+    let (dir, query) = (tempfile::tempdir().unwrap(), Query::new(Metric::Cosine).top(5).with_recall(0.8));
+    let path = dir.path().join("a.index");
+    fs::write(&path, include_bytes!("repeated.index")).unwrap();
+    let index = Index::open(&path).unwrap();
+    let (rows, probing) =
+        (index.segments.list[0].rows.view(), index.training().unwrap().probing(5, 0.8).unwrap());
+    assert_eq!((probing.lists, probing.recall), (1, 0.9548));
     let expected = index.query(&KERNELS[0], rows, &query).unwrap().value.nearest;
     let check = |is_outdated: bool| {
         let (mapped, method) = (
@@ -306,10 +314,7 @@ fn other_queries_get_the_recall_that_was_measured() {
         let exact = index.search(best(), view(&queries), Metric::L2, Wanted::Top(k)).unwrap().value;
         let found =
             index.search_approximate(best(), view(&queries), Metric::L2, k, target, None).unwrap().value;
-        let common = |(found, exact): (&Vec<Hit>, &Vec<Hit>)| {
-            found.iter().filter(|hit| ids(exact).contains(&hit.id)).count()
-        };
-        let recall = found.hits.iter().zip(&exact).map(common).sum::<usize>() as f64 / (1_000 * k) as f64;
+        let recall = recall_of(&found.hits, &exact, k);
         assert!(
             recall >= target - 0.01 && (recall - found.probing.recall).abs() < 0.03,
             "{recall}, {:?}",

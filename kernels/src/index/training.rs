@@ -1,26 +1,45 @@
-//! Trains the lists of an index, and measures how many of them a search must probe for a recall.
+//! Trains an index for approximate search, by lists or a graph, and says what a search must do for a recall.
 
 use std::collections::BinaryHeap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::fmt;
 
+use super::calibration::{Calibration, Measured};
+use super::lists::{Lists, SAMPLE_PER_LIST};
 use super::{Index, IndexError};
 use crate::api::Kernels;
 use crate::backend::Engine;
-use crate::kmeans::KMeansFitOptions;
-use crate::search::ivf::Centroids;
-use crate::types::{DenseView, KernelError, Metric, Probing, SearchRows, SearchSpec, Watch};
+use crate::graph::{self, BeamRecall, Graph, mix};
+use crate::kmeans::require_memory;
+use crate::types::{DenseView, KernelError, Metric, Probing};
 
-/// Rows of the sample for each list, and rounds of k-means on it.
-const SAMPLE_PER_LIST: usize = 32;
-const ROUNDS: usize = 10;
 /// Twice the default for the most rows that an index holds.
 const MAX_LISTS: usize = 1 << 18;
 /// Rows that calibrate an index whose user has no queries.
 const CALIBRATION_ROWS: usize = 1_000;
 /// The most neighbours of all calibration queries together.
 pub(super) const MAX_RANKS: usize = 1 << 24;
-/// Queries whose lists are put in order at a time.
-const RANKED_AT_ONCE: usize = 64;
+/// The count of changed rows stops here, where its place in a file ends.
+pub(super) const MAX_CHANGED_ROWS: usize = (1 << 31) - 1;
+
+/// What a trained index has for its approximate search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[non_exhaustive]
+pub enum TrainMethod {
+    /// IVF lists. They are quick to train, take in new rows, and work on files larger than memory.
+    #[default]
+    Lists,
+    /// A proximity graph. It searches many times faster, but takes longer to build and is held in memory.
+    Graph,
+}
+
+impl fmt::Display for TrainMethod {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Lists => "lists",
+            Self::Graph => "graph",
+        })
+    }
+}
 
 /// Options of [`Index::train`]. Start from [`new`](Self::new) and set fields.
 #[derive(Debug, Clone, Copy)]
@@ -28,11 +47,14 @@ const RANKED_AT_ONCE: usize = 64;
 pub struct TrainOptions<'a> {
     /// `Cosine` or `L2`.
     pub metric: Metric,
-    /// The number of lists; by default 2√rows. There are fewer where fewer rows are distinct.
+    /// Lists by default.
+    pub method: TrainMethod,
+    /// The number of lists; by default 2√rows. There are fewer where fewer rows are distinct. A graph has none.
     pub lists: Option<usize>,
-    /// Chooses the sample, the first centroids and the default queries; 42 by default.
+    /// Chooses the sample, the first centroids or the order of the graph's rows, and the default queries; 42 by default.
     pub seed: u64,
-    /// Queries like those to come, on which recall is measured. By default 1,000 rows, each left out of its own result.
+    /// Queries like those to come, on which recall is measured; by default 1,000 rows. One that is a row of the index is
+    /// left out of its own result, with its copies and near copies.
     pub queries: Option<DenseView<'a>>,
     /// The greatest `k` for which recall is measured; 100 by default. A search for more neighbours is exact.
     pub max_k: usize,
@@ -42,58 +64,95 @@ impl TrainOptions<'_> {
     /// The defaults, for a metric.
     #[must_use]
     pub const fn new(metric: Metric) -> Self {
-        Self { metric, lists: None, seed: 42, queries: None, max_k: 100 }
+        Self { metric, method: TrainMethod::Lists, lists: None, seed: 42, queries: None, max_k: 100 }
+    }
+
+    /// Sets [`method`](Self::method).
+    #[must_use]
+    pub const fn by(self, method: TrainMethod) -> Self {
+        Self { method, ..self }
+    }
+
+    /// The bytes of memory that building a graph of so many rows needs beside them; 0 for lists, which need only a sample.
+    #[must_use]
+    pub const fn graph_bytes(&self, rows: usize, dim: usize) -> usize {
+        if matches!(self.method, TrainMethod::Graph) { graph::building_bytes(rows, dim) } else { 0 }
     }
 }
 
-/// The lists of a trained index, and their recall.
+/// The lists or the graph of a trained index, and their recall.
 #[derive(Debug)]
 pub struct Training {
-    pub(super) centroids: Arc<Centroids>,
-    /// For each query and each of its `max_k` neighbours: how many lists are nearer to the query than the neighbour's.
-    pub(super) ranks: Vec<u32>,
-    pub(super) max_k: usize,
-    /// The last `k` that was asked for, and for each number of lists how many of so many neighbours they hold.
-    found: Mutex<(usize, Vec<u32>)>,
+    pub(super) structure: Structure,
+    pub(super) changed_rows: usize,
+}
+
+#[derive(Debug)]
+pub(super) enum Structure {
+    Lists(Lists),
+    Graph(Box<Graph>, BeamRecall),
 }
 
 impl Training {
-    /// Every rank is below the number of centroids, and there are `max_k` for each query.
-    pub(super) fn new(centroids: Arc<Centroids>, ranks: Vec<u32>, max_k: usize) -> Self {
-        Self { centroids, ranks, max_k, found: Mutex::default() }
+    /// Whether it has lists or a graph.
+    #[must_use]
+    pub const fn method(&self) -> TrainMethod {
+        match self.structure {
+            Structure::Lists(_) => TrainMethod::Lists,
+            Structure::Graph(..) => TrainMethod::Graph,
+        }
     }
 
-    /// The metric of the lists.
+    /// The metric that it was trained for.
     #[must_use]
     pub fn metric(&self) -> Metric {
-        self.centroids.book.metric()
+        match &self.structure {
+            Structure::Lists(lists) => lists.centroids.book.metric(),
+            Structure::Graph(graph, _) => graph.metric(),
+        }
     }
 
-    /// The number of lists.
+    /// The number of lists; 0 for a graph.
     #[must_use]
     pub fn lists(&self) -> usize {
-        self.centroids.book.len()
+        self.centroids().rows()
     }
 
     /// The centroid of each list.
     #[must_use]
     pub fn centroids(&self) -> DenseView<'_> {
-        self.centroids.book.view()
+        match &self.structure {
+            Structure::Lists(lists) => lists.centroids.book.view(),
+            Structure::Graph(graph, _) => DenseView::from_checked(&[], 0, graph.dim()),
+        }
     }
 
     /// The number of queries on which recall was measured.
     #[must_use]
     pub fn queries(&self) -> usize {
-        self.ranks.len().checked_div(self.max_k).unwrap_or(0)
+        match &self.structure {
+            Structure::Lists(lists) => lists.queries(),
+            Structure::Graph(_, recall) => recall.queries,
+        }
     }
 
     /// The greatest `k` for which recall was measured.
     #[must_use]
     pub const fn max_k(&self) -> usize {
-        self.max_k
+        match &self.structure {
+            Structure::Lists(lists) => lists.max_k,
+            Structure::Graph(_, recall) => recall.max_k,
+        }
     }
 
-    /// The fewest lists that reach `recall` for `k` neighbours, with a margin for other queries than those measured.
+    /// How many rows have been added, given other values or removed since training.
+    #[must_use]
+    pub const fn changed_rows(&self) -> usize {
+        self.changed_rows
+    }
+
+    /// The fewest lists or the narrowest beam that reach `recall` for `k` neighbours, with a margin for other queries than
+    /// those measured.
     ///
     /// # Errors
     /// [`IndexError::InvalidRecall`] unless 0 < `recall` ≤ 1.
@@ -101,103 +160,162 @@ impl Training {
         if !(recall > 0.0 && recall <= 1.0) {
             return Err(IndexError::InvalidRecall { got: recall });
         }
-        let exact = Probing { lists: self.lists(), recall: 1.0, is_exact: true };
-        if !(1..=self.max_k).contains(&k) || recall == 1.0 {
+        let exact = self.exact();
+        if !(1..=self.max_k()).contains(&k) || recall == 1.0 {
             return Ok(exact);
         }
-        let mut cached = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        if cached.0 != k {
-            *cached = (k, self.found_in_lists(k));
-        }
-        // One standard error. The neighbours of a query tend to be missed together, so they count as three at most.
-        let margin = (recall * (1.0 - recall) / (self.queries() * k.min(3)) as f64).sqrt();
-        let share = |found: u32| f64::from(found) / (self.queries() * k) as f64;
-        let lists = cached.1.partition_point(|&found| share(found) < recall + margin) + 1;
-        // Exact search rules out far rows quickly, so half of the lists take about as long as all.
-        Ok(match lists <= self.lists() / 2 {
-            true => Probing { lists, recall: share(cached.1[lists - 1]), is_exact: false },
-            false => exact,
-        })
+        // One standard error.
+        let with_margin =
+            |trials: f64| recall + (recall * (1.0 - recall) / (self.queries() as f64 * trials)).sqrt();
+        let approximate = match &self.structure {
+            Structure::Lists(lists) => lists
+                .probed_for(k, with_margin(lists.trials_per_query(k)))
+                .map(|(lists, recall)| Probing { lists, recall, ..exact }),
+            // A walk that goes astray misses all neighbours.
+            Structure::Graph(_, beams) => {
+                beams.beam_for(k, with_margin(1.0)).map(|(beam, recall)| Probing { beam, recall, ..exact })
+            }
+        };
+        Ok(approximate.map_or(exact, |probing| Probing { is_exact: false, ..probing }))
     }
 
-    /// For 1, 2, … lists, how many of the `k` nearest neighbours of all queries they hold.
-    fn found_in_lists(&self, k: usize) -> Vec<u32> {
-        let mut found = vec![0; self.lists()];
-        self.ranks
-            .chunks(self.max_k)
-            .flat_map(|ranks| &ranks[..k])
-            .for_each(|&rank| found[rank as usize] += 1);
-        (1..found.len()).for_each(|lists| found[lists] += found[lists - 1]);
-        found
+    pub(super) fn exact(&self) -> Probing {
+        Probing { lists: self.lists(), beam: 0, recall: 1.0, is_exact: true, is_stale: false }
+    }
+
+    pub(super) const fn as_lists(&self) -> Option<&Lists> {
+        if let Structure::Lists(lists) = &self.structure { Some(lists) } else { None }
+    }
+
+    pub(super) fn as_graph(&self) -> Option<&Graph> {
+        if let Structure::Graph(graph, _) = &self.structure { Some(graph) } else { None }
+    }
+
+    pub(super) fn count_changes(&mut self, rows: usize) {
+        self.changed_rows = MAX_CHANGED_ROWS.min(self.changed_rows + rows);
     }
 }
 
 impl Index {
-    /// Divides the space into lists for [`search_approximate`](Self::search_approximate), and measures their recall
-    /// against exact search.
+    /// Builds lists or a graph for [`search_approximate`](Self::search_approximate), and measures their recall against
+    /// exact search.
     ///
-    /// The result depends only on the ids, the rows and the options. The centroids stay until the next call: later rows join
-    /// the nearest list. Train again when the rows have changed much in kind or in number.
+    /// The result depends only on the ids, the rows and the options. It stays until the next call: later rows join the
+    /// nearest list, or are searched exactly beside the graph. Train again when the rows have changed much in kind or in
+    /// number, as [`Probing::is_stale`] tells.
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, Index, Kernels, Metric, Query, TrainMethod, TrainOptions};
+    /// let kernels = Kernels::detect()?;
+    /// let values: Vec<f32> = (0..2_000).flat_map(|n| [(n % 50) as f32, (n / 50) as f32]).collect();
+    /// let mut index = Index::new(2)?;
+    /// index.add(&Vec::from_iter(0..2_000), DenseView::new(&values, 2_000, 2)?)?;
+    /// index.train(&kernels, &TrainOptions::new(Metric::L2).by(TrainMethod::Graph))?;
+    ///
+    /// let query = Query::new(Metric::L2).top(1).with_recall(0.9);
+    /// let answers = index.query(&kernels, DenseView::new(&[7.1, 3.0], 1, 2)?, &query)?.value;
+    /// assert_eq!(answers.nearest[0][0].id, 157);
+    /// assert!(answers.probing.is_some_and(|probing| probing.recall >= 0.9 && !probing.is_exact));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     /// [`IndexError::Untrainable`] for an empty index, the dot product, or options out of range; queries of another
-    /// dimension; [`KernelError::Cancelled`]. The index is then as it was.
+    /// dimension; [`KernelError::OutOfMemory`]; [`KernelError::Cancelled`]. The index is then as it was.
     pub fn train(&mut self, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<(), IndexError> {
-        self.check_training(options)?;
-        let TrainOptions { metric, seed, .. } = *options;
-        let lists = options.lists.unwrap_or(2 * self.len().isqrt()).min(self.len());
-        let sampled = lists.saturating_mul(SAMPLE_PER_LIST).min(self.len());
-        let drawn = self.draw(seed, sampled + CALIBRATION_ROWS);
-        let copy = |at: usize, out: &mut [f32]| {
-            self.get(drawn[at]).into_iter().for_each(|row| out.copy_from_slice(row))
-        };
-        let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(lists) };
-        let cluster = |engine: &Engine, watch: &_| {
-            Centroids::train(engine.context(watch), sampled, self.dim(), copy, means)
-        };
-        let centroids = kernels.run_watched(cluster)?.value?;
-
-        // Rows of the sample are nearer to the centroids than others, so they come last.
-        let own = if options.queries.is_some() {
-            &[]
-        } else {
-            &drawn[drawn.len().saturating_sub(CALIBRATION_ROWS)..]
-        };
-        let values = own.iter().filter_map(|&id| self.get(id)).collect::<Vec<_>>().concat();
-        let queries = options.queries.unwrap_or(DenseView::from_checked(&values, own.len(), self.dim()));
-        let left_out = usize::from(!own.is_empty());
-        let max_k = options.max_k.min(self.len() - left_out);
-        let found =
-            self.search_once(kernels, queries, SearchSpec::new(metric, Some(max_k + left_out), None))?;
-        let mut neighbours = Vec::new();
-        for (query, hits) in found.into_iter().enumerate() {
-            neighbours
-                .extend(hits.iter().map(|hit| hit.id).filter(|id| own.get(query) != Some(id)).take(max_k));
-        }
-        let rank =
-            |engine: &_, watch: &_| self.ranks(engine, &centroids, (queries.into(), &neighbours), watch);
-        let ranks = kernels.run_watched(rank)?.value?;
-
-        let old = self.training.replace(Training::new(centroids, ranks, max_k));
-        for metric in old.iter().map(Training::metric).chain([metric]) {
-            self.segments.list.iter_mut().for_each(|segment| segment.rows.set_prepared(metric, None));
-        }
+        self.adopt(self.training_for(kernels, options)?);
         Ok(())
     }
 
-    /// The lists, if the index has been trained.
+    /// The long part of [`train`](Self::train), during which other threads may search.
+    #[doc(hidden)]
+    pub fn training_for(
+        &self,
+        kernels: &Kernels,
+        options: &TrainOptions<'_>,
+    ) -> Result<Training, IndexError> {
+        self.check_training(options)?;
+        require_memory("the graph", options.graph_bytes(self.len(), self.dim()))?;
+        let lists = match options.method {
+            TrainMethod::Lists => options.lists.unwrap_or(2 * self.len().isqrt()).min(self.len()),
+            TrainMethod::Graph => 0,
+        };
+        let sampled = lists.saturating_mul(SAMPLE_PER_LIST).min(self.len());
+        // The first rows of the draw are the sample of the lists. They are nearer to the centroids than others.
+        let drawn = self.draw(options.seed, sampled + CALIBRATION_ROWS);
+        let calibration =
+            Calibration::new(kernels, self, options, &drawn[drawn.len().saturating_sub(CALIBRATION_ROWS)..])?;
+        let structure = match options.method {
+            TrainMethod::Lists => Structure::Lists(Lists::train(
+                kernels,
+                self,
+                options,
+                (lists, &drawn[..sampled]),
+                calibration,
+            )?),
+            TrainMethod::Graph => self.build_graph(kernels, options, &calibration)?,
+        };
+        Ok(Training { structure, changed_rows: 0 })
+    }
+
+    /// The rest of [`train`](Self::train). The rows have not changed since [`training_for`](Self::training_for).
+    #[doc(hidden)]
+    pub fn adopt(&mut self, training: Training) {
+        let with_lists = [self.training.as_ref(), Some(&training)]
+            .map(|training| training.filter(|training| training.as_lists().is_some()).map(Training::metric));
+        for segment in &mut self.segments.list {
+            with_lists.into_iter().flatten().for_each(|metric| segment.rows.set_prepared(metric, None));
+            let is_uncovered = |graph: &Graph, id| graph.ids().binary_search(&id).is_err();
+            let uncovered =
+                training.as_graph().map(|graph| segment.passing(&mut |id| is_uncovered(graph, id)));
+            segment.rows.set_uncovered(uncovered.map(|mask| mask.to_rows()));
+        }
+        self.training = Some(training);
+    }
+
+    /// The lists or the graph, if the index has been trained.
     #[must_use]
     pub const fn training(&self) -> Option<&Training> {
         self.training.as_ref()
     }
 
+    fn build_graph(
+        &self,
+        kernels: &Kernels,
+        options: &TrainOptions<'_>,
+        calibration: &Calibration<'_>,
+    ) -> Result<Structure, KernelError> {
+        let rows = Vec::from_iter(self.segments.ascending());
+        let answers = Vec::from_iter(calibration.queries.iter().map(Measured::answer));
+        let copies = answers.iter().flat_map(|answer| answer.copies).copied().collect();
+        let build = |engine: &Engine, watch: &_| {
+            let graph = Graph::build(
+                engine.context(watch),
+                options.metric,
+                self.dim(),
+                &rows,
+                &copies,
+                options.seed,
+            )?;
+            let recall = BeamRecall::measure(engine.context(watch), &graph, &answers, calibration.max_k)?;
+            Ok(Structure::Graph(Box::new(graph), recall))
+        };
+        kernels.run_watched(build)?.value
+    }
+
     fn check_training(&self, options: &TrainOptions<'_>) -> Result<(), IndexError> {
         let queries = options.queries.map_or(CALIBRATION_ROWS, |queries| queries.rows());
+        let is_graph = options.method == TrainMethod::Graph;
         let reason = match options {
             _ if self.is_empty() => "it has no rows",
             TrainOptions { metric: Metric::Dot, .. } => {
-                "lists need the metric cosine or l2; for rows of one length, cosine ranks as the dot product does"
+                "it needs the metric cosine or l2; for rows of one length, cosine ranks as the dot product does"
             }
+            TrainOptions { lists: Some(_), .. } if is_graph => {
+                "a graph has no lists, so give no number of them"
+            }
+            _ if is_graph && self.dim() > graph::MAX_DIM => "a graph needs rows of at most 65,536 components",
+            _ if is_graph && self.len() > graph::MAX_ROWS => "a graph holds at most 2,147,483,647 rows",
             TrainOptions { lists: Some(0), .. } => "it needs at least one list",
             TrainOptions { lists: Some(lists), .. } if self.len().min(*lists) > MAX_LISTS => {
                 "it can have at most 262,144 lists"
@@ -227,42 +345,4 @@ impl Index {
         }
         least.into_sorted_vec().into_iter().map(|(_, id)| id).collect()
     }
-
-    /// [`Training::ranks`], given equally many `neighbours` of each query.
-    fn ranks(
-        &self,
-        engine: &Engine,
-        centroids: &Centroids,
-        (queries, neighbours): (SearchRows<'_>, &[u64]),
-        watch: &Watch,
-    ) -> Result<Vec<u32>, KernelError> {
-        let mut ids = neighbours.to_vec();
-        ids.sort_unstable();
-        ids.dedup();
-        let copy =
-            |at: usize, out: &mut Vec<f32>| out.extend_from_slice(self.get(ids[at]).unwrap_or_default());
-        let lists = centroids.assign(engine.context(watch), ids.len(), copy)?;
-        let (mut ranks, mut rank_of) = (Vec::with_capacity(neighbours.len()), vec![0; centroids.book.len()]);
-        let mut neighbours = neighbours.chunks((neighbours.len() / queries.rows()).max(1));
-        for first in (0..queries.rows()).step_by(RANKED_AT_ONCE) {
-            watch.check()?;
-            let values = queries.gather(first..queries.rows().min(first + RANKED_AT_ONCE));
-            for order in
-                centroids.nearest(engine.context(watch), queries.view_of(&values).into(), rank_of.len())
-            {
-                (0..).zip(order).for_each(|(rank, list)| rank_of[list as usize] = rank);
-                let list_of = |id: &u64| lists[ids.partition_point(|other| other < id)];
-                ranks.extend(neighbours.next().into_iter().flatten().map(|id| rank_of[list_of(id) as usize]));
-            }
-        }
-        Ok(ranks)
-    }
-}
-
-/// The finaliser of `SplitMix64`, a bijection.
-const fn mix(bits: u64) -> u64 {
-    let bits = bits.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ bits >> 31
 }

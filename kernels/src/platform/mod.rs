@@ -2,6 +2,7 @@
 
 pub(crate) mod aligned;
 pub(crate) mod bit_count;
+pub(crate) mod byte_dots;
 pub(crate) mod cpu_level;
 pub(crate) mod i16x16;
 pub(crate) mod isa;

@@ -68,6 +68,6 @@ impl Cache {
 }
 
 /// The content of a slot, which is made first if it is empty and `make` succeeds.
-pub(super) fn get_or_make<T>(slot: &OnceLock<T>, make: impl FnOnce() -> Option<T>) -> Option<&T> {
+pub(crate) fn get_or_make<T>(slot: &OnceLock<T>, make: impl FnOnce() -> Option<T>) -> Option<&T> {
     slot.get().or_else(|| make().map(|made| slot.get_or_init(|| made)))
 }

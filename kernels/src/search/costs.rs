@@ -52,6 +52,21 @@ pub(super) fn locating(queries: usize, lists: usize, dim: usize) -> f64 {
     (queries * lists) as f64 * (5.0 + 0.03 * dim as f64)
 }
 
+/// The time of walking a graph with such a beam.
+pub(crate) fn walking(queries: usize, beam: usize, dim: usize) -> f64 {
+    (queries * (beam + 16)) as f64 * (150.0 + 0.7 * dim as f64)
+}
+
+/// The time of finding out which of so many rows a graph covers.
+pub(crate) fn coding_for_graph(rows: usize, dim: usize) -> f64 {
+    rows as f64 * (100.0 + 2.0 * dim as f64)
+}
+
+/// The time of giving so many pairs their final scores.
+pub(super) fn scoring(pairs: f64, dim: usize) -> f64 {
+    pairs * (30.0 + 0.25 * dim as f64)
+}
+
 /// The time of a search, once the data of its method exist.
 pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
     let [queries, dim, all, allowed] =
@@ -59,7 +74,7 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
     let ([float, int8, banded], probed) = (product_times(shape.level), shape.probed.unwrap_or(1.0));
     let unlimited = if shape.goal.threshold.is_some() { 10.0 } else { allowed };
     let wanted = shape.goal.k.map_or(unlimited, |k| k as f64).clamp(1.0, allowed);
-    let scoring = queries * (250.0 + wanted * (30.0 + 0.25 * dim));
+    let scoring = queries * (250.0 + scoring(wanted, shape.dim));
     // While the cutoff rises, so many rows pass it.
     let passing = queries * wanted * (1.0 + (allowed / wanted).ln());
     // Within lists, the methods that read the rows themselves take one query at a time.

@@ -130,7 +130,8 @@ impl Centroids {
         mut copy: impl FnMut(usize, &mut [f32]),
         options: KMeansFitOptions<'_>,
     ) -> Result<Arc<Self>, KernelError> {
-        let (mut sample, mut len) = (AlignedBuf::zeroed(count * dim), 0);
+        let refusal = KernelError::OutOfMemory { what: "the sample of the lists", bytes: 4 * count * dim };
+        let (mut sample, mut len) = (AlignedBuf::try_zeroed(count * dim).ok_or(refusal)?, 0);
         for at in 0..count {
             let row = &mut sample[len..][..dim];
             copy(at, row);

@@ -5,7 +5,7 @@
 
 mod cache;
 mod copies;
-mod costs;
+pub(crate) mod costs;
 pub(crate) mod ivf;
 mod plan;
 mod prepared;
@@ -14,7 +14,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use cache::Cache;
+pub(crate) use cache::{Cache, get_or_make};
 pub(crate) use costs::MIN_KEPT_ROWS;
 pub(crate) use prepared::{Preparation, Prepared};
 pub(crate) use run::Job;

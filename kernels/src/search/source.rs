@@ -79,6 +79,7 @@ impl<'a> Source<'a> {
         let shape =
             Shape { allowed: allowed.min(self.rows.rows()), ..self.shape(context, queries, &query.spec()) };
         let prepares = query.recall.is_some()
+            && self.preparation.is_some_and(|preparation| preparation.centroids.is_some())
             && (self.cache.prepared(query.metric).is_none()
                 || context.simd.is_some() && self.lacks_bands(query.metric));
         plan(&shape).time + if prepares { costs::building(&shape, Bands) } else { 0.0 }

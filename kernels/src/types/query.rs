@@ -26,8 +26,8 @@ pub struct Query<'a> {
     pub threshold: Option<Threshold>,
     /// Only these rows. It applies before `k` does.
     pub filter: Option<Filter<'a>>,
-    /// Lets a [trained](crate::Index::train) index search only so many of its IVF lists that it finds this share of the `k`
-    /// nearest rows on average. A search without `k`, or in a [`Corpus`](crate::Corpus), stays exact.
+    /// Lets a [trained](crate::Index::train) index search only so much of its lists or its graph that it finds this share of the
+    /// `k` nearest rows on average. A search without `k`, or in a [`Corpus`](crate::Corpus), stays exact.
     pub recall: Option<f64>,
     /// Overrides the planner, for tests and benchmarks. The answers are the same by every method.
     pub method: Option<SearchMethod>,
@@ -148,12 +148,17 @@ impl<T> Answers<T> {
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub struct Probing {
-    /// The lists that it probes for each query. A filter can add to them.
+    /// The lists that it probes for each query; 0 in a graph. A filter can add to them.
     pub lists: usize,
-    /// The share of their true neighbours that the calibration queries find in so many lists. It is a mean: single queries
-    /// can find far fewer.
+    /// The nodes that a walk in a graph keeps; 0 for any other search. A filter can add to them.
+    pub beam: usize,
+    /// The share of their true neighbours that the calibration queries find in that way. It is a mean: single queries can
+    /// find far fewer.
     pub recall: f64,
-    /// Whether it searches all rows, because lists would not save enough, few rows pass a filter, or `k` exceeds
+    /// Whether it searches all rows, because the lists or the graph would not save enough, few rows pass a filter, or `k` exceeds
     /// [`Training::max_k`](crate::Training::max_k).
     pub is_exact: bool,
+    /// Whether the rows that were [changed since training](crate::Training::changed_rows) number more than a fifth of the
+    /// index. The recall of lists may then be lower than stated, and a graph is slower: train again.
+    pub is_stale: bool,
 }

@@ -104,7 +104,6 @@ impl<'a> Search<'a> {
     }
 
     /// The result, given for each query all rows that may be wanted.
-    #[cfg(feature = "gpu")]
     pub(crate) fn among(
         &self,
         queries: SearchRows<'_>,

@@ -1,0 +1,244 @@
+//! The codes of the nodes, and squared distances from them: rough ones by four bits a component, and close ones by bytes.
+
+use super::coder::{Code, Terms};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibble_dots};
+use crate::platform::isa::Level;
+use crate::platform::vectors::prefetch;
+use crate::types::KernelError;
+
+/// Prefetch distance in a list of nodes.
+const AHEAD: usize = 12;
+/// The step of the best uniform quantiser with 16 levels for a normal distribution, in standard deviations.
+const NIBBLE_STEP: f32 = 0.335;
+
+/// A node and its squared distance from a query, which sort by the distance and then by the node. The lowest bit says
+/// whether a walk has followed the node's edges.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(super) struct Key(u64);
+
+impl Key {
+    pub(super) const LAST: Self = Self(u64::MAX);
+
+    #[inline(always)]
+    pub(super) fn new(distance: f32, node: u32) -> Self {
+        // An estimate can be negative. The bits of other numbers have their order.
+        let bits = distance.to_bits().cast_signed().max(0).cast_unsigned();
+        Self(u64::from(bits) << 32 | u64::from(node) << 1)
+    }
+
+    #[inline(always)]
+    pub(super) const fn node(self) -> u32 {
+        self.0 as u32 >> 1
+    }
+
+    #[inline(always)]
+    pub(super) const fn distance(self) -> f32 {
+        f32::from_bits((self.0 >> 32) as u32)
+    }
+
+    #[inline(always)]
+    pub(super) const fn is_expanded(self) -> bool {
+        self.0 & 1 == 1
+    }
+
+    #[inline(always)]
+    pub(super) const fn expanded(self) -> Self {
+        Self(self.0 | 1)
+    }
+}
+
+pub(super) struct Codes {
+    /// Of one node.
+    blocks: usize,
+    pub(super) bytes: AlignedBuf<ByteBlock>,
+    pub(super) terms: Vec<Terms>,
+    nibbles: AlignedBuf<NibbleBlock>,
+    /// The squared length, and the factor of the nibbles. Nibble c stands for 2c − 15 times that factor, which makes the
+    /// node's product with itself come out right.
+    nibble_terms: AlignedBuf<[f32; 2]>,
+}
+
+/// Zeros for a part of a graph, if there is memory for them.
+pub(super) fn allocate<T: bytemuck::Pod>(len: usize) -> Result<AlignedBuf<T>, KernelError> {
+    let bytes = len.saturating_mul(size_of::<T>());
+    AlignedBuf::try_zeroed(len).ok_or(KernelError::OutOfMemory { what: "the graph", bytes })
+}
+
+impl Codes {
+    /// Derives all else from the bytes and the step of each node.
+    pub(super) fn new(
+        blocks: usize,
+        bytes: AlignedBuf<ByteBlock>,
+        steps: &[f32],
+    ) -> Result<Self, KernelError> {
+        let (mut nibbles, mut nibble_terms) = (allocate(bytes.len())?, allocate(steps.len())?);
+        let nodes =
+            bytes.chunks(blocks).zip(steps).zip(nibbles.chunks_mut(blocks).zip(nibble_terms.iter_mut()));
+        let derive = |((bytes, &step), (nibbles, nibble_terms)): ((_, _), (_, &mut [f32; 2]))| {
+            let terms = Terms::of(bytes, step);
+            *nibble_terms = [terms.square, step * to_nibbles(bytes, nibbles)];
+            terms
+        };
+        let terms = nodes.map(derive).collect();
+        Ok(Self { blocks, bytes, terms, nibbles, nibble_terms })
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.terms.len()
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.len() * Self::node_bytes(self.blocks)
+    }
+
+    pub(super) const fn node_bytes(blocks: usize) -> usize {
+        blocks * (size_of::<ByteBlock>() + size_of::<NibbleBlock>()) + size_of::<(Terms, [f32; 2])>()
+    }
+
+    pub(super) fn get(&self, node: u32) -> Code<'_> {
+        self.view().get(node)
+    }
+
+    /// Plain slices, for the inner loops.
+    #[inline(always)]
+    pub(super) fn view(&self) -> CodesView<'_> {
+        let Self { blocks, bytes, terms, nibbles, nibble_terms } = self;
+        CodesView { blocks: *blocks, bytes, terms, nibbles, nibble_terms }
+    }
+}
+
+/// Writes the nibbles, and returns their factor in steps of the bytes.
+fn to_nibbles(bytes: &[ByteBlock], nibbles: &mut [NibbleBlock]) -> f32 {
+    let square = Terms::of(bytes, 1.0).square;
+    let deviation = (square / size_of_val(bytes) as f32).sqrt();
+    // In units of 1/256, so that the products fit 16 bits.
+    let per_step = (256.0 / (NIBBLE_STEP * deviation).max(1.0)) as i16;
+    let mut product = 0;
+    for (bytes, nibbles) in bytes.iter().zip(nibbles) {
+        let mut levels = [0; 64];
+        for (level, &byte) in levels.iter_mut().zip(bytes) {
+            let rounded = ((i16::from(byte) * per_step) >> 8).clamp(-8, 7);
+            product += i32::from(byte) * i32::from(2 * rounded + 1);
+            *level = (rounded + 8) as u8;
+        }
+        for ((pair, low), high) in nibbles.iter_mut().zip(&levels[..32]).zip(&levels[32..]) {
+            *pair = low | high << 4;
+        }
+    }
+    square / product.max(1) as f32
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct CodesView<'a> {
+    blocks: usize,
+    bytes: &'a [ByteBlock],
+    terms: &'a [Terms],
+    nibbles: &'a [NibbleBlock],
+    nibble_terms: &'a [[f32; 2]],
+}
+
+impl<'a> CodesView<'a> {
+    #[inline(always)]
+    pub(super) fn get(self, node: u32) -> Code<'a> {
+        Code { bytes: self.bytes_of(node), terms: self.terms[node as usize] }
+    }
+
+    #[inline(always)]
+    fn bytes_of(self, node: u32) -> &'a [ByteBlock] {
+        &self.bytes[node as usize * self.blocks..][..self.blocks]
+    }
+
+    /// Replaces `keys` by those of the nodes by their nibbles, as far as they are below `limit`.
+    #[inline(always)]
+    pub(super) fn estimate(
+        self,
+        level: Option<Level>,
+        query: Code<'_>,
+        nodes: &[u32],
+        limit: Key,
+        keys: &mut Vec<Key>,
+    ) {
+        let row_bytes = self.blocks * size_of::<NibbleBlock>();
+        for offset in (0..row_bytes).step_by(64) {
+            for &node in nodes.iter().take(AHEAD) {
+                prefetch(self.nibbles, node as usize * row_bytes + offset);
+            }
+        }
+        keys.resize(nodes.len().next_multiple_of(4), Key::default());
+        // No address depends on a product here, or else the loads of the next rows would wait for it.
+        for (at, out) in keys.as_chunks_mut::<4>().0.iter_mut().enumerate() {
+            let (own, upcoming) = (four(nodes, 4 * at), four(nodes, 4 * at + AHEAD));
+            let dots = nibble_dots(level, query.bytes, self.nibbles, own, upcoming);
+            for ((out, node), dot) in out.iter_mut().zip(own).zip(dots) {
+                prefetch(self.nibble_terms, node as usize * size_of::<[f32; 2]>());
+                *out = Key(u64::from(dot.cast_unsigned()));
+            }
+        }
+        keys.truncate(nodes.len());
+        let (Terms { step, square, sum }, all) = (query.terms, &mut keys[..]);
+        for (key, &node) in all.iter_mut().zip(nodes) {
+            let ([own_square, factor], dot) = (self.nibble_terms[node as usize], key.0 as i32);
+            *key = Key::new(square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32, node);
+        }
+        let mut len = 0;
+        for at in 0..all.len() {
+            let key = all[at];
+            all[len] = key;
+            len += usize::from(key < limit);
+        }
+        keys.truncate(len);
+    }
+
+    /// The squared distances of four nodes by their bytes.
+    #[inline(always)]
+    pub(super) fn distances(self, level: Option<Level>, query: Code<'_>, nodes: [u32; 4]) -> [f32; 4] {
+        let rows = [
+            self.bytes_of(nodes[0]),
+            self.bytes_of(nodes[1]),
+            self.bytes_of(nodes[2]),
+            self.bytes_of(nodes[3]),
+        ];
+        let mut distances = [0.0; 4];
+        for ((distance, node), dot) in
+            distances.iter_mut().zip(nodes).zip(biased_dots(level, query.bytes, rows))
+        {
+            let Terms { step, square, sum } = self.terms[node as usize];
+            let dot = dot - i32::from(MAX_BYTE) * sum;
+            *distance = query.terms.square + square - 2.0 * query.terms.step * step * dot as f32;
+        }
+        distances
+    }
+
+    /// Gives the keys the distances of their nodes by bytes.
+    #[inline(always)]
+    pub(super) fn measure(self, level: Option<Level>, query: Code<'_>, keys: &mut [Key]) {
+        let mut requested = 0;
+        for first in (0..keys.len()).step_by(4) {
+            for key in keys.iter().take(first + 8).skip(requested) {
+                prefetch(&self.terms[key.node() as usize], 0);
+                for block in self.bytes_of(key.node()) {
+                    prefetch(block, 0);
+                }
+            }
+            requested = first + 8;
+            let [a, b, c, d] = four(keys, first);
+            let distances = self.distances(level, query, [a.node(), b.node(), c.node(), d.node()]);
+            for (key, distance) in keys[first..].iter_mut().zip(distances) {
+                *key = Key::new(distance, key.node());
+            }
+        }
+    }
+}
+
+/// Four items from `first` on. Beyond the end, the last one is repeated.
+#[inline(always)]
+pub(super) fn four<T: Copy>(items: &[T], first: usize) -> [T; 4] {
+    match items.get(first..).and_then(<[T]>::first_chunk) {
+        Some(&four) => four,
+        None => {
+            let item = |at: usize| items[(first + at).min(items.len() - 1)];
+            [item(0), item(1), item(2), item(3)]
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! A proximity graph for approximate search that is the same on every machine.
+//!
+//! Rows get [codes](coder) of eight and of four bits, and rows with equal codes are one node. A search [walks](walk) the
+//! graph by the four-bit codes, and narrows its beam down by the bytes. The caller scores what is left. The graph is
+//! [built](build) in the order of a hash, and its [recall] is measured for beams of several widths.
+//!
+//! The codes define the answers, so all that is computed here is frozen with the file format. It consists of integer
+//! sums and of single IEEE operations in a fixed order, and ties go to the lower node. Nothing may be fused or reordered.
+
+mod build;
+mod coder;
+mod codes;
+mod recall;
+mod search;
+mod stored;
+mod walk;
+
+use std::sync::Mutex;
+
+pub(crate) use self::build::{MAX_DIM, MAX_ROWS, building_bytes};
+use self::coder::{Coded, Coder};
+use self::codes::Codes;
+pub(crate) use self::recall::{BeamRecall, KnownAnswer, widest_beam};
+pub(crate) use self::search::Wanted;
+pub(crate) use self::stored::{Counts, Stored};
+use self::walk::Walker;
+use crate::kmeans::Clusters;
+use crate::platform::aligned::AlignedBuf;
+use crate::types::Metric;
+
+/// The most edges of a node.
+const DEGREE: usize = 32;
+
+/// The graph of some rows, which are its *members*. They are numbered in ascending order of id.
+pub(crate) struct Graph {
+    coder: Coder,
+    codes: Codes,
+    /// [`DEGREE`] for each node. Unused ones lead to the node itself.
+    edges: AlignedBuf<u32>,
+    /// The id and the node of each member.
+    ids: Vec<u64>,
+    node_of: Vec<u32>,
+    members: Clusters,
+    /// Scratch memory of searches that have ended.
+    idle: Mutex<Vec<Walker>>,
+}
+
+impl Graph {
+    fn new(coder: Coder, codes: Codes, edges: AlignedBuf<u32>, ids: Vec<u64>, node_of: Vec<u32>) -> Self {
+        let members = Clusters::group(&node_of, codes.len());
+        Self { coder, codes, edges, ids, node_of, members, idle: Mutex::default() }
+    }
+
+    pub(crate) const fn metric(&self) -> Metric {
+        self.coder.metric
+    }
+
+    pub(crate) fn dim(&self) -> usize {
+        self.coder.centre.len()
+    }
+
+    /// The id of each member.
+    pub(crate) fn ids(&self) -> &[u64] {
+        &self.ids
+    }
+
+    pub(crate) fn members_of(&self, node: u32) -> &[u32] {
+        self.members.members(node as usize)
+    }
+
+    fn node_of_id(&self, id: u64) -> Option<u32> {
+        self.ids.binary_search(&id).ok().map(|member| self.node_of[member])
+    }
+
+    /// A test of whether the graph stands for a row: its id is a member's, and it has that member's code.
+    pub(crate) fn covers(&self) -> impl FnMut(u64, &[f32]) -> bool {
+        let mut coded = Coded::new(self.dim());
+        move |id, row| {
+            self.node_of_id(id).is_some_and(|node| {
+                self.coder.encode(None, row, &mut coded) && coded.code() == self.codes.get(node)
+            })
+        }
+    }
+
+    /// Bytes in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.codes.bytes() + self.codes.len() * (4 * DEGREE + 8) + self.ids.len() * 16
+    }
+}
+
+impl std::fmt::Debug for Graph {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Graph({} rows in {} nodes)", self.ids.len(), self.codes.len())
+    }
+}
+
+/// The finaliser of `SplitMix64`, a bijection.
+pub(crate) const fn mix(bits: u64) -> u64 {
+    let bits = bits.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ bits >> 31
+}

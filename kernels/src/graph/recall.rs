@@ -1,0 +1,141 @@
+//! Measures the recall of beams of several widths, and finds the narrowest one for a target.
+
+use rayon::prelude::*;
+
+use super::Graph;
+use super::codes::Key;
+use super::search::{Margins, Searcher, by_bytes, kth_distances};
+use crate::search::Context;
+use crate::types::KernelError;
+
+/// One more node in the beam takes about as long as so many rows of an exact search in a batch. It chooses between two
+/// answers, so it is the same on every machine.
+const ROWS_PER_NODE: usize = 64;
+const MIN_BEAM: usize = 8;
+const MAX_BEAM: usize = 4_096;
+
+/// The widest beam that is faster than an exact search of so many rows.
+pub(crate) fn widest_beam(rows: usize) -> usize {
+    (rows / ROWS_PER_NODE).min(MAX_BEAM)
+}
+
+/// A query whose true neighbours are known.
+#[derive(Clone, Copy)]
+pub(crate) struct KnownAnswer<'a> {
+    pub(crate) query: &'a [f32],
+    /// The ids of the rows that are the query itself or copies of it. A new query would not meet them.
+    pub(crate) copies: &'a [u64],
+    /// The ids of the nearest other rows, in order.
+    pub(crate) neighbours: &'a [u64],
+}
+
+#[derive(Debug)]
+pub(crate) struct BeamRecall {
+    pub(crate) queries: usize,
+    pub(crate) max_k: usize,
+    /// The widths that were tried, in ascending order.
+    pub(crate) beams: Vec<u32>,
+    /// For each of them and each k from 1 to `max_k`, how many of the k nearest rows of all queries it found.
+    pub(crate) found: Vec<u32>,
+}
+
+impl BeamRecall {
+    /// Every answer has `max_k` neighbours. The caller is in its pool.
+    pub(crate) fn measure(
+        context: Context<'_>,
+        graph: &Graph,
+        answers: &[KnownAnswer<'_>],
+        max_k: usize,
+    ) -> Result<Self, KernelError> {
+        let widest = if answers.is_empty() { 0 } else { widest_beam(graph.ids.len()) };
+        let ladder = (0..).flat_map(|octave| [MIN_BEAM << octave, (3 * MIN_BEAM / 2) << octave]);
+        let last = (widest >= MIN_BEAM).then_some(widest);
+        let beams: Vec<u32> =
+            ladder.take_while(|&beam| beam < widest).chain(last).map(|beam| beam as u32).collect();
+        let zeros = || vec![0; beams.len() * max_k];
+        let count = |mut found: Vec<u32>, answer| {
+            if !context.watch.is_cancelled() {
+                graph.searcher(context.simd).count_found(answer, &beams, &mut found);
+                context.watch.advance(1);
+            }
+            found
+        };
+        let add = |a: Vec<u32>, b: Vec<u32>| a.iter().zip(b).map(|(a, b)| a + b).collect();
+        context.watch.begin(answers.len() as u64);
+        let mut found = answers.par_iter().fold(zeros, count).reduce(zeros, add);
+        context.watch.check()?;
+        for counts in found.chunks_mut(max_k.max(1)) {
+            (1..counts.len()).for_each(|k| counts[k] += counts[k - 1]);
+        }
+        Ok(Self { queries: answers.len(), max_k, beams, found })
+    }
+
+    /// The narrowest beam that finds this share of `k` neighbours, and the share that it finds.
+    ///
+    /// Recall rises ever more slowly with the width, so between two measured widths it is above their straight line.
+    pub(crate) fn beam_for(&self, k: usize, share: f64) -> Option<(usize, f64)> {
+        let measured = |at: usize| {
+            (
+                f64::from(self.beams[at]),
+                f64::from(self.found[at * self.max_k + k - 1]) / (self.queries * k) as f64,
+            )
+        };
+        let at = (0..self.beams.len()).find(|&at| measured(at).1 >= share)?;
+        let (wide, high) = measured(at);
+        let (beam, share) = match at.checked_sub(1).map(measured) {
+            Some((narrow, low)) => {
+                let beam =
+                    (narrow + (wide - narrow) * (share - low) / (high - low)).ceil().max(k as f64).min(wide);
+                (beam, low + (high - low) * (beam - narrow) / (wide - narrow))
+            }
+            None => (wide, high),
+        };
+        Some((k.max(beam as usize), share))
+    }
+}
+
+impl Searcher<'_> {
+    /// For each beam and each neighbour, adds 1 at the least k for which [`nodes`](Self::nodes) has that neighbour's node.
+    fn count_found(&mut self, answer: &KnownAnswer<'_>, beams: &[u32], found: &mut [u32]) {
+        let (graph, network, max_k) = (self.graph, self.network, answer.neighbours.len());
+        let hidden: Vec<u32> = answer.copies.iter().filter_map(|&id| graph.node_of_id(id)).collect();
+        // A query without a code is searched exactly, and so are rows without one.
+        let mut is_complete = !graph.coder.encode(network.level, answer.query, &mut self.coded);
+        let query = self.coded.code();
+        let (ranks, nodes): (Vec<usize>, Vec<u32>) =
+            (0..max_k).filter_map(|rank| Some((rank, graph.node_of_id(answer.neighbours[rank])?))).unzip();
+        let mut estimated = Vec::new();
+        network.codes.estimate(None, query, &nodes, Key::LAST, &mut estimated);
+        let mut measured = estimated.clone();
+        by_bytes(network, query, &mut measured);
+
+        let (margins, rows_of) = (Margins::of(query), |node| graph.members_of(node).len());
+        for (&width, found) in beams.iter().zip(found.chunks_mut(max_k)) {
+            found.iter_mut().for_each(|count| *count += 1);
+            if is_complete {
+                continue;
+            }
+            self.walker.walk(network, query, width as usize, &hidden);
+            let beam = &self.walker.beam;
+            let of_nibbles =
+                Vec::from_iter(kth_distances(beam, &rows_of).take(max_k).map(|d| margins.of_nibbles(d)));
+            // The nodes that are left for the greatest k include those of any other, so their cutoffs are no higher.
+            let mut left =
+                beam[..beam.partition_point(|key| Some(&key.distance()) <= of_nibbles.last())].to_vec();
+            by_bytes(network, query, &mut left);
+            left.sort_unstable();
+            let of_bytes =
+                Vec::from_iter(kth_distances(&left, &rows_of).take(max_k).map(|d| margins.of_bytes(d)));
+            is_complete = true;
+            for ((&rank, estimated), measured) in ranks.iter().zip(&estimated).zip(&measured) {
+                let below =
+                    |cutoffs: &[f32], key: &Key| cutoffs.partition_point(|&cutoff| cutoff < key.distance());
+                let is_in_beam = beam.binary_search(&estimated.expanded()).is_ok();
+                let least = rank.max(below(&of_nibbles, estimated)).max(below(&of_bytes, measured));
+                found[rank] -= 1;
+                found.get_mut(least).filter(|_| is_in_beam).into_iter().for_each(|count| *count += 1);
+                is_complete &= is_in_beam && least == rank;
+            }
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The arrays of a graph that a file holds. The others are derived from them.
+
+use bytemuck::{Pod, Zeroable, cast_slice, cast_slice_mut};
+
+use super::coder::{Coder, MAX_STEP, MIN_STEP, blocks};
+use super::codes::{Codes, allocate};
+use super::{DEGREE, Graph, MAX_DIM, MAX_ROWS};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::byte_dots::{ByteBlock, MAX_BYTE};
+use crate::types::{KernelError, Metric};
+
+/// The sizes of the arrays, and the coder's scale.
+#[derive(Clone, Copy, Zeroable, Pod)]
+#[repr(C)]
+pub(crate) struct Counts {
+    nodes: u32,
+    members: u32,
+    scale: f32,
+}
+
+impl Counts {
+    /// The bytes of all arrays.
+    pub(crate) fn bytes(self, dim: usize) -> u64 {
+        let node = (4 + blocks(dim) * size_of::<ByteBlock>() + 4 * DEGREE) as u64;
+        node.saturating_mul(self.nodes.into()).saturating_add(4 * dim as u64 + 12 * u64::from(self.members))
+    }
+}
+
+/// Arrays that a reader fills.
+pub(crate) struct Stored {
+    scale: f32,
+    centre: AlignedBuf<f32>,
+    steps: AlignedBuf<f32>,
+    bytes: AlignedBuf<ByteBlock>,
+    edges: AlignedBuf<u32>,
+    ids: AlignedBuf<u64>,
+    node_of: AlignedBuf<u32>,
+}
+
+impl Stored {
+    /// The caller has checked that its file has so many [bytes](Counts::bytes).
+    pub(crate) fn zeroed(counts: Counts, dim: usize) -> Result<Self, KernelError> {
+        let (nodes, members) = (counts.nodes as usize, counts.members as usize);
+        Ok(Self {
+            scale: counts.scale,
+            centre: allocate(dim)?,
+            steps: allocate(nodes)?,
+            bytes: allocate(nodes * blocks(dim))?,
+            edges: allocate(nodes * DEGREE)?,
+            ids: allocate(members)?,
+            node_of: allocate(members)?,
+        })
+    }
+
+    /// In the order of [`Graph::write_arrays`].
+    pub(crate) fn arrays(&mut self) -> [&mut [u8]; 6] {
+        [
+            cast_slice_mut(&mut self.centre),
+            cast_slice_mut(&mut self.steps),
+            cast_slice_mut(&mut self.bytes),
+            cast_slice_mut(&mut self.edges),
+            cast_slice_mut(&mut self.ids),
+            cast_slice_mut(&mut self.node_of),
+        ]
+    }
+
+    /// Whether building could have given such values.
+    pub(crate) fn is_valid(&self) -> bool {
+        let nodes = self.steps.len();
+        let are_nodes =
+            |numbers: &[u32]| numbers.iter().copied().max().is_none_or(|most| (most as usize) < nodes);
+        let greatest_byte =
+            self.bytes.as_flattened().iter().fold(0, |most, byte| byte.unsigned_abs().max(most));
+        self.centre.len() <= MAX_DIM
+            && nodes <= MAX_ROWS
+            && self.scale.is_normal()
+            && self.centre.iter().all(|x| x.is_finite())
+            && self.steps.iter().all(|step| (MIN_STEP..=MAX_STEP).contains(step))
+            && greatest_byte <= MAX_BYTE.unsigned_abs()
+            && are_nodes(&self.edges)
+            && are_nodes(&self.node_of)
+            && self.ids.is_sorted_by(|a, b| a < b)
+    }
+
+    /// The arrays are [valid](Self::is_valid).
+    pub(crate) fn into_graph(self, metric: Metric) -> Result<Graph, KernelError> {
+        let codes = Codes::new(blocks(self.centre.len()), self.bytes, &self.steps)?;
+        let coder = Coder::new(metric, self.centre.to_vec(), self.scale);
+        Ok(Graph::new(coder, codes, self.edges, self.ids.to_vec(), self.node_of.to_vec()))
+    }
+}
+
+impl Graph {
+    pub(crate) fn counts(&self) -> Counts {
+        Counts { nodes: self.codes.len() as u32, members: self.ids.len() as u32, scale: self.coder.scale }
+    }
+
+    pub(crate) fn write_arrays<E>(&self, write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+        let steps: Vec<f32> = self.codes.terms.iter().map(|terms| terms.step).collect();
+        let arrays: [&[u8]; 6] = [
+            cast_slice(&self.coder.centre),
+            cast_slice(&steps),
+            cast_slice(&self.codes.bytes),
+            cast_slice(&self.edges),
+            cast_slice(&self.ids),
+            cast_slice(&self.node_of),
+        ];
+        arrays.into_iter().try_for_each(write)
+    }
+}
