@@ -25,6 +25,11 @@ pub struct Origin<'a> {
 impl<'a> Origin<'a> {
     #[must_use]
     pub fn encode(columns: &[String], id_column: Option<&str>, ids: &[String]) -> Vec<u8> {
+        Self::encode_borrowed(columns, id_column, &Vec::from_iter(ids.iter().map(String::as_str)))
+    }
+
+    #[must_use]
+    pub fn encode_borrowed(columns: &[String], id_column: Option<&str>, ids: &[&str]) -> Vec<u8> {
         let head =
             Head { columns: columns.to_vec(), id_column: id_column.map(str::to_owned), ids: ids.len() };
         let (mut bytes, mut end) =
@@ -33,7 +38,7 @@ impl<'a> Origin<'a> {
             end += id.len() as u64;
             bytes.extend(end.to_le_bytes());
         }
-        bytes.extend(ids.iter().flat_map(String::as_bytes));
+        bytes.extend(ids.iter().flat_map(|id| id.as_bytes()));
         bytes
     }
 

@@ -46,6 +46,38 @@ fn a_search_with_a_recall_says_what_was_measured() {
 }
 
 #[test]
+fn a_graph_replaces_the_lists_and_their_codes() {
+    let dir = grid();
+    dir.ok("index build grid.csv --id-column name --metric l2 --method graph --out grid.index");
+    assert_eq!(dir.names(), ["asked.csv", "grid.csv", "grid.index"]);
+    let search = "search grid.index asked.csv -k 1 --recall 0.9";
+    let (found, (text, notices)) = (dir.json(search), dir.ok(search));
+    assert_eq!((&found["results"][1]["row_id"], &found["exact"]), (&json!("p2999"), &json!(false)));
+    assert!(
+        text.contains("walked the graph with a beam of") && !notices.contains("codes"),
+        "{text}{notices}"
+    );
+    let info = dir.json("index info grid.index -k 1 --verify");
+    assert_eq!((&info["method"], &info["recalls"][1]["beam"]), (&json!("graph"), &found["beam"]));
+    assert!(dir.ok("index prepare grid.index").0.contains("graph    by l2"));
+    dir.fails("index build grid.csv --method graph --lists 4 --out grid.index", 2, "a graph has none");
+}
+
+#[test]
+fn an_index_skips_missing_rows_and_finds_the_column_of_its_queries() {
+    let (dir, mut table) = (Workdir::new(), String::from("{\"name\":\"none\",\"a\":[0,0],\"b\":null}\n"));
+    (1..50).for_each(|n| writeln!(table, "{{\"name\":\"p{n}\",\"a\":[0,0],\"b\":[{n},1,2]}}").unwrap());
+    dir.write("rows.jsonl", table);
+    dir.matrix("asked", &[[7.2, 1.0, 2.0]]);
+    let build = "index build rows.jsonl --column b --id-column name --metric l2 --skip-missing --out a.index";
+    for queries in ["asked.npy", "rows.jsonl"] {
+        dir.ok(&format!("{build} --queries {queries}"));
+        let found = &dir.json("search a.index asked.npy -k 1")["results"][0];
+        assert_eq!((&found["row"], &found["row_id"]), (&json!(7), &json!("p7")));
+    }
+}
+
+#[test]
 #[ignore = "slow tier"]
 fn rows_of_any_format_pass_through_a_file_and_give_the_same_index() {
     let dir = Workdir::new();

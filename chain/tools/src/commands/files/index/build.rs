@@ -1,4 +1,4 @@
-//! `index build`: trains lists on a data file, and writes the index and its codes.
+//! `index build`: trains lists or a graph on a data file, and writes the index and its codes.
 
 use std::fs;
 use std::io;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use tensor_chain::atomic_io::sync_dir;
 use tensor_datasets::files::{Origin, ReadOptions, Rows};
-use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainOptions};
+use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::destination::checked_target;
 use super::super::flags::ColumnArgs;
@@ -32,6 +32,15 @@ enum IndexMetric {
     L2,
 }
 
+/// What an index has for a search with a recall.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum IndexMethod {
+    /// Quick to build, and may be larger than memory. They also speed up exact search.
+    Lists,
+    /// Searches many times faster. It takes longer to build, and needs about two bytes of memory a component.
+    Graph,
+}
+
 /// Arguments of `index build`.
 #[derive(Debug, Args)]
 pub struct BuildArgs {
@@ -43,6 +52,9 @@ pub struct BuildArgs {
     /// How searches will compare rows.
     #[arg(long, default_value = "cosine")]
     metric: IndexMetric,
+    /// How a search with --recall finds its rows.
+    #[arg(long, default_value = "lists")]
+    method: IndexMethod,
     /// The number of k-means lists [default: twice the square root of the rows].
     #[arg(long, value_name = "N", value_parser = crate::format::positive)]
     lists: Option<NonZeroUsize>,
@@ -52,16 +64,22 @@ pub struct BuildArgs {
     /// The greatest k for which recall is measured. A search for more neighbours is exact.
     #[arg(long, value_name = "K", default_value = "100", value_parser = crate::format::positive)]
     max_k: NonZeroUsize,
-    /// The seed of the sample and of k-means.
+    /// The seed of the sample, of k-means and of the graph.
     #[arg(long, default_value_t = 42)]
     seed: u64,
     #[command(flatten)]
     columns: ColumnArgs,
+    /// Leave out rows with a missing value. The others keep their numbers. All rows are then held in memory.
+    #[arg(long, help_heading = "Input options")]
+    skip_missing: bool,
 }
 
 pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     if !is_index(&args.out) {
         return Err(Failure::new(Exit::Usage, format!("--out {}: name a .index file", args.out.display())));
+    }
+    if args.method == IndexMethod::Graph && args.lists.is_some() {
+        return Err(Failure::new(Exit::Usage, "--lists needs --method lists; a graph has none"));
     }
     let inputs: Vec<&Path> = std::iter::once(&*args.file).chain(args.queries.as_deref()).collect();
     let target = checked_target("--out", &args.out, &inputs)?;
@@ -77,10 +95,10 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let (folder, _in_the_making) = InTheMaking::create(create).map_err(failed)?;
 
     let mut options = args.columns.options();
-    options.spill = Some(folder.path().to_owned());
+    (options.spill, options.skip_missing) = (Some(folder.path().to_owned()), args.skip_missing);
     let input = Input::load(config, &args.file, &options)?;
-    let queries = args.queries.as_deref().map(|path| read_queries(config, &input, path)).transpose()?;
-    let (description, mut index) = (input.describe(), index_of(input)?);
+    let queries =
+        args.queries.as_deref().map(|path| read_queries(config, &input, &options, path)).transpose()?;
 
     let mut options = TrainOptions::new(match args.metric {
         IndexMetric::Cosine => Metric::Cosine,
@@ -88,6 +106,11 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     });
     (options.lists, options.seed, options.max_k) =
         (args.lists.map(NonZeroUsize::get), args.seed, args.max_k.get());
+    if args.method == IndexMethod::Graph {
+        options.method = TrainMethod::Graph;
+        input.check_memory(options.graph_bytes(input.rows(), input.dim()) as u64, "the graph")?;
+    }
+    let (description, mut index) = (input.describe(), index_of(input)?);
     let progress = Progress::of_kernel(config, "training", &control);
     match &queries {
         None => index.train(&kernels, &options)?,
@@ -105,11 +128,15 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
 
     // Codes are ignored beside another index, so a crash between the two leaves the old one whole.
     let permissions = fs::metadata(&target).ok().map(|old| old.permissions());
-    for (from, to) in
-        [(MappedIndex::codes_path(&built), MappedIndex::codes_path(&target)), (built, target.clone())]
-    {
+    let codes = (MappedIndex::codes_path(&built), MappedIndex::codes_path(&target));
+    let has_codes = args.method == IndexMethod::Lists;
+    for (from, to) in has_codes.then_some(codes).into_iter().chain([(built, target.clone())]) {
         permissions.iter().try_for_each(|old| fs::set_permissions(&from, old.clone())).map_err(failed)?;
         fs::rename(from, to).map_err(failed)?;
+    }
+    if !has_codes && MappedIndex::codes_path(&target).is_file() {
+        // They are of the index that has been replaced, and reveal its rows.
+        fs::remove_file(MappedIndex::codes_path(&target)).map_err(failed)?;
     }
     sync_dir(parent).map_err(|error| Failure::of_file(&args.out, &error))?;
     let mut info = Info::of((&args.out, &target), &MappedIndex::open(&target)?, args.max_k.get().min(10))?;
@@ -119,9 +146,12 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
 
 /// Each row's id in the index is its number in the file.
 fn index_of(input: Input) -> Result<Index, Failure> {
-    let (ids, mut index) = (Vec::from_iter(0..input.rows() as u64), Index::new(input.dim())?);
-    let id_column = input.describe().id_column;
-    let origin = Origin::encode(&input.columns, id_column.as_deref(), input.ids().unwrap_or_default());
+    let ids = Vec::from_iter((0..input.rows()).map(|row| input.number(row) as u64));
+    let (id_column, mut index) = (input.describe().id_column, Index::new(input.dim())?);
+    // Names are looked up by number, so skipped rows get an empty one.
+    let mut names = vec![""; input.ids().map_or(0, |_| input.rows_in_file())];
+    ids.iter().zip(input.ids().unwrap_or_default()).for_each(|(&id, name)| names[id as usize] = name);
+    let origin = Origin::encode_borrowed(&input.columns, id_column.as_deref(), &names);
     if input.sparse_rows().is_some() {
         return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
     }
@@ -133,11 +163,26 @@ fn index_of(input: Input) -> Result<Index, Failure> {
     Ok(index)
 }
 
-fn read_queries(config: &Config, input: &Input, path: &Path) -> Result<Input, Failure> {
-    let like = (&*input.path, &input.columns[..]);
-    let loaded = read_same_columns(like, ReadOptions::default(), "rename them", |options| {
-        read(config, path, &options)
-    })?;
+/// The queries are in the column of the rows, if their file has one of that name.
+fn read_queries(
+    config: &Config,
+    input: &Input,
+    of_rows: &ReadOptions,
+    path: &Path,
+) -> Result<Input, Failure> {
+    let with = |options: ReadOptions| {
+        read_same_columns((&input.path, &input.columns), options, "rename them", |options| {
+            read(config, path, &options)
+        })
+    };
+    let mut plain = ReadOptions::default();
+    plain.skip_missing = of_rows.skip_missing;
+    let mut named = plain.clone();
+    named.column.clone_from(&of_rows.column);
+    let loaded = match with(named) {
+        Err(error) if error.is_usage() && of_rows.column.is_some() => with(plain).map_err(|_| error),
+        loaded => loaded,
+    }?;
     let queries = Input::from_vectors(config, path, loaded);
     check_dim((&input.path, input.dim()), &queries)?;
     Ok(queries)

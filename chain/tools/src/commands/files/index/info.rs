@@ -52,7 +52,10 @@ pub(super) struct Info {
     codes_bytes: u64,
     /// These are absent or 0 for an index that is not trained.
     metric: Option<String>,
+    method: Option<String>,
     lists: usize,
+    /// Rows that were added, replaced or removed since training.
+    changed_rows: usize,
     calibration_queries: usize,
     max_k: usize,
     k: usize,
@@ -66,6 +69,7 @@ struct Recall {
     target: f64,
     measured: f64,
     probed_lists: usize,
+    beam: usize,
     exact: bool,
     #[serde(flatten)]
     speed: Option<Speed>,
@@ -92,10 +96,12 @@ impl Info {
                 target,
                 measured: probing.recall,
                 probed_lists: probing.lists,
+                beam: probing.beam,
                 exact: probing.is_exact,
                 speed: None,
             }))
         };
+        let has_codes = index.prepared_bytes() > 0 && training.is_some_and(|training| training.lists() > 0);
         Ok(Self {
             inputs: Vec::new(),
             file: name.display().to_string(),
@@ -103,9 +109,11 @@ impl Info {
             dim: index.dim(),
             id_column: Origin::decode(index.attachment()).id_column().map(str::to_owned),
             bytes: bytes(path),
-            codes_bytes: if index.prepared_bytes() > 0 { bytes(&MappedIndex::codes_path(path)) } else { 0 },
+            codes_bytes: if has_codes { bytes(&MappedIndex::codes_path(path)) } else { 0 },
             metric: training.map(|training| training.metric().to_string()),
+            method: training.map(|training| training.method().to_string()),
             lists: training.map_or(0, |training| training.lists()),
+            changed_rows: training.map_or(0, |training| training.changed_rows()),
             calibration_queries: training.map_or(0, |training| training.queries()),
             max_k: training.map_or(0, |training| training.max_k()),
             k,
@@ -124,22 +132,37 @@ impl fmt::Display for Info {
         writeln!(f, "index    {file}")?;
         writeln!(f, "shape    {} x {}", grouped(*rows as u64), grouped(*dim as u64))?;
         writeln!(f, "ids      {}", self.id_column.as_deref().unwrap_or("none").escape_debug())?;
-        writeln!(f, "bytes    {}, and {} of codes", grouped(*bytes), grouped(*codes_bytes))?;
+        let is_graph = self.metric.is_some() && *lists == 0;
+        match is_graph {
+            true => writeln!(f, "bytes    {}", grouped(*bytes))?,
+            false => writeln!(f, "bytes    {}, and {} of codes", grouped(*bytes), grouped(*codes_bytes))?,
+        }
         let Some(metric) = &self.metric else { return write!(f, "lists    none, so every search is exact") };
-        writeln!(f, "lists    {} by {metric}", grouped(*lists as u64))?;
+        match is_graph {
+            true => writeln!(f, "graph    by {metric}")?,
+            false => writeln!(f, "lists    {} by {metric}", grouped(*lists as u64))?,
+        }
+        if self.changed_rows > 0 {
+            writeln!(f, "changed  {} since training", counted(self.changed_rows as u64, "row"))?;
+        }
         let queries = self.calibration_queries;
         let noun = if queries == 1 { "query" } else { "queries" };
         writeln!(f, "recall   measured on {} {noun}, for k up to {}", grouped(queries as u64), self.max_k)?;
         if queries < FEW_QUERIES {
-            writeln!(f, "         so few need a wide margin, which costs lists")?;
+            writeln!(
+                f,
+                "         so few need a wide margin, which costs {}",
+                if is_graph { "time" } else { "lists" }
+            )?;
         }
-        write!(f, "\n--recall  of top {k:<5}  lists")?;
+        write!(f, "\n--recall  of top {k:<5}  {:>5}", if is_graph { "beam" } else { "lists" })?;
         if let Some(device) = &self.device {
             write!(f, "  queries/s in a batch  one at a time   on {device}")?;
         }
-        for Recall { target, measured, probed_lists, exact, speed } in &self.recalls {
+        for Recall { target, measured, probed_lists, beam, exact, speed } in &self.recalls {
             let measured = if *exact { "exact".to_owned() } else { format!("{measured:.3}") };
-            write!(f, "\n{target:>8}  {measured:<12} {:>6}", grouped(*probed_lists as u64))?;
+            let effort = Some(*probed_lists.max(beam) as u64).filter(|&count| count > 0);
+            write!(f, "\n{target:>8}  {measured:<12} {:>6}", effort.map(grouped).unwrap_or_default())?;
             if let Some(speed) = speed {
                 let [batch, single] = [speed.batch_queries_per_second, speed.single_queries_per_second];
                 write!(f, "  {:>20}  {:>13}", grouped(batch.round() as u64), grouped(single.round() as u64))?;
@@ -165,11 +188,11 @@ pub(super) fn run(config: &Config, args: &InfoArgs) -> Result<(), Failure> {
         }
         let mut last = None;
         for recall in &mut info.recalls {
-            let speed = match last.filter(|&(lists, _)| lists == recall.probed_lists) {
+            let speed = match last.filter(|&(effort, _)| effort == [recall.probed_lists, recall.beam]) {
                 Some((_, same)) => same,
                 None => time(&kernels, &index, &queries, (training.metric(), info.k, recall.target))?,
             };
-            (recall.speed, last) = (Some(speed), Some((recall.probed_lists, speed)));
+            (recall.speed, last) = (Some(speed), Some(([recall.probed_lists, recall.beam], speed)));
             progress.step();
         }
         info.device = Some(format!("{}, {}", kernels.level(), counted(kernels.threads() as u64, "thread")));

@@ -1,4 +1,5 @@
-//! `index build`, `index prepare` and `index info`, and `search` in an index file. All of them work on files larger than memory.
+//! `index build`, `index prepare` and `index info`, and `search` in an index file. With lists, all of them work on files
+//! larger than memory.
 
 mod build;
 mod info;
@@ -20,10 +21,11 @@ use crate::notice;
 pub enum IndexCommand {
     /// Build an index of the vectors in a file, for faster exact search and for search with a recall.
     ///
-    /// Writes FILE.index and FILE.index.codes, together about 1.2 times the size of the vectors in float32. The same input
-    /// gives the same answers on every machine.
+    /// Writes FILE.index and FILE.index.codes, together about 1.2 times the size of the vectors in float32. A graph is part
+    /// of FILE.index, which is then about 1.4 times that size. The same input gives the same answers on every machine.
     #[command(after_help = "Examples:
   tensorchain index build docs.parquet --column embedding --id-column url --out docs.index
+  tensorchain index build docs.npy --method graph --out docs.index
   tensorchain search docs.index questions.npy --recall 0.95")]
     Build(build::BuildArgs),
     /// Show the size of an index, and measure its speed at several recalls.
@@ -62,7 +64,10 @@ fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
         ),
         error => error.into(),
     })?;
-    if index.training().is_some() && !index.is_empty() && index.prepared_bytes() == 0 {
+    if index.training().is_some_and(|training| training.lists() > 0)
+        && !index.is_empty()
+        && index.prepared_bytes() == 0
+    {
         let codes = MappedIndex::codes_path(path);
         let fault = if MappedIndex::has_outdated_codes(path) {
             "has an earlier format"

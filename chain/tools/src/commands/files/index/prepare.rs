@@ -26,7 +26,7 @@ pub(super) fn run(config: &Config, args: &PrepareArgs) -> Result<(), Failure> {
     MappedIndex::rewrite_codes(&kernels, &path)?;
     drop(progress);
     let (index, codes) = (MappedIndex::open(&path)?, MappedIndex::codes_path(&path));
-    if !index.is_empty() {
+    if !index.is_empty() && index.training().is_some_and(|training| training.lists() > 0) {
         // The codes reveal the rows, so they are no more readable than those.
         let copied = fs::metadata(&path).and_then(|file| fs::set_permissions(&codes, file.permissions()));
         copied.map_err(|error| Failure::of_file(&codes, &error.into()))?;

@@ -1,4 +1,4 @@
-//! `search` in an index file: exact, or within the lists that a recall needs.
+//! `search` in an index file: exact, or with a recall.
 
 use std::fmt;
 use std::num::NonZeroUsize;
@@ -33,6 +33,10 @@ struct Report {
     exact: bool,
     probed_lists: usize,
     lists: usize,
+    /// The nodes that a walk in a graph kept; 0 for any other search.
+    beam: usize,
+    /// Whether many rows have changed since the recall was measured.
+    stale: bool,
     #[serde(skip)]
     has_target: bool,
     /// The greatest k with a measured recall, if this search wanted more.
@@ -49,7 +53,15 @@ impl fmt::Display for Report {
             (true, true) if let Some(most) = self.exceeded_k => {
                 write!(f, "{summary}\nsearched all rows: the index was built with --max-k {most}")
             }
-            (true, true) => write!(f, "{summary}\nsearched all rows: lists do not help at this recall and k"),
+            (true, true) => {
+                let method = if self.lists == 0 { "the graph does" } else { "lists do" };
+                write!(f, "{summary}\nsearched all rows: {method} not help at this recall and k")
+            }
+            _ if self.beam > 0 => write!(
+                f,
+                "{summary}\nwalked the graph with a beam of {}, for which the recall was measured as {recall:.3}",
+                grouped(self.beam as u64)
+            ),
             _ => write!(
                 f,
                 "{summary}\nprobed {probed} of {lists} lists, for which the recall was measured as {recall:.3}"
@@ -90,13 +102,15 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let k = args.k.map(NonZeroUsize::get).or(args.threshold.is_none().then_some(DEFAULT_K));
     let probing = match (args.recall, training) {
         (Some(_), None) => {
-            return usage("--recall needs lists, which this index lacks; `index build` makes them");
+            return usage(
+                "--recall needs lists or a graph, which this index lacks; `index build` makes them",
+            );
         }
         (recall, _) => {
             recall.zip(training).map(|(recall, training)| training.probing(k.unwrap_or(0), recall))
         }
     };
-    let probing: Option<Probing> = probing.transpose()?;
+    let mut probing: Option<Probing> = probing.transpose()?;
     let open = |out| Destination::out(config, out, FileFormat::TABLES, &[&args.corpus, path]);
     let (out, kernels) = (args.out.as_deref().map(open).transpose()?, device::open(config)?);
 
@@ -127,6 +141,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
             let run = index.query(&kernels, batch, &query)?;
             backends.insert(run.info.backend);
             stats += run.value.stats;
+            probing = run.value.probing.or(probing);
             Ok(run.value.nearest)
         };
         for_each_query((rows.rows(), MAX_BATCH), index.len(), k, search, |query, hits| {
@@ -145,6 +160,18 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     })?;
     drop(progress);
     notice::detail(config, format_args!("search stages: {stats}"));
+    let stale = probing.is_some_and(|probing| probing.is_stale);
+    if let Some(training) = training.filter(|_| stale) {
+        let effect =
+            if training.lists() > 0 { "the recall may be lower than stated" } else { "searches are slower" };
+        let (changed, file) = (grouped(training.changed_rows() as u64), args.corpus.display());
+        notice::warning(
+            config,
+            format_args!(
+                "{changed} rows of {file} have changed since its training, so {effect}; train it again"
+            ),
+        );
+    }
     let (lists, probed) =
         (training.map_or(0, |training| training.lists()), probing.filter(|probing| !probing.is_exact));
     let report = Report {
@@ -159,6 +186,8 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         exact: probed.is_none(),
         probed_lists: probed.map_or(lists, |probing| probing.lists),
         lists,
+        beam: probed.map_or(0, |probing| probing.beam),
+        stale,
         has_target: args.recall.is_some(),
         exceeded_k: training.map(|training| training.max_k()).filter(|&most| k > Some(most)),
     };
