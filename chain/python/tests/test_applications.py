@@ -359,7 +359,7 @@ def test_a_filter_finds_a_substring_of_the_text(ledger, name):
 def test_both_stores_take_a_token_that_is_limited_to_their_collection(tmp_path):
     with node(tmp_path, 1) as url:
         token = run("token", "create", "tenant", "--role", "write", "--collection", "own", "--endpoint", url).strip()
-        store = LangChainStore(MODEL, url, "own", token=token)
+        store = LangChainStore(MODEL, [url], "own", token=token)
         store.add_texts(["a", "b"], ids=["a", "b"])
         store.delete(["b"])
         store.ledger.collection("own").update("a", text="new")

@@ -30,7 +30,7 @@ pub enum AuditError {
     },
     /// The key still holds a document of a collection that has been dropped, so its absence cannot be proved yet.
     #[error(
-        "the document {id:?} was dropped with its collection, but in this state its key is not deleted yet: wait for the drop to end, or run `tensorchain collection clean {collection}`"
+        "the document {id:?} was dropped with its collection, but in this state its key is not deleted yet: prove it in a state after the drop has ended, or after `tensorchain collection clean {collection}`"
     )]
     #[non_exhaustive]
     DroppedDocument {

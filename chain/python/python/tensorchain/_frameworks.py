@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from ._documents import Collection, When
 
-Place = Ledger | str | os.PathLike[str]
+Place = Ledger | str | os.PathLike[str] | list[str]
 Metric = Literal["cosine", "dot", "l2"]
 T = TypeVar("T")
 
@@ -79,7 +79,7 @@ def similarity(metric: str, score: float | None) -> float:
 
 
 def _ledger(place: Place, token: str | None) -> Ledger:
-    if isinstance(place, str) and place.startswith(("http://", "https://")):
+    if isinstance(place, list) or (isinstance(place, str) and place.startswith(("http://", "https://"))):
         return connect(place, token=token)
     if token is not None:
         raise ValueError("token: needs the URL of a node, which starts with http:// or https://")

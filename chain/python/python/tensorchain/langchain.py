@@ -34,7 +34,7 @@ class TensorChainVectorStore(VectorStore):
 
     Args:
         embedding: The model. Its first vector gives a new collection its dimension.
-        ledger: A `Ledger`, a data directory, or the URL of a node.
+        ledger: A `Ledger`, a data directory, the URL of a node, or a list of URLs to fail over between.
         collection: The collection's name.
         metric: That of a new collection; cosine by default.
         at: Read this earlier state, and refuse writes.

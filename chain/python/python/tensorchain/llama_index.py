@@ -46,7 +46,7 @@ class TensorChainVectorStore(BasePydanticVectorStore):
     """Exact search in a collection, now or as of an earlier state. Async calls run in a thread.
 
     Args:
-        ledger: A `Ledger`, a data directory, or the URL of a node.
+        ledger: A `Ledger`, a data directory, the URL of a node, or a list of URLs to fail over between.
         collection: The collection's name.
         metric: That of a new collection; cosine by default.
         at: Read this earlier state, and refuse writes. `query` takes it too.
