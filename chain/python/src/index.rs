@@ -2,17 +2,19 @@
 
 use std::collections::HashSet;
 use std::path::PathBuf;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use tensor_datasets::files::Origin;
-use tensor_kernels::{Filter, IndexError, Kernels, Query, Run, SparseBatch, SparseIndex, TrainOptions};
+use tensor_kernels::{
+    Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod, TrainOptions,
+};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::fork_lock::{ForkLock, Reader};
 use crate::memory::check_bytes;
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists, in_batches};
@@ -117,11 +119,14 @@ pub(crate) struct Index {
     dim: usize,
     #[pyo3(get)]
     sparse: bool,
-    state: RwLock<State>,
+    state: ForkLock<State>,
 }
 
 /// Row pointers, column indices and values. Dense rows have only values.
 type Stored<'py> = (Bound<'py, PyArray1<usize>>, Bound<'py, PyArray1<u32>>, Bound<'py, PyArray1<f32>>);
+
+/// The fields of [`Probing`].
+type Probed = (f64, usize, usize, bool, bool);
 
 impl Index {
     fn of(kind: Kind, next_id: u64) -> Self {
@@ -129,26 +134,23 @@ impl Index {
             Kind::Dense(index) => (index.dim(), false),
             Kind::Sparse(index) => (index.dim() as usize, true),
         };
-        Self { dim, sparse, state: RwLock::new(State { kind, next_id }) }
+        Self { dim, sparse, state: ForkLock::new(State { kind, next_id }) }
     }
 
-    /// For a caller that has released the GIL.
-    fn locked(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn read<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&State) -> T + Send) -> T {
-        py.detach(|| call(&self.locked()))
+    fn read<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&State) -> T + Send) -> Result<T> {
+        let state = self.state.reader(py)?;
+        Ok(py.detach(|| call(&state.lock())))
     }
 
     /// How long a search is expected to take; `None` if it would have to wait for a change, or the query is invalid.
     fn expected_time(
         &self,
+        state: &Reader<'_, State>,
         engine: &Engine,
         queries: &Rows<'_>,
         query: Option<Query<'_>>,
     ) -> Option<Duration> {
-        match &self.state.try_read().ok()?.kind {
+        match &state.try_lock()?.kind {
             Kind::Dense(index) => Some(index.expected_time(&engine.kernels, queries.count, &query?)),
             // The first search also indexes the rows, which costs about as much as eight queries.
             Kind::Sparse(index) => Some(Duration::from_nanos(
@@ -157,8 +159,9 @@ impl Index {
         }
     }
 
-    fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> T {
-        py.detach(|| call(&mut self.state.write().unwrap_or_else(PoisonError::into_inner)))
+    fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> Result<T> {
+        let state = self.state.writer(py)?;
+        Ok(py.detach(|| call(&mut state.begin().write())))
     }
 }
 
@@ -199,67 +202,92 @@ impl Index {
 
     fn save(&self, py: Python<'_>, engine: Option<&Engine>, path: PathBuf) -> Result<()> {
         let Some(engine) = engine else {
-            return Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))?);
+            return Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))??);
         };
+        let state = self.state.reader(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
-            Ok((self.locked().kind.dense()?.save_prepared(kernels, path)?, None))
+            Ok((state.lock().kind.dense()?.save_prepared(kernels, path)?, None))
         })
     }
 
     fn prepare(&self, py: Python<'_>, engine: &Engine, metric: &str) -> Result<()> {
-        let metric = metric.parse().map_err(Error::value)?;
+        let (metric, state) = (metric.parse().map_err(Error::value)?, self.state.reader(py)?);
         engine.run_any(py, usize::MAX, |kernels| {
-            Ok((self.locked().kind.dense()?.prepare(kernels, metric)?, None))
+            Ok((state.lock().kind.dense()?.prepare(kernels, metric)?, None))
         })
     }
 
-    fn prepared_bytes(&self, py: Python<'_>) -> usize {
+    fn prepared_bytes(&self, py: Python<'_>) -> Result<usize> {
         self.read(py, |state| state.kind.dense().map_or(0, tensor_kernels::Index::prepared_bytes))
     }
 
-    /// `settings` are the metric, the lists, the seed and the greatest k.
+    /// `settings` are the metric, the lists, the seed, the greatest k and whether to build a graph.
     fn train(
         &self,
         py: Python<'_>,
         engine: &Engine,
-        settings: (String, Option<usize>, u64, usize),
+        settings: (String, Option<usize>, u64, usize, bool),
         queries: Option<PyRows<'_>>,
     ) -> Result<()> {
         let queries = queries.as_ref().map(PyRows::borrow).transpose()?;
         let mut options = TrainOptions::new(settings.0.parse().map_err(Error::value)?);
-        (_, options.lists, options.seed, options.max_k) = settings;
+        (_, options.lists, options.seed, options.max_k, _) = settings;
+        options.method = if settings.4 { TrainMethod::Graph } else { TrainMethod::Lists };
+        let state = self.state.writer(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
             let mut options = options;
             options.queries = queries.map(|rows| rows.dense()).transpose()?;
-            match &mut self.state.write().unwrap_or_else(PoisonError::into_inner).kind {
-                Kind::Dense(index) => Ok((index.train(kernels, &options)?, None)),
-                Kind::Sparse(_) => Err(needs_dense()),
+            let change = state.begin();
+            let training = {
+                let state = change.read();
+                let index = state.kind.dense()?;
+                check_bytes(
+                    options.graph_bytes(index.len(), index.dim()),
+                    "the codes and edges of the graph",
+                )?;
+                index.training_for(kernels, &options)?
+            };
+            if let Kind::Dense(index) = &mut change.write().kind {
+                index.adopt(training);
             }
+            Ok(((), None))
         })
     }
 
     /// The metric, the lists, the calibration queries and the greatest k.
-    fn training(&self, py: Python<'_>) -> Option<(String, usize, usize, usize)> {
+    fn training(&self, py: Python<'_>) -> Result<Option<(String, usize, usize, usize)>> {
         self.read(py, |state| {
             let training = state.kind.dense().ok()?.training()?;
             Some((training.metric().to_string(), training.lists(), training.queries(), training.max_k()))
         })
     }
 
-    fn count(&self, py: Python<'_>) -> usize {
+    /// The names that `index build --id-column` has stored for these ids; `None` if the index has none.
+    fn names(&self, py: Python<'_>, ids: Vec<i64>) -> Result<Option<Vec<Option<String>>>> {
+        self.read(py, |state| {
+            let index = state.kind.dense().ok()?;
+            let origin = Origin::decode(index.attachment());
+            let name = |id: i64| {
+                origin.id(u64::try_from(id).ok().filter(|&id| index.contains(id))?).map(str::to_owned)
+            };
+            origin.id_column().map(|_| ids.into_iter().map(name).collect())
+        })
+    }
+
+    fn count(&self, py: Python<'_>) -> Result<usize> {
         self.read(py, |state| either!(&state.kind, index => index.len()))
     }
 
-    fn next_id(&self, py: Python<'_>) -> u64 {
+    fn next_id(&self, py: Python<'_>) -> Result<u64> {
         self.read(py, |state| state.next_id)
     }
 
-    fn contains(&self, py: Python<'_>, id: u64) -> bool {
+    fn contains(&self, py: Python<'_>, id: u64) -> Result<bool> {
         self.read(py, |state| either!(&state.kind, index => index.contains(id)))
     }
 
-    fn ids<'py>(&self, py: Python<'py>) -> Bound<'py, PyArray1<u64>> {
-        self.read(py, |state| state.kind.ids()).into_pyarray(py)
+    fn ids<'py>(&self, py: Python<'py>) -> Result<Bound<'py, PyArray1<u64>>> {
+        Ok(self.read(py, |state| state.kind.ids())?.into_pyarray(py))
     }
 
     fn get<'py>(&self, py: Python<'py>, ids: PyReadonlyArray1<'py, u64>) -> Result<Stored<'py>> {
@@ -280,7 +308,7 @@ impl Index {
                 indptr.push(values.len());
                 PyResult::Ok(())
             })
-        })?;
+        })??;
         Ok((indptr.into_pyarray(py), indices.into_pyarray(py), values.into_pyarray(py)))
     }
 
@@ -308,16 +336,13 @@ impl Index {
             }?;
             *next_id = end.max(*next_id);
             Ok(ids)
-        })?;
+        })??;
         Ok(ids.into_pyarray(py))
     }
 
     fn remove(&self, py: Python<'_>, ids: PyReadonlyArray1<'_, u64>) -> Result<usize> {
         let ids = ids.as_slice()?.iter();
-        Ok(self.write(
-            py,
-            |state| either!(&mut state.kind, index => ids.filter(|&&id| index.remove(id)).count()),
-        ))
+        self.write(py, |state| either!(&mut state.kind, index => ids.filter(|&&id| index.remove(id)).count()))
     }
 
     /// `wanted` is the metric, and either k or a threshold.
@@ -331,12 +356,14 @@ impl Index {
     ) -> Result<PyLists<'py>> {
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
         let wanted = (wanted.0.as_str(), wanted.1, wanted.2.as_deref());
-        let search = |kernels: &Kernels| self.locked().kind.search(kernels, queries, wanted, only);
-        let time = self.expected_time(engine, &queries, dense_query(wanted, only).ok());
+        let state = self.state.reader(py)?;
+        let search = |kernels: &Kernels| state.lock().kind.search(kernels, queries, wanted, only);
+        let time = self.expected_time(&state, engine, &queries, dense_query(wanted, only).ok());
         Ok(engine.run_estimated(py, time, search)?.into_arrays(py))
     }
 
-    /// `wanted` is the metric, k and the recall. Also returns the measured recall, the lists and whether it was exact.
+    /// `wanted` is the metric, k and the recall. Also returns the measured recall, the lists, the beam, and
+    /// whether the search was exact and the training is stale.
     fn search_approximate<'py>(
         &self,
         py: Python<'py>,
@@ -344,23 +371,27 @@ impl Index {
         queries: PyRows<'py>,
         wanted: (String, usize, f64),
         only: Option<PyReadonlyArray1<'py, u64>>,
-    ) -> Result<(PyLists<'py>, (f64, usize, bool))> {
+    ) -> Result<(PyLists<'py>, Probed)> {
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
         let (metric, k, recall) = wanted;
-        let mut probing = (1.0, 0, true);
+        let (mut probed, state) = (Probed::default(), self.state.reader(py)?);
         let query = dense_query((&metric, Some(k), None), only)?.with_recall(recall);
-        let lists =
-            engine.run_estimated(py, self.expected_time(engine, &queries, Some(query)), |kernels| {
-                let state = self.locked();
+        let lists = engine.run_estimated(
+            py,
+            self.expected_time(&state, engine, &queries, Some(query)),
+            |kernels| {
+                let state = state.lock();
                 let index = state.kind.dense()?;
                 in_batches(queries.count, k.min(index.len()), |range| {
                     let batch = queries.searchable_part(range)?;
                     let Run { value, info } =
                         index.search_approximate(kernels, batch, query.metric, k, recall, only)?;
-                    probing = (value.probing.recall, value.probing.lists, value.probing.is_exact);
+                    let Probing { recall, lists, beam, is_exact, is_stale, .. } = value.probing;
+                    probed = (recall, lists, beam, is_exact, is_stale);
                     Ok(Run { value: value.hits, info })
                 })
-            })?;
-        Ok((lists.into_arrays(py), probing))
+            },
+        )?;
+        Ok((lists.into_arrays(py), probed))
     }
 }

@@ -7,6 +7,7 @@
 mod conflicts;
 mod engine;
 mod error;
+mod fork_lock;
 mod index;
 mod int8;
 mod join;

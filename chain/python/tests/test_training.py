@@ -3,7 +3,10 @@
 import copy
 import os
 import pickle
+import signal
 import subprocess
+import threading
+import warnings
 from pathlib import Path
 
 import numpy as np
@@ -93,3 +96,87 @@ def test_outdated_codes_give_a_warning_and_the_same_answers(trained, tmp_path):
     with pytest.warns(UserWarning, match="earlier format, so the first searches are slower"):
         opened = tc.Index.open(tmp_path / "a.index")
     np.testing.assert_array_equal(opened.search(QUERIES, recall=0.9), trained.search(QUERIES, recall=0.9))
+
+
+def recall_of(found, exact):
+    return np.mean([np.isin(a, b).mean() for a, b in zip(found[0], exact[0], strict=True)])
+
+
+@pytest.mark.parametrize("method", ["lists", "graph"])
+def test_repeated_rows_do_not_flatter_the_recall(method):
+    index = tc.Index(128)
+    index.add(np.tile(ROWS[:3_000], (2, 1)))
+    index.train(**({"method": method} if method == "graph" else {}))
+    found = index.search(ROWS[3_000:], 1, recall=0.95)
+    assert not found.exact and recall_of(found, index.search(ROWS[3_000:], 1)) >= 0.94
+
+
+def test_a_graph_reaches_its_recall_and_survives_files_and_pickles(tmp_path):
+    index = tc.Index(128)
+    index.add(ROWS)
+    index.train("l2", method="graph", max_k=20)
+    assert index.training == ("l2", 0, 1000, 20) and index.training.method == "graph"
+    index.remove(range(100))
+    index.add(QUERIES[0], [9_000])
+    found = index.search(QUERIES, 10, "l2", recall=0.9)
+    assert recall_of(found, index.search(QUERIES, 10, "l2")) >= 0.89 and found[0][0, 0] == 9_000
+    assert found.beam >= 10 and (found.lists, found.exact, found.stale) == (0, False, False)
+    index.save(tmp_path / "a.index")
+    assert os.listdir(tmp_path) == ["a.index"]
+    for other in (tc.Index.open(tmp_path / "a.index"), pickle.loads(pickle.dumps(index))):
+        np.testing.assert_array_equal(other.search(QUERIES, 10, "l2", recall=0.9, device="scalar"), found)
+    index.remove(range(1_000))
+    assert index.search(QUERIES, 10, "l2", recall=0.9).stale
+    for arguments, cause in [({"method": "hnsw"}, "'lists', 'graph'"), ({"method": "graph", "lists": 4}, "no lists")]:
+        with pytest.raises(ValueError, match=cause):
+            index.train(**arguments)
+
+
+def test_the_default_metric_warns_in_an_index_for_distances():
+    index = tc.Index(2)
+    index.add([[1, 0], [9, 1], [0, 1]])
+    index.train("l2")
+    with pytest.warns(UserWarning, match="trained for 'l2', but the default metric is 'cosine'"):
+        assert index.search([1, 0.11], 1)[0].tolist() == [[1]]
+    with pytest.warns(UserWarning, match="trained for 'l2'"):
+        index.range_search([1, 0.11], 0.5)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        assert index.search([1, 0.11], 1, "cosine")[0].tolist() == [[1]]
+
+
+@pytest.mark.skipif("TENSORCHAIN_BIN" not in os.environ, reason="SKIPPED: needs the program")
+def test_the_names_of_a_built_index_can_be_read(tmp_path):
+    (tmp_path / "rows.csv").write_text("name,x\na,1\nb,\nc,2\n")
+    build = "index build rows.csv --id-column name --columns x --skip-missing --metric l2 --out a.index"
+    subprocess.run([os.environ["TENSORCHAIN_BIN"], *build.split()], cwd=tmp_path, check=True)
+    index = tc.Index.open(tmp_path / "a.index")
+    index.add([[5]])
+    assert index.names(index.search([1.9], 4, "l2")[0]).tolist() == [["c", "a", None, None]]
+    with pytest.raises(ValueError, match="no names"):
+        tc.Index(1).names([0])
+
+
+@pytest.mark.filterwarnings("ignore:.*multi-threaded.*:DeprecationWarning")
+def test_a_child_that_is_forked_during_training_does_not_hang():
+    index = tc.Index(128)
+    index.add(ROWS)
+    training, endings = threading.Thread(target=lambda: index.train(lists=2_000, threads=1)), set()
+    training.start()
+    while training.is_alive() and 1 not in endings:
+        if (child := os.fork()) == 0:
+            signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.alarm(20)
+            code = 3
+            try:
+                code = 2 if len(index) == len(ROWS) else 3
+                index.remove([0])
+                code = 0
+            except RuntimeError as error:
+                code = 1 if code == 2 and "forked" in str(error) else 0
+            finally:
+                os._exit(code)
+        endings.add(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+    training.join()
+    # A child that is forked before or after the training can change its copy; one in between can only read it.
+    assert endings - {0} == {1}

@@ -23,6 +23,7 @@ from ._inputs import (
     as_ids,
     as_rows,
     check_metric,
+    choice,
     column_names,
     in_order_of,
     integer,
@@ -35,26 +36,46 @@ from ._search import Lists, Neighbors, padded
 Ids: TypeAlias = ArrayLike | AbstractSet[int]
 
 
+class _Default(str):
+    """An argument that the caller has not given."""
+
+    __slots__ = ()
+
+
+_COSINE: str = _Default("cosine")
+
+
 class Training(NamedTuple):
-    """The lists of a trained `Index`."""
+    """The lists or the graph of a trained `Index`."""
 
     metric: str
     lists: int
+    """0 for a graph."""
     queries: int
     """The number of queries on which recall was measured."""
     max_k: int
     """The greatest `k` for which it was."""
+
+    @property
+    def method(self) -> str:
+        """``lists`` or ``graph``."""
+        return "lists" if self.lists else "graph"
 
 
 class ApproximateNeighbors(tuple[NDArray[np.int64], NDArray[np.float64]]):
     """The ids and the scores of a search with a recall. It unpacks into these two, as the result of an exact one does."""
 
     recall: float
-    """The mean recall that was measured for this `k` and so many lists; 1 if the search was exact."""
+    """The mean recall that was measured for this `k` and these lists or this beam; 1 if the search was exact."""
     lists: int
-    """The lists that were probed for each query. A filter can add to them."""
+    """The lists that were probed for each query; 0 in a graph. A filter can add to them."""
+    beam: int = 0
+    """The nodes that a walk in a graph kept; 0 for any other search."""
     exact: bool
-    """Whether all rows were searched, because lists would not have helped."""
+    """Whether all rows were searched, because the lists or the graph would not have helped."""
+    stale: bool = False
+    """Whether more than a fifth of the rows have changed since `Index.train`. The recall of lists may then be lower
+    than stated, and a graph is slower."""
 
 
 class Index:
@@ -93,14 +114,14 @@ class Index:
         """
         index = cls.__new__(cls)
         index._index = _native.Index.open(os.fspath(path), 0)
-        if index.training and _native.Index.has_outdated_codes(os.fspath(path)):
+        if index.training and index.training.lists and _native.Index.has_outdated_codes(os.fspath(path)):
             warn(f"{path}.codes has an earlier format, so the first searches are slower; save the index to rewrite it")
         return index
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the index to one file, atomically. Rust reads it too, and ``tensorchain search`` a dense one.
 
-        A trained index also writes ``path + ".codes"``, which spares `open` the preparation and can be deleted.
+        An index with lists also writes ``path + ".codes"``, which spares `open` the preparation and can be deleted.
         """
         self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
 
@@ -116,23 +137,27 @@ class Index:
         self,
         metric: str = "cosine",
         *,
+        method: str = "lists",
         lists: int | None = None,
         queries: Matrix | None = None,
         max_k: int = 100,
         seed: int = 42,
         threads: int | None = None,
     ) -> None:
-        """Divides the rows into k-means lists for ``search(..., recall=...)``, and measures their recall.
+        """Builds k-means lists or a graph for ``search(..., recall=...)``, and measures their recall.
 
         The same ids, rows and arguments give the same answers on every machine. Rows that are added later join the
-        nearest list; train again when they have changed much in kind or in number.
+        nearest list, or are searched exactly beside the graph; train again when they have changed much in kind or in
+        number. Other threads can search meanwhile.
 
         Args:
             metric: ``cosine`` or ``l2``.
+            method: ``lists`` are quick to train, and speed up exact search too. A ``graph`` searches many times faster,
+                takes longer to build, and needs about two bytes of memory a component.
             lists: By default twice the square root of the number of rows.
             queries: Like those to come; recall is measured on them. By default 1,000 of the rows.
             max_k: The greatest `k` for which recall is measured. A search for more neighbours is exact.
-            seed: Chooses the sample and the first centroids.
+            seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
             threads: As in `search`.
 
         >>> import tensorchain as tc
@@ -146,18 +171,20 @@ class Index:
         count = None if lists is None else integer("lists", lists, 1)
         metric, seed = check_metric(metric, ("cosine", "l2")), integer("seed", seed, 0, 2**64 - 1)
         rows = None if queries is None else self._rows("queries", queries)
-        self._index.train(engine(threads, "cpu"), (metric, count, seed, integer("max_k", max_k, 1)), rows)
-        self.prepare(metric, threads=threads)
+        is_graph = choice("method", method, ("lists", "graph")) == "graph"
+        self._index.train(engine(threads, "cpu"), (metric, count, seed, integer("max_k", max_k, 1), is_graph), rows)
+        if not is_graph:
+            self.prepare(metric, threads=threads)
 
     @property
     def training(self) -> Training | None:
-        """The lists, if the index has been trained."""
+        """The lists or the graph, if the index has been trained."""
         found = self._index.training()
         return None if found is None else Training(*found)
 
     @property
     def prepared_bytes(self) -> int:
-        """Bytes that searching and preparing have added to dense rows."""
+        """Bytes that searching, preparing and a graph have added to dense rows."""
         return self._index.prepared_bytes()
 
     @property
@@ -180,6 +207,19 @@ class Index:
         if not isinstance(rows.values, tuple):
             return rows.values
         return scipy_sparse("get").csr_array(rows.values[::-1], shape=(rows.rows, rows.dim))
+
+    def names(self, ids: ArrayLike) -> NDArray[np.object_]:
+        """The values that ``index build --id-column`` has stored for `ids`, as strings in an array of the same shape.
+
+        An id that has none gets None: a row that was added later, an unknown id, or the -1 that pads a result.
+        """
+        array = np.asarray(ids)
+        if array.size and array.dtype.kind not in "iu":
+            raise TypeError(f"ids: got dtype {array.dtype}, expected integers")
+        names = self._index.names(array.astype(np.int64).ravel().tolist())
+        if names is None:
+            raise ValueError("this index has no names; only `index build --id-column` stores them")
+        return np.array(names, object).reshape(array.shape)
 
     def add(self, rows: Matrix, ids: Ids | None = None) -> NDArray[np.int64]:
         """Adds rows under new ids, and returns the ids.
@@ -227,7 +267,7 @@ class Index:
         self,
         queries: Matrix,
         k: int = 10,
-        metric: str = "cosine",
+        metric: str = _COSINE,
         *,
         only: Ids | None = None,
         recall: float | None = None,
@@ -238,26 +278,26 @@ class Index:
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
 
-        With `recall`, a trained index returns the exact `k` nearest within as many of its lists as find that
-        share of the true neighbours on average. The result then says which recall was measured.
+        With `recall`, a trained index searches only so much of its lists or its graph that it finds that share of the
+        true neighbours on average. The scores are exact, and the result says which recall was measured.
         """
         k, metric, rows = integer("k", k, 1), check_metric(metric), self._rows("queries", queries)
         _native.check_results(rows.rows * k)
         if recall is None:
             return padded(self._search(engine(threads, device), rows, (metric, k, None), only), k, metric)
-        if isinstance(recall, bool) or not isinstance(recall, numbers.Real):
+        if type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
             raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
         ids = None if only is None else as_ids("only", only)
         lists, probing = self._index.search_approximate(engine(threads, device), rows, (metric, k, float(recall)), ids)
         found = ApproximateNeighbors(padded(lists, k, metric))
-        found.recall, found.lists, found.exact = probing
+        found.recall, found.lists, found.beam, found.exact, found.stale = probing
         return found
 
     def range_search(
         self,
         queries: Matrix,
         threshold: float,
-        metric: str = "cosine",
+        metric: str = _COSINE,
         *,
         only: Ids | None = None,
         threads: int | None = None,
@@ -320,6 +360,8 @@ class Index:
     ) -> Lists:
         if wanted[0] == "jaccard" and not self.sparse:
             raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True")
+        if wanted[0] is _COSINE and (training := self._index.training()) and training[0] != _COSINE:
+            warn(f"this index was trained for {training[0]!r}, but the default metric is 'cosine'; pass metric=")
         return self._index.search(pool, queries, wanted, None if only is None else as_ids("only", only))
 
 
