@@ -1,86 +1,25 @@
-"""Times prepared and approximate search against FAISS, in CPU time on one thread, and plots recall against speed.
+"""Times prepared and approximate search against other indexes, in CPU time on one thread.
 
-    pip install faiss-cpu matplotlib ./chain/python
+    pip install -r bench/peers/requirements.txt scann matplotlib ./chain/python
     python bench/peers/lists.py data/dictionary.npy --plot recall.svg
 
 All searches are for the top 10 by cosine. The queries are rows that were taken out of the file.
 """
 
 import argparse
-import time
-from collections.abc import Callable, Iterator
+import tempfile
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
 
 import faiss
 import numpy as np
 import tensorchain as tc
+from recall_curves import approximate, plot
+from timing import SINGLE_QUERIES, K, filled, one_by_one, ours, ours_of, race, recall_of, show, theirs, timed
 
-K = 10
 QUERIES = 1_000
-SINGLE_QUERIES = 50
-RECALL = 0.95
-"""Speeds are compared at the recall that our search reaches when it is asked for this."""
 SMALL_ROWS = 100_000
 """The most rows that are searched for each other, and clustered."""
-
-Search = Callable[[np.ndarray], np.ndarray]
-
-
-class Point(NamedTuple):
-    """One setting of a method. The speeds are queries a second."""
-
-    recall: float
-    batch: float
-    single: float
-
-
-def timed(work: Callable[[], Any]) -> tuple[float, Any]:
-    start = time.process_time()
-    result = work()
-    return time.process_time() - start, result
-
-
-def race(runs: int, *works: Callable[[], Any]) -> list[float]:
-    """The least time of each. They take turns, so that a busy moment of the machine slows all."""
-    return list(map(float, np.min([[timed(work)[0] for work in works] for _ in range(runs)], axis=0)))
-
-
-def one_by_one(search: Search, queries: np.ndarray) -> None:
-    for at in range(SINGLE_QUERIES):
-        search(queries[at : at + 1])
-
-
-def recall_of(found: np.ndarray, exact: np.ndarray) -> float:
-    """By cosine and not by id, since equal rows are equally right."""
-    return float(np.mean(found >= exact[:, -1:] - 1e-6))
-
-
-def show(work: str, ours: float, peer: str, theirs: float) -> None:
-    own, other = (f"{time:.3g} s" if time >= 1 else f"{time * 1e3:.3g} ms" for time in (ours, theirs))
-    print(f"| {work} | {own} | {other} {peer} | {theirs / ours:.2f} |", flush=True)
-
-
-def ours(index: tc.Index, recall: float | None = None) -> Search:
-    return lambda queries: index.search(queries, K, recall=recall, threads=1)[1]
-
-
-def theirs(index: Any) -> Search:
-    return lambda queries: index.search(queries, K)[0]
-
-
-def filled(rows: np.ndarray, factory: str) -> Any:
-    index = faiss.index_factory(rows.shape[1], factory, faiss.METRIC_INNER_PRODUCT)
-    index.train(rows)
-    index.add(rows)
-    return index
-
-
-def ours_of(rows: np.ndarray) -> tc.Index:
-    index = tc.Index(rows.shape[1])
-    index.add(rows)
-    return index
 
 
 def exact(rows: np.ndarray, queries: np.ndarray, roofs: list[float] | None) -> None:
@@ -92,9 +31,20 @@ def exact(rows: np.ndarray, queries: np.ndarray, roofs: list[float] | None) -> N
     show("exact, batch, prepared", own / QUERIES, "flat", peer / QUERIES)
     single, before = race(3, partial(one_by_one, ours(index), queries), partial(one_by_one, ours(plain), queries))
     show("exact, one query, prepared", single / SINGLE_QUERIES, "ours, not prepared", before / SINGLE_QUERIES)
+    against_fast_scan(index, rows, queries)
     if roofs:
         products, read = 2 * rows.size * QUERIES / own / 1e9, rows.size * SINGLE_QUERIES / single / 1e9
         print(f"against a scan of all bytes at the roofs: {products / roofs[0]:.0%} and {read / roofs[1]:.0%}")
+
+
+def against_fast_scan(index: tc.Index, rows: np.ndarray, queries: np.ndarray) -> None:
+    codes = f"PQ{rows.shape[1] // 2}x4fs,RFlat"
+    scan, truth, recall = filled(rows, codes), ours(index)(queries), 0.0
+    while recall < 0.999 and scan.k_factor < 1_000:
+        scan.k_factor *= 2
+        recall = recall_of(theirs(scan)(queries), truth)
+    own, peer = race(5, partial(one_by_one, ours(index), queries), partial(one_by_one, theirs(scan), queries))
+    show("exact, one query", own / SINGLE_QUERIES, f"{codes} at {recall:.4f}", peer / SINGLE_QUERIES)
 
 
 def all_rows(rows: np.ndarray) -> None:
@@ -119,73 +69,6 @@ def clusters(rows: np.ndarray) -> None:
         show(f"k-means, k = {k}, seeded on a sample", sampled, "k-means", peer)
 
 
-def measure(search: Search, queries: np.ndarray, truth: np.ndarray) -> Point:
-    batch, found = timed(partial(search, queries))
-    single = race(3, partial(one_by_one, search, queries))[0]
-    return Point(recall_of(found, truth), len(queries) / batch, SINGLE_QUERIES / single)
-
-
-def sweep(index: Any, setting: str, first: int, queries: np.ndarray, truth: np.ndarray) -> Iterator[Point]:
-    """Doubles a setting until the recall is well above the target, or a query takes 20 ms."""
-    for doubling in range(12):
-        faiss.ParameterSpace().set_index_parameters(index, f"{setting}={first << doubling}")
-        yield (point := measure(theirs(index), queries, truth))
-        if point.recall > 0.98 or point.batch < 50:
-            return
-
-
-def speed_at(curve: list[Point], recall: float, mode: str) -> float:
-    """Interpolated; 0 if the method does not reach the recall."""
-    speeds = np.log([getattr(point, mode) for point in curve])
-    return float(np.exp(np.interp(recall, [point.recall for point in curve], speeds, right=-np.inf)))
-
-
-def approximate(rows: np.ndarray, queries: np.ndarray) -> dict[str, list[Point]]:
-    index = ours_of(rows)
-    building, _ = timed(partial(index.train, threads=1))
-    assert index.training
-    truth, lists, pq = ours(index)(queries), index.training.lists, f"PQ{rows.shape[1] // 2}x4fs"
-    hnsw_building, hnsw = timed(partial(filled, rows, "HNSW16"))
-    show("building", building, "HNSW16", hnsw_building)
-    peers = [("HNSW16", hnsw, "efSearch", 16), ("IVFFlat", filled(rows, f"IVF{lists},Flat"), "nprobe", 8)]
-    peers += [(f"IVF,{pq},RFlat", filled(rows, f"IVF{lists},{pq},RFlat"), "k_factor_rf=8,nprobe", 8)]
-    curves = {name: list(sweep(peer, setting, first, queries, truth)) for name, peer, setting, first in peers}
-    targets = (0.7, 0.8, 0.9, RECALL, 0.98)
-    own = [measure(ours(index, target), queries, truth) for target in targets]
-    for target, point in zip(targets, own, strict=True):
-        print(f"asked for {target}, measured {index.search(queries[:1], recall=target).recall:.3f}: {point}")
-    point = own[targets.index(RECALL)]
-    for mode in ("batch", "single"):
-        for name, curve in curves.items():
-            if speed := speed_at(curve, point.recall, mode):
-                show(f"recall {point.recall:.3f}, {mode}", 1 / getattr(point, mode), name, 1 / speed)
-            else:
-                print(f"{name} reaches only {curve[-1]}")
-    scan = filled(rows, f"{pq},RFlat")
-    scanned = Point(0, 0, 0)
-    while scanned.recall < 0.999 and scan.k_factor < 1_000:
-        scan.k_factor *= 2
-        scanned = measure(theirs(scan), queries, truth)
-    single = race(2, partial(one_by_one, ours(index), queries))[0] / SINGLE_QUERIES
-    show("exact, one query", single, f"{pq},RFlat at {scanned.recall:.4f}", 1 / scanned.single)
-    return {"Tensor Chain": own} | {f"FAISS {name}": curve for name, curve in curves.items()}
-
-
-def plot(curves: dict[str, list[Point]], title: str, out: Path) -> None:
-    import matplotlib.pyplot as plt
-
-    plt.rcParams["svg.fonttype"] = "none"
-    figure, panels = plt.subplots(1, 2, figsize=(10, 4), sharey=True, layout="constrained")
-    for panel, mode, heading in zip(panels, ("batch", "single"), ("in a batch", "one at a time"), strict=True):
-        for name, curve in curves.items():
-            panel.plot([point.recall for point in curve], [getattr(point, mode) for point in curve], "o-", label=name)
-        panel.set(title=f"{title}, {heading}", xlabel=f"recall of the top {K}", xlim=(0.7, 1), yscale="log")
-        panel.grid(alpha=0.3)
-    panels[0].set_ylabel("queries a second")
-    panels[0].legend()
-    figure.savefig(out, metadata={"Date": None})
-
-
 def main() -> None:
     parts = ("exact", "all-rows", "k-means", "approximate")
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -195,6 +78,7 @@ def main() -> None:
     parser.add_argument(
         "--roofs", type=float, nargs=2, metavar=("GOPS", "GB"), help="int8 and memory rates of `tensor-bench limits`"
     )
+    parser.add_argument("--indexes", type=Path, metavar="DIR", help="keep the approximate indexes here for another run")
     arguments = parser.parse_args()
     faiss.omp_set_num_threads(1)
     rows = np.load(arguments.file).astype(np.float32, copy=False)
@@ -211,7 +95,8 @@ def main() -> None:
     if "k-means" in arguments.only:
         clusters(small)
     if "approximate" in arguments.only:
-        curves = approximate(rows, queries)
+        with tempfile.TemporaryDirectory() as folder:
+            curves = approximate(rows, queries, arguments.indexes or Path(folder))
         if arguments.plot:
             plot(curves, title, arguments.plot)
 

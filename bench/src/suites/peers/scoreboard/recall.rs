@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::{DenseView, Hit, Index, IndexError, Kernels, Metric, TrainOptions, Wanted};
+use tensor_kernels::{DenseView, Hit, Index, IndexError, Kernels, Metric, TrainMethod, TrainOptions, Wanted};
 
 use super::super::contender::{Contender, Resident};
 use super::super::exchange::{self, integer};
@@ -56,8 +56,9 @@ impl RecallWork {
             let mut scores: Vec<f64> = corpus.iter().map(|row| cosine(row, asked.row(query))).collect();
             cutoffs[query] = *scores.select_nth_unstable_by(k - 1, |a, b| b.total_cmp(a)).1;
         }
-        let index = trained(&kernels, corpus, asked).map_err(io::Error::other)?;
-        let goal = recall.map_or_else(|| "exact".to_owned(), |recall| format!("recall {recall}"));
+        let method = if recall.is_some() { TrainMethod::Graph } else { TrainMethod::Lists };
+        let index = trained(&kernels, corpus, asked, method).map_err(io::Error::other)?;
+        let goal = recall.map_or_else(|| "exact".to_owned(), |recall| format!("graph, recall {recall}"));
         let count = queries.rows();
         let calls =
             if batch == 1 { format!("{count} calls of one query") } else { format!("batch of {count}") };
@@ -105,8 +106,13 @@ fn cosine(row: &[f32], query: &[f32]) -> f64 {
 }
 
 /// An index whose recall is measured on the queries that are timed, as each peer's is.
-fn trained(kernels: &Kernels, rows: DenseView<'_>, queries: DenseView<'_>) -> Result<Index, IndexError> {
-    let (mut index, mut options) = (Index::new(rows.dim())?, TrainOptions::new(Metric::Cosine));
+fn trained(
+    kernels: &Kernels,
+    rows: DenseView<'_>,
+    queries: DenseView<'_>,
+    method: TrainMethod,
+) -> Result<Index, IndexError> {
+    let (mut index, mut options) = (Index::new(rows.dim())?, TrainOptions::new(Metric::Cosine).by(method));
     (options.queries, options.max_k) = (Some(queries), TOP);
     index.add(&(0..rows.rows() as u64).collect::<Vec<_>>(), rows)?;
     index.train(kernels, &options)?;
@@ -141,7 +147,9 @@ impl Workload for RecallWork {
     }
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
-        self.index.prepare(kernels, Metric::Cosine)?;
+        if self.recall.is_none() {
+            self.index.prepare(kernels, Metric::Cosine)?;
+        }
         let search = move || self.search(kernels);
         Ok(Some(Box::new(Resident::new(kernels.level().name(), search, |found| {
             found.iter().flatten().flatten().map(|hit| hit.id as f64).collect()

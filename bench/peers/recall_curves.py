@@ -1,0 +1,214 @@
+"""The approximate part of lists.py: our graph and our lists against other indexes, at equal measured recall."""
+
+import importlib.util
+import zlib
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import faiss
+import numpy as np
+import tensorchain as tc
+from timing import K, Search, filled, one_by_one, ours_of, race, recall_of, show, timed
+
+TARGETS = (0.95, 0.99)
+CURVE = (0.8, 0.9, 0.95, 0.99)
+MOST_EFFORT = 8_192
+TRAINING_ROWS = 200_000
+"""FAISS trains its lists on at most so many rows."""
+
+
+class Method(NamedTuple):
+    """An index. Its search has an effort: a recall for ours, a beam or a number of lists for the others."""
+
+    name: str
+    building: float
+    search: Callable[[Any], Search]
+    """From an effort to a search that returns ids."""
+
+
+class Point(NamedTuple):
+    """One setting of a method. The speeds are queries a second."""
+
+    recall: float
+    batch: float
+    single: float
+
+
+class Race:
+    """The rows and the queries, and a folder that keeps each index with the time that building it took."""
+
+    def __init__(self, rows: np.ndarray, queries: np.ndarray, folder: Path):
+        self.rows, self.queries, self.folder = rows, queries, folder / f"{zlib.crc32(rows.data):08x}"
+        self.truth = tc.search(rows, queries, K)[1]
+        self.folder.mkdir(parents=True, exist_ok=True)
+
+    def built(self, name: str, build: Callable[[], Any], save: Callable[[Any, str], Any]) -> tuple[float, str]:
+        file, record = self.folder / name, self.folder / f"{name}.seconds"
+        if not record.exists():
+            seconds, index = timed(build)
+            save(index, str(file))
+            record.write_text(str(seconds))
+        return float(record.read_text()), str(file)
+
+    def recall(self, search: Search) -> float:
+        ids = search(self.queries).astype(np.int64)
+        cosines = np.einsum("qkd,qd->qk", self.rows[ids], self.queries, dtype=np.float64)
+        return recall_of(np.where(ids >= 0, cosines, -2), self.truth)
+
+    def least_effort(self, method: Method, recall: float) -> int | None:
+        """Doubles a peer's effort until it is enough, then bisects to within 3 %."""
+        low, high = 0, 1
+        while self.recall(method.search(high)) < recall:
+            if high >= MOST_EFFORT:
+                return None
+            low, high = high, 2 * high
+        while high - low > max(1, high // 32):
+            middle = (low + high) // 2
+            low, high = (low, middle) if self.recall(method.search(middle)) >= recall else (middle, high)
+        return high
+
+    def least_target(self, method: Method, recall: float) -> float:
+        """The lowest recall to ask ours for, so that these queries get `recall`."""
+        low, high = 0.0, 1.0
+        for _ in range(11):
+            middle = (low + high) / 2
+            low, high = (low, middle) if self.recall(method.search(middle)) >= recall else (middle, high)
+        return high
+
+    def points(self, searches: list[Search]) -> list[Point]:
+        count = len(self.queries)
+        batches = race(3, *(partial(search, self.queries) for search in searches))
+        singles = race(3, *(partial(one_by_one, search, self.queries, count) for search in searches))
+        times = zip(searches, batches, singles, strict=True)
+        return [Point(self.recall(search), count / batch, count / single) for search, batch, single in times]
+
+
+def own(contest: Race, method: str) -> Method:
+    def build() -> tc.Index:
+        index = ours_of(contest.rows)
+        index.train(method=method, threads=1)
+        return index
+
+    seconds, file = contest.built(method, build, tc.Index.save)
+    index = tc.Index.open(file)
+    print(f"our {method}: {index.prepared_bytes / contest.rows.size:.2f} bytes a component", flush=True)
+    return Method(
+        f"Tensor Chain, {method}", seconds, lambda recall: lambda rows: index.search(rows, K, recall=recall, threads=1)[0]
+    )
+
+
+def symphony(contest: Race) -> Method:
+    from rabitqlib import SymqgIndex
+
+    def build() -> Any:
+        index = SymqgIndex(contest.rows.shape[1], seed=1)
+        index.add(contest.rows, num_threads=1)
+        return index
+
+    seconds, file = contest.built("symphony", build, SymqgIndex.save)
+    index = SymqgIndex.load(file)
+    return Method("SymphonyQG", seconds, lambda beam: lambda rows: index.search(rows, K, beam, num_threads=1)[0])
+
+
+def hnsw(contest: Race) -> Method:
+    seconds, file = contest.built("hnsw", partial(filled, contest.rows, "HNSW32,SQfp16"), faiss.write_index)
+    index = faiss.read_index(file)
+
+    def search(beam: int) -> Search:
+        options = faiss.SearchParametersHNSW(efSearch=beam)
+        return lambda rows: index.search(rows, K, params=options)[1]
+
+    return Method("FAISS HNSW32,SQfp16", seconds, search)
+
+
+def fast_scan(contest: Race) -> Method:
+    rows, (count, dim) = contest.rows, contest.rows.shape
+
+    def build() -> Any:
+        index = faiss.index_factory(dim, f"IVF{2 * int(count**0.5)},PQ{dim // 2}x4fs,RFlat", faiss.METRIC_INNER_PRODUCT)
+        index.train(rows[:: -(-count // TRAINING_ROWS)])
+        index.add(rows)
+        return index
+
+    seconds, file = contest.built("fast-scan", build, faiss.write_index)
+    index = faiss.read_index(file)
+
+    def search(probes: int) -> Search:
+        options = faiss.IndexRefineSearchParameters(k_factor=8, base_index_params=faiss.IVFSearchParameters(nprobe=probes))
+        return lambda rows: index.search(rows, K, params=options)[1]
+
+    return Method("FAISS IVF,PQx4fs,RFlat", seconds, search)
+
+
+def scann_tree(contest: Race) -> Method:
+    from scann import scann_ops_pybind
+
+    def build() -> Any:
+        builder = scann_ops_pybind.builder(contest.rows, K, "dot_product")
+        builder.set_n_training_threads(1)
+        builder.tree(2 * int(len(contest.rows) ** 0.5), 1, TRAINING_ROWS, spherical=True, soar_lambda=1.5)
+        return builder.score_ah(2, anisotropic_quantization_threshold=0.2).reorder(10 * K).build()
+
+    def save(index: Any, folder: str) -> None:
+        Path(folder).mkdir(exist_ok=True)
+        index.serialize(folder)
+
+    seconds, folder = contest.built("scann", build, save)
+    index = scann_ops_pybind.load_searcher(folder)
+
+    def search(leaves: int, rows: np.ndarray) -> np.ndarray:
+        if len(rows) == 1:
+            return np.asarray(index.search(rows[0], leaves_to_search=leaves)[0])[None]
+        return np.asarray(index.search_batched(rows, leaves_to_search=leaves)[0])
+
+    return Method("ScaNN with SOAR", seconds, lambda leaves: partial(search, leaves))
+
+
+def peers(contest: Race) -> Iterator[Method]:
+    for package, make in [("rabitqlib", symphony), ("faiss", hnsw), ("scann", scann_tree), ("faiss", fast_scan)]:
+        if importlib.util.find_spec(package):
+            yield make(contest)
+        else:
+            print(f"SKIPPED: {package} is not installed")
+
+
+def approximate(rows: np.ndarray, queries: np.ndarray, folder: Path) -> dict[str, list[Point]]:
+    """Prints the comparisons, and returns the curve of each method."""
+    contest = Race(rows, queries, folder)
+    ours, others = [own(contest, "graph"), own(contest, "lists")], list(peers(contest))
+    for peer in others:
+        for method in ours:
+            show(f"{method.name}, building", method.building, peer.name, peer.building)
+    curves: dict[str, list[Point]] = {method.name: [] for method in ours + others}
+    for recall in CURVE:
+        searches = {method.name: method.search(contest.least_target(method, recall)) for method in ours}
+        for peer in others:
+            if effort := contest.least_effort(peer, recall):
+                searches[peer.name] = peer.search(effort)
+        points = dict(zip(searches, contest.points(list(searches.values())), strict=True))
+        for name, point in points.items():
+            curves[name].append(point)
+        for method in ours if recall in TARGETS else []:
+            print(f"{method.name}: asked for {recall}, found {contest.recall(method.search(recall)):.4f}")
+            for name in (peer.name for peer in others if peer.name in points):
+                mine, theirs = points[method.name], points[name]
+                show(f"{method.name}, recall {recall}, one query", 1 / mine.single, name, 1 / theirs.single)
+                show(f"{method.name}, recall {recall}, batch", 1 / mine.batch, name, 1 / theirs.batch)
+    return curves
+
+
+def plot(curves: dict[str, list[Point]], title: str, out: Path) -> None:
+    import matplotlib.pyplot as plt
+
+    plt.rcParams["svg.fonttype"] = "none"
+    figure, panels = plt.subplots(1, 2, figsize=(10, 4), sharey=True, layout="constrained")
+    for panel, mode, heading in zip(panels, ("single", "batch"), ("one at a time", "in a batch"), strict=True):
+        for name, curve in curves.items():
+            panel.plot([point.recall for point in curve], [getattr(point, mode) for point in curve], "o-", label=name)
+        panel.set(title=f"{title}, {heading}", xlabel=f"recall of the top {K}", xlim=(0.78, 1), yscale="log")
+        panel.grid(alpha=0.3)
+    panels[0].set_ylabel("queries a second")
+    panels[0].legend(fontsize="small")
+    figure.savefig(out, metadata={"Date": None})
