@@ -21,6 +21,7 @@ from ._inputs import (
     Rows,
     as_dense,
     as_ids,
+    as_ready,
     as_rows,
     check_metric,
     choice,
@@ -337,6 +338,8 @@ class Index:
         self._index.add(rows, state["ids"], False)
 
     def _rows(self, name: str, data: Matrix) -> Rows:
+        if not self._index.sparse and (ready := as_ready(name, data, self._index.dim)):
+            return ready
         data = in_order_of(list(self._columns), name, data)
         rows = as_rows(name, data, vector=True).to_sparse() if self.sparse else as_dense(name, data, vector=True)
         if rows.dim != self.dim:

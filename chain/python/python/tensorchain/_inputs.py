@@ -50,6 +50,8 @@ class Rows(NamedTuple):
 
 
 def integer(name: str, value: Any, least: int, most: int = MAX_SIZE) -> int:
+    if type(value) is int and least <= value <= most:
+        return value
     if isinstance(value, bool) or not hasattr(value, "__index__"):
         raise TypeError(f"{name}: got {value!r}, expected an integer")
     number = operator.index(value)
@@ -75,6 +77,8 @@ def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
 
 def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
     """The metric by its own name."""
+    if isinstance(metric, str) and metric in allowed:
+        return metric
     return "l2" if isinstance(metric, str) and metric == "euclidean" else choice("metric", metric, allowed)
 
 
@@ -129,6 +133,16 @@ def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
         row = outside.argmax()
         raise ValueError(f"{name}: row {row}: got {array[row]}, expected 0 to {MAX_ID}")
     return converted
+
+
+def as_ready(name: str, data: Matrix, dim: int) -> Rows | None:
+    """A float32 matrix or vector that needs no conversion. The other checks take a fifth of a short search."""
+    if type(data) is not np.ndarray or data.dtype is not _FLOAT32:
+        return None
+    array = data[None] if data.ndim == 1 else data
+    shape, flags = array.shape, array.flags
+    is_ready = len(shape) == 2 and shape[1] == dim and shape[0] <= MAX_SIZE and flags.c_contiguous and flags.aligned
+    return Rows(name, shape[0], dim, array) if is_ready else None
 
 
 def is_sparse(data: Matrix) -> bool:

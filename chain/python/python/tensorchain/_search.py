@@ -144,7 +144,8 @@ def padded(lists: Lists, k: int, metric: str) -> Neighbors:
     if len(ids) == queries * k:
         return ids.reshape(queries, k), scores.reshape(queries, k)
     found = len(ids) // queries
-    all_ids = np.full((queries, k), -1, np.int64)
-    all_scores = np.full((queries, k), np.inf if metric in DISTANCES else -np.inf)
+    all_ids, all_scores = np.empty((queries, k), np.int64), np.empty((queries, k))
+    all_ids.fill(-1)
+    all_scores.fill(np.inf if metric in DISTANCES else -np.inf)
     all_ids[:, :found], all_scores[:, :found] = ids.reshape(queries, found), scores.reshape(queries, found)
     return all_ids, all_scores
