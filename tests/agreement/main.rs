@@ -11,6 +11,7 @@ mod cosine_classes;
 mod delta;
 mod dense_join;
 mod golden;
+mod graph;
 mod half;
 mod independent_set;
 mod index;

@@ -207,13 +207,13 @@ impl Index {
     /// ```
     /// use tensor_kernels::{DenseView, Index, Kernels, Metric, Query, TrainMethod, TrainOptions};
     /// let kernels = Kernels::detect()?;
-    /// let values: Vec<f32> = (0..2_000).flat_map(|n| [(n % 50) as f32, (n / 50) as f32]).collect();
-    /// let mut index = Index::new(2)?;
-    /// index.add(&Vec::from_iter(0..2_000), DenseView::new(&values, 2_000, 2)?)?;
+    /// let values: Vec<f32> = (0..32_000).map(|n| (n * n % 10_007) as f32).collect();
+    /// let mut index = Index::new(16)?;
+    /// index.add(&Vec::from_iter(0..2_000), DenseView::new(&values, 2_000, 16)?)?;
     /// index.train(&kernels, &TrainOptions::new(Metric::L2).by(TrainMethod::Graph))?;
     ///
     /// let query = Query::new(Metric::L2).top(1).with_recall(0.9);
-    /// let answers = index.query(&kernels, DenseView::new(&[7.1, 3.0], 1, 2)?, &query)?.value;
+    /// let answers = index.query(&kernels, DenseView::new(&values[157 * 16..][..16], 1, 16)?, &query)?.value;
     /// assert_eq!(answers.nearest[0][0].id, 157);
     /// assert!(answers.probing.is_some_and(|probing| probing.recall >= 0.9 && !probing.is_exact));
     /// # Ok::<(), Box<dyn std::error::Error>>(())

@@ -48,11 +48,14 @@ fn a_search_with_a_recall_says_what_was_measured() {
 #[test]
 fn a_graph_replaces_the_lists_and_their_codes() {
     let dir = grid();
-    dir.ok("index build grid.csv --id-column name --metric l2 --method graph --out grid.index");
-    assert_eq!(dir.names(), ["asked.csv", "grid.csv", "grid.index"]);
-    let search = "search grid.index asked.csv -k 1 --recall 0.9";
+    let row = |n: usize| std::array::from_fn::<f32, 16, _>(|at| ((16 * n + at).pow(2) % 10_007) as f32);
+    dir.matrix("rows", &Vec::from_iter((0..2_000).map(row)));
+    dir.matrix("asked", &[row(157)]);
+    dir.ok("index build rows.npy --metric l2 --method graph --out grid.index");
+    assert!(!dir.path("grid.index.codes").exists());
+    let search = "search grid.index asked.npy -k 1 --recall 0.9";
     let (found, (text, notices)) = (dir.json(search), dir.ok(search));
-    assert_eq!((&found["results"][1]["row_id"], &found["exact"]), (&json!("p2999"), &json!(false)));
+    assert_eq!((&found["results"][0]["row"], &found["exact"]), (&json!(157), &json!(false)));
     assert!(
         text.contains("walked the graph with a beam of") && !notices.contains("codes"),
         "{text}{notices}"

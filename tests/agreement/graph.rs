@@ -1,0 +1,125 @@
+//! An index with a graph: its file and its answers are the same on every machine, and in every later version.
+
+use std::fs;
+
+use tensor_kernels::{DenseView, Index, IndexError, Kernels, Metric, Query, TrainMethod, TrainOptions};
+use tensor_tests::every_backend_and_portable;
+
+/// Format version 3: the graph of [`small_index`]. Never regenerate it: it shows that old files still open, and that their
+/// answers have not changed.
+const FIXTURE: &[u8] = include_bytes!("fixtures/v3.index");
+
+/// Rows from integers alone, whose later columns vary less. Every hundredth is a copy of the one before it.
+fn rows(count: usize, dim: usize, seed: u64) -> Vec<f32> {
+    let value = |at: usize| {
+        let (row, column) = (at / dim, at % dim);
+        let key = ((row - usize::from(row % 100 == 99)) * dim + column) as u64 + (seed << 32);
+        let bits = key.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let bits = (bits ^ bits >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
+        (bits as f32 - 30_000.0) / (8 + column * column / 4) as f32
+    };
+    (0..count * dim).map(value).collect()
+}
+
+fn view(values: &[f32], dim: usize) -> DenseView<'_> {
+    DenseView::new(values, values.len() / dim, dim).unwrap()
+}
+
+/// Adds the rows in eight parts, whose order depends on `turn`.
+fn trained(kernels: &Kernels, rows: DenseView<'_>, metric: Metric, turn: usize) -> Index {
+    let (mut index, mut options) = (Index::new(rows.dim()).unwrap(), TrainOptions::new(metric));
+    for part in (0..8).map(|part| part * (2 * turn + 1) % 8) {
+        let numbers = || (part..rows.rows()).step_by(8);
+        let values: Vec<f32> = numbers().flat_map(|row| rows.row(row)).copied().collect();
+        index.add(&Vec::from_iter(numbers().map(|row| 3 * row as u64)), view(&values, rows.dim())).unwrap();
+    }
+    (options.method, options.max_k) = (TrainMethod::Graph, 5);
+    index.train(kernels, &options).unwrap();
+    index
+}
+
+/// With a row that was removed, one that was replaced and one that was added after training.
+fn small_index(kernels: &Kernels) -> Index {
+    let mut index = trained(kernels, view(&rows(800, 4, 1), 4), Metric::L2, 0);
+    assert!(index.remove(0));
+    index.upsert(&[3, 4], view(&rows(2, 4, 2), 4)).unwrap();
+    index.attach(b"names");
+    index
+}
+
+fn file_of(index: &Index) -> Vec<u8> {
+    let dir = tempfile::tempdir().unwrap();
+    index.save(dir.path().join("index")).unwrap();
+    fs::read(dir.path().join("index")).unwrap()
+}
+
+fn open(bytes: &[u8]) -> Result<Index, IndexError> {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("index"), bytes).unwrap();
+    Index::open(dir.path().join("index"))
+}
+
+/// A checksum over a whole file would not change, because its parts end in their own checksums.
+fn digest(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
+}
+
+fn answers_digest(kernels: &Kernels, index: &Index) -> u64 {
+    let (queries, metric) = (rows(200, index.dim(), 2), index.training().unwrap().metric());
+    let query = Query::new(metric).top(5).with_recall(0.8);
+    let found = index.query(kernels, view(&queries, index.dim()), &query).unwrap().value;
+    assert!(!found.probing.unwrap().is_exact);
+    let words = found.nearest.iter().flatten().flat_map(|hit| [hit.id, hit.score.to_bits()]);
+    digest(&Vec::from_iter(words.flat_map(u64::to_le_bytes)))
+}
+
+#[test]
+fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
+    for (metric, dim, expected) in [
+        (Metric::Cosine, 150, [2_879_834_243_863_164_298, 9_575_774_299_731_247_483]),
+        (Metric::L2, 20, [5_090_838_408_547_138_255, 7_038_659_255_026_177_057]),
+    ] {
+        let values = rows(1_500, dim, 1);
+        for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
+            let index = trained(kernels, view(&values, dim), metric, turn);
+            assert_eq!([digest(&file_of(&index)), answers_digest(kernels, &index)], expected, "{kernels:?}");
+        }
+    }
+}
+
+#[test]
+fn the_version_3_file_opens_with_its_answers_and_is_what_save_writes() {
+    let (index, all) = (open(FIXTURE).unwrap(), every_backend_and_portable().unwrap());
+    let training = index.training().unwrap();
+    assert_eq!((index.len(), index.attachment()), (800, &b"names"[..]));
+    assert_eq!((training.method(), training.changed_rows(), training.max_k()), (TrainMethod::Graph, 3, 5));
+    all.iter().for_each(|kernels| {
+        assert_eq!(answers_digest(kernels, &index), 10_558_648_403_578_147_564, "{kernels:?}")
+    });
+    assert!(file_of(&small_index(&all[0])) == FIXTURE);
+}
+
+#[test]
+fn damage_to_a_graph_is_reported_even_under_valid_checksums() {
+    let start = 64 + 800 * (16 + 8 + 4);
+    let (body, end) = (start + 28, FIXTURE.len() - b"names".len());
+    for at in (start..body + 100).chain((body + 100..FIXTURE.len()).step_by(4_999)) {
+        assert!(matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. })), "cut at {at}");
+        let mut bytes = FIXTURE.to_vec();
+        bytes[at] ^= 0x10;
+        assert!(matches!(open(&bytes), Err(IndexError::Damaged { .. })), "byte {at}");
+    }
+    let (nodes, last_edge) = (792, end - 800 * 12 - 4);
+    let (last_bytes, last_step) = (last_edge - 128 * nodes, last_edge - (128 + 64) * nodes);
+    for at in [end - 4, last_edge, last_bytes, last_step, start + 8] {
+        let mut bytes = FIXTURE.to_vec();
+        bytes[at..at + 4].copy_from_slice(&f32::INFINITY.to_le_bytes());
+        for (field, covered) in [(start + 20, body..end), (start + 24, start..start + 24)] {
+            let checksum = crc32c::crc32c(&bytes[covered]);
+            bytes[field..field + 4].copy_from_slice(&checksum.to_le_bytes());
+        }
+        assert!(open(&bytes).unwrap_err().to_string().contains("its graph is not valid"), "byte {at}");
+    }
+}
