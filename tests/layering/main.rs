@@ -101,9 +101,7 @@ fn every_operation_of_the_catalogue_is_where_its_name_says() {
             [".rs", "/mod.rs"].iter().any(|end| root().join(format!("{module}{end}")).exists())
         };
         let mut modules = vec![format!("tests/agreement/{name}")];
-        // The dense join is built from the private parts of search.
-        let in_simd = if name == "dense_join" { "search/join" } else { name };
-        let of_backends = [format!("kernels/src/scalar/{name}"), format!("kernels/src/simd/{in_simd}")];
+        let of_backends = [format!("kernels/src/scalar/{name}"), format!("kernels/src/simd/{name}")];
         if of_backends.iter().any(exists) {
             modules.extend(of_backends);
         } else {

@@ -240,8 +240,10 @@ impl<'a> Job<'a> {
             }
             (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => {
                 let packed = self.packed(level, threads);
-                let within = within.map(|(members, probes)| WithinLists {
-                    probes,
+                let probed =
+                    Vec::from_iter(within.iter().flat_map(|within| within.1).map(|probe| &probe.lists[..]));
+                let within = within.map(|(members, _)| WithinLists {
+                    probed: &probed,
                     list_of_row: members.list_of_row(),
                     lists: members.sizes.len(),
                 });

@@ -22,7 +22,6 @@ use super::rerank::Candidates;
 use super::{QueryRow, Search};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::simd::bands::Probe;
 use crate::simd::coding::heads::HeadFrame;
 use crate::simd::coding::selection::{RowSelection, spread};
 use crate::simd::coding::{BATCH, Multiplier, PANEL, Panels, SEGMENT, Segment, fetch};
@@ -40,7 +39,8 @@ const AHEAD: usize = 3 << 10;
 /// Restricts each query to the rows of its IVF lists.
 #[derive(Clone, Copy)]
 pub(crate) struct WithinLists<'a> {
-    pub(crate) probes: &'a [Probe],
+    /// The lists of each query.
+    pub(crate) probed: &'a [&'a [u32]],
     pub(crate) list_of_row: &'a [u32],
     pub(crate) lists: usize,
 }
@@ -126,10 +126,10 @@ impl Scan<'_> {
 
     /// By list, a bit for each query of a panel that does not probe it.
     fn skipped_lists(&self, queries: &[QueryRow<'_>]) -> Option<(&[u32], Vec<u16>)> {
-        let WithinLists { probes, list_of_row, lists } = self.within?;
+        let WithinLists { probed, list_of_row, lists } = self.within?;
         let mut skipped = vec![u16::MAX; lists];
         for (lane, query) in queries.iter().enumerate() {
-            probes[query.index].lists.iter().for_each(|&list| skipped[list as usize] &= !(1 << lane));
+            probed[query.index].iter().for_each(|&list| skipped[list as usize] &= !(1 << lane));
         }
         Some((list_of_row, skipped))
     }
