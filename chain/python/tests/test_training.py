@@ -121,6 +121,7 @@ def test_a_graph_reaches_its_recall_and_survives_files_and_pickles(tmp_path):
     found = index.search(QUERIES, 10, "l2", recall=0.9)
     assert recall_of(found, index.search(QUERIES, 10, "l2")) >= 0.89 and found[0][0, 0] == 9_000
     assert found.beam >= 10 and (found.lists, found.exact, found.stale) == (0, False, False)
+    (tmp_path / "a.index.codes").write_bytes(b"of the index that was here before")
     index.save(tmp_path / "a.index")
     assert os.listdir(tmp_path) == ["a.index"]
     for other in (tc.Index.open(tmp_path / "a.index"), pickle.loads(pickle.dumps(index))):

@@ -40,6 +40,12 @@ impl Measured<'_> {
 }
 
 impl<'a> Calibration<'a> {
+    /// About the most memory that the search for so many queries takes: their copies and codes, and their candidates.
+    pub(super) fn working_bytes(index: &Index, options: &TrainOptions<'_>, queries: usize) -> usize {
+        let wanted = options.max_k.saturating_add(MAX_COPIES).min(index.len());
+        queries.min(SEARCHED_AT_ONCE).min(index.len()).saturating_mul(8 * index.dim() + 160 * wanted)
+    }
+
     /// On the user's queries, or else on the rows with the ids `own`.
     pub(super) fn new(
         kernels: &Kernels,

@@ -39,7 +39,7 @@ pub enum IndexError {
     /// The file cannot be read or written.
     #[error("cannot {action} {}: {error}", path.display())]
     Io {
-        /// `open` or `save`.
+        /// `open`, `save` or `remove`.
         action: &'static str,
         /// The index file.
         path: PathBuf,
@@ -92,7 +92,7 @@ pub enum IndexError {
         reason: &'static str,
     },
     /// The file of codes beside an index does not match its checksums. The index itself does not need it.
-    #[error("{} is damaged; delete it, or build or save the index again", path.display())]
+    #[error("{} is damaged; delete it, or write it again with `index prepare` or by saving the index", path.display())]
     DamagedCodes {
         /// The file of codes.
         path: PathBuf,

@@ -130,7 +130,19 @@ impl Index {
     /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be saved without its codes.
     pub fn save_prepared(&self, kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
         let path = path.as_ref();
-        let Some(lists) = self.training().and_then(Training::as_lists) else { return self.save(path) };
+        let Some(lists) = self.training().and_then(Training::as_lists) else {
+            self.save(path)?;
+            // Codes of the index that a graph has replaced would be ignored, but reveal its rows.
+            let codes = codes_file::path_of(path);
+            if self.training.is_some() && codes.is_file() {
+                fs::remove_file(&codes).map_err(|error| IndexError::Io {
+                    action: "remove",
+                    path: codes,
+                    error,
+                })?;
+            }
+            return Ok(());
+        };
         // The handle keeps this content, whoever replaces the file next.
         let (file, header) = save(path, &|file| Ok((file.try_clone()?, self.write(file)?)))?;
         let saved;

@@ -113,6 +113,8 @@ impl<'a> GraphSearch<'a> {
             unanswered().zip(exact.value.nearest).for_each(|(query, hits)| run.value.nearest[query] = hits);
             run.value.stats += exact.value.stats;
         }
+        // A scan of the other rows must not pass for the method of the search.
+        run.value.stats.method = None;
         run.value.stats.pairs = queries.rows() as u64 * self.index.len() as u64;
         run.value.stats.returned = run.value.nearest.iter().map(|hits| hits.len() as u64).sum();
         Ok(Run { info: RunInfo { elapsed: start.elapsed(), ..run.info }, ..run })

@@ -235,12 +235,22 @@ impl Index {
         options: &TrainOptions<'_>,
     ) -> Result<Training, IndexError> {
         self.check_training(options)?;
-        require_memory("the graph", options.graph_bytes(self.len(), self.dim()))?;
         let lists = match options.method {
             TrainMethod::Lists => options.lists.unwrap_or(2 * self.len().isqrt()).min(self.len()),
             TrainMethod::Graph => 0,
         };
         let sampled = lists.saturating_mul(SAMPLE_PER_LIST).min(self.len());
+        // The steps follow each other, and allocate too many small parts to check each.
+        let steps = [
+            options.graph_bytes(self.len(), self.dim()),
+            sampled.saturating_mul(self.dim() * size_of::<f32>()),
+            Calibration::working_bytes(
+                self,
+                options,
+                options.queries.map_or(CALIBRATION_ROWS, |rows| rows.rows()),
+            ),
+        ];
+        require_memory("training", steps.into_iter().fold(0, usize::max))?;
         // The first rows of the draw are the sample of the lists. They are nearer to the centroids than others.
         let drawn = self.draw(options.seed, sampled + CALIBRATION_ROWS);
         let calibration =

@@ -12,7 +12,7 @@ use super::SearchMethod;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct SearchStats {
-    /// How the CPU searched; `None` if it did not. A sum keeps the first method, which in an index is that of the
+    /// How the CPU searched; `None` if it did not, or walked a graph. A sum keeps the first method, which in an index is that of the
     /// largest segment.
     pub method: Option<SearchMethod>,
     /// Queries times rows: what the scan starts from.

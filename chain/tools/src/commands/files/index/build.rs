@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use tensor_chain::atomic_io::sync_dir;
-use tensor_datasets::files::{Origin, ReadOptions, Rows};
+use tensor_datasets::files::{Origin, ReadOptions, Rows, fits_in_memory};
 use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::destination::checked_target;
@@ -18,6 +18,7 @@ use super::info::Info;
 use super::is_index;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::format::grouped;
 use crate::interrupt::InTheMaking;
 use crate::progress::Progress;
 use crate::{device, output};
@@ -108,7 +109,13 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         (args.lists.map(NonZeroUsize::get), args.seed, args.max_k.get());
     if args.method == IndexMethod::Graph {
         options.method = TrainMethod::Graph;
-        input.check_memory(options.graph_bytes(input.rows(), input.dim()) as u64, "the graph")?;
+        let bytes = options.graph_bytes(input.rows(), input.dim()) as u64;
+        if !fits_in_memory(bytes) {
+            let size = grouped(bytes.div_ceil(1 << 20));
+            return Err(input.failure(format_args!(
+                "not enough memory for a graph ({size} MiB); --method lists needs less"
+            )));
+        }
     }
     let (description, mut index) = (input.describe(), index_of(input)?);
     let progress = Progress::of_kernel(config, "training", &control);
