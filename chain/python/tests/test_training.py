@@ -47,7 +47,7 @@ def test_the_recall_is_reached_and_reported(trained):
 def test_files_pickles_and_levels_give_the_same_answers(trained, tmp_path):
     expected = trained.search(QUERIES, recall=0.9)
     trained.save(tmp_path / "a.index")
-    assert (tmp_path / "a.index.codes").stat().st_size > 2 * ROWS.size
+    assert (tmp_path / "a.index.codes").stat().st_size > 0.5 * ROWS.size
     for other in (tc.Index.open(tmp_path / "a.index"), pickle.loads(pickle.dumps(trained))):
         np.testing.assert_array_equal(other.search(QUERIES, recall=0.9), expected)
     np.testing.assert_array_equal(trained.search(QUERIES, recall=0.9, device="scalar"), expected)

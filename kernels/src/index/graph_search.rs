@@ -120,13 +120,13 @@ impl<'a> GraphSearch<'a> {
         Ok(Run { info: RunInfo { elapsed: start.elapsed(), ..run.info }, ..run })
     }
 
-    /// For each query that the graph can answer, the rows to score. Also the number of nodes that the walks have met.
+    /// The result for each query, and the number of nodes that the walks have met.
     fn walk(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         wanted: &Wanted<'_>,
-    ) -> Result<(Vec<Option<Vec<Place>>>, usize), KernelError> {
+    ) -> Result<(Vec<Walked>, usize), KernelError> {
         let context = kernels.context();
         let task = |first: usize| {
             let (mut searcher, end) =
@@ -171,6 +171,8 @@ impl<'a> GraphSearch<'a> {
 
 /// A segment, and a row of it.
 type Place = (usize, u32);
+/// The rows to score for one query; `None` if it needs an exact search.
+type Walked = Option<Vec<Place>>;
 
 fn allows(mask: Option<&RowMask>, row: usize) -> bool {
     mask.is_none_or(|mask| mask.allows(row))

@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn every_level_is_exact_at_the_limits_and_between_them() {
         let patterns: [fn(usize) -> i32; 4] =
-            [|_| 180, |_| 0, |at| (at * at % 181) as i32, |at| (at % 7) as i32];
+            [|_| 180, |_| 0, |at| i32::from((at * at % 181) as u8), |at| i32::from((at % 7) as u8)];
         for (len, pattern) in [1, 2, 3, 13, 1_024].into_iter().flat_map(|len| patterns.map(|p| (len, p))) {
             let bytes = |of: fn(usize) -> i32| -> Vec<ByteBlock> {
                 (0..len).map(|block| from_fn(|at| (of(64 * block + at) - 90) as i8)).collect()
