@@ -21,7 +21,6 @@ use bytemuck::cast_slice;
 use super::projection::{Projection, bands};
 use super::{Members, Profile};
 use crate::simd::coding::PANEL;
-use crate::simd::f32x8::{Cpu, F32x8, I32x8};
 use crate::types::Bytes;
 
 /// One word for each row of a panel.
@@ -111,16 +110,27 @@ pub(super) fn base_word(offset: f32, factor: u8) -> i32 {
     raised.to_bits().cast_signed() & !0xFF | i32::from(factor)
 }
 
-/// What the bounds of a panel start from, for a query with this product a·c.
-#[inline(always)]
-pub(super) fn start(cpu: Cpu, bases: &Line, product: f32) -> [F32x8; 2] {
-    let mut sums = [cpu.splat(product * FACTOR_UNIT); 2];
-    for (sum, words) in sums.iter_mut().zip(bases.as_chunks().0) {
-        *sum = (cpu.load_words(words) & cpu.splat_word(0xFF))
-            .to_f32()
-            .mul_add(*sum, cpu.load_words(words).reinterpret());
+/// One value for each row of a panel. Plain loops over them are compiled to the vectors of the level.
+#[derive(Clone, Copy, Default)]
+#[repr(align(64))]
+pub(super) struct Lanes(pub(super) [f32; PANEL]);
+
+impl Lanes {
+    /// What the bounds of a panel start from, for a query with this product a·c.
+    #[inline(always)]
+    pub(super) fn start(bases: &Line, product: f32) -> Self {
+        let mut sums = Self::default();
+        for (sum, word) in sums.0.iter_mut().zip(bases) {
+            *sum =
+                ((word & 0xFF) as f32).mul_add(product * FACTOR_UNIT, f32::from_bits(word.cast_unsigned()));
+        }
+        sums
     }
-    sums
+
+    #[inline(always)]
+    pub(super) fn any_reaches(self, cutoff: f32) -> bool {
+        self.0.iter().fold(false, |any, &bound| any | (bound >= cutoff))
+    }
 }
 
 /// The least step from `least` on that has only three bits after its leading one.
@@ -137,12 +147,12 @@ pub(super) fn band_word(step: f32, loss: f32, tail: f32) -> i32 {
     ((tail.max(1e-18).to_bits() + 0x1_FFFF - low) & !0x1_FFFF | low).cast_signed()
 }
 
-/// The unpacked [`band_word`] of eight rows.
-#[derive(Clone, Copy)]
+/// The unpacked [`band_word`] of each row of a panel.
+#[derive(Clone, Copy, Default)]
 pub(super) struct RowTerms {
-    step: F32x8,
-    loss: F32x8,
-    tail: F32x8,
+    step: Lanes,
+    loss: Lanes,
+    tail: Lanes,
 }
 
 /// What one band of a query adds to the bounds.
@@ -158,17 +168,32 @@ pub(super) struct QueryTerms {
 
 impl RowTerms {
     #[inline(always)]
-    pub(super) fn of(cpu: Cpu, band: &Band, half: usize) -> Self {
-        let words = cpu.load_words(&band[8].as_chunks().0[half]);
-        let loss = (words.shift_right::<11>() & cpu.splat_word(0x3F)).to_f32();
-        Self { step: words.shift_left::<20>().reinterpret().abs(), loss, tail: words.reinterpret() }
+    pub(super) fn of(band: &Band) -> Self {
+        let mut terms = Self::default();
+        for (lane, word) in band[8].iter().enumerate() {
+            terms.step.0[lane] = f32::from_bits(word.cast_unsigned() << 20).abs();
+            terms.loss.0[lane] = (word >> 11 & 0x3F) as f32;
+            terms.tail.0[lane] = f32::from_bits(word.cast_unsigned());
+        }
+        terms
     }
 
-    /// Adds the band with these integer products to the `sum`, and returns the bound: the sum with the tails.
+    /// The sums after the band with these integer products.
     #[inline(always)]
-    pub(super) fn add(self, cpu: Cpu, query: &QueryTerms, dots: I32x8, sum: &mut F32x8) -> F32x8 {
-        let rest = self.loss.mul_add(cpu.splat(query.length), cpu.splat(query.bias));
-        *sum = dots.to_f32().mul_add(cpu.splat(query.step), rest).mul_add(self.step, *sum);
-        self.tail.mul_add(cpu.splat(query.tail), *sum)
+    pub(super) fn add(&self, query: QueryTerms, dots: &Line, mut sums: Lanes) -> Lanes {
+        for (lane, sum) in sums.0.iter_mut().enumerate() {
+            let rest = self.loss.0[lane].mul_add(query.length, query.bias);
+            *sum = (dots[lane] as f32).mul_add(query.step, rest).mul_add(self.step.0[lane], *sum);
+        }
+        sums
+    }
+
+    /// The bounds: those sums with the tails.
+    #[inline(always)]
+    pub(super) fn bounds(&self, query: QueryTerms, mut sums: Lanes) -> Lanes {
+        for (sum, tail) in sums.0.iter_mut().zip(&self.tail.0) {
+            *sum = tail.mul_add(query.tail, *sum);
+        }
+        sums
     }
 }

@@ -66,6 +66,22 @@ fn a_row_is_found_at_exactly_its_distance() {
     }
 }
 
+/// A query far shorter than [`MIN_LENGTH`](super::fixed::MIN_LENGTH) is rounded to zeros, which loses its products.
+#[test]
+fn a_query_that_is_too_short_for_fixed_point_finds_its_row() {
+    let axes = Vec::from_iter((0..BAND * BAND).map(|at| (at / BAND == at % BAND).into()));
+    for (level, exponent) in Level::all().flat_map(|level| (40..60).map(move |exponent| (level, exponent))) {
+        let (query, row) = ([2.7e-17; BAND], [0.5_f32.powi(exponent); BAND]);
+        let limits = [Some(real_square(1.0, &query, &row).sqrt() * (1.0 + 1e-12))];
+        let spec = SearchSpec { limits: &limits, ..SearchSpec::new(Metric::L2, None, None) };
+        let (query, row) = (view(&query, BAND), view(&row, BAND));
+        let found = with_bands(level, row, 0.0, Some(Projection::round(BAND, &axes)), |banded| {
+            Search::new(level, row.into(), spec, 1, Watch::NONE).by_bands(query.into(), banded, None)
+        });
+        assert_eq!(found[0].len(), 1, "2^-{exponent}");
+    }
+}
+
 #[test]
 fn stored_terms_are_rounded_up() {
     for x in (0..400).map(|at| at as f32 / 99.9) {

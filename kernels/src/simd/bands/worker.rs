@@ -3,11 +3,12 @@
 //! A query that is alone goes breadth first: a *wave* of panels passes one band, and those that are still open pass the
 //! next. So every address is known ahead. A batch unpacks each band once, for the queries to which its panel is open.
 
-use super::codes::{BLOCK, Band, Line, RowTerms, start};
+use super::codes::{BLOCK, Band, Lanes, Line, RowTerms};
 use super::scan::{MAX_QUERIES, Scan};
-use crate::platform::isa::Level;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::{Level, compiled_for};
 use crate::simd::coding::{Dots, Product, Segment};
-use crate::simd::f32x8::{Cpu, F32x8, I32x8, append, bits};
+use crate::simd::f32x8::{Cpu, append, bits};
 use crate::simd::search::count;
 use crate::simd::search::rerank::Pair;
 use crate::simd::search::shortlist::Shortlist;
@@ -25,9 +26,9 @@ pub(super) struct Worker<'a> {
     shortlists: Vec<Shortlist>,
     /// By query: the cutoff of its shortlist, less its shift.
     cutoffs: Vec<f32>,
-    /// By panel of a wave, or by query of a batch. After the last band they are the bounds.
-    sums: Vec<[F32x8; 2]>,
-    dots: Vec<Dots>,
+    /// By panel of a wave, or by query of a batch.
+    sums: Vec<Lanes>,
+    dots: AlignedBuf<Dots>,
     /// The pairs that have outlasted all bands, with their bounds.
     survivors: Vec<(Pair, f32)>,
     bands_read: usize,
@@ -37,8 +38,7 @@ impl<'a> Worker<'a> {
     pub(super) fn new(scan: &'a Scan<'a>, shortlists: Vec<Shortlist>) -> Self {
         let cutoffs =
             shortlists.iter().zip(&scan.shifts).map(|(list, &shift)| least_bound(list, shift)).collect();
-        let (sums, dots) =
-            (vec![[Cpu::of(scan.search.level).zero(); 2]; WAVE], vec![Dots::default(); shortlists.len()]);
+        let (sums, dots) = (vec![Lanes::default(); WAVE], AlignedBuf::zeroed(shortlists.len()));
         Self { scan, shortlists, cutoffs, sums, dots, survivors: Vec::new(), bands_read: 0 }
     }
 
@@ -88,8 +88,7 @@ impl<'a> Worker<'a> {
         cpu.run(
             #[inline(always)]
             move || {
-                let (cutoff, sums, mut stays) =
-                    (cpu.splat(self.cutoffs[query]), &mut self.sums[..WAVE], [false; WAVE]);
+                let (cutoff, sums, mut stays) = (self.cutoffs[query], &mut self.sums[..WAVE], [false; WAVE]);
                 for band in 0..layout.bands {
                     let (segment, terms) = (&scan.band(band).0[query], scan.band(band).1[query]);
                     open.iter().take(AHEAD).for_each(|&panel| prefetch_band(lines, layout.band(panel, band)));
@@ -99,17 +98,14 @@ impl<'a> Worker<'a> {
                         let next = open[(at + AHEAD).min(open.len() - 1)];
                         if band == 0 {
                             prefetch(lines, size_of::<Line>() * layout.bases(next));
-                            *sums = start(cpu, &lines[layout.bases(panel)], products[at]);
+                            *sums = Lanes::start(&lines[layout.bases(panel)], products[at]);
                         }
                         let codes = band_at(lines, layout.band(panel, band));
                         let dots =
                             products_of_one(level, codes, segment, band_at(lines, layout.band(next, band)));
-                        let low = RowTerms::of(cpu, codes, 0).add(cpu, &terms, dots[0], &mut sums[0]);
-                        let high = RowTerms::of(cpu, codes, 1).add(cpu, &terms, dots[1], &mut sums[1]);
-                        *stays = cutoff.at_most(low.max(high)) != 0;
-                        if band + 1 == layout.bands {
-                            *sums = [low, high];
-                        }
+                        let rows = RowTerms::of(codes);
+                        *sums = rows.add(terms, &dots, *sums);
+                        *stays = rows.bounds(terms, *sums).any_reaches(cutoff);
                     }
                     // In a loop of its own, so that no load above waits for the address of a store.
                     let mut kept = 0;
@@ -122,7 +118,7 @@ impl<'a> Worker<'a> {
                 }
                 open.iter().for_each(|&panel| prefetch(&lines[layout.rows(panel)], 0));
                 for (at, &panel) in open.iter().enumerate() {
-                    self.add_survivors(cpu, query, &lines[layout.rows(panel)], self.sums[at]);
+                    self.add_survivors(query, panel, self.sums[at]);
                 }
             },
         );
@@ -131,8 +127,9 @@ impl<'a> Worker<'a> {
     /// Takes the queries whose bits are set through one list.
     pub(super) fn together(&mut self, list: u32, asking: &[u32; MAX_QUERIES / 32]) {
         let (scan, level) = (self.scan, self.scan.search.level);
-        let (cpu, layout, lines) = (Cpu::of(level), scan.layout, scan.banded.codes.lines());
-        cpu.run(
+        let (layout, lines) = (scan.layout, scan.banded.codes.lines());
+        compiled_for(
+            Some(level),
             #[inline(always)]
             move || {
                 let (mut all, mut count) = ([0; MAX_QUERIES], 0);
@@ -148,7 +145,7 @@ impl<'a> Worker<'a> {
                         (&mut self.sums[..MAX_QUERIES], &self.cutoffs[..], lines[layout.bases(panel)], count);
                     open[..count].copy_from_slice(&all[..count]);
                     for (&query, &product) in all.iter().zip(&products) {
-                        sums[query as usize % MAX_QUERIES] = start(cpu, &bases, product);
+                        sums[query as usize % MAX_QUERIES] = Lanes::start(&bases, product);
                     }
                     for band in 0..layout.bands {
                         if len == 0 {
@@ -158,28 +155,19 @@ impl<'a> Worker<'a> {
                             (band_at(lines, layout.band(panel, band)), scan.band(band));
                         prefetch_band(lines, layout.band(panel + 1, band));
                         unpacked.multiply(level, codes, segments, &open[..len], &mut self.dots);
-                        let rows = [RowTerms::of(cpu, codes, 0), RowTerms::of(cpu, codes, 1)];
-                        for ((&query, dots), stays) in open[..len].iter().zip(&self.dots).zip(&mut stays) {
-                            let (query, dots) = (query as usize % MAX_QUERIES, dots.as_chunks().0);
-                            let (terms, mut own) = (terms[query], sums[query]);
-                            let low = rows[0].add(cpu, &terms, cpu.load_words(&dots[0]), &mut own[0]);
-                            let high = rows[1].add(cpu, &terms, cpu.load_words(&dots[1]), &mut own[1]);
-                            *stays = cpu.splat(cutoffs[query]).at_most(low.max(high)) != 0;
-                            sums[query] = if band + 1 == layout.bands { [low, high] } else { own };
+                        let (rows, cutoffs) = (RowTerms::of(codes), &cutoffs[..terms.len()]);
+                        for ((&query, dots), stays) in open[..len].iter().zip(&self.dots[..]).zip(&mut stays)
+                        {
+                            let query = query as usize % MAX_QUERIES;
+                            let (terms, cutoff) = (terms[query], cutoffs[query]);
+                            let own = rows.add(terms, dots, sums[query]);
+                            (sums[query], *stays) = (own, rows.bounds(terms, own).any_reaches(cutoff));
                         }
                         self.bands_read += len;
-                        len = (0..len).fold(0, |kept, at| {
-                            open[kept % MAX_QUERIES] = open[at];
-                            kept + usize::from(stays[at])
-                        });
+                        len = retain(&mut open, &stays, len);
                     }
                     for &query in &open[..len] {
-                        self.add_survivors(
-                            cpu,
-                            query as usize,
-                            &lines[layout.rows(panel)],
-                            self.sums[query as usize],
-                        );
+                        self.add_survivors(query as usize, panel, self.sums[query as usize]);
                     }
                     if self.survivors.len() >= WAITING_PAIRS {
                         self.filter(0);
@@ -189,14 +177,18 @@ impl<'a> Worker<'a> {
         );
     }
 
+    /// `sums` are those after the last band.
     #[inline(always)]
-    fn add_survivors(&mut self, cpu: Cpu, query: usize, rows: &Line, bounds: [F32x8; 2]) {
-        let (search, cutoff, values) =
-            (self.scan.search, cpu.splat(self.cutoffs[query]), [bounds[0].to_array(), bounds[1].to_array()]);
-        for lane in bits(cutoff.at_most(bounds[0]) | cutoff.at_most(bounds[1]) << 8) {
-            let row = rows[lane].cast_unsigned();
+    fn add_survivors(&mut self, query: usize, panel: u32, sums: Lanes) {
+        let Scan { search, layout, banded, .. } = *self.scan;
+        let (cpu, lines, last) = (Cpu::of(search.level), banded.codes.lines(), layout.bands - 1);
+        let rows = RowTerms::of(band_at(lines, layout.band(panel, last)));
+        let Lanes(bounds) = rows.bounds(self.scan.band(last).1[query], sums);
+        let (cutoff, [low, high]) = (cpu.splat(self.cutoffs[query]), cpu.load_pair(&bounds).halves);
+        for lane in bits(cutoff.at_most(low) | cutoff.at_most(high) << 8) {
+            let row = lines[layout.rows(panel)][lane].cast_unsigned();
             if (row as usize) < search.rows.rows() && search.spec.allows(row as usize) {
-                self.survivors.push((Pair { row, query: query as u32 }, values.as_flattened()[lane]));
+                self.survivors.push((Pair { row, query: query as u32 }, bounds[lane]));
             }
         }
     }
@@ -229,6 +221,15 @@ impl<'a> Worker<'a> {
             self.cutoffs[query] = least_bound(&self.shortlists[query], shifts[query]);
         }
     }
+}
+
+/// Keeps those of the first `len` queries that stay, and returns their number.
+#[inline(always)]
+fn retain(open: &mut [u32; MAX_QUERIES], stays: &[bool; MAX_QUERIES], len: usize) -> usize {
+    (0..len).fold(0, |kept, at| {
+        open[kept % MAX_QUERIES] = open[at];
+        kept + usize::from(stays[at])
+    })
 }
 
 /// A row whose bound is below this value is not wanted.
@@ -275,9 +276,9 @@ impl Unpacked {
 /// levels. A 16-bit sum gets sixteen products of at most 15 · 127.
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
-fn products_of_one(level: Level, band: &Band, query: &Segment, next: &Band) -> [I32x8; 2] {
+fn products_of_one(level: Level, band: &Band, query: &Segment, next: &Band) -> Dots {
     use crate::simd::tile::madd::Madd;
-    let (cpu, simd) = (Cpu::of(level), level.avx2());
+    let simd = level.avx2();
     let (nibbles, zero) = (simd.avx._mm256_set1_epi8(0x0F), simd.avx._mm256_setzero_si256());
     let mut sums = [[zero; 2]; 2];
     prefetch(&next[8], 0);
@@ -292,17 +293,17 @@ fn products_of_one(level: Level, band: &Band, query: &Segment, next: &Band) -> [
                 .add_pairs(*high, simd.pairs(f._mm256_and_si256(words, nibbles), query.quads[2 * at + 1]));
         }
     }
-    let mut dots = [cpu.splat_word(0); 2];
+    let mut dots = [zero; 2];
     for (dots, [low, high]) in dots.iter_mut().zip(sums) {
-        *dots = cpu.load_words(&bytemuck::cast(simd.add_halves(simd.add_halves(zero, low), high)));
+        *dots = simd.add_halves(simd.add_halves(zero, low), high);
     }
-    dots
+    bytemuck::cast(dots)
 }
 
 #[cfg(not(target_arch = "x86_64"))]
 #[inline(always)]
-fn products_of_one(level: Level, band: &Band, query: &Segment, _next: &Band) -> [I32x8; 2] {
+fn products_of_one(level: Level, band: &Band, query: &Segment, _next: &Band) -> Dots {
     let mut dots = [Dots::default()];
     Unpacked::default().multiply(level, band, std::slice::from_ref(query), &[0], &mut dots);
-    [0, 1].map(|half| Cpu::of(level).load_words(&dots[0].as_chunks().0[half]))
+    dots[0]
 }

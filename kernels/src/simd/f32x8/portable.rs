@@ -124,6 +124,11 @@ impl F32x8 {
     }
 
     #[inline(always)]
+    pub(crate) fn to_f64(self) -> [f64; 8] {
+        self.to_array().map(f64::from)
+    }
+
+    #[inline(always)]
     pub(crate) fn to_bits(self) -> I32x8 {
         I32x8(cast(self.0))
     }
@@ -214,11 +219,6 @@ impl I32x8 {
     #[inline(always)]
     pub(crate) fn reinterpret(self) -> F32x8 {
         F32x8(cast(self.0))
-    }
-
-    #[inline(always)]
-    pub(crate) fn shift_left<const BITS: i32>(self) -> Self {
-        Self(self.0 << BITS.cast_unsigned())
     }
 
     #[inline(always)]

@@ -195,6 +195,14 @@ impl F32x8 {
         cast(self.1)
     }
 
+    /// From [`to_array`](Self::to_array), the compiler would gather the lanes of a transposed vector one by one.
+    #[inline(always)]
+    pub(crate) fn to_f64(self) -> [f64; 8] {
+        let f = self.0.avx;
+        let (low, high) = (f._mm256_castps256_ps128(self.1), f._mm256_extractf128_ps::<1>(self.1));
+        cast([f._mm256_cvtps_pd(low), f._mm256_cvtps_pd(high)])
+    }
+
     #[inline(always)]
     pub(crate) fn to_bits(self) -> I32x8 {
         I32x8(self.0, cast(self.1))
@@ -292,11 +300,6 @@ impl I32x8 {
     #[inline(always)]
     pub(crate) fn reinterpret(self) -> F32x8 {
         F32x8(self.0, cast(self.1))
-    }
-
-    #[inline(always)]
-    pub(crate) fn shift_left<const BITS: i32>(self) -> Self {
-        Self(self.0, self.0.avx2._mm256_slli_epi32::<BITS>(self.1))
     }
 
     /// Keeps the sign.

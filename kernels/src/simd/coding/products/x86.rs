@@ -8,12 +8,15 @@ use super::{Dots, Kernel, Product};
 use crate::platform::isa::Level;
 use crate::simd::coding::Segment;
 use crate::simd::stream::prefetch;
-use crate::simd::tile::madd::{Madd, load};
+use crate::simd::tile::madd::{Madd, load, store};
 use crate::simd::tile::vnni::Dpbusd;
 
 pub(super) fn multiply(level: Level, product: &Product<'_>, out: &mut [Dots]) {
+    let is_band = product.panel.len() == 16 && product.upcoming.is_empty() && product.ahead == 0;
     match level {
         Level::Avx2(token) if product.is_half => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
+        Level::Avx2(token) if is_band => token.vectorize(OneSegment::<_, 2, 4>(token, product, out)),
+        Level::Avx512(token) if is_band => token.vectorize(OneSegment::<_, 1, 1>(token, product, out)),
         Level::Avx2(token) => token.vectorize(Run(Wrapping::<_, 2>(token), product, out)),
         Level::Avx512(token) => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
         Level::AvxVnni(_, token) => with_vnni::<_, 2>(token, product, out),
@@ -72,6 +75,41 @@ impl<S: Madd, const V: usize> Kernel for Wrapping<S, V> {
         for r in 0..R {
             out[r][..V * S::LANES].copy_from_slice(cast_slice(&totals[r]));
         }
+    }
+}
+
+/// [`Wrapping`] for `R` rows of one segment at a time, on which its loops would spend a third of the instructions. AVX-512
+/// holds the whole panel in registers.
+struct OneSegment<'a, S, const V: usize, const R: usize>(S, &'a Product<'a>, &'a mut [Dots]);
+
+impl<S: Madd, const V: usize, const R: usize> pulp::NullaryFnOnce for OneSegment<'_, S, V, R> {
+    type Output = ();
+
+    #[inline(always)]
+    fn call(self) {
+        let Self(simd, product @ &Product { segments, list, .. }, out) = self;
+        let panel: [[S::Words; V]; 16] = pod_read_unaligned(cast_slice(product.panel));
+        let (groups, rest) = list.as_chunks::<R>();
+        for (&rows, out) in groups.iter().zip(out.as_chunks_mut::<R>().0) {
+            let mut sums = [[S::Words::zeroed(); V]; R];
+            for r in 0..R {
+                sums[r] = [load::<S>(&[segments[rows[r] as usize].start; 16], 0); V];
+            }
+            for quad in 0..16 {
+                for r in 0..R {
+                    for v in 0..V {
+                        let pairs = simd.pairs(panel[quad][v], segments[rows[r] as usize].quads[quad]);
+                        sums[r][v] = simd.add_pairs(sums[r][v], pairs);
+                    }
+                }
+            }
+            for r in 0..R {
+                for v in 0..V {
+                    store::<S>(&mut out[r], v, simd.add_halves(S::Words::zeroed(), sums[r][v]));
+                }
+            }
+        }
+        Product { list: rest, ..*product }.run(Wrapping::<S, V>(simd), &mut out[R * groups.len()..]);
     }
 }
 

@@ -6,14 +6,22 @@
 use pulp::{Simd, WithSimd};
 
 use crate::exact::{Candidate, Interval, Refiner};
+use crate::platform::aligned::AlignedBuf;
 use crate::simd::coding::{fetch, wide};
 use crate::simd::f32x8::{Cpu, EightRows};
 use crate::simd::search::{Search, count};
+use crate::simd::stream::prefetch;
 use crate::types::{Metric, Neighbor};
+
+/// Prefetch distance along a row, in quads of columns.
+const AHEAD: usize = 20;
 
 impl Search<'_> {
     /// The wanted ones of these rows, nearest first.
     pub(crate) fn rank(&self, query: &[f32], rows: &[u32]) -> Vec<Neighbor> {
+        for line in 0..2 {
+            rows.iter().take(16).for_each(|&row| prefetch(self.rows.stored(row as usize), 64 * line));
+        }
         let refiner = Refiner::new(self.spec.metric, self.rows, query);
         let nearest = refiner.nearest(self.candidates(&refiner, query, rows), self.spec.goal);
         count(&self.counts.exact, refiner.exact_rows() as usize);
@@ -40,10 +48,10 @@ impl WithSimd for Score<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Vec<Candidate> {
         let Search { level, rows: corpus, spec, .. } = *self.search;
-        let (cpu, [mut query, mut unit, mut vector]) = (Cpu::of(level), [corpus.dim(); 3].map(wide::vector));
-        wide::widen(self.query, &mut query);
-        unit.copy_from_slice(&query);
-        wide::normalise(simd, &mut unit);
+        let (cpu, mut query) = (Cpu::of(level), Vec::with_capacity(corpus.dim() + 3));
+        query.extend(self.query.iter().map(|&x| f64::from(x)));
+        query.extend([0.0; 3]);
+        let mut parallel = None;
         let (mut scratch, mut candidates) = (Vec::new(), Vec::with_capacity(self.rows.len()));
         for rows in self.rows.chunks(128) {
             let values = fetch::rows(level, corpus, rows.iter().map(|&row| row as usize), &mut scratch);
@@ -55,9 +63,14 @@ impl WithSimd for Score<'_> {
                 for (lane, &row) in rows[first..].iter().take(8).enumerate() {
                     let mut candidate = self.refiner.scored(row, sums[lane], squares[lane]);
                     if spec.metric == Metric::Cosine && candidate.is_nearly_parallel() {
-                        wide::widen(values[first + lane], &mut vector);
-                        let square =
-                            wide::squared_distance(simd, &unit, squares[lane].sqrt().recip(), &vector);
+                        let [unit, vector] = match &mut parallel {
+                            Some(vectors) => vectors,
+                            None => {
+                                parallel.insert([unit_vector(simd, self.query), wide::vector(corpus.dim())])
+                            }
+                        };
+                        wide::widen(values[first + lane], vector);
+                        let square = wide::squared_distance(simd, unit, squares[lane].sqrt().recip(), vector);
                         candidate.set_chord(chord(square, wide::gamma(corpus.dim())));
                     }
                     candidates.push(candidate);
@@ -66,6 +79,14 @@ impl WithSimd for Score<'_> {
         }
         candidates
     }
+}
+
+#[inline(always)]
+fn unit_vector<S: Simd>(simd: S, values: &[f32]) -> AlignedBuf<f64> {
+    let mut unit = wide::vector(values.len());
+    wide::widen(values, &mut unit);
+    wide::normalise(simd, &mut unit);
+    unit
 }
 
 /// The cosine minus 1, which is −D²/2, from the computed square of the distance D of two unit vectors.
@@ -86,14 +107,18 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
     query: &[f64],
     rows: &[&[f32]],
 ) -> [[f64; 8]; 2] {
-    // Unused lanes repeat the last row. The eight rows after these are prefetched.
+    // Unused lanes repeat the last row.
     let from = |first: usize| EightRows::new(rows[0].len(), |lane| rows[(first + lane).min(rows.len() - 1)]);
     let (own, next, [mut sums, mut squares]) = (from(0), from(8), [[simd.splat_f64s(0.0); 8]; 2]);
-    for (quad, query) in query.as_chunks::<4>().0[..rows[0].len().div_ceil(4)].iter().enumerate() {
-        next.prefetch(quad);
+    let quads = rows[0].len().div_ceil(4);
+    for (quad, query) in query.as_chunks::<4>().0[..quads].iter().enumerate() {
+        // The rows' own lines come first, and then the first ones of the next rows.
+        match (quad + AHEAD.min(quads)).checked_sub(quads) {
+            None => own.prefetch(quad + AHEAD),
+            Some(quad) => next.prefetch(quad),
+        }
         for (&q, column) in query.iter().zip(&cpu.columns(&own, quad)) {
-            let (q, mut lanes) = (simd.splat_f64s(q), [0.0; 8]);
-            wide::widen(&column.to_array(), &mut lanes);
+            let (q, lanes) = (simd.splat_f64s(q), column.to_f64());
             for (v, &x) in S::as_simd_f64s(&lanes).0.iter().enumerate() {
                 if IS_L2 {
                     let difference = simd.sub_f64s(q, x);
