@@ -110,7 +110,7 @@ fn distinct_codes(
 
 /// [`DEGREE`] edges for each node.
 fn link(context: Context<'_>, codes: &Codes) -> Result<AlignedBuf<u32>, KernelError> {
-    let (Context { simd: level, watch, .. }, nodes) = (context, codes.len());
+    let (level, watch, nodes) = (context.simd.map(Level::narrowed), context.watch, codes.len());
     let (mut edges, mut finished) = (allocate::<u32>(nodes * STRIDE)?, allocate::<u32>(nodes * DEGREE)?);
     let pruner = || Pruner { level, codes: codes.view(), candidates: Vec::new(), rivals: Vec::new() };
     watch.begin(nodes as u64);

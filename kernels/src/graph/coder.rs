@@ -59,6 +59,7 @@ pub(super) struct Code<'a> {
 }
 
 /// The output of the coder, with its scratch memory.
+#[derive(Default)]
 pub(super) struct Coded {
     bytes: Vec<ByteBlock>,
     terms: Terms,

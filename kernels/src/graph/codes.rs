@@ -2,9 +2,10 @@
 
 use super::coder::{Code, Terms};
 use crate::platform::aligned::AlignedBuf;
+use crate::platform::bit_count::counted_bits;
 use crate::platform::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibble_dots};
 use crate::platform::isa::Level;
-use crate::platform::vectors::prefetch;
+use crate::platform::vectors::{at_most, prefetch};
 use crate::types::KernelError;
 
 /// Prefetch distance in a list of nodes.
@@ -149,7 +150,7 @@ impl<'a> CodesView<'a> {
         &self.bytes[node as usize * self.blocks..][..self.blocks]
     }
 
-    /// Replaces `keys` by those of the nodes by their nibbles, as far as they are below `limit`.
+    /// Replaces `keys` by those of the nodes by their nibbles, as far as they are no farther than `limit`.
     #[inline(always)]
     pub(super) fn estimate(
         self,
@@ -159,35 +160,37 @@ impl<'a> CodesView<'a> {
         limit: Key,
         keys: &mut Vec<Key>,
     ) {
-        let row_bytes = self.blocks * size_of::<NibbleBlock>();
-        for offset in (0..row_bytes).step_by(64) {
-            for &node in nodes.iter().take(AHEAD) {
-                prefetch(self.nibbles, node as usize * row_bytes + offset);
+        let (bytes, row_bytes) = (&query.bytes[..self.blocks], self.blocks * size_of::<NibbleBlock>());
+        let prefetch_terms = |node: u32| prefetch(self.nibble_terms, node as usize * size_of::<[f32; 2]>());
+        for &node in nodes.iter().take(AHEAD) {
+            for line in 0..row_bytes.div_ceil(64) {
+                prefetch(self.nibbles, node as usize * row_bytes + 64 * line);
             }
+            prefetch_terms(node);
         }
-        keys.resize(nodes.len().next_multiple_of(4), Key::default());
-        // No address depends on a product here, or else the loads of the next rows would wait for it.
-        for (at, out) in keys.as_chunks_mut::<4>().0.iter_mut().enumerate() {
-            let (own, upcoming) = (four(nodes, 4 * at), four(nodes, 4 * at + AHEAD));
-            let dots = nibble_dots(level, query.bytes, self.nibbles, own, upcoming);
-            for ((out, node), dot) in out.iter_mut().zip(own).zip(dots) {
-                prefetch(self.nibble_terms, node as usize * size_of::<[f32; 2]>());
-                *out = Key(u64::from(dot.cast_unsigned()));
+        keys.clear();
+        let (Terms { step, square, sum }, mut distances) = (query.terms, [[0.0; 4]; 16]);
+        // As integers, negative estimates are below every limit, and `Key::LAST` is above every estimate.
+        let most = limit.distance().to_bits().cast_signed() & i32::MAX;
+        for (first, part) in (0..).step_by(64).zip(nodes.chunks(64)) {
+            // No address depends on a product here, or else the loads of the next rows would wait for it.
+            let mut near = 0_u64;
+            for (at, out) in distances[..part.len().div_ceil(4)].iter_mut().enumerate() {
+                let (own, upcoming) = (four(nodes, first + 4 * at), four(nodes, first + 4 * at + AHEAD));
+                let mut terms = [[0.0; 2]; 4];
+                for lane in 0..4 {
+                    prefetch_terms(upcoming[lane]);
+                    terms[lane] = self.nibble_terms[own[lane] as usize];
+                }
+                let dots = nibble_dots(level, bytes, self.nibbles, own, upcoming);
+                for ((out, [own_square, factor]), dot) in out.iter_mut().zip(terms).zip(dots) {
+                    *out = square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32;
+                }
+                near |= u64::from(at_most(level, bytemuck::cast(*out), most)) << (4 * at);
             }
+            near &= u64::MAX >> (64 - part.len());
+            keys.extend(counted_bits(near).map(|at| Key::new(distances.as_flattened()[at], part[at])));
         }
-        keys.truncate(nodes.len());
-        let (Terms { step, square, sum }, all) = (query.terms, &mut keys[..]);
-        for (key, &node) in all.iter_mut().zip(nodes) {
-            let ([own_square, factor], dot) = (self.nibble_terms[node as usize], key.0 as i32);
-            *key = Key::new(square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32, node);
-        }
-        let mut len = 0;
-        for at in 0..all.len() {
-            let key = all[at];
-            all[len] = key;
-            len += usize::from(key < limit);
-        }
-        keys.truncate(len);
     }
 
     /// The squared distances of four nodes by their bytes.

@@ -28,7 +28,7 @@ use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
 use crate::types::Metric;
 
-/// The most edges of a node.
+/// The most edges of a node: a multiple of 16, as a walk reads them.
 const DEGREE: usize = 32;
 
 /// The graph of some rows, which are its *members*. They are numbered in ascending order of id.
@@ -42,7 +42,7 @@ pub(crate) struct Graph {
     node_of: Vec<u32>,
     members: Clusters,
     /// Scratch memory of searches that have ended.
-    idle: Mutex<Vec<Walker>>,
+    idle: Mutex<Vec<(Walker, Coded)>>,
 }
 
 impl Graph {

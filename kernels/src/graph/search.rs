@@ -1,10 +1,13 @@
 //! From a query to the few nodes whose rows are worth scoring.
 
+use std::mem::take;
+
 use super::coder::{Code, Coded};
 use super::codes::Key;
 use super::walk::{Network, Walker};
 use super::{DEGREE, Graph};
 use crate::platform::isa::{Level, compiled_for};
+use crate::platform::vectors::prefetch;
 
 /// Walkers that are kept for later searches.
 const MAX_IDLE: usize = 64;
@@ -35,16 +38,18 @@ pub(crate) struct Searcher<'a> {
 impl Graph {
     pub(crate) fn searcher(&self, level: Option<Level>) -> Searcher<'_> {
         // A forked process may have inherited the lock, so nobody waits for it.
-        let walker = self.idle.try_lock().ok().and_then(|mut idle| idle.pop()).unwrap_or_default();
+        let idle = self.idle.try_lock().ok().and_then(|mut idle| idle.pop());
+        let (walker, coded) = idle.unwrap_or_else(|| (Walker::default(), Coded::new(self.dim())));
+        let level = level.map(Level::narrowed);
         let network = Network { level, codes: self.codes.view(), edges: &self.edges, stride: DEGREE };
-        Searcher { graph: self, network, coded: Coded::new(self.dim()), walker, met: 0 }
+        Searcher { graph: self, network, coded, walker, met: 0 }
     }
 }
 
 impl Drop for Searcher<'_> {
     fn drop(&mut self) {
         if let Some(mut idle) = self.graph.idle.try_lock().ok().filter(|idle| idle.len() < MAX_IDLE) {
-            idle.push(std::mem::take(&mut self.walker));
+            idle.push((take(&mut self.walker), take(&mut self.coded)));
         }
     }
 }
@@ -65,6 +70,8 @@ impl Searcher<'_> {
             }
             width = Some(2 * width).filter(|&width| width <= wanted.widest_beam)?;
         }
+        // In a loop of their own, these loads wait for memory together.
+        self.walker.beam.iter().take(2 * wanted.k).for_each(|key| prefetch(graph.members_of(key.node()), 0));
         let rows_of =
             |node| wanted.counted.map_or_else(|| graph.members_of(node).len(), |counted| counted(node));
         let (beam, margins) = (&mut self.walker.beam, Margins::of(query));

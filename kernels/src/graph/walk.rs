@@ -1,6 +1,5 @@
 //! The beam search: keeps the nearest nodes that it has met, and follows their edges until none is left to follow.
 
-use super::DEGREE;
 use super::coder::Code;
 use super::codes::{CodesView, Key};
 use crate::platform::isa::{Level, compiled_for};
@@ -10,13 +9,15 @@ use crate::platform::vectors::prefetch;
 const EXPANDED_AT_ONCE: usize = 4;
 /// The entry nodes are divided into so many groups, and the nearest of each starts the beam.
 const STARTS: usize = 8;
+/// Up to this width, a key finds its place faster step by step than by bisection.
+const NARROW_BEAM: usize = 32;
 
 /// A graph, which may be unfinished.
 #[derive(Clone, Copy)]
 pub(super) struct Network<'a> {
     pub(super) level: Option<Level>,
     pub(super) codes: CodesView<'a>,
-    /// `stride` for each node that is linked.
+    /// `stride`, a multiple of 16, for each node that is linked.
     pub(super) edges: &'a [u32],
     pub(super) stride: usize,
 }
@@ -51,16 +52,14 @@ impl Walker {
                 let mut len = self.start(network, query, hidden);
                 let mut next = 0;
                 loop {
-                    next = next.min(self.admit(network, width));
+                    next = self.admit(width, next);
                     let (before, trailed) = (len, self.trail.len());
-                    while next < self.beam.len() && self.trail.len() < trailed + EXPANDED_AT_ONCE {
-                        if !self.beam[next].is_expanded() {
-                            len = self.expand(network, next, len);
-                        }
-                        next += 1;
-                    }
+                    next = self.choose(network, next);
                     if self.trail.len() == trailed {
                         break;
+                    }
+                    for at in trailed..self.trail.len() {
+                        len = self.expand(network, self.trail[at], len);
                     }
                     let limit = self.beam.get(width - 1).copied().unwrap_or(Key::LAST);
                     network.codes.estimate(
@@ -71,8 +70,9 @@ impl Walker {
                         &mut self.keys,
                     );
                 }
-                for &node in &self.met[..len] {
-                    self.seen[node as usize / 64] = 0;
+                match &mut self.seen[..] {
+                    seen if seen.len() < 4 * len => seen.fill(0),
+                    seen => self.met[..len].iter().for_each(|&node| seen[node as usize / 64] = 0),
                 }
                 len
             },
@@ -107,33 +107,54 @@ impl Walker {
         self.keys.len() + hidden.len()
     }
 
-    /// Sorts the `keys` into the beam, and returns the first position that has changed.
+    /// Sorts the `keys` into the beam. Returns the first position that has changed, or `next` if that is lower.
     #[inline(always)]
-    fn admit(&mut self, network: Network<'_>, width: usize) -> usize {
-        let mut first = self.beam.len();
+    fn admit(&mut self, width: usize, mut next: usize) -> usize {
+        let len = width.min(self.beam.len() + self.keys.len());
+        self.beam.resize(len, Key::LAST);
+        let beam = &mut self.beam[..];
         for &key in &self.keys {
-            if self.beam.len() == width {
-                if key > self.beam[width - 1] {
-                    continue;
+            if key < beam[len - 1] {
+                let mut at = len - 1;
+                if len > NARROW_BEAM {
+                    at = beam.partition_point(|&other| other < key);
+                    beam.copy_within(at..len - 1, at + 1);
+                } else {
+                    while at > 0 && beam[at - 1] > key {
+                        beam[at] = beam[at - 1];
+                        at -= 1;
+                    }
                 }
-                self.beam.pop();
-            }
-            let at = self.beam.partition_point(|&other| other < key);
-            self.beam.insert(at, key);
-            first = first.min(at);
-            for line in 0..DEGREE / 16 {
-                prefetch(network.edges, 4 * key.node() as usize * network.stride + 64 * line);
+                beam[at] = key;
+                next = next.min(at);
             }
         }
-        first
+        next
     }
 
-    /// Adds the new neighbours of the node at a position of the beam to the `len` that have been met, and returns the sum.
+    /// Adds the nearest nodes that are not expanded to the trail. None lies before `next`, whose new value is returned.
     #[inline(always)]
-    fn expand(&mut self, network: Network<'_>, at: usize, mut len: usize) -> usize {
-        let key = self.beam[at];
-        self.beam[at] = key.expanded();
-        self.trail.push(key);
+    fn choose(&mut self, network: Network<'_>, mut next: usize) -> usize {
+        let (mut chosen, mut len) = ([Key::LAST; EXPANDED_AT_ONCE], 0);
+        while len < EXPANDED_AT_ONCE
+            && let Some(key) = self.beam.get_mut(next)
+        {
+            chosen[len] = *key;
+            len += usize::from(!key.is_expanded());
+            (*key, next) = (key.expanded(), next + 1);
+        }
+        for &key in &chosen[..len] {
+            for edge in (0..network.stride).step_by(16) {
+                prefetch(network.edges, 4 * (key.node() as usize * network.stride + edge));
+            }
+            self.trail.push(key);
+        }
+        next
+    }
+
+    /// Adds the new neighbours of a node to the `len` that have been met, and returns the sum.
+    #[inline(always)]
+    fn expand(&mut self, network: Network<'_>, key: Key, mut len: usize) -> usize {
         if self.met.len() < len + network.stride {
             self.met.resize(2 * (len + network.stride), 0);
         }
@@ -141,8 +162,10 @@ impl Walker {
         let edges = &network.edges[key.node() as usize * network.stride..][..network.stride];
         // All loads come first, so that none waits for a store. The only end that can repeat is the node itself.
         let mut known = 0_u64;
-        for &node in edges.iter().rev() {
-            known = known << 1 | seen[node as usize / 64] >> (node % 64) & 1;
+        for nodes in edges.as_chunks::<16>().0.iter().rev() {
+            for &node in nodes.iter().rev() {
+                known = known << 1 | seen[node as usize / 64] >> (node % 64) & 1;
+            }
         }
         let mut new = !known & ((1 << edges.len()) - 1);
         while new != 0 {

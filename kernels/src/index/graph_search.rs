@@ -1,18 +1,21 @@
 //! The approximate search in a graph: walks it, and scores the rows of the nodes that are left. Rows that the graph does
 //! not cover, because they came later or have no code, are searched exactly.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use super::dense_rows::Dense;
-use super::search::{Masks, Part, Scope};
+use super::merge::Merge;
+use super::search::Masks;
 use super::segment::Segment;
 use super::{Hit, Index};
 use crate::api::Kernels;
 use crate::graph::{Graph, Wanted, widest_beam};
+use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::run::{Run, RunInfo};
-use crate::search::{Job, costs};
-use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec};
+use crate::run::Run;
+use crate::search::{Job, Preparation, costs};
+use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec, SearchStats};
 
 /// So many uncovered rows of a segment are simply scored. More are worth a search of their own.
 pub(super) const FEW_UNCOVERED: usize = 32;
@@ -29,6 +32,8 @@ pub(super) struct GraphSearch<'a> {
     /// The rows that may be returned, and those of them that it covers.
     passing: usize,
     covered: usize,
+    /// Whether the first segment holds just the graph's members, and all of them may be returned.
+    members_are_rows: bool,
 }
 
 impl Segment<Dense> {
@@ -52,7 +57,10 @@ impl<'a> GraphSearch<'a> {
         };
         let uncovered: Vec<Vec<u32>> = index.segments.list.iter().zip(masks).map(allowed).collect();
         let covered = passing - uncovered.iter().map(Vec::len).sum::<usize>();
-        Self { index, graph, masks, uncovered, passing, covered }
+        let members_are_rows = index.segments.list.first().is_some_and(|first| {
+            first.stored_rows() == graph.ids().len() && masks[0].is_none() && uncovered[0].is_empty()
+        });
+        Self { index, graph, masks, uncovered, passing, covered, members_are_rows }
     }
 
     /// The beam that holds as many rows that may be returned as this one does without a filter or removals. `None` if an
@@ -80,86 +88,101 @@ impl<'a> GraphSearch<'a> {
             widest_beam: widest_beam(self.passing),
             counted: (self.covered < self.graph.ids().len()).then_some(&counted),
         };
-        let (walked, met) = self.walk(kernels, queries, &wanted)?;
+        let Walked { mut nearest, unanswered, mut stats } = self.walk(kernels, queries, spec, &wanted)?;
 
-        let mut listed = vec![vec![Vec::new(); queries.rows()]; segments.len()];
-        for (query, rows) in walked.iter().enumerate() {
-            rows.iter().flatten().for_each(|&(segment, row)| listed[segment][query].push(row));
+        let mask = |(segment, rows): (&'a Segment<Dense>, &Vec<u32>)| {
+            let mask = || RowMask::of(segment.stored_rows(), rows.iter().map(|&row| row as usize));
+            (rows.len() > FEW_UNCOVERED).then(|| (segment, mask()))
+        };
+        let masks = Vec::from_iter(segments.iter().zip(&self.uncovered).filter_map(mask));
+        if !masks.is_empty() {
+            let parts = Vec::from_iter(masks.iter().map(|(segment, mask)| (*segment, Some(mask))));
+            let answer = |rows: &Dense, job: Job<'_>| kernels.answer(rows.corpus(), &job);
+            let joined = self.index.search_parts(kernels, queries, spec, (nearest, &parts), &answer)?.value;
+            nearest = joined.nearest;
+            stats += joined.stats;
         }
-        let mut masks = Vec::new();
-        for ((segment, listed), rows) in segments.iter().zip(&mut listed).zip(&self.uncovered) {
-            if rows.len() <= FEW_UNCOVERED {
-                listed.iter_mut().for_each(|listed| listed.extend(rows));
-            } else {
-                masks.push((
-                    segment,
-                    RowMask::of(segment.stored_rows(), rows.iter().map(|&row| row as usize)),
-                ));
-            }
-        }
-        let listed =
-            segments.iter().zip(&listed).filter(|(_, rows)| rows.iter().any(|rows| !rows.is_empty()));
-        let parts = listed.map(|(segment, rows)| Part { segment, scope: Scope::Listed(rows) });
-        let parts = parts
-            .chain(masks.iter().map(|(segment, mask)| Part { segment, scope: Scope::Masked(Some(mask)) }));
-        let answer = |rows: &Dense, job: Job<'_>| kernels.answer(rows.corpus(), &job);
-        let mut run = self.index.search_parts(kernels, queries, spec, &Vec::from_iter(parts), &answer)?;
-        run.value.stats.candidates += met as u64;
-
-        let unanswered = || (0..queries.rows()).filter(|&query| walked[query].is_none());
-        if unanswered().next().is_some() {
-            let values = queries.gather(unanswered());
-            let exact = self.index.exact(kernels, queries.view_of(&values).into(), spec, self.masks)?;
-            unanswered().zip(exact.value.nearest).for_each(|(query, hits)| run.value.nearest[query] = hits);
-            run.value.stats += exact.value.stats;
+        if !unanswered.is_empty() {
+            let values = queries.gather(unanswered.iter().copied());
+            let exact = self.index.exact(kernels, queries.view_of(&values).into(), spec, self.masks)?.value;
+            unanswered.into_iter().zip(exact.nearest).for_each(|(query, hits)| nearest[query] = hits);
+            stats += exact.stats;
         }
         // A scan of the other rows must not pass for the method of the search.
-        run.value.stats.method = None;
-        run.value.stats.pairs = queries.rows() as u64 * self.index.len() as u64;
-        run.value.stats.returned = run.value.nearest.iter().map(|hits| hits.len() as u64).sum();
-        Ok(Run { info: RunInfo { elapsed: start.elapsed(), ..run.info }, ..run })
+        stats.method = None;
+        stats.pairs = queries.rows() as u64 * self.index.len() as u64;
+        stats.returned = nearest.iter().map(|hits| hits.len() as u64).sum();
+        Ok(kernels.ran(Answers { nearest, stats, probing: None }, start))
     }
 
-    /// The result for each query, and the number of nodes that the walks have met.
     fn walk(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
         wanted: &Wanted<'_>,
-    ) -> Result<(Vec<Walked>, usize), KernelError> {
-        let context = kernels.context();
-        let task = |first: usize| {
-            let (mut searcher, end) =
-                (self.graph.searcher(context.simd), queries.rows().min(first + TASK_QUERIES));
-            let mut scratch = queries.scratch();
-            let rows = (first..end).take_while(|_| !context.watch.is_cancelled()).map(|query| {
-                Some(
-                    searcher
-                        .nodes(queries.row(query, &mut scratch), wanted)?
-                        .flat_map(|node| self.rows_of(node))
-                        .collect(),
-                )
-            });
-            let rows = Vec::from_iter(rows);
-            context.watch.advance(rows.len() as u64);
-            (rows, searcher.met)
+    ) -> Result<Walked, KernelError> {
+        let (context, count) = (kernels.context(), queries.rows());
+        let task = |range: Range<usize>| {
+            let (mut searcher, mut scratch) = (self.graph.searcher(context.simd), queries.scratch());
+            let mut walked = Walked::default();
+            let mut listed = Vec::from_iter(self.uncovered.iter().map(|_| Vec::with_capacity(wanted.beam)));
+            for at in range.take_while(|_| !context.watch.is_cancelled()) {
+                let query = queries.row(at, &mut scratch);
+                match searcher.nodes(query, wanted) {
+                    Some(nodes) => self.list_rows(nodes, &mut listed),
+                    None => walked.unanswered.push(at),
+                }
+                walked.nearest.push(self.rank(context.simd, query, spec, &listed));
+                walked.stats.scored += listed.iter_mut().map(|rows| rows.drain(..).len() as u64).sum::<u64>();
+                context.watch.advance(1);
+            }
+            walked.stats.candidates = searcher.met as u64 + walked.stats.scored;
+            walked
         };
-        context.watch.begin(queries.rows() as u64);
-        let (time, firsts) = (
-            costs::walking(queries.rows(), wanted.first_beam, queries.dim()),
-            (0..queries.rows()).step_by(TASK_QUERIES),
-        );
-        let tasks = context.on_threads(time, |threads| map_tasks(threads, firsts, task));
-        context.watch.check()?;
-        let met = tasks.iter().map(|task| task.1).sum();
-        Ok((tasks.into_iter().flat_map(|task| task.0).collect(), met))
+        context.watch.begin(count as u64);
+        let walked = context.on_threads(costs::walking(count, wanted.first_beam, queries.dim()), |threads| {
+            if threads == 1 {
+                return task(0..count);
+            }
+            let ranges = (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
+            map_tasks(threads, ranges, task).into_iter().fold(Walked::default(), Walked::followed_by)
+        });
+        context.watch.finish().map(|()| walked)
+    }
+
+    /// Lists by segment the rows of the nodes, and the uncovered ones where they are few.
+    fn list_rows(&self, nodes: impl Iterator<Item = u32>, listed: &mut [Vec<u32>]) {
+        nodes.flat_map(|node| self.rows_of(node)).for_each(|(segment, row)| listed[segment].push(row));
+        for (listed, rows) in listed.iter_mut().zip(&self.uncovered) {
+            if rows.len() <= FEW_UNCOVERED {
+                listed.extend(rows);
+            }
+        }
+    }
+
+    /// The wanted ones of the rows that are listed for each segment.
+    fn rank(
+        &self,
+        level: Option<Level>,
+        query: &[f32],
+        spec: SearchSpec<'_>,
+        listed: &[Vec<u32>],
+    ) -> Vec<Hit> {
+        let parts = self.index.segments.list.iter().zip(listed).filter(|(_, rows)| !rows.is_empty());
+        let hits = parts.map(|(segment, rows)| {
+            segment.hits(segment.rows.source(Preparation::default()).rank(level, query, spec, rows))
+        });
+        hits.reduce(|known, hits| Merge::new(self.index, query, spec).join(&known, &hits)).unwrap_or_default()
     }
 
     /// The rows of a node that may be returned.
     fn rows_of(&self, node: u32) -> impl Iterator<Item = Place> {
         self.graph.members_of(node).iter().filter_map(|&member| {
+            if self.members_are_rows {
+                return Some((0, member));
+            }
             let id = self.graph.ids()[member as usize];
-            // Until the rows change, a member's number is its row.
             let mut segments = self.index.segments.list.iter().enumerate();
             let (at, row) =
                 segments.find_map(|(at, segment)| Some((at, segment.find_from(member as usize, id)?)))?;
@@ -171,8 +194,24 @@ impl<'a> GraphSearch<'a> {
 
 /// A segment, and a row of it.
 type Place = (usize, u32);
-/// The rows to score for one query; `None` if it needs an exact search.
-type Walked = Option<Vec<Place>>;
+
+/// What the walks of some queries have found.
+#[derive(Default)]
+struct Walked {
+    nearest: Vec<Vec<Hit>>,
+    /// The queries that need an exact search.
+    unanswered: Vec<usize>,
+    stats: SearchStats,
+}
+
+impl Walked {
+    fn followed_by(mut self, next: Self) -> Self {
+        self.nearest.extend(next.nearest);
+        self.unanswered.extend(next.unanswered);
+        self.stats += next.stats;
+        self
+    }
+}
 
 fn allows(mask: Option<&RowMask>, row: usize) -> bool {
     mask.is_none_or(|mask| mask.allows(row))

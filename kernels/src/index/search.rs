@@ -25,19 +25,8 @@ pub(super) type Masks<'a> = [Option<Cow<'a, RowMask>>];
 /// Runs the job of one segment.
 type RunJob<'a> = dyn Fn(&Dense, Job<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
 
-/// Rows of one segment that are searched together.
-pub(super) struct Part<'a> {
-    pub(super) segment: &'a Segment<Dense>,
-    pub(super) scope: Scope<'a>,
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum Scope<'a> {
-    /// The same rows for every query; `None` for all.
-    Masked(Option<&'a RowMask>),
-    /// A few for each query, which are simply scored.
-    Listed(&'a [Vec<u32>]),
-}
+/// A segment, and the rows of it that are searched; `None` for all.
+pub(super) type Part<'a> = (&'a Segment<Dense>, Option<&'a RowMask>);
 
 /// The nanoseconds of merging one result into those of other segments.
 const MERGING_NS: f64 = 20.0;
@@ -50,6 +39,12 @@ pub struct Hit {
     pub id: u64,
     /// Dot product, cosine or distance, as in [`Neighbor::score`].
     pub score: f64,
+}
+
+impl Segment<Dense> {
+    pub(super) fn hits(&self, nearest: Vec<Neighbor>) -> Vec<Hit> {
+        nearest.into_iter().map(|near| Hit { id: self.id(near.row as usize), score: near.score }).collect()
+    }
 }
 
 impl Index {
@@ -286,18 +281,17 @@ impl Index {
         masks: &Masks<'_>,
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
-        let segments = self.segments.list.iter().zip(masks);
-        let parts = segments.map(|(segment, mask)| Part { segment, scope: Scope::Masked(mask.as_deref()) });
-        self.search_parts(kernels, queries, spec, &Vec::from_iter(parts), run)
+        let parts = Vec::from_iter(self.segments.list.iter().zip(masks.iter().map(Option::as_deref)));
+        self.search_parts(kernels, queries, spec, (vec![Vec::new(); queries.rows()], &parts), run)
     }
 
-    /// No two parts share a row. Each is asked only for rows that can join the results of those before it.
+    /// Adds to the `known` results, which have no row of the parts. Each part is asked only for rows that can join them.
     pub(super) fn search_parts(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        parts: &[Part<'_>],
+        (mut known, parts): (Vec<Vec<Hit>>, &[Part<'_>]),
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let (start, context) = (Instant::now(), kernels.context());
@@ -306,23 +300,19 @@ impl Index {
         }
         // The merge must rank by the same values as the segments do.
         let queries = queries.for_metric(spec.metric);
-        let values = if parts.len() > 1 { queries.gather(0..queries.rows()) } else { Vec::new() };
+        let needs_merging = parts.len() > 1 || known.iter().any(|hits| !hits.is_empty());
+        let values = if needs_merging { queries.gather(0..queries.rows()) } else { Vec::new() };
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
-        let (mut known, mut stats, mut info) =
-            (vec![Vec::new(); queries.rows()], SearchStats::default(), None);
-        for &Part { segment, scope } in parts {
+        let (mut stats, mut info) = (SearchStats::default(), None);
+        for &(segment, only) in parts {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
             let source = segment.rows.source(self.preparation(spec.metric));
-            let job = |only| Job::new(context, source, queries, SearchSpec { only, limits, ..spec });
-            let found = match scope {
-                Scope::Masked(only) => run(&segment.rows, job(only))?,
-                Scope::Listed(rows) => kernels.ran(job(None).run_among(rows), start),
-            };
+            let job = Job::new(context, source, queries, SearchSpec { only, limits, ..spec });
+            let found = run(&segment.rows, job)?;
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
-                let hit = |near: Neighbor| Hit { id: segment.id(near.row as usize), score: near.score };
-                let found: Vec<Hit> = found.into_iter().map(hit).collect();
+                let found = segment.hits(found);
                 if known.is_empty() {
                     *known = found;
                 } else if !found.is_empty() && !context.watch.is_cancelled() {

@@ -75,6 +75,23 @@ pub(crate) fn count_four<const XOR: bool>(level: Option<Level>, rows: &[u8], que
     ]
 }
 
+/// The same as [`set_bits`] with a known length, so that a vector is extended without a check for each item.
+#[inline(always)]
+pub(crate) fn counted_bits(mut mask: u64) -> impl Iterator<Item = usize> {
+    (0..mask.count_ones()).map(move |_| {
+        let position = mask.trailing_zeros() as usize;
+        mask &= mask - 1;
+        position
+    })
+}
+
+/// A bit for each of at most 64 items that passes a test. Filtering by it takes no unpredictable branch for each item, and
+/// no load waits for the address of a store.
+#[inline(always)]
+pub(crate) fn mask_of<T>(items: &[T], passes: impl Fn(&T) -> bool) -> u64 {
+    items.iter().rfold(0, |mask, item| 2 * mask + u64::from(passes(item)))
+}
+
 /// The positions of the set bits, ascending.
 #[inline(always)]
 pub(crate) fn set_bits(mut mask: u32) -> impl Iterator<Item = usize> {

@@ -51,7 +51,7 @@ pub(crate) fn nibble_dots(
             }
         };
         // Two blocks are a cache line, and their sums are at most 8 × 15 × 90.
-        for (line, query) in query.as_chunks::<2>().0.iter().enumerate() {
+        for (line, query) in (0..len / 2).zip(query.as_chunks::<2>().0) {
             for ((sum, row), next) in sums.iter_mut().zip(rows).zip(upcoming) {
                 prefetch(next, 64 * line);
                 let [first, second] = row.as_chunks::<2>().0[line];

@@ -176,6 +176,16 @@ impl Level {
         }
     }
 
+    /// The level without AVX-512, for code that gains nothing from it. Even a few wide instructions lower the clock of some
+    /// processors, and the compiler would use slow gathers.
+    #[inline(always)]
+    pub(crate) fn narrowed(self) -> Self {
+        #[cfg(target_arch = "x86_64")]
+        return Self::Avx2(self.avx2());
+        #[cfg(not(target_arch = "x86_64"))]
+        self
+    }
+
     /// The proof value of AVX-512, where the level has it.
     #[cfg(target_arch = "x86_64")]
     pub(crate) const fn avx512(self) -> Option<pulp::x86::V4> {

@@ -24,6 +24,18 @@ pub(crate) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
     }
 }
 
+/// A bit for each value that is at most the limit.
+#[inline(always)]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
+pub(crate) fn at_most(level: Option<Level>, values: [i32; 4], limit: i32) -> u32 {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(simd) = level.map(Level::avx2) {
+        let above = simd.sse2._mm_cmpgt_epi32(cast(values), cast([limit; 4]));
+        return simd.sse._mm_movemask_ps(cast(above)).cast_unsigned() ^ 0xF;
+    }
+    values.iter().rfold(0, |bits, &value| 2 * bits + u32::from(value <= limit))
+}
+
 /// Asks for the lines of a slice, as far as the hardware needs to notice that it is read in order.
 #[inline(always)]
 pub(crate) fn prefetch_all<T>(items: &[T]) {

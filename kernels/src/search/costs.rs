@@ -1,10 +1,12 @@
 //! The expected time of each search method, and every other threshold of the planner.
 //!
-//! Times are nanoseconds on one core of a Zen 3 with AVX2. Only their ratios decide, and `tensor-bench sweep` checks those.
+//! Times are nanoseconds on one core of a Zen 3 with AVX2; a Skylake takes about twice as long. Only their ratios decide,
+//! and `tensor-bench sweep` checks those.
 
 use super::plan::{Availability, Shape};
 use crate::platform::cpu_level::CpuLevel;
 use crate::simd::bands::{BAND, bands};
+use crate::simd::search::float::unbundled;
 use crate::simd::search::int8::FEW_QUERIES;
 use crate::types::Metric;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
@@ -28,7 +30,7 @@ pub(super) fn suits_bands(rows: usize, dim: usize, lists: Option<usize>) -> bool
         && lists.map_or(rows >= 4_096 && dim >= 112, |lists| rows >= (8 * lists).max(1_024))
 }
 
-/// The time of one product in a batch: in f32, in the int8 scan, and in the bands. Beyond AVX2 these are estimates.
+/// The time of one product in a batch: in f32, in the int8 scan, and in the bands. For VNNI, AMX and Arm these are estimates.
 const fn product_times(level: CpuLevel) -> [f64; 3] {
     match level {
         CpuLevel::Scalar | CpuLevel::Portable => [0.1; 3],
@@ -63,7 +65,7 @@ pub(crate) fn coding_for_graph(rows: usize, dim: usize) -> f64 {
 }
 
 /// The time of giving so many pairs their final scores.
-pub(super) fn scoring(pairs: f64, dim: usize) -> f64 {
+fn scoring(pairs: f64, dim: usize) -> f64 {
     pairs * (30.0 + 0.25 * dim as f64)
 }
 
@@ -91,9 +93,10 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
                 + queries * (dim + rows * (6.0 + product * dim) + 15.0 * wanted)
         }
         Float => {
-            let lanes = (32.0 * (batch / 32.0).floor()) + (2.0 * (batch % 32.0)).min(32.0);
+            let alone = unbundled(batch as usize, shape.dim) as f64;
+            let lanes = 32.0 * ((batch - alone) / 32.0).ceil() + 2.0 * alone;
             calls
-                * (rows * (8.0 + 1.5 * (batch % 16.0) + lanes * (0.5 + float * dim))
+                * (rows * (8.0 + 3.0 * alone + lanes * (0.5 + float * dim))
                     + reading(4.0 * allowed * dim) * probed)
                 + 20.0 * passing
                 + scoring
@@ -103,9 +106,11 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
             let (rows, padded) =
                 (if shape.queries == 1 { rows } else { allowed }, shape.dim.next_multiple_of(64) as f64);
             let scattered = if rows < 0.6 * all { 1.5 } else { 1.0 };
+            // Only AVX2 can leave out half a panel.
+            let lanes = if shape.level == CpuLevel::Avx2 { 8 } else { 16 };
             let products = match shape.queries {
-                ..=FEW_QUERIES => 1.0 + queries * (1.8 + 0.02 * padded),
-                many => many.next_multiple_of(8) as f64 * (0.35 + int8 * dim.max(16.0)),
+                ..=FEW_QUERIES => 1.0 + queries * (1.8 + 0.027 * padded),
+                many => many.next_multiple_of(lanes) as f64 * (0.35 + int8 * dim.max(16.0)),
             };
             2_500.0
                 + (rows * products).max(reading(all * (padded + 40.0)) * scattered * rows / all)
@@ -120,7 +125,7 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
             // The nearest lists are read deepest.
             let read = all * columns * (depth * probed.powf(0.8)).min(1.1 * probed);
             let survivors =
-                (f64::from(shape.profile.survivors) * (wanted / 10.0).powf(0.9)).min(allowed * probed);
+                (f64::from(shape.profile.survivors) * (wanted / 10.0).powf(0.7)).min(allowed * probed);
             let products =
                 (read * (0.1 + queries * banded)).min(queries * reading(0.56 * read).max(0.025 * read));
             let rotating = (queries + 2.0) * 0.02 * dim * (columns + all.sqrt());
@@ -136,7 +141,7 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
 /// The time of making the data of a method.
 pub(super) fn building(shape: &Shape, method: SearchMethod) -> f64 {
     let [dim, all, allowed] = [shape.dim, shape.rows, shape.allowed].map(|n| n as f64);
-    let packing = |rows: f64| (rows + rows.clamp(64.0, 2_048.0)) * (75.0 + 0.6 * dim);
+    let packing = |rows: f64| (rows + rows.clamp(64.0, 2_048.0)) * (75.0 + 0.7 * dim);
     match (method, shape.availability(method)) {
         (_, Availability::Ready) | (Direct | Float, _) => 0.0,
         (Int8, Availability::ToKeep) => packing(all),

@@ -8,7 +8,6 @@ use super::copies::Copies;
 use super::plan::Availability::Ready;
 use super::plan::{Plan, Shape, plan};
 use super::{Cache, Context, Source, costs};
-use crate::exact::Refiner;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
@@ -94,39 +93,6 @@ impl<'a> Job<'a> {
             self.spec.metric.clamp_lists(&mut nearest);
             (!search.met_non_finite()).then_some(nearest)
         })
-    }
-
-    /// The answers among the rows that are listed for each query.
-    pub(crate) fn run_among(&self, listed: &[Vec<u32>]) -> Answers<Neighbor> {
-        let (Source { rows, guard, .. }, all) =
-            (self.source, || listed.iter().flatten().map(|&row| row as usize));
-        if let Some(guard) = guard {
-            all().for_each(|row| guard.request_row(row));
-            if !all().all(|row| guard.is_sound_row(row)) {
-                return Answers::exact(rows.rows(), vec![Vec::new(); listed.len()]);
-            }
-        }
-        let rank = |threads| match self.context.simd {
-            Some(level) => {
-                let search = self.search(level, threads);
-                (search.among(self.queries, &|query| listed[query].clone()), search.stats())
-            }
-            None => {
-                let values = self.queries.gather(0..listed.len());
-                let rank = |(query, listed): (_, &Vec<u32>)| {
-                    let (refiner, mut scratch) =
-                        (Refiner::new(self.spec.metric, rows, query), rows.scratch());
-                    let candidates = listed.iter().map(|&row| refiner.candidate(row, &mut scratch));
-                    refiner.nearest(candidates.collect(), self.spec.goal)
-                };
-                let nearest = map_tasks(threads, values.chunks(rows.dim()).zip(listed), rank);
-                (nearest, SearchStats { scored: all().count() as u64, ..SearchStats::default() })
-            }
-        };
-        let (mut nearest, stats) =
-            self.context.on_threads(costs::scoring(all().count() as f64, rows.dim()), rank);
-        self.spec.metric.clamp_lists(&mut nearest);
-        Answers { nearest, stats, probing: None }
     }
 
     fn carry_out(&self, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
@@ -247,7 +213,9 @@ impl<'a> Job<'a> {
                     list_of_row: members.list_of_row(),
                     lists: members.sizes.len(),
                 });
-                with(level, &|search| search.by_int8(queries, packed.as_deref(), within))
+                let mut search = self.search(level, threads);
+                search.squares = packed.as_ref().map_or(&[], |packed| &packed.squares);
+                (search.by_int8(queries, packed.as_deref(), within), search.stats())
             }
             (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
             (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),

@@ -7,12 +7,14 @@ use rayon::ThreadPool;
 use super::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use super::plan::{Shape, plan};
 use super::{Cache, Preparation, costs};
+use crate::exact::Refiner;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::platform::pool::install;
 use crate::simd::bands::{Guard, Profile};
+use crate::simd::search::Search;
 use crate::types::SearchMethod::Bands;
-use crate::types::{Goal, Query, RowMask, SearchRows, SearchSpec, Watch};
+use crate::types::{Goal, Neighbor, Query, RowMask, SearchRows, SearchSpec, Watch};
 
 /// The processor and the threads of a call.
 #[derive(Clone, Copy)]
@@ -66,6 +68,30 @@ impl<'a> Source<'a> {
     /// Whether all rows may be read.
     pub(crate) fn is_sound(&self) -> bool {
         self.guard.is_none_or(Guard::are_all_rows_sound)
+    }
+
+    /// The wanted ones of a few rows, nearest first; none if one of them is damaged.
+    pub(crate) fn rank(
+        &self,
+        level: Option<Level>,
+        query: &[f32],
+        spec: SearchSpec<'_>,
+        rows: &[u32],
+    ) -> Vec<Neighbor> {
+        if let Some(guard) = self.guard {
+            rows.iter().for_each(|&row| guard.request_row(row as usize));
+            if !rows.iter().all(|&row| guard.is_sound_row(row as usize)) {
+                return Vec::new();
+            }
+        }
+        let mut nearest = if let Some(level) = level {
+            Search::new(level.narrowed(), self.rows, spec, 1, Watch::NONE).rank(query, rows)
+        } else {
+            let (refiner, mut scratch) = (Refiner::new(spec.metric, self.rows, query), self.rows.scratch());
+            refiner.nearest(rows.iter().map(|&row| refiner.candidate(row, &mut scratch)).collect(), spec.goal)
+        };
+        spec.metric.clamp_scores(nearest.iter_mut().map(|near| &mut near.score));
+        nearest
     }
 
     /// The expected nanoseconds of a query on one thread, if at most `allowed` rows pass its filter.

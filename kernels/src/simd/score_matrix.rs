@@ -4,9 +4,12 @@ use pulp::{Simd, WithSimd};
 
 use crate::platform::isa::Level;
 use crate::shared::score_matrix::{BAND, GROUP, GroupSums, LANES, Score, Strip};
+use crate::simd::stream::prefetch;
 
 /// Vectors of a panel that meet a group at once: eight sums, which fit the registers of every level.
 const VECTORS: usize = 2;
+/// Prefetch distance, in bytes.
+const AHEAD: usize = 768;
 
 pub(crate) fn fill<T: Score>(level: Level, strip: Strip<'_, T>) {
     level.dispatch(Fill(strip));
@@ -49,6 +52,11 @@ impl<S: Simd> GroupSums for Tiles<S> {
             let lanes = [first * S::F64_LANES, (first + 1) * S::F64_LANES];
             let (a, b) = (&panel[lanes[0] / BAND * group.len()..], &panel[lanes[1] / BAND * group.len()..]);
             for (xs, (a, b)) in group.iter().zip(a.iter().zip(b)) {
+                // A panel of long rows does not fit the first-level cache.
+                prefetch(a, AHEAD);
+                if S::F64_LANES == BAND {
+                    prefetch(b, AHEAD);
+                }
                 let ys = [
                     S::as_simd_f64s(&a[lanes[0] % BAND..]).0[0],
                     S::as_simd_f64s(&b[lanes[1] % BAND..]).0[0],

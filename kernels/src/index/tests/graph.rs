@@ -84,6 +84,23 @@ fn a_filter_gets_its_rows_at_the_recall_even_far_from_the_query() {
 }
 
 #[test]
+fn a_beam_is_widened_until_it_has_enough_rows_that_count() {
+    let (index, query) = (with_graph(&rows(3_000, 1)), rows(1, 2));
+    let graph = index.training().unwrap().as_graph().unwrap();
+    let nearest =
+        ids(&index.search(best(), view(&query), Metric::Cosine, Wanted::Top(101)).unwrap().value[0]);
+    let id_of = |node| graph.ids()[graph.members_of(node)[0] as usize];
+    let counted = |node| usize::from(!nearest[..100].contains(&id_of(node)));
+    let found = |widest_beam| {
+        let wanted =
+            crate::graph::Wanted { k: 10, beam: 20, first_beam: 20, widest_beam, counted: Some(&counted) };
+        graph.searcher(None).nodes(&query, &wanted).map(|nodes| Vec::from_iter(nodes.map(id_of)))
+    };
+    assert_eq!(found(80), None);
+    assert!(found(160).unwrap().contains(&nearest[100]));
+}
+
+#[test]
 fn a_file_answers_as_the_index_did_and_damage_is_an_error() {
     let (mut index, queries, dir) = (with_graph(&rows(3_000, 1)), rows(200, 2), tempfile::tempdir().unwrap());
     (0..300).for_each(|id| assert!(index.remove(7 * id)));
@@ -104,6 +121,8 @@ fn a_file_answers_as_the_index_did_and_damage_is_an_error() {
         fs::write(&path, bytes).unwrap();
         assert!(search().unwrap_err().to_string().contains("a.index is damaged"), "byte {at}");
     }
+    fs::write(&path, &sound[..sound.len() / 4]).unwrap();
+    assert!(search().unwrap_err().to_string().contains("it is cut off before its graph"));
 }
 
 #[test]

@@ -53,6 +53,30 @@ fn a_wrong_guess_loses_no_row() {
 }
 
 #[test]
+fn for_a_large_k_hardly_more_rows_are_scored_than_returned() {
+    let (rows, queries) = (noise(8_000, 3), noise(20, 4));
+    for metric in METRICS {
+        for stats in stats(view(&rows), view(&queries), SearchSpec::new(metric, Some(500), None)) {
+            assert!(stats.scored < stats.returned * 21 / 20, "{metric}: {stats}");
+        }
+    }
+}
+
+#[test]
+fn estimates_that_are_only_noise_lose_no_row() {
+    // The codes cannot order the rows of a cluster, and the k-th row lies within one.
+    let (centres, mut rows) = (noise(24, 5), noise(4_800, 6));
+    for (row, centre) in rows.iter_mut().zip(centres.iter().cycle()) {
+        *row = std::array::from_fn(|column| centre[column] + 3e-3 * row[column]);
+    }
+    for metric in METRICS {
+        for stats in stats(view(&rows), view(&noise(20, 7)), SearchSpec::new(metric, Some(300), None)) {
+            assert_eq!(stats.returned, 20 * 300, "{metric}: {stats}");
+        }
+    }
+}
+
+#[test]
 fn of_thousands_of_equal_rows_only_the_first_are_scored() {
     let (mut rows, queries, mask) = (noise(9_000, 1), noise(5, 2), RowMask::from_fn(9_000, |row| row > 100));
     rows.iter_mut().step_by(3).for_each(|row| *row = row.map(|x| x * 0.0));

@@ -32,6 +32,8 @@ fn each_method_has_its_searches() {
         (Shape { level: CpuLevel::Amx, queries: 1, ..BATCH }, Bands),
         (Shape { level: CpuLevel::Amx, probed: Some(0.3), ..BATCH }, Int8),
         (Shape { level: CpuLevel::Portable, ..BATCH }, Float),
+        (Shape { level: CpuLevel::Avx512, queries: 8, ..BATCH }, Bands),
+        (Shape { dim: 3, queries: 8, int8: ForCall, bands: Never, ..BATCH }, Float),
         (Shape { allowed: 500, ..BATCH }, Int8),
         (Shape { allowed: 30, ..BATCH }, Direct),
         (Shape { queries: 1, int8: ForCall, bands: ForCall, ..BATCH }, Float),

@@ -18,26 +18,20 @@ impl Search<'_> {
         let pairs = DensePairs { left: all, right, triangle: false };
         let greatest = if metric == Metric::Dot { right.greatest_magnitude() } else { 0.0 };
         count(&self.counts.scored, all.rows() * right.rows());
-        self.in_batches(
-            all,
-            GROUP..=(TASK_SCORES / right.rows()).clamp(GROUP, TASK_QUERIES),
-            &|queries, _| {
-                let (first, mut scores) = (queries[0].index, vec![0.0; queries.len() * right.rows()]);
-                score_matrix::fill(
-                    self.level,
-                    Strip { pairs, metric, first, first_right: 0, scores: &mut scores, watch },
-                );
-                let (mut sorter, mut ranking) = (Sorter::new(self), Ranking { found: Vec::new(), greatest });
-                let answer = |(query, scores): (_, &[f64])| {
-                    ranking.found.clear();
-                    ranking.found.extend(
-                        selection.iter().zip(scores).map(|(row, &score)| Neighbor { row: row as u32, score }),
-                    );
-                    sorter.order(query, &mut ranking);
-                    ranking.found.clone()
-                };
-                queries.iter().zip(scores.chunks_exact(right.rows())).map(answer).collect()
-            },
-        )
+        let most = (TASK_SCORES / right.rows()).clamp(GROUP, TASK_QUERIES);
+        self.in_plain_batches(all, GROUP..=most, &|queries, _| {
+            let (first, mut scores) = (queries[0].index, vec![0.0; queries.len() * right.rows()]);
+            let strip = Strip { pairs, metric, first, first_right: 0, scores: &mut scores, watch };
+            score_matrix::fill(self.level, strip);
+            let (mut sorter, mut ranking) = (Sorter::new(self), Ranking { found: Vec::new(), greatest });
+            let answer = |(query, scores): (_, &[f64])| {
+                let neighbor = |(at, &score)| Neighbor { row: selection.row(at) as u32, score };
+                ranking.found.clear();
+                ranking.found.extend(scores.iter().enumerate().map(neighbor));
+                sorter.order(query, &mut ranking);
+                ranking.found.clone()
+            };
+            queries.iter().zip(scores.chunks_exact(right.rows())).map(answer).collect()
+        })
     }
 }

@@ -39,6 +39,8 @@ pub(crate) struct Search<'a> {
     /// Progress counts pairs of a query and a row.
     pub(super) watch: &'a Watch,
     pub(super) counts: Counts,
+    /// If rows keep their sums of squares: the bits of each, or 0 until it has been computed.
+    pub(crate) squares: &'a [AtomicU64],
     /// The rows that the mask allows.
     listed: OnceLock<Vec<u32>>,
     /// Set by the f32 scan, which then skips rows.
@@ -79,17 +81,9 @@ impl<'a> Search<'a> {
         watch: &'a Watch,
     ) -> Self {
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
-        let (counts, listed, met_non_finite) = Default::default();
-        Self {
-            level,
-            rows: rows.for_metric(spec.metric),
-            spec,
-            threads,
-            watch,
-            counts,
-            listed,
-            met_non_finite,
-        }
+        let (rows, (counts, squares, listed, met_non_finite)) =
+            (rows.for_metric(spec.metric), Default::default());
+        Self { level, rows, spec, threads, watch, counts, squares, listed, met_non_finite }
     }
 
     pub(crate) fn stats(&self) -> SearchStats {
@@ -104,6 +98,7 @@ impl<'a> Search<'a> {
     }
 
     /// The result, given for each query all rows that may be wanted.
+    #[cfg(feature = "gpu")]
     pub(crate) fn among(
         &self,
         queries: SearchRows<'_>,
@@ -134,6 +129,20 @@ impl<'a> Search<'a> {
         sizes: RangeInclusive<usize>,
         answer: &AnswerBatch<'_>,
     ) -> Vec<Vec<Neighbor>> {
+        self.in_plain_batches(queries, sizes, &|queries, shares| {
+            let values = Vec::from_iter(queries.iter().map(|query| query.values));
+            let squared = queries.iter().zip(rerank::squares(self.level, &values));
+            answer(&Vec::from_iter(squared.map(|(&query, square)| QueryRow { square, ..query })), shares)
+        })
+    }
+
+    /// The same without [`QueryRow::square`].
+    fn in_plain_batches(
+        &self,
+        queries: SearchRows<'_>,
+        sizes: RangeInclusive<usize>,
+        answer: &AnswerBatch<'_>,
+    ) -> Vec<Vec<Neighbor>> {
         let total = queries.rows();
         let most = (BATCH_CANDIDATES / shortlist::crowded_len(self.spec.goal.k)).max(PANEL).min(*sizes.end());
         let batches = total.div_ceil(most).max(self.threads.min(total / sizes.start())).max(1);
@@ -146,13 +155,12 @@ impl<'a> Search<'a> {
                 return Vec::new();
             }
             let values = fetch::rows(self.level, queries, range.clone(), &mut scratch);
-            let squares = rerank::squares(self.level, &values);
-            let query = |((index, values), square)| {
+            let query = |(index, values)| {
                 let limit =
                     self.spec.limits.get::<usize>(index).copied().flatten().or_else(|| self.threshold());
-                QueryRow { index, values, square, limit }
+                QueryRow { index, values, square: f64::NAN, limit }
             };
-            answer(&Vec::from_iter(range.zip(values).zip(squares).map(query)), self.threads.div_ceil(batches))
+            answer(&Vec::from_iter(range.zip(values).map(query)), self.threads.div_ceil(batches))
         });
         answers.into_iter().flatten().collect()
     }

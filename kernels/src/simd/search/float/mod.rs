@@ -27,8 +27,6 @@ use crate::types::{HalfKind, Neighbor, SearchRows};
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
 /// stay in cache.
 const GROUP: usize = 8 * BUNDLE;
-/// Fewer queries than this are cheaper one by one than as a bundle padded with zeros.
-const LEAST_BUNDLE: usize = BUNDLE / 2;
 /// Bytes of a row block, a fraction of any L2.
 const BLOCK_BYTES: usize = 128 << 10;
 /// The most rows of a block: shortlists are cut back only between blocks.
@@ -37,6 +35,12 @@ const BLOCK_ROWS: usize = 2_048;
 const STREAMS: usize = 4;
 /// Rows that one query meets at a time.
 const ROWS_AT_ONCE: usize = 8;
+
+/// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of them
+/// pays for adding up the lanes, however short the rows are.
+pub(crate) fn unbundled(queries: usize, dim: usize) -> usize {
+    Some(queries % BUNDLE).filter(|&rest| rest < (4 + dim / 16).min(BUNDLE / 2 - 2)).unwrap_or(0)
+}
 
 impl Search<'_> {
     pub(crate) fn by_floats(&self, queries: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
@@ -79,8 +83,7 @@ impl<'a> Group<'a> {
                 .map_or(f32::NEG_INFINITY, |limit| bounds::least_key(search.spec.metric, limit, query.square))
         };
         let mut cutoffs: Vec<f32> = queries.iter().map(cutoff).collect();
-        let alone = queries.len() % BUNDLE;
-        let in_bundles = if alone < LEAST_BUNDLE { queries.len() - alone } else { queries.len() };
+        let in_bundles = queries.len() - unbundled(queries.len(), search.rows.dim());
         let padded = queries.len().next_multiple_of(BUNDLE);
         norms.resize(padded, 0.0);
         cutoffs.resize(padded, f32::INFINITY);

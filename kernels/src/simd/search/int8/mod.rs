@@ -135,22 +135,34 @@ impl Scan<'_> {
     }
 
     fn answer(&self, queries: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
-        let (search, coded, next) = (self.search, self.code(queries), AtomicUsize::new(0));
-        let skipped = Vec::from_iter(queries.chunks(PANEL).map(|queries| self.skipped_lists(queries)));
+        let coded = self.code(queries);
+        let mut selectors = self.select(queries, &coded, shares);
+        let panels = selectors.len().div_ceil(shares);
+        let tasks = selectors.chunks_mut(panels).zip(queries.chunks(panels * PANEL));
+        let answers = map_tasks(shares, tasks, |(selectors, queries)| {
+            let (mut candidates, mut rankings) = (Candidates::default(), Vec::with_capacity(queries.len()));
+            selectors.iter_mut().for_each(|selector| selector.finish(&mut candidates, &mut rankings));
+            self.search.rerank(queries, candidates, rankings)
+        });
+        answers.into_iter().flatten().collect()
+    }
+
+    /// Scans all rows, and returns the selector of each panel.
+    fn select<'a>(
+        &'a self,
+        queries: &'a [QueryRow<'a>],
+        coded: &'a CodedQueries,
+        shares: usize,
+    ) -> Vec<Selector<'a>> {
+        let (search, next) = (self.search, AtomicUsize::new(0));
         // With one panel no packed row is read twice, and memory is fastest in long runs.
         let len = self.cached_rows() * if queries.len() <= PANEL && self.packed.is_some() { 8 } else { 1 };
         let chunks = Vec::from_iter(spread(search.selection().len().div_ceil(len)));
         // Each thread takes the next free chunk. Which one it gets decides how early it can drop rows, not the result.
         let mut threads = map_tasks(shares, 0..shares.min(chunks.len()), |_| {
-            let mut selectors = Vec::with_capacity(coded.terms.len());
-            for ((queries, terms), skipped) in queries.chunks(PANEL).zip(&coded.terms).zip(&skipped) {
-                selectors.push(Selector::new(
-                    search,
-                    queries,
-                    terms,
-                    skipped.as_ref().map(|(lists, bits)| (*lists, &bits[..])),
-                ));
-            }
+            let selector =
+                |(queries, terms)| Selector::new(search, queries, terms, self.skipped_lists(queries));
+            let mut selectors = Vec::from_iter(queries.chunks(PANEL).zip(&coded.terms).map(selector));
             let (mut multiplier, mut chunk) = (Multiplier::new(self.level, &coded.panels), Chunk::default());
             while let Some(&number) =
                 chunks.get(next.fetch_add(1, Relaxed)).filter(|_| !search.watch.is_cancelled())
@@ -168,20 +180,7 @@ impl Scan<'_> {
         for others in threads {
             selectors.iter_mut().zip(others).for_each(|(selector, other)| selector.merge(other));
         }
-        let panels = selectors.len().div_ceil(shares);
-        let answers = map_tasks(
-            shares,
-            selectors.chunks_mut(panels).zip(queries.chunks(panels * PANEL)),
-            |(selectors, queries)| {
-                let (mut candidates, mut rankings) = (
-                    Candidates::with_capacity(selectors.iter().map(Selector::len).sum()),
-                    Vec::with_capacity(queries.len()),
-                );
-                selectors.iter_mut().for_each(|selector| selector.finish(&mut candidates, &mut rankings));
-                search.rerank(queries, candidates, rankings)
-            },
-        );
-        answers.into_iter().flatten().collect()
+        selectors
     }
 
     /// Lists the rows of a chunk, and codes them unless they are packed.

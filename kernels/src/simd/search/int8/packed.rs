@@ -4,6 +4,7 @@
 //! rounded up; it tells the scan how far an integer product can be from the true one.
 
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
 
 use pulp::{Simd, WithSimd};
 
@@ -44,6 +45,8 @@ pub(crate) struct PackedRows {
     pub(super) frame: HeadFrame,
     pub(super) segments: AlignedBuf<Segment>,
     coded: Vec<Coded>,
+    /// [`Search::squares`].
+    pub(crate) squares: Vec<AtomicU64>,
     /// By metric and row; computed by the first search with that metric.
     terms: [OnceLock<Vec<f32>>; 3],
 }
@@ -66,12 +69,23 @@ impl PackedRows {
                 .for_each(|(row, (out, coded))| *coded = encoder.encode(rows, row, out).1);
             watch.advance(coded.len() as u64);
         });
-        (!watch.is_cancelled()).then(|| Self { level, frame, segments, coded, terms: Default::default() })
+        // Short rows are squared faster than a square is fetched, and the values of bytes depend on the metric.
+        let kept = if rows.dim() < 192 || matches!(rows, SearchRows::Bytes(_)) { 0 } else { rows.rows() };
+        let squares = (0..kept).map(|_| AtomicU64::new(0)).collect();
+        (!watch.is_cancelled()).then(|| Self {
+            level,
+            frame,
+            segments,
+            coded,
+            squares,
+            terms: Default::default(),
+        })
     }
 
     pub(crate) fn bytes(&self) -> usize {
         let terms = self.terms.iter().filter_map(OnceLock::get).map(|terms| size_of_val(&terms[..]));
-        size_of_val(&self.segments[..]) + size_of_val(&self.coded[..]) + terms.sum::<usize>()
+        let by_row = size_of_val(&self.coded[..]) + size_of_val(&self.squares[..]);
+        size_of_val(&self.segments[..]) + by_row + terms.sum::<usize>()
     }
 
     pub(crate) fn has_terms(&self, metric: Metric) -> bool {

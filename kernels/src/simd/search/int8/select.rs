@@ -6,9 +6,11 @@
 //!
 //! Bounds and cutoffs are those of K, which [`terms`](super::terms) defines.
 
+use super::pilot::MIN_K;
 use super::terms::{HEAD, MARGIN, OFFSET, OWN_ERROR, QueryTerms, SCALE};
+use crate::platform::bit_count::{counted_bits, mask_of};
 use crate::simd::coding::{BATCH, Dots, PANEL};
-use crate::simd::f32x8::{Cpu, EightRows, I32x8, append, bits};
+use crate::simd::f32x8::{Cpu, EightRows, I32x8, bits};
 use crate::simd::search::rerank::{Candidates, Pair, Ranking, Sorter};
 use crate::simd::search::shortlist::{crowded_len, cutoff_of, nth_greatest};
 use crate::simd::search::{QueryRow, Search};
@@ -17,8 +19,8 @@ use crate::simd::search::{QueryRow, Search};
 type Lanes = [[f32; 8]; 2];
 
 /// Rows that wait until the cutoffs have been raised by all of them.
-const WAITING_ROWS: usize = 96;
-/// The greatest `k` for which there are groups.
+const WAITING_ROWS: usize = 256;
+/// The greatest `k` for which there are groups, if no query has a limit.
 const MAX_GROUPED_K: usize = 127;
 
 /// Up to [`BATCH`] rows, and where their codes and terms are.
@@ -34,7 +36,8 @@ pub(super) struct RowBatch<'a> {
 #[derive(Clone, Copy)]
 struct Hit {
     row: u32,
-    lower: Lanes,
+    /// Its terms [`MARGIN`] and [`OWN_ERROR`].
+    errors: [f32; 2],
     upper: Lanes,
 }
 
@@ -45,13 +48,23 @@ struct Entry {
     upper: f32,
 }
 
+impl Entry {
+    const fn lane(&self) -> usize {
+        self.pair.query as usize % PANEL
+    }
+
+    fn estimate(&self) -> f32 {
+        (self.lower + self.upper) / 2.0
+    }
+}
+
 /// What one thread knows of a panel of queries.
 pub(super) struct Selector<'a> {
     search: &'a Search<'a>,
     queries: &'a [QueryRow<'a>],
     terms: &'a QueryTerms,
     /// For a search within lists: the list of each row, and for each list a bit for each query that skips it.
-    skipped: Option<(&'a [u32], &'a [u16])>,
+    skipped: Option<(&'a [u32], Vec<u16>)>,
     /// NaN in the lanes without a query, for which nothing passes.
     cutoffs: [f32; PANEL],
     maxima: Vec<Lanes>,
@@ -71,21 +84,22 @@ impl<'a> Selector<'a> {
         search: &'a Search<'a>,
         queries: &'a [QueryRow<'a>],
         terms: &'a QueryTerms,
-        skipped: Option<(&'a [u32], &'a [u16])>,
+        skipped: Option<(&'a [u32], Vec<u16>)>,
     ) -> Self {
         let mut cutoffs = [f32::NAN; PANEL];
         for (lane, query) in queries.iter().enumerate() {
             cutoffs[lane] = terms.least_upper(lane, cutoff_of(search.spec.metric, query.limit));
         }
         let rows = search.selection().len().min(WAITING_ROWS + BATCH);
-        let (maxima, hits) = (Vec::with_capacity(rows), Vec::with_capacity(rows));
+        let (maxima, hits) = (Vec::new(), Vec::with_capacity(rows));
         // Limits are mostly close to the final cutoffs.
         let allowance = 4
             * search.spec.goal.k.unwrap_or(0)
             * queries.iter().filter(|query| query.limit.is_some()).count();
         let entries = Vec::with_capacity(allowance.min(1 << 16));
+        let max_grouped_k = if allowance > 0 { MIN_K - 1 } else { MAX_GROUPED_K };
         let groups =
-            search.spec.goal.k.filter(|&k| k <= MAX_GROUPED_K && queries.len() > 1).map_or(1, |k| 4 * k + 24);
+            search.spec.goal.k.filter(|&k| k <= max_grouped_k && queries.len() > 1).map_or(1, |k| 4 * k + 24);
         let rankings = vec![Ranking::default(); queries.len()];
         Self {
             search,
@@ -148,93 +162,90 @@ impl<'a> Selector<'a> {
             }
             passed = 2 * passed + u32::from((cutoffs[0].le(upper[0]) | cutoffs[1].le(upper[1])).signs() != 0);
         }
-        for bit in bits(passed) {
-            let at = dots.len() - 1 - bit;
-            self.add_hit(
-                cpu,
-                batch.rows[at],
-                &batch.terms[batch.slots[at] as usize * batch.stride..][..HEAD],
-                &uppers[at],
-            );
-        }
-        if self.hits.len() >= if self.groups > 1 { WAITING_ROWS } else { BATCH } {
-            let is_raised = self.allowance == 0;
-            self.flush();
-            if is_raised
-                && self.entries.len() > self.queries.len() * crowded_len(self.search.spec.goal.k).max(2_048)
-            {
-                self.settle();
+        for at in bits(passed).map(|bit| dots.len() - 1 - bit) {
+            let (row, mut upper) = (batch.rows[at], uppers[at]);
+            if let Some((lists, skipped)) = &self.skipped {
+                for (upper, skips) in
+                    upper.iter_mut().zip(skipped[lists[row as usize] as usize].to_le_bytes())
+                {
+                    let skips = cpu.splat_word(skips.into()) & cpu.load_words(&[1, 2, 4, 8, 16, 32, 64, 128]);
+                    // All bits make a NaN, which neither passes nor raises a maximum.
+                    *upper = (cpu.load(upper) | cpu.splat(1.0).le(skips.to_f32())).to_array();
+                }
             }
+            let terms = &batch.terms[batch.slots[at] as usize * batch.stride..][..HEAD];
+            self.hits.push(Hit { row, errors: [terms[MARGIN], terms[OWN_ERROR]], upper });
+        }
+        if self.hits.len() >= if self.groups > 1 { WAITING_ROWS } else { BATCH }
+            && self.flush()
+            && self.entries.len() > self.queries.len() * crowded_len(self.search.spec.goal.k).max(2_048)
+        {
+            self.settle();
         }
     }
 
-    #[inline(always)]
-    fn add_hit(&mut self, cpu: Cpu, row: u32, terms: &[f32], uppers: &Lanes) {
-        let (margin, cutoffs) =
-            (cpu.load_pair(&self.terms.margin).halves, cpu.load_pair(&self.cutoffs).halves);
-        if self.next_group == self.maxima.len() {
-            self.maxima.push([[f32::NEG_INFINITY; 8]; 2]);
-        }
-        let (mut hit, maxima) =
-            (Hit { row, lower: *uppers, upper: *uppers }, &mut self.maxima[self.next_group]);
-        for half in 0..2 {
-            let mut upper = cpu.load(&uppers[half]);
-            if let Some((lists, skipped)) = self.skipped {
-                let skips = cpu.splat_word((skipped[lists[row as usize] as usize] >> (8 * half)).into());
-                // All bits make a NaN, which neither passes nor raises a maximum.
-                upper = upper
-                    | cpu.splat(1.0).le((skips & cpu.load_words(&[1, 2, 4, 8, 16, 32, 64, 128])).to_f32());
-            }
-            let error = margin[half].mul_add(cpu.splat(terms[MARGIN]), cpu.splat(terms[OWN_ERROR]));
-            let lower = error.mul_add(cpu.splat(-2.0), upper);
-            maxima[half] = lower.max(cpu.load(&maxima[half])).to_array();
-            (hit.lower[half], hit.upper[half]) = (lower.to_array(), upper.to_array());
-            self.allowance =
-                self.allowance.saturating_sub(cutoffs[half].at_most(upper).count_ones() as usize);
-        }
-        self.hits.push(hit);
-        self.next_group = if self.next_group + 1 < self.groups { self.next_group + 1 } else { 0 };
-    }
-
-    /// Raises the cutoffs if that is due, and makes entries of the hits that reach them.
-    fn flush(&mut self) {
-        let cpu = Cpu::of(self.search.level);
+    /// Makes entries of the hits that reach the cutoffs. Returns whether it was time to raise those.
+    fn flush(&mut self) -> bool {
+        let (cpu, k) = (Cpu::of(self.search.level), self.search.spec.goal.k);
         cpu.run(
             #[inline(always)]
             || {
-                let due = self.search.spec.goal.k.filter(|_| self.allowance == 0);
-                if let Some(k) = due.filter(|_| self.groups > 1) {
-                    self.raise_cutoffs(self.reached_by_maxima(cpu, k));
+                let passed = if self.groups > 1 { self.deal_hits(cpu) } else { self.enter_hits(cpu) };
+                let is_due = passed >= self.allowance;
+                match k.filter(|_| is_due) {
+                    Some(k) if self.groups > 1 => self.raise_cutoffs(self.reached_by_maxima(cpu, k)),
+                    Some(k) => self.raise_cutoffs(self.reached_by_entries(k, |entry| entry.lower)),
+                    None => {}
                 }
-                let (cutoffs, mut places) = (cpu.load_pair(&self.cutoffs).halves, [0; BATCH * PANEL]);
-                for hits in self.hits.chunks(BATCH) {
-                    let mut len = 0;
-                    for (at, hit) in hits.iter().enumerate() {
-                        len =
-                            append(&mut places, len, PANEL * at, cutoffs[0].at_most(cpu.load(&hit.upper[0])));
-                        len = append(
-                            &mut places,
-                            len,
-                            PANEL * at + 8,
-                            cutoffs[1].at_most(cpu.load(&hit.upper[1])),
-                        );
-                    }
-                    self.entries.extend(places[..len].iter().map(|&place| {
-                        let (Hit { row, lower, upper }, lane) =
-                            (&hits[place as usize / PANEL], place as usize % PANEL);
-                        let pair = Pair { row: *row, query: lane as u32 };
-                        Entry { pair, lower: lower.as_flattened()[lane], upper: upper.as_flattened()[lane] }
-                    }));
-                }
-                self.hits.clear();
-                if let Some(k) = due {
-                    if self.groups == 1 {
-                        self.raise_cutoffs(self.reached_by_entries(k));
-                    }
-                    self.allowance = self.entries.len().max(k * self.queries.len()) * 3 / 4;
-                }
+                self.enter_hits(cpu);
+                let renewed = k.map_or(0, |k| self.entries.len().max(k * self.queries.len()) * 3 / 4);
+                self.allowance = if is_due { renewed } else { self.allowance - passed };
+                is_due
             },
-        );
+        )
+    }
+
+    /// Raises the maxima of the groups by the hits, and returns how many of their pairs pass.
+    #[inline(always)]
+    fn deal_hits(&mut self, cpu: Cpu) -> usize {
+        let (margins, cutoffs) =
+            (cpu.load_pair(&self.terms.margin).halves, cpu.load_pair(&self.cutoffs).halves);
+        let (mut group, mut passed) = (self.next_group, 0);
+        let used = self.maxima.len().max(self.groups.min(group + self.hits.len()));
+        self.maxima.resize(used, [[f32::NEG_INFINITY; 8]; 2]);
+        for &Hit { errors: [margin, own], ref upper, .. } in &self.hits {
+            for (half, maximum) in self.maxima[group].iter_mut().enumerate() {
+                let (upper, error) =
+                    (cpu.load(&upper[half]), margins[half].mul_add(cpu.splat(margin), cpu.splat(own)));
+                *maximum = error.mul_add(cpu.splat(-2.0), upper).max(cpu.load(maximum)).to_array();
+                passed += cutoffs[half].at_most(upper).count_ones() as usize;
+            }
+            group = if group + 1 < self.groups { group + 1 } else { 0 };
+        }
+        self.next_group = group;
+        passed
+    }
+
+    /// Replaces the hits by an entry for each pair that passes, and returns the number of those.
+    #[inline(always)]
+    fn enter_hits(&mut self, cpu: Cpu) -> usize {
+        let (cutoffs, margins) = (cpu.load_pair(&self.cutoffs).halves, &self.terms.margin);
+        let before = self.entries.len();
+        for hits in self.hits.chunks(64 / PANEL) {
+            let mut passed = 0;
+            for Hit { upper: [low, high], .. } in hits.iter().rev() {
+                let own = cutoffs[0].at_most(cpu.load(low)) | cutoffs[1].at_most(cpu.load(high)) << 8;
+                passed = passed << PANEL | u64::from(own);
+            }
+            self.entries.extend(counted_bits(passed).map(|bit| {
+                let (hit, lane) = (&hits[bit / PANEL], bit % PANEL);
+                let (upper, error) =
+                    (hit.upper.as_flattened()[lane], margins[lane] * hit.errors[0] + hit.errors[1]);
+                Entry { pair: Pair { row: hit.row, query: lane as u32 }, lower: upper - 2.0 * error, upper }
+            }));
+        }
+        self.hits.clear();
+        self.entries.len() - before
     }
 
     #[inline(always)]
@@ -243,24 +254,31 @@ impl<'a> Selector<'a> {
             *cutoff = cutoff.max(self.terms.beaten_by(lane, reached[lane]));
         }
         let (entries, mut kept) = (&mut self.entries[..], 0);
-        for at in 0..entries.len() {
-            let entry = entries[at];
-            entries[kept] = entry;
-            kept += usize::from(entry.upper >= self.cutoffs[entry.pair.query as usize % PANEL]);
+        for first in (0..entries.len()).step_by(64) {
+            let part = &entries[first..entries.len().min(first + 64)];
+            for at in counted_bits(mask_of(part, |entry| entry.upper >= self.cutoffs[entry.lane()])) {
+                (entries[kept], kept) = (entries[first + at], kept + 1);
+            }
         }
         self.entries.truncate(kept);
     }
 
-    /// In each lane the k-th greatest lower bound of the entries, or −∞.
-    fn reached_by_entries(&self, k: usize) -> [f32; PANEL] {
-        let mut lowers: [Vec<f32>; PANEL] = Default::default();
-        lowers[..self.queries.len()].iter_mut().for_each(|lowers| lowers.reserve(2 * k));
-        for entry in self.entries.iter().filter(|entry| !entry.lower.is_nan()) {
-            lowers[entry.pair.query as usize % PANEL].push(entry.lower);
+    /// In each lane the k-th greatest value of the entries, or −∞.
+    fn reached_by_entries(&self, k: usize, value: impl Fn(&Entry) -> f32) -> [f32; PANEL] {
+        let mut lanes: [Vec<f32>; PANEL] = Default::default();
+        let mean = self.entries.len() / self.queries.len();
+        lanes[..self.queries.len()].iter_mut().for_each(|lane| lane.reserve(2 * mean));
+        for entry in self.entries.iter().filter(|entry| !value(entry).is_nan()) {
+            lanes[entry.lane()].push(value(entry));
         }
-        lowers.map(
-            |lowers| if lowers.len() < k { f32::NEG_INFINITY } else { nth_greatest(lowers.into_iter(), k) },
-        )
+        lanes.map(|lane| if lane.len() < k { f32::NEG_INFINITY } else { nth_greatest(lane.into_iter(), k) })
+    }
+
+    /// For each query, about the key of its k-th row, or −∞.
+    pub(super) fn estimated_keys(mut self, k: usize) -> impl Iterator<Item = f32> {
+        self.flush();
+        let estimates = self.reached_by_entries(k, Entry::estimate);
+        (0..self.queries.len()).map(move |lane| self.terms.key(lane, estimates[lane]).0)
     }
 
     /// In each lane a value that at least `k` of the maxima reach, and hardly more; −∞ if that is below the cutoff. The
@@ -298,7 +316,7 @@ impl<'a> Selector<'a> {
 
     /// Scores the entries now, since the codes cannot tell them apart.
     fn settle(&mut self) {
-        let (mut candidates, mut sorter) = (Candidates::with_capacity(self.len()), Sorter::new(self.search));
+        let (mut candidates, mut sorter) = (Candidates::default(), Sorter::new(self.search));
         self.hand_over(0, &mut candidates);
         self.search.add_candidates(self.queries, candidates, &mut self.rankings);
         for (lane, (query, ranking)) in self.queries.iter().zip(&mut self.rankings).enumerate() {
@@ -312,25 +330,26 @@ impl<'a> Selector<'a> {
 
     /// Moves the entries to the candidates, in which these queries start at `first`.
     fn hand_over(&mut self, first: usize, candidates: &mut Candidates) {
-        self.allowance = 0;
+        let large_k = self.search.spec.goal.k.filter(|&k| k >= MIN_K && self.groups == 1);
+        self.allowance = if large_k.is_some() { self.allowance } else { 0 };
         self.flush();
-        let Candidates { likely, doubtful } = candidates;
-        let (mut sure, mut unsure) = (likely.len(), doubtful.len());
-        likely.resize(sure + self.entries.len(), Pair::default());
-        doubtful.resize(unsure + self.entries.len(), Default::default());
-        for Entry { pair: Pair { row, query }, lower, upper } in std::mem::take(&mut self.entries) {
-            let (lane, pair) = (query as usize % PANEL, Pair { row, query: query + first as u32 });
-            (likely[sure], doubtful[unsure]) = (pair, (pair, self.terms.key(lane, upper).1));
-            let is_likely = lower >= self.cutoffs[lane];
-            (sure, unsure) = (sure + usize::from(is_likely), unsure + usize::from(!is_likely));
+        // Estimates are far closer than their bounds, so a few more than k of the best include nearly all wanted rows.
+        let guesses = large_k.map(|k| self.reached_by_entries(k + k / 64 + 2, Entry::estimate));
+        for entries in std::mem::take(&mut self.entries).chunks(64) {
+            let (likely, close) = match &guesses {
+                Some(guesses) => (
+                    mask_of(entries, |entry| entry.estimate() >= guesses[entry.lane()]),
+                    mask_of(entries, |entry| entry.upper >= guesses[entry.lane()]),
+                ),
+                None => (mask_of(entries, |entry| entry.lower >= self.cutoffs[entry.lane()]), 0),
+            };
+            let doubtful = u64::MAX >> (64 - entries.len()) & !(likely | close);
+            let pair = |at: usize| Pair { query: (first + entries[at].lane()) as u32, ..entries[at].pair };
+            let upper = |at: usize| self.terms.key(entries[at].lane(), entries[at].upper).1;
+            candidates.likely.extend(counted_bits(likely).map(pair));
+            candidates.close.extend(counted_bits(close & !likely).map(pair));
+            candidates.doubtful.extend(counted_bits(doubtful).map(|at| (pair(at), upper(at))));
         }
-        likely.truncate(sure);
-        doubtful.truncate(unsure);
-    }
-
-    /// At most so many pairs are left.
-    pub(super) const fn len(&self) -> usize {
-        self.entries.len() + self.hits.len() * self.queries.len()
     }
 
     /// Takes over what another thread knows of other rows.

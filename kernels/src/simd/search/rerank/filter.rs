@@ -17,9 +17,17 @@ use crate::types::Metric;
 /// Prefetch distance, in pairs.
 const AHEAD: usize = 3;
 
+/// The lower and the upper bound of a key.
+pub(super) type Bounds = (f32, f32);
+
 impl Search<'_> {
     /// Offers each pair to the shortlist of its query.
     pub(in crate::simd) fn filter(&self, queries: &[QueryRow<'_>], pairs: &[Pair], lists: &mut [Shortlist]) {
+        self.bound(queries, pairs, |pair, key| lists[pair.query as usize].offer(pair.row, key));
+    }
+
+    /// Hands on each pair with the bounds of its key.
+    pub(super) fn bound(&self, queries: &[QueryRow<'_>], pairs: &[Pair], mut take: impl FnMut(Pair, Bounds)) {
         let (cpu, dim, mut scratch) = (Cpu::of(self.level), self.rows.dim(), self.rows.scratch());
         let epsilon = f64::from(bounds::epsilon(dim, dim / 16 + 8));
         count(&self.counts.candidates, pairs.len());
@@ -46,7 +54,7 @@ impl Search<'_> {
                             _ => enclose(f64::from(dot) / norms - 1.0, epsilon),
                         }
                     };
-                    lists[pair.query as usize].offer(pair.row, key);
+                    take(*pair, key);
                 }
             },
         );
@@ -58,8 +66,10 @@ impl Search<'_> {
 fn sums<const IS_L2: bool>(cpu: Cpu, query: &[f32], row: &[f32], next: &[u8]) -> [f32; 2] {
     let ((query_lines, query_rest), (lines, rest)) = (query.as_chunks::<16>(), row.as_chunks::<16>());
     let mut sums = [[cpu.zero(); 2]; 2];
+    // The bytes in which sixteen values are stored.
+    let step = 16 << (next.len().ilog2() - row.len().ilog2());
     for (line, (q, x)) in query_lines.iter().zip(lines).enumerate() {
-        prefetch(next, next.len().min(64 * line));
+        prefetch(next, step * line);
         let (q, x) = (cpu.load_pair(q).halves, cpu.load_pair(x).halves);
         sums = [add::<IS_L2>(sums[0], q[0], x[0]), add::<IS_L2>(sums[1], q[1], x[1])];
     }

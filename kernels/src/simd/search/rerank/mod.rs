@@ -1,7 +1,7 @@
 //! Turns the candidates of a batch of queries into their answers.
 //!
 //! 1. The likely candidates get their [`scores`], which gives each query nearly its final cutoff.
-//! 2. The doubtful ones that reach it pass an f32 [`filter`], and what is left of them is scored too.
+//! 2. The others that reach it pass an f32 [`filter`], and what is left of them is scored too.
 //! 3. Each query's rows are [sorted](sort) by score. Those within rounding of each other go to the [`exact`] ranking.
 //!
 //! The first two steps take the pairs of all queries in row order, so that each row is fetched once.
@@ -15,6 +15,7 @@ pub(super) use self::scores::squares;
 pub(super) use self::sort::{Ranking, Sorter};
 use super::shortlist::{Shortlist, below, cutoff_of};
 use super::{QueryRow, Search, count};
+use crate::platform::bit_count::{counted_bits, mask_of};
 use crate::shared::buckets::Buckets;
 use crate::types::Neighbor;
 
@@ -29,14 +30,10 @@ pub(crate) struct Pair {
 #[derive(Default)]
 pub(super) struct Candidates {
     pub(super) likely: Vec<Pair>,
+    /// Those that will probably need the filter. They pass it beside the likely ones, while their rows are in the cache.
+    pub(super) close: Vec<Pair>,
     /// Each with an upper bound of its key.
     pub(super) doubtful: Vec<(Pair, f32)>,
-}
-
-impl Candidates {
-    pub(super) fn with_capacity(pairs: usize) -> Self {
-        Self { likely: Vec::with_capacity(pairs), doubtful: Vec::with_capacity(pairs) }
-    }
 }
 
 impl Search<'_> {
@@ -91,25 +88,31 @@ impl Search<'_> {
         candidates: Candidates,
         rankings: &mut [Ranking],
     ) {
-        let (Candidates { likely, doubtful }, mut sorter) = (candidates, Sorter::new(self));
+        let (Candidates { likely, close, doubtful }, mut sorter) = (candidates, Sorter::new(self));
         count(&self.counts.candidates, likely.len());
-        self.score(queries, &in_row_order(likely, queries), rankings);
-        if !doubtful.is_empty() {
+        let filtered =
+            self.score(queries, &in_row_order(likely, queries), &in_row_order(close, queries), rankings);
+        if !(filtered.is_empty() && doubtful.is_empty()) {
             let shortlist = |(query, ranking)| {
                 Shortlist::new(self.spec.goal.k, cutoff_of(self.spec.metric, sorter.limit(query, ranking)))
             };
             let mut lists: Vec<_> = queries.iter().zip(&mut *rankings).map(shortlist).collect();
-            let (mut open, mut len) = (vec![Pair::default(); doubtful.len()], 0);
-            for (pair, upper) in doubtful {
-                open[len] = pair;
-                len += usize::from(!below(upper, lists[pair.query as usize].cutoff()));
+            filtered
+                .iter()
+                .flatten()
+                .for_each(|&(pair, key)| lists[pair.query as usize].offer(pair.row, key));
+            let mut open = Vec::new();
+            for pairs in doubtful.chunks(64) {
+                let reaching =
+                    mask_of(pairs, |&(pair, upper)| !below(upper, lists[pair.query as usize].cutoff()));
+                open.extend(counted_bits(reaching).map(|at| pairs[at].0));
             }
-            open.truncate(len);
             self.filter(queries, &in_row_order(open, queries), &mut lists);
             let pairs = |(query, list): (u32, Shortlist)| {
                 list.into_rows().into_iter().map(move |row| Pair { row, query })
             };
-            self.score(queries, &in_row_order((0..).zip(lists).flat_map(pairs).collect(), queries), rankings);
+            let left = in_row_order((0..).zip(lists).flat_map(pairs).collect(), queries);
+            self.score(queries, &left, &[], rankings);
         }
     }
 }
@@ -121,7 +124,7 @@ fn in_row_order(pairs: Vec<Pair>, queries: &[QueryRow<'_>]) -> Vec<Pair> {
     if queries.len() == 1 || !(16..u32::MAX as usize).contains(&pairs.len()) {
         return pairs;
     }
-    let shift = ((most - least) / (pairs.len() as u32 / 2).min(1 << 16)).next_power_of_two().ilog2();
+    let shift = ((most - least) / (pairs.len() as u32 / 2).min(1 << 12)).next_power_of_two().ilog2();
     let key = |pair: &Pair| (pair.row - least) >> shift;
     let mut buckets = Buckets::of_keys(((most - least) >> shift) as usize + 1, pairs.iter().map(key));
     let mut sorted = vec![Pair::default(); pairs.len()];

@@ -1,7 +1,9 @@
 //! The final scores of any pairs, eight side by side, with the bits of the scalar sums in ascending dimension.
 
 use std::hint::select_unpredictable;
+use std::sync::atomic::Ordering::Relaxed;
 
+use super::filter::Bounds;
 use super::{Pair, Ranking};
 use crate::exact::cosine_score;
 use crate::platform::isa::Level;
@@ -16,8 +18,14 @@ use crate::types::{Metric, Neighbor};
 const BLOCK: usize = 256;
 
 impl Search<'_> {
-    /// Adds each pair with its score to the ranking of its query.
-    pub(super) fn score(&self, queries: &[QueryRow<'_>], pairs: &[Pair], rankings: &mut [Ranking]) {
+    /// Adds each pair with its score to the ranking of its query. The `close` ones only get bounds. Both are in row order.
+    pub(super) fn score(
+        &self,
+        queries: &[QueryRow<'_>],
+        pairs: &[Pair],
+        mut close: &[Pair],
+        rankings: &mut [Ranking],
+    ) -> Vec<Vec<(Pair, Bounds)>> {
         count(&self.counts.scored, pairs.len());
         // With space for the few rows that the f32 filter adds.
         let mut lens = vec![0; queries.len()];
@@ -25,10 +33,22 @@ impl Search<'_> {
         rankings.iter_mut().zip(lens).for_each(|(ranking, len)| {
             ranking.found.reserve(if ranking.found.is_empty() { len + len / 16 + 2 } else { len })
         });
+        let bound = |close: &[Pair]| {
+            let mut bounds = Vec::with_capacity(close.len());
+            self.bound(queries, close, |pair, key| bounds.push((pair, key)));
+            Some(bounds).filter(|bounds| !bounds.is_empty())
+        };
+        let mut filtered = Vec::new();
         for pairs in pairs.chunks(16 * BLOCK * self.threads).take_while(|_| !self.watch.is_cancelled()) {
-            let blocks =
-                map_tasks(self.threads, pairs.chunks(BLOCK), |pairs| self.score_block(queries, pairs));
-            for (pairs, (scores, greatest)) in pairs.chunks(BLOCK).zip(blocks) {
+            let tasks = pairs.chunks(BLOCK).map(|pairs| {
+                let len = close.iter().take_while(|pair| pair.row <= pairs[pairs.len() - 1].row).count();
+                (pairs, close.split_off(..len).unwrap_or_default())
+            });
+            let blocks = map_tasks(self.threads, tasks, |(pairs, close)| {
+                (self.score_block(queries, pairs), bound(close))
+            });
+            for (pairs, ((scores, greatest), bounds)) in pairs.chunks(BLOCK).zip(blocks) {
+                filtered.extend(bounds);
                 for (&Pair { row, query }, score) in pairs.iter().zip(scores) {
                     let ranking = &mut rankings[query as usize];
                     prefetch(ranking.found.spare_capacity_mut(), 128);
@@ -37,6 +57,8 @@ impl Search<'_> {
                 }
             }
         }
+        filtered.extend(bound(close));
+        filtered
     }
 
     /// The scores, and [`Ranking::greatest`] of their rows.
@@ -51,6 +73,10 @@ impl Search<'_> {
             len += usize::from(is_new);
             *slot = *recent;
         }
+        distinct[..len]
+            .iter()
+            .filter_map(|&row| self.squares.get(row as usize))
+            .for_each(|kept| prefetch(kept, 0));
         let mut scratch = Vec::new();
         let rows =
             fetch::rows(self.level, self.rows, distinct[..len].iter().map(|&row| row as usize), &mut scratch);
@@ -63,7 +89,7 @@ impl Search<'_> {
             );
         }
         let (mut scores, squares) =
-            (sums::<false, false>(self.level, &left, &right), squares(self.level, &rows));
+            (sums::<false, false>(self.level, &left, &right), self.row_squares(&distinct[..len], &rows));
         if self.spec.metric == Metric::Dot {
             return (scores, (squares.into_iter().fold(0.0, f64::max).sqrt() as f32).min(f32::MAX));
         }
@@ -83,6 +109,18 @@ impl Search<'_> {
         );
         (scores, 0.0)
     }
+
+    /// The [`squares`] of the rows with these numbers, which are computed only if they have not been kept.
+    fn row_squares(&self, numbers: &[u32], rows: &[&[f32]]) -> Vec<f64> {
+        if self.squares.is_empty() {
+            return squares(self.level, rows);
+        }
+        let kept = |at: usize| &self.squares[numbers[at] as usize];
+        let missing = Vec::from_iter((0..rows.len()).filter(|&at| kept(at).load(Relaxed) == 0));
+        let computed = squares(self.level, &Vec::from_iter(missing.iter().map(|&at| rows[at])));
+        missing.into_iter().zip(computed).for_each(|(at, square)| kept(at).store(square.to_bits(), Relaxed));
+        (0..rows.len()).map(|at| f64::from_bits(kept(at).load(Relaxed))).collect()
+    }
 }
 
 /// The sum of squares of each row.
@@ -96,7 +134,8 @@ fn sums<const IS_L2: bool, const ARE_SAME: bool>(
     left: &[&[f32]],
     right: &[&[f32]],
 ) -> Vec<f64> {
-    let (cpu, dim, mut sums) = (Cpu::of(level), left[0].len(), Vec::with_capacity(left.len() + 7));
+    let Some(dim) = left.first().map(|row| row.len()) else { return Vec::new() };
+    let (cpu, mut sums) = (Cpu::of(level), Vec::with_capacity(left.len() + 7));
     cpu.run(
         #[inline(always)]
         || {

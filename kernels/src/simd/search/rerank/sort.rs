@@ -1,5 +1,7 @@
 //! Puts scored rows in their exact order. Scores decide, except in stretches where each is within rounding of the next.
 
+use std::collections::HashSet;
+
 use crate::exact::ScoreError;
 use crate::shared::short_sort::{SHORT, ShortSort};
 use crate::simd::search::shortlist::ordered;
@@ -22,19 +24,23 @@ pub(in crate::simd) struct Sorter<'a> {
     short: ShortSort,
     keys: Vec<i64>,
     copy: Vec<Neighbor>,
+    /// Queries meet the same copies, and comparing them reads both rows.
+    equal_rows: HashSet<[u32; 2]>,
 }
 
 impl<'a> Sorter<'a> {
     pub(crate) fn new(search: &'a Search<'a>) -> Self {
         let sign = if search.spec.metric == Metric::L2 { 1.0 } else { -1.0 };
-        Self { search, sign, short: ShortSort::default(), keys: Vec::new(), copy: Vec::new() }
+        let (short, keys, copy, equal_rows) = Default::default();
+        Self { search, sign, short, keys, copy, equal_rows }
     }
 
     /// A score that every wanted row reaches, given the rows of this ranking.
     pub(crate) fn limit(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) -> Option<f64> {
         let (sign, error, found) = (self.sign, self.error(query, ranking), &mut ranking.found[..]);
         let Some(k) = self.search.spec.goal.k.filter(|&k| k <= found.len()) else { return query.limit };
-        if found.len() <= SHORT / 2 {
+        // A list that needs no pruning will be sorted anyway, and seldom gets more rows.
+        if found.len() <= (k + k / 8).max(SHORT / 2) {
             self.sort(found);
         } else {
             found.select_nth_unstable_by_key(k - 1, |near| ordered_f64(sign * near.score));
@@ -58,6 +64,9 @@ impl<'a> Sorter<'a> {
             let most = sign * limit + 2.0 * error.of(limit);
             ranking.found.retain(|near| sign * near.score <= most);
         }
+        if self.equal_rows.len() > 1 << 16 {
+            self.equal_rows.clear();
+        }
         let found = &mut ranking.found;
         self.sort(found);
         let is_inside =
@@ -68,18 +77,22 @@ impl<'a> Sorter<'a> {
             while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
                 end += 1;
             }
-            let is_copy =
-                |other: &Neighbor| search.rows.are_identical(first.row as usize, other.row as usize);
-            if !is_inside(first.score) || !found[start + 1..end].iter().all(is_copy) {
+            let is_copy = |other: &Neighbor| {
+                let (pair, known) = ([first.row, other.row], &mut self.equal_rows);
+                known.contains(&pair)
+                    || search.rows.are_identical(pair[0] as usize, pair[1] as usize) && known.insert(pair)
+            };
+            if end == start + 1 && is_inside(first.score) {
+                found[len] = first;
+                len += 1;
+            } else if !is_inside(first.score) || !found[start + 1..end].iter().all(is_copy) {
                 let ranked =
                     search.rank(query.values, &Vec::from_iter(found[start..end].iter().map(|near| near.row)));
                 found[len..][..ranked.len()].copy_from_slice(&ranked);
                 len += ranked.len();
             } else {
                 found[start..end].sort_unstable_by_key(|near| near.row);
-                if len < start {
-                    found.copy_within(start..end, len);
-                }
+                found.copy_within(start..end, len);
                 len += end - start;
             }
             start = end;
