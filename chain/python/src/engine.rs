@@ -25,7 +25,7 @@ thread_local! {
 #[pyclass(frozen, module = "tensorchain._native")]
 pub(crate) struct Engine {
     pub(crate) kernels: Kernels,
-    process: u32,
+    pub(crate) process: u32,
 }
 
 #[pymethods]

@@ -34,7 +34,12 @@ impl<T> ForkLock<T> {
     }
 
     pub(crate) fn reader(&self, py: Python<'_>) -> Result<Reader<'_, T>> {
-        if self.is_sound(py) || is_free(self.value.try_read()) {
+        self.reader_in(py, std::process::id())
+    }
+
+    /// For a caller that knows its `process`, which takes a system call to find out.
+    pub(crate) fn reader_in(&self, py: Python<'_>, process: u32) -> Result<Reader<'_, T>> {
+        if self.is_sound(py, process) || is_free(self.value.try_read()) {
             Ok(Reader(self))
         } else {
             Err(in_use("changing"))
@@ -42,11 +47,10 @@ impl<T> ForkLock<T> {
     }
 
     pub(crate) fn writer(&self, py: Python<'_>) -> Result<Writer<'_, T>> {
-        if self.is_sound(py) { Ok(Writer(self)) } else { Err(in_use("using")) }
+        if self.is_sound(py, std::process::id()) { Ok(Writer(self)) } else { Err(in_use("using")) }
     }
 
-    fn is_sound(&self, _: Python<'_>) -> bool {
-        let own = std::process::id();
+    fn is_sound(&self, _: Python<'_>, own: u32) -> bool {
         if self.process.load(Relaxed) != own
             && is_free(self.changing.try_lock())
             && is_free(self.value.try_write())

@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
+use numpy::{IntoPyArray, PyArray1, PyArrayDyn, PyReadonlyArray1, PyUntypedArrayMethods};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
+use pyo3::types::PyString;
 use tensor_datasets::files::Origin;
 use tensor_kernels::{
     Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod, TrainOptions,
@@ -14,10 +15,10 @@ use tensor_kernels::{
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::fork_lock::{ForkLock, Reader};
-use crate::memory::check_bytes;
+use crate::fork_lock::ForkLock;
+use crate::memory::{check_bytes, check_results};
 use crate::rows::{PyRows, Rows};
-use crate::search::{Lists, PyLists, in_batches};
+use crate::search::{Lists, PyLists, PyMatrices, in_batches};
 
 /// Ids are returned as int64, with -1 for none.
 const MAX_ID: u64 = i64::MAX as u64;
@@ -47,28 +48,38 @@ impl Kind {
         either!(self, index => index.iter().map(|(id, _)| id).collect())
     }
 
+    /// `None` if the request is invalid.
+    fn expected_time(&self, kernels: &Kernels, queries: Rows<'_>, request: Request<'_>) -> Option<Duration> {
+        Some(match self {
+            Self::Dense(index) => index.expected_time(kernels, queries.count, &request.query().ok()?),
+            // The first search also indexes the rows, which costs about as much as eight queries.
+            Self::Sparse(index) => Duration::from_nanos(
+                index.len().saturating_mul(queries.work() + 8 * queries.dim.min(4096)) as u64 / 5,
+            ),
+        })
+    }
+
+    /// A search with a recall also sets `probing`.
     fn search(
         &self,
         kernels: &Kernels,
         queries: Rows<'_>,
-        (metric, k, threshold): (&str, Option<usize>, Option<&str>),
-        only: Option<&[u64]>,
+        request: Request<'_>,
+        probing: &mut Option<Probing>,
     ) -> Result<Run<Lists>> {
+        let Request { metric, k, threshold, recall, only } = request;
         let most = either!(self, index => index.len()).min(k.unwrap_or(usize::MAX));
         match self {
             Self::Dense(index) => {
-                let Query { metric, threshold, .. } = dense_query((metric, k, threshold), only)?;
+                let query = request.query()?;
                 in_batches(queries.count, most, |range| {
-                    Ok(index.search_among(
-                        kernels,
-                        queries.searchable_part(range)?,
-                        metric,
-                        k,
-                        threshold,
-                        only,
-                    )?)
+                    let Run { value, info } =
+                        index.query(kernels, queries.searchable_part(range)?, &query)?;
+                    *probing = value.probing;
+                    Ok(Run { value: value.nearest, info })
                 })
             }
+            Self::Sparse(_) if recall.is_some() => Err(needs_dense()),
             Self::Sparse(index) => {
                 let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
                 let threshold = threshold.map(str::parse).transpose()?;
@@ -90,14 +101,23 @@ impl Kind {
     }
 }
 
-fn dense_query<'a>(
-    (metric, k, threshold): (&str, Option<usize>, Option<&str>),
+/// What a search is asked for. Dense and sparse rows read the metric differently.
+#[derive(Clone, Copy)]
+struct Request<'a> {
+    metric: &'a str,
+    k: Option<usize>,
+    threshold: Option<&'a str>,
+    recall: Option<f64>,
     only: Option<&'a [u64]>,
-) -> Result<Query<'a>> {
-    let mut query = Query::new(metric.parse().map_err(Error::value)?);
-    (query.k, query.threshold, query.filter) =
-        (k, threshold.map(str::parse).transpose()?, only.map(Filter::Ids));
-    Ok(query)
+}
+
+impl<'a> Request<'a> {
+    fn query(self) -> Result<Query<'a>> {
+        let mut query = Query::new(self.metric.parse().map_err(Error::value)?);
+        (query.k, query.recall, query.filter) = (self.k, self.recall, self.only.map(Filter::Ids));
+        query.threshold = self.threshold.map(str::parse).transpose()?;
+        Ok(query)
+    }
 }
 
 fn needs_dense() -> Error {
@@ -142,21 +162,19 @@ impl Index {
         Ok(py.detach(|| call(&state.lock())))
     }
 
-    /// How long a search is expected to take; `None` if it would have to wait for a change, or the query is invalid.
-    fn expected_time(
+    fn search(
         &self,
-        state: &Reader<'_, State>,
+        py: Python<'_>,
         engine: &Engine,
-        queries: &Rows<'_>,
-        query: Option<Query<'_>>,
-    ) -> Option<Duration> {
-        match &state.try_lock()?.kind {
-            Kind::Dense(index) => Some(index.expected_time(&engine.kernels, queries.count, &query?)),
-            // The first search also indexes the rows, which costs about as much as eight queries.
-            Kind::Sparse(index) => Some(Duration::from_nanos(
-                index.len().saturating_mul(queries.work() + 8 * self.dim.min(4096)) as u64 / 5,
-            )),
-        }
+        queries: Rows<'_>,
+        request: Request<'_>,
+    ) -> Result<(Lists, Option<Probing>)> {
+        let (state, mut probing) = (self.state.reader_in(py, engine.process)?, None);
+        // A search that has to wait for a change counts as a long one.
+        let time =
+            state.try_lock().and_then(|state| state.kind.expected_time(&engine.kernels, queries, request));
+        let search = |kernels: &Kernels| state.lock().kind.search(kernels, queries, request, &mut probing);
+        Ok((engine.run_estimated(py, time, search)?, probing))
     }
 
     fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> Result<T> {
@@ -345,53 +363,49 @@ impl Index {
         self.write(py, |state| either!(&mut state.kind, index => ids.filter(|&&id| index.remove(id)).count()))
     }
 
-    /// `wanted` is the metric, and either k or a threshold.
-    fn search<'py>(
-        &self,
-        py: Python<'py>,
-        engine: &Engine,
-        queries: PyRows<'py>,
-        wanted: (String, Option<usize>, Option<String>),
-        only: Option<PyReadonlyArray1<'py, u64>>,
-    ) -> Result<PyLists<'py>> {
-        let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
-        let wanted = (wanted.0.as_str(), wanted.1, wanted.2.as_deref());
-        let state = self.state.reader(py)?;
-        let search = |kernels: &Kernels| state.lock().kind.search(kernels, queries, wanted, only);
-        let time = self.expected_time(&state, engine, &queries, dense_query(wanted, only).ok());
-        Ok(engine.run_estimated(py, time, search)?.into_arrays(py))
+    /// Whether [`nearest`](Self::nearest) can read an array as it is. Checking that in Python takes longer.
+    fn takes(&self, array: &Bound<'_, PyAny>) -> bool {
+        array.cast::<PyArrayDyn<f32>>().is_ok_and(|array| {
+            let fits = match *array.shape() {
+                [dim] => dim == self.dim,
+                [rows, dim] => dim == self.dim && u32::try_from(rows).is_ok(),
+                _ => false,
+            };
+            fits && !self.sparse && array.is_c_contiguous() && array.is_aligned()
+        })
     }
 
-    /// `wanted` is the metric, k and the recall. Also returns the measured recall, the lists, the beam, and
-    /// whether the search was exact and the training is stale.
-    fn search_approximate<'py>(
+    /// `wanted` is the metric and the threshold.
+    fn within<'py>(
         &self,
         py: Python<'py>,
         engine: &Engine,
         queries: PyRows<'py>,
-        wanted: (String, usize, f64),
+        wanted: (String, String),
         only: Option<PyReadonlyArray1<'py, u64>>,
-    ) -> Result<(PyLists<'py>, Probed)> {
+    ) -> Result<PyLists<'py>> {
+        let only = only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;
+        let request = Request { metric: &wanted.0, k: None, threshold: Some(&wanted.1), recall: None, only };
+        Ok(self.search(py, engine, queries.borrow()?, request)?.0.into_arrays(py))
+    }
+
+    /// `wanted` is the metric, k and the recall. The matrices have fewer than k columns if there are fewer rows.
+    fn nearest<'py>(
+        &self,
+        py: Python<'py>,
+        engine: &Engine,
+        queries: &Bound<'py, PyAny>,
+        wanted: (Bound<'py, PyString>, usize, Option<f64>),
+        only: Option<PyReadonlyArray1<'py, u64>>,
+    ) -> Result<(PyMatrices<'py>, Option<Probed>)> {
+        let (queries, (metric, k, recall)) = (PyRows::of_queries(queries, self.dim)?, wanted);
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
-        let (metric, k, recall) = wanted;
-        let (mut probed, state) = (Probed::default(), self.state.reader(py)?);
-        let query = dense_query((&metric, Some(k), None), only)?.with_recall(recall);
-        let lists = engine.run_estimated(
-            py,
-            self.expected_time(&state, engine, &queries, Some(query)),
-            |kernels| {
-                let state = state.lock();
-                let index = state.kind.dense()?;
-                in_batches(queries.count, k.min(index.len()), |range| {
-                    let batch = queries.searchable_part(range)?;
-                    let Run { value, info } =
-                        index.search_approximate(kernels, batch, query.metric, k, recall, only)?;
-                    let Probing { recall, lists, beam, is_exact, is_stale, .. } = value.probing;
-                    probed = (recall, lists, beam, is_exact, is_stale);
-                    Ok(Run { value: value.hits, info })
-                })
-            },
-        )?;
-        Ok((lists.into_arrays(py), probed))
+        check_results(queries.count.saturating_mul(k))?;
+        let request = Request { metric: metric.to_str()?, k: Some(k), threshold: None, recall, only };
+        let (lists, probing) = self.search(py, engine, queries, request)?;
+        let fields = |Probing { recall, lists, beam, is_exact, is_stale, .. }| {
+            (recall, lists, beam, is_exact, is_stale)
+        };
+        Ok((lists.into_matrices(py)?, probing.map(fields)))
     }
 }

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use numpy::{PyReadonlyArray1, PyReadonlyArray2};
+use numpy::{
+    PyArrayDyn, PyArrayMethods, PyReadonlyArray1, PyReadonlyArray2, PyReadonlyArrayDyn, PyUntypedArrayMethods,
+};
 use pyo3::prelude::*;
 use tensor_datasets::matching::RowsView;
 use tensor_kernels::{
@@ -17,7 +19,7 @@ pub(crate) struct PyRows<'py>(String, usize, usize, PyValues<'py>);
 
 #[derive(FromPyObject)]
 enum PyValues<'py> {
-    F32(PyReadonlyArray2<'py, f32>),
+    F32(PyReadonlyArrayDyn<'py, f32>),
     /// Packed. Any other uint8 arrives as f32.
     Bits(PyReadonlyArray2<'py, u8>),
     Csr(PyReadonlyArray1<'py, usize>, PyReadonlyArray1<'py, u32>, PyReadonlyArray1<'py, f32>),
@@ -25,7 +27,13 @@ enum PyValues<'py> {
     I8(PyReadonlyArray2<'py, i8>),
 }
 
-impl PyRows<'_> {
+impl<'py> PyRows<'py> {
+    /// `_inputs.Rows`, or a bare array that is known to have `dim` columns.
+    pub(crate) fn of_queries(queries: &Bound<'py, PyAny>, dim: usize) -> PyResult<Self> {
+        let Ok(array) = queries.cast::<PyArrayDyn<f32>>() else { return queries.extract() };
+        Ok(Self("queries".to_owned(), array.len() / dim, dim, PyValues::F32(array.try_readonly()?)))
+    }
+
     pub(crate) fn borrow(&self) -> Result<Rows<'_>> {
         let values = match &self.3 {
             PyValues::F32(array) => Values::F32(array.as_slice()?),

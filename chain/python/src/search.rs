@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use numpy::{IntoPyArray, PyArray1};
+use numpy::ndarray::Array2;
+use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
 use tensor_kernels::{Corpus, Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threshold};
 
@@ -18,6 +19,9 @@ const BATCH_RESULTS: usize = 1 << 24;
 /// Offsets, ids and scores, laid out as in a CSR matrix.
 pub(crate) type PyLists<'py> =
     (Bound<'py, PyArray1<i64>>, Bound<'py, PyArray1<i64>>, Bound<'py, PyArray1<f64>>);
+
+/// Ids and scores, with a row for each query.
+pub(crate) type PyMatrices<'py> = (Bound<'py, PyArray2<i64>>, Bound<'py, PyArray2<f64>>);
 
 /// A list of results for each query.
 pub(crate) struct Lists {
@@ -35,6 +39,15 @@ impl Lists {
         self.ids.extend(list.clone().map(|(id, _)| id.cast_signed()));
         self.scores.extend(list.map(|(_, score)| score));
         self.offsets.push((self.ids.len() as u64).cast_signed());
+    }
+
+    /// All lists have the same length.
+    pub(crate) fn into_matrices(self, py: Python<'_>) -> Result<PyMatrices<'_>> {
+        let queries = self.offsets.len() - 1;
+        let shape = (queries, self.ids.len() / queries.max(1));
+        let ids = Array2::from_shape_vec(shape, self.ids).map_err(Error::runtime)?;
+        let scores = Array2::from_shape_vec(shape, self.scores).map_err(Error::runtime)?;
+        Ok((ids.into_pyarray(py), scores.into_pyarray(py)))
     }
 
     pub(crate) fn into_arrays(self, py: Python<'_>) -> PyLists<'_> {
@@ -75,6 +88,9 @@ pub(crate) fn in_batches<T: Found>(
     loop {
         let (end, before) = (queries.min(done + batch), lists.ids.len());
         let Run { value, info } = search(done..end)?;
+        let results = value.iter().map(Vec::len).sum();
+        lists.ids.reserve(results);
+        lists.scores.reserve(results);
         value.iter().for_each(|list| lists.push(list.iter().map(T::id_and_score)));
         if end == queries {
             return Ok(Run { value: lists, info: RunInfo { elapsed: start.elapsed(), ..info } });

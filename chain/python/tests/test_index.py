@@ -28,6 +28,20 @@ def test_it_answers_as_search_does(index, metric):
         np.testing.assert_array_equal(got, expected)
 
 
+def test_every_layout_of_the_queries_gives_one_answer(index):
+    unaligned = np.frombuffer(b"x" + ROWS.tobytes(), np.float32, offset=1).reshape(ROWS.shape)
+    expected = index.search(ROWS.tolist(), 50)
+    for queries in (ROWS, np.asfortranarray(ROWS), ROWS.repeat(2, axis=0)[::2], ROWS.astype(">f4"), unaligned):
+        np.testing.assert_array_equal(index.search(queries, 50), expected)
+        np.testing.assert_array_equal(index.search(queries[3], 50)[0], expected[0][3:4])
+    assert [part.shape for part in index.search(ROWS[:0], 7)] == [(0, 7)] * 2
+    for queries, message in [(ROWS[None], "two dimensions"), (ROWS.ravel(), "240 columns")]:
+        with pytest.raises(ValueError, match=message):
+            index.search(queries)
+    with pytest.raises(ValueError, match="missing value"):
+        index.search(np.ma.masked_less(ROWS, 0))
+
+
 def test_a_filter_applies_before_ranking(index):
     allowed = np.array([3, 17, 35])
     ids, _ = index.search(ROWS, 4, only={35, 3, 17, 99})

@@ -21,7 +21,6 @@ from ._inputs import (
     Rows,
     as_dense,
     as_ids,
-    as_ready,
     as_rows,
     check_metric,
     choice,
@@ -282,15 +281,17 @@ class Index:
         With `recall`, a trained index searches only so much of its lists or its graph that it finds that share of the
         true neighbours on average. The scores are exact, and the result says which recall was measured.
         """
-        k, metric, rows = integer("k", k, 1), check_metric(metric), self._rows("queries", queries)
-        _native.check_results(rows.rows * k)
+        k, metric, index = integer("k", k, 1), check_metric(metric), self._index
+        rows = queries if type(queries) is np.ndarray and index.takes(queries) else self._rows("queries", queries)
         if recall is None:
-            return padded(self._search(engine(threads, device), rows, (metric, k, None), only), k, metric)
-        if type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
+            self._check_exact(metric)
+        elif type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
             raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
         ids = None if only is None else as_ids("only", only)
-        lists, probing = self._index.search_approximate(engine(threads, device), rows, (metric, k, float(recall)), ids)
-        found = ApproximateNeighbors(padded(lists, k, metric))
+        neighbors, probing = index.nearest(engine(threads, device), rows, (metric, k, recall), ids)
+        if probing is None:
+            return padded(neighbors, k, metric)
+        found = ApproximateNeighbors(padded(neighbors, k, metric))
         found.recall, found.lists, found.beam, found.exact, found.stale = probing
         return found
 
@@ -306,8 +307,9 @@ class Index:
     ) -> Lists:
         """As `tensorchain.range_search`."""
         metric = check_metric(metric)
-        wanted = (metric, None, threshold_text(threshold, metric))
-        return self._search(engine(threads, device), self._rows("queries", queries), wanted, only)
+        wanted, rows = (metric, threshold_text(threshold, metric)), self._rows("queries", queries)
+        self._check_exact(metric)
+        return self._index.within(engine(threads, device), rows, wanted, None if only is None else as_ids("only", only))
 
     def __len__(self) -> int:
         return self._index.count()
@@ -338,8 +340,6 @@ class Index:
         self._index.add(rows, state["ids"], False)
 
     def _rows(self, name: str, data: Matrix) -> Rows:
-        if not self._index.sparse and (ready := as_ready(name, data, self._index.dim)):
-            return ready
         data = in_order_of(list(self._columns), name, data)
         rows = as_rows(name, data, vector=True).to_sparse() if self.sparse else as_dense(name, data, vector=True)
         if rows.dim != self.dim:
@@ -358,14 +358,11 @@ class Index:
         self._columns = self._columns or column_names(data)
         return added
 
-    def _search(
-        self, pool: _native.Engine, queries: Rows, wanted: tuple[str, int | None, str | None], only: Ids | None
-    ) -> Lists:
-        if wanted[0] == "jaccard" and not self.sparse:
+    def _check_exact(self, metric: str) -> None:
+        if metric == "jaccard" and not self.sparse:
             raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True")
-        if wanted[0] is _COSINE and (training := self._index.training()) and training[0] != _COSINE:
+        if metric is _COSINE and (training := self._index.training()) and training[0] != _COSINE:
             warn(f"this index was trained for {training[0]!r}, but the default metric is 'cosine'; pass metric=")
-        return self._index.search(pool, queries, wanted, None if only is None else as_ids("only", only))
 
 
 def _ordered(ids: Ids) -> NDArray[np.uint64]:

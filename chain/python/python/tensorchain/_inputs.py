@@ -129,20 +129,10 @@ def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
         hint = "; select the ids with the mask first" if array.dtype.kind == "b" else ""
         raise TypeError(f"{name}: got dtype {array.dtype}, expected integers from 0 to {MAX_ID}{hint}")
     converted = array.astype(np.uint64)
-    if (outside := converted > np.uint64(MAX_ID)).any():
-        row = outside.argmax()
+    if array.size and converted.item(converted.argmax()) > MAX_ID:
+        row = (converted > np.uint64(MAX_ID)).argmax()
         raise ValueError(f"{name}: row {row}: got {array[row]}, expected 0 to {MAX_ID}")
     return converted
-
-
-def as_ready(name: str, data: Matrix, dim: int) -> Rows | None:
-    """A float32 matrix or vector that needs no conversion. The other checks take a fifth of a short search."""
-    if type(data) is not np.ndarray or data.dtype is not _FLOAT32:
-        return None
-    array = data[None] if data.ndim == 1 else data
-    shape, flags = array.shape, array.flags
-    is_ready = len(shape) == 2 and shape[1] == dim and shape[0] <= MAX_SIZE and flags.c_contiguous and flags.aligned
-    return Rows(name, shape[0], dim, array) if is_ready else None
 
 
 def is_sparse(data: Matrix) -> bool:

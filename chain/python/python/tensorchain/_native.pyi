@@ -8,7 +8,7 @@ from numpy.typing import NDArray
 from typing_extensions import Self
 
 from ._inputs import Csr, Rows
-from ._search import Lists
+from ._search import Lists, Neighbors
 
 __version__: str
 
@@ -40,12 +40,17 @@ class Index:
     def get(self, ids: NDArray[np.uint64]) -> Csr: ...
     def add(self, rows: Rows, ids: NDArray[np.uint64] | None, replace: bool) -> NDArray[np.uint64]: ...
     def remove(self, ids: NDArray[np.uint64]) -> int: ...
-    def search(
-        self, engine: Engine, queries: Rows, wanted: tuple[str, int | None, str | None], only: NDArray[np.uint64] | None
+    def takes(self, array: NDArray[np.generic]) -> bool: ...
+    def within(
+        self, engine: Engine, queries: Rows, wanted: tuple[str, str], only: NDArray[np.uint64] | None
     ) -> Lists: ...
-    def search_approximate(
-        self, engine: Engine, queries: Rows, wanted: tuple[str, int, float], only: NDArray[np.uint64] | None
-    ) -> tuple[Lists, tuple[float, int, int, bool, bool]]: ...
+    def nearest(
+        self,
+        engine: Engine,
+        queries: Rows | NDArray[np.float32],
+        wanted: tuple[str, int, float | None],
+        only: NDArray[np.uint64] | None,
+    ) -> tuple[Neighbors, tuple[float, int, int, bool, bool] | None]: ...
 
 class ConflictError(RuntimeError): ...
 class NoCollectionError(ValueError): ...

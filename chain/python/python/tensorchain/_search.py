@@ -62,7 +62,9 @@ def search(
     )
     _native.check_results(right.rows * k)
     found = _native.search(engine(threads, device), left, right, metric, k + (queries is None), None)
-    return padded(without_self(found, k) if queries is None else found, k, metric)
+    _, ids, scores = without_self(found, k) if queries is None else found
+    shape = (right.rows, len(ids) // max(right.rows, 1))
+    return padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
 
 
 def range_search(
@@ -137,15 +139,13 @@ def without_self(lists: Lists, k: int) -> Lists:
     return np.append(0, kept.cumsum())[offsets], ids[kept], scores[kept]
 
 
-def padded(lists: Lists, k: int, metric: str) -> Neighbors:
-    """Lists of equal length as arrays of `k` columns."""
-    offsets, ids, scores = lists
-    queries = len(offsets) - 1
-    if len(ids) == queries * k:
-        return ids.reshape(queries, k), scores.reshape(queries, k)
-    found = len(ids) // queries
+def padded(neighbors: Neighbors, k: int, metric: str) -> Neighbors:
+    """Ids and scores, filled up to `k` columns."""
+    queries, found = neighbors[0].shape
+    if found == k:
+        return neighbors
     all_ids, all_scores = np.empty((queries, k), np.int64), np.empty((queries, k))
     all_ids.fill(-1)
     all_scores.fill(np.inf if metric in DISTANCES else -np.inf)
-    all_ids[:, :found], all_scores[:, :found] = ids.reshape(queries, found), scores.reshape(queries, found)
+    all_ids[:, :found], all_scores[:, :found] = neighbors
     return all_ids, all_scores
