@@ -24,15 +24,14 @@ pub(in crate::simd) struct Sorter<'a> {
     short: ShortSort,
     keys: Vec<i64>,
     copy: Vec<Neighbor>,
-    /// Queries meet the same copies, and comparing them reads both rows.
-    equal_rows: HashSet<[u32; 2]>,
+    equal_pairs: HashSet<[u32; 2]>,
 }
 
 impl<'a> Sorter<'a> {
     pub(crate) fn new(search: &'a Search<'a>) -> Self {
         let sign = if search.spec.metric == Metric::L2 { 1.0 } else { -1.0 };
-        let (short, keys, copy, equal_rows) = Default::default();
-        Self { search, sign, short, keys, copy, equal_rows }
+        let (short, keys, copy, equal_pairs) = Default::default();
+        Self { search, sign, short, keys, copy, equal_pairs }
     }
 
     /// A score that every wanted row reaches, given the rows of this ranking.
@@ -64,9 +63,6 @@ impl<'a> Sorter<'a> {
             let most = sign * limit + 2.0 * error.of(limit);
             ranking.found.retain(|near| sign * near.score <= most);
         }
-        if self.equal_rows.len() > 1 << 16 {
-            self.equal_rows.clear();
-        }
         let found = &mut ranking.found;
         self.sort(found);
         let is_inside =
@@ -77,15 +73,10 @@ impl<'a> Sorter<'a> {
             while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
                 end += 1;
             }
-            let is_copy = |other: &Neighbor| {
-                let (pair, known) = ([first.row, other.row], &mut self.equal_rows);
-                known.contains(&pair)
-                    || search.rows.are_identical(pair[0] as usize, pair[1] as usize) && known.insert(pair)
-            };
             if end == start + 1 && is_inside(first.score) {
                 found[len] = first;
                 len += 1;
-            } else if !is_inside(first.score) || !found[start + 1..end].iter().all(is_copy) {
+            } else if !is_inside(first.score) || !self.are_copies(&found[start..end]) {
                 let ranked =
                     search.rank(query.values, &Vec::from_iter(found[start..end].iter().map(|near| near.row)));
                 found[len..][..ranked.len()].copy_from_slice(&ranked);
@@ -98,6 +89,19 @@ impl<'a> Sorter<'a> {
             start = end;
         }
         found.truncate(len.min(k));
+    }
+
+    /// Whether these rows are all equal. Queries meet the same pairs, and comparing long rows would fetch them again.
+    fn are_copies(&mut self, stretch: &[Neighbor]) -> bool {
+        let (rows, known) = (self.search.rows, &mut self.equal_pairs);
+        let is_copy = |other: &Neighbor| rows.are_identical(stretch[0].row as usize, other.row as usize);
+        if stretch.len() > 4 || rows.dim() < 256 {
+            return stretch[1..].iter().all(is_copy);
+        }
+        stretch[1..].iter().all(|other| {
+            let pair = [stretch[0].row, other.row];
+            known.contains(&pair) || is_copy(other) && known.insert(pair)
+        })
     }
 
     fn error(&self, query: &QueryRow<'_>, ranking: &Ranking) -> ScoreError {
