@@ -55,9 +55,9 @@ impl Head {
 
     pub(super) fn read(mut file: &File, path: &Path, offset: u64) -> Result<Self, IndexError> {
         let failed = |error| IndexError::opening(path, error);
-        // The full size follows from this header, so it cannot be named.
-        if file.metadata().map_err(failed)?.len() < offset.saturating_add(HEAD_BYTES) {
-            return Err(damaged(path, "it is cut off before its graph"));
+        let (got, expected) = (file.metadata().map_err(failed)?.len(), offset.saturating_add(HEAD_BYTES));
+        if got < expected {
+            return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
         }
         let head =
             file.seek(SeekFrom::Start(offset)).and_then(|_| read_array::<Self>(file, 1)).map_err(failed)?[0];

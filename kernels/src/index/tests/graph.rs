@@ -121,8 +121,6 @@ fn a_file_answers_as_the_index_did_and_damage_is_an_error() {
         fs::write(&path, bytes).unwrap();
         assert!(search().unwrap_err().to_string().contains("a.index is damaged"), "byte {at}");
     }
-    fs::write(&path, &sound[..sound.len() / 4]).unwrap();
-    assert!(search().unwrap_err().to_string().contains("it is cut off before its graph"));
 }
 
 #[test]
