@@ -96,6 +96,15 @@ pub const OPERATIONS: &[Operation] = &[
         backends: ALL,
     },
     Operation {
+        name: "conflict_window",
+        formula: "the first of the recent deltas that each new one conflicts with, and the conflicts among the new ones",
+        shapes: "rows × dim deltas and a window of them → a row for each, and pairs",
+        cost: "O(pairs · dim), or less with a high threshold",
+        agreement: Agreement::Exact,
+        // A GPU computes it as conflict matrices.
+        backends: BOTH,
+    },
+    Operation {
         name: "cosine_classes",
         formula: "class of every pair by the cosine alone",
         shapes: "rows × dim dense f32, i8 or deltas → one byte a pair, or the pairs that are not orthogonal",
@@ -177,5 +186,13 @@ pub const OPERATIONS: &[Operation] = &[
         cost: "O(queries · rows · dim)",
         agreement: Agreement::Exact,
         backends: ALL,
+    },
+    Operation {
+        name: "sha256",
+        formula: "SHA-256 of each message",
+        shapes: "a prefix and n bodies of any lengths → n digests",
+        cost: "O(bytes)",
+        agreement: Agreement::Exact,
+        backends: BOTH,
     },
 ];

@@ -27,6 +27,7 @@
 //! | compute all distances | [`Kernels::score_matrix`], [`Kernels::score_matrix_f32`] | [`joining`] |
 //! | cluster rows | [`Kernels::kmeans_fit`] | [`clustering`] |
 //! | classify pairs of changes | [`Kernels::conflict_matrix`] | [`conflicts`] |
+//! | check new changes against the recent ones | [`Kernels::conflict_window`] | [`conflicts`] |
 //! | store rows in fewer bits | [`Kernels::int8_quantize`] | [`Int8Rows`], [`wire`] |
 //! | choose threads, a CPU level or a GPU; cancel a call | [`Kernels::at_level`], [`Kernels::with_control`] | [`devices`] |
 //!
@@ -71,6 +72,7 @@ pub mod roofs {
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
 pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
 pub use api::Kernels;
+pub use api::sha256::Sha256;
 pub use api::single::{ClassifiedPair, CodebookLookup};
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
@@ -104,7 +106,7 @@ pub use types::{
     PreparedSparse, RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity,
     SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
-pub use types::{Control, FloatSlice, Progress, SparseMetric};
+pub use types::{Control, DeltaWindow, FloatSlice, Progress, SparseMetric, WindowConflicts};
 pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};
 
 /// Nearest rows: dense, sparse or bits; in a matrix, an index or a file.
@@ -137,7 +139,8 @@ pub mod clustering {
 pub mod conflicts {
     #[doc(no_inline)]
     pub use crate::{
-        ClassMatrix, ConflictClass, ConflictInput, ConflictList, DeltaBatch, DeltaVector, KeySets, Thresholds,
+        ClassMatrix, ConflictClass, ConflictInput, ConflictList, DeltaBatch, DeltaVector, DeltaWindow,
+        KeySets, Thresholds, WindowConflicts,
     };
 }
 

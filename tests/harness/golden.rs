@@ -4,10 +4,11 @@
 use std::fmt::Write as _;
 
 use tensor_kernels::{
-    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DensePairs, DenseView, HalfKind,
-    Int8Mode, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, KeySets, MIN_EXPONENT,
-    Measure, Metric, Neighbor, Pairs, Point, PreparedSparse, RecentEntries, Region, ScoredPair, Similarity,
-    SparseBatch, SparseJoinOptions, SparseVec, StreamRate, Threshold, Thresholds, Wanted, independent_set,
+    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DeltaWindow, DensePairs,
+    DenseView, HalfKind, Int8Mode, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels,
+    KeySets, MIN_EXPONENT, Measure, Metric, Neighbor, Pairs, Point, PreparedSparse, RecentEntries, Region,
+    ScoredPair, Similarity, SparseBatch, SparseJoinOptions, SparseVec, StreamRate, Threshold, Thresholds,
+    ThresholdsBuilder, Wanted, independent_set,
 };
 
 /// What is committed: an operation, a seed and a digest on each line.
@@ -30,11 +31,12 @@ pub struct Golden {
 }
 
 /// Every operation of the catalogue, by name.
-pub const GOLDEN: [Golden; 17] = [
+pub const GOLDEN: [Golden; 19] = [
     Golden { name: "all_pairs", answer: all_pairs },
     Golden { name: "all_pairs_scores", answer: all_pairs_scores },
     Golden { name: "check_regions", answer: check_regions },
     Golden { name: "conflict_matrix", answer: conflict_matrix },
+    Golden { name: "conflict_window", answer: conflict_window },
     Golden { name: "cosine_classes", answer: cosine_classes },
     Golden { name: "delta", answer: delta },
     Golden { name: "dense_join", answer: dense_join },
@@ -46,6 +48,7 @@ pub const GOLDEN: [Golden; 17] = [
     Golden { name: "prepared_pair", answer: prepared_pair },
     Golden { name: "quantize", answer: quantize },
     Golden { name: "search", answer: search },
+    Golden { name: "sha256", answer: sha256 },
     Golden { name: "sparse_join", answer: sparse_join },
     Golden { name: "sparse_pair", answer: sparse_pair },
 ];
@@ -237,6 +240,29 @@ fn conflict_matrix(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, Ke
     Ok(pairs
         .flat_map(|pair| [u64::from(pair.left), u64::from(pair.right), u64::from(pair.rule.number())])
         .collect())
+}
+
+fn conflict_window(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
+    let batch = kernels.delta(&inputs.sparse()?)?.value;
+    let deltas: Vec<_> = (0..ROWS).filter_map(|row| batch.delta(row)).collect();
+    let (mut window, (old, new)) = (DeltaWindow::new(DIM as u32), deltas.split_at(ROWS / 2));
+    old.iter().try_for_each(|delta| window.push(delta))?;
+    let new: Vec<_> = new.iter().map(|delta| (delta, inputs.below(ROWS as u64 / 4))).collect();
+    let mut words = Vec::new();
+    for structural in [4_000, 10_001].map(Decimal::from_ten_thousandths) {
+        let conflict = Decimal::from_ten_thousandths(3_000);
+        let thresholds = ThresholdsBuilder { conflict, structural, ..Default::default() }.build()?;
+        let found = kernels.conflict_window(&window, &new, &thresholds)?.value;
+        words.extend(found.first.iter().map(|row| row.unwrap_or(u64::MAX)));
+        words.extend(found.within.iter().flat_map(|&(earlier, later)| [earlier, later].map(u64::from)));
+    }
+    Ok(words)
+}
+
+fn sha256(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
+    let bytes: Vec<u8> = inputs.codes().into_iter().map(i8::cast_unsigned).collect();
+    let bodies: Vec<_> = (0..ROWS).map(|row| &bytes[row..][..inputs.below(300) as usize]).collect();
+    Ok(kernels.sha256(&bytes[..5], &bodies).value.concat().into_iter().map(u64::from).collect())
 }
 
 fn cosine_classes(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {

@@ -38,8 +38,11 @@ pub trait Accelerator: Send + Sync + Debug {
     /// # Errors
     /// Why the CPU has to compute this.
     fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
-        let _ = task;
-        Err(Fallback::NoVersion)
+        match task {
+            // `accepts` decides, once the matrices are made.
+            Task::ConflictWindow { .. } => Ok(()),
+            _ => Err(Fallback::NoVersion),
+        }
     }
 
     /// Opens the device if it is not open yet, and measures its latency and bandwidth.

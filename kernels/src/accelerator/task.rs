@@ -38,6 +38,19 @@ pub enum Task<'a> {
         /// Earlier checks that searched a codebook.
         misses: u64,
     },
+    /// The dense rows of [`Kernels::conflict_window`](crate::Kernels::conflict_window). If the task is accepted, they are
+    /// unpacked and passed to [`Accelerator::conflict_matrices`](super::Accelerator::conflict_matrices).
+    #[non_exhaustive]
+    ConflictWindow {
+        /// Pairs to compare.
+        pairs: usize,
+        /// Rows of both sides.
+        rows: usize,
+        /// Components of each row.
+        dim: usize,
+        /// Bytes of rows that the device has kept.
+        bytes_on_device: usize,
+    },
 }
 
 impl Task<'_> {
@@ -50,6 +63,7 @@ impl Task<'_> {
             Self::KMeans { .. } => "kmeans",
             Self::SparseJoin(..) => "sparse_join",
             Self::CheckRegions { .. } => "check_regions",
+            Self::ConflictWindow { .. } => "conflict_matrix",
         }
     }
 }

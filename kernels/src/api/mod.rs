@@ -3,6 +3,7 @@
 mod bits;
 mod check_regions;
 mod codebooks;
+mod conflict_window;
 mod conflicts;
 #[cfg(test)]
 mod control_tests;
@@ -15,6 +16,7 @@ mod pairs;
 mod search;
 #[cfg(test)]
 mod search_tests;
+pub(crate) mod sha256;
 pub(crate) mod single;
 mod sparse_join;
 mod sparse_search;

@@ -13,10 +13,12 @@ use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::search::{Context, Job};
 use crate::shared::sparse_search::{self, Goal, SparseCorpus};
-use crate::simd;
+use crate::types::delta_panels::DeltaPanels;
 use crate::types::{
-    Codebook, DenseView, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, SparseBatch, Watch,
+    Codebook, DeltaVector, DenseView, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
+    SparseBatch, Thresholds, Watch,
 };
+use crate::{scalar, simd};
 
 /// What computes on the CPU. Its methods take validated inputs.
 #[derive(Clone)]
@@ -91,6 +93,34 @@ impl Engine {
         watch: &Watch,
     ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
         sparse_search::search(self.simd(), corpus, queries, range, goal, watch)
+    }
+
+    /// For each new delta, the first dense row of a window that it conflicts with. With more than one thread, the caller
+    /// is in its pool.
+    pub(crate) fn first_conflicts(
+        &self,
+        threads: usize,
+        segments: &[&Segment<DeltaPanels>],
+        deltas: &[(&DeltaVector, u64)],
+        thresholds: &Thresholds,
+    ) -> Vec<Option<u64>> {
+        match self.level() {
+            CpuLevel::Scalar => scalar::conflict_window::first_conflicts(segments, deltas, thresholds),
+            _ => simd::conflict_window::first_conflicts(self.simd(), threads, segments, deltas, thresholds),
+        }
+    }
+
+    /// The same for all pairs of dense deltas.
+    pub(crate) fn conflicts_within(
+        &self,
+        threads: usize,
+        deltas: &[&DeltaVector],
+        thresholds: &Thresholds,
+    ) -> Vec<(u32, u32)> {
+        match self.level() {
+            CpuLevel::Scalar => scalar::conflict_window::conflicts_within(deltas, thresholds),
+            _ => simd::conflict_window::conflicts_within(self.simd(), threads, deltas, thresholds),
+        }
     }
 
     /// Dense rows, prepared for k-means.

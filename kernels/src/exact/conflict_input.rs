@@ -69,6 +69,11 @@ impl<'a> ConflictInput<'a> {
         }
     }
 
+    /// All pairs of two batches of one dimension, without keys.
+    pub(crate) const fn of_deltas(left: &'a DeltaBatch, right: &'a DeltaBatch) -> Self {
+        Self::new(AnyComparison::Deltas(Comparison { left, right, triangle: false, keys: None }))
+    }
+
     /// The same pairs, for a result that must not depend on a device even if it is faulty.
     ///
     /// A GPU normally leaves out the pairs that it finds orthogonal, and only its products are checked. Here it returns the

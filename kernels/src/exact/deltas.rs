@@ -1,8 +1,8 @@
 //! Two deltas alone, compared exactly.
 
-use super::classify::PairView;
+use super::classify::{PairView, classify};
 use super::{CodePair, SquaredNorm, shared_values};
-use crate::types::{Decimal, DeltaVector, KernelError};
+use crate::types::{Decimal, DeltaVector, KernelError, KeyRelation, Thresholds};
 
 impl DeltaVector {
     /// Whether |cos| with another delta is below `t`, decided exactly. A zero delta has the cosine 0.
@@ -26,14 +26,24 @@ impl DeltaVector {
         if t.ten_thousandths() <= 0 || self.is_zero() || other.is_zero() {
             return Ok(t.ten_thousandths() > 0);
         }
+        Ok(self.pair(other).0.cosine_magnitude_below(t))
+    }
+
+    /// Whether the nine rules reject two deltas of one dimension that share no key.
+    pub(crate) fn conflicts_with(&self, other: &Self, thresholds: &Thresholds) -> bool {
+        let (pair, shared) = self.pair(other);
+        classify((self.nnz(), other.nnz(), shared), &pair, || KeyRelation::Disjoint, thresholds)
+            .0
+            .should_reject()
+    }
+
+    /// The pair, and its number of shared positions.
+    fn pair(&self, other: &Self) -> (CodePair, u64) {
         let shared = shared_values((self.indices(), self.codes()), (other.indices(), other.codes()));
-        let pair = CodePair {
-            dot: shared.map(|(a, b)| i64::from(a) * i64::from(b)).sum(),
-            left: SquaredNorm::of_codes(self.codes()),
-            right: SquaredNorm::of_codes(other.codes()),
-            exponents: (self.exponent(), other.exponent()),
-        };
-        Ok(pair.cosine_magnitude_below(t))
+        let (dot, count) =
+            shared.fold((0, 0), |(dot, count), (a, b)| (dot + i64::from(a) * i64::from(b), count + 1));
+        let (left, right) = (SquaredNorm::of_codes(self.codes()), SquaredNorm::of_codes(other.codes()));
+        (CodePair { dot, left, right, exponents: (self.exponent(), other.exponent()) }, count)
     }
 }
 

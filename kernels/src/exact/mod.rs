@@ -30,7 +30,7 @@ pub(crate) use directions::Directions;
 pub(crate) use dyadic::Dyadic;
 pub(crate) use entry::DeltaRow;
 pub(crate) use pair::{CodePair, FloatPair, SquaredNorm, shared_values};
-pub(crate) use predicates::jaccard_at_least;
+pub(crate) use predicates::{cosine_magnitude_below, jaccard_at_least};
 pub(crate) use products::product_at_most;
 pub(crate) use rank::{Candidate, Interval, Refiner, cosine_score};
 pub(crate) use rows::{Comparison, ExactRows};

@@ -25,6 +25,7 @@ pub(crate) fn cosine_magnitude_below(dot: i64, a: u64, b: u64, t: Decimal) -> bo
 }
 
 /// shared / union ≥ t for counts of positions, of which `union` is positive.
+#[inline]
 pub(crate) fn jaccard_at_least(shared: u64, union: u64, t: Decimal) -> bool {
     i128::from(shared) * 10_000 >= i128::from(t.ten_thousandths()) * i128::from(union)
 }

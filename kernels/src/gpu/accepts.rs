@@ -41,5 +41,6 @@ pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fall
             Ok(())
         }
         Task::CheckRegions { .. } => Err(Fallback::NoVersion),
+        Task::ConflictWindow { pairs, dim, .. } => conflict_matrix::worth_it(least_pairs, pairs as u64, dim),
     }
 }

@@ -98,7 +98,8 @@ impl CpuLevel {
     pub fn vectorizes(self, operation: &str) -> bool {
         match self {
             Self::Scalar => false,
-            Self::Portable => matches!(operation, "search" | "quantize" | "kmeans"),
+            Self::Portable => matches!(operation, "search" | "quantize" | "kmeans" | "conflict_window"),
+            Self::Neon | Self::NeonDot | Self::NeonI8mm => operation != "sha256",
             _ => true,
         }
     }

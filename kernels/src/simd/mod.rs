@@ -5,6 +5,7 @@ pub(crate) mod all_pairs_scores;
 pub(crate) mod bands;
 pub(crate) mod coding;
 pub(crate) mod conflict_matrix;
+pub(crate) mod conflict_window;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;
 pub(crate) mod dense_join;
@@ -26,6 +27,8 @@ mod samples;
 pub(crate) mod score_matrix;
 mod scores;
 pub(crate) mod search;
+#[cfg(target_arch = "x86_64")]
+pub(crate) mod sha256;
 pub(crate) mod sparse_join;
 pub(crate) mod sparse_pair;
 mod stream;

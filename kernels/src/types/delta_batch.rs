@@ -25,20 +25,36 @@ impl DeltaBatch {
         dim: u32,
         deltas: impl IntoIterator<Item = &'v DeltaVector>,
     ) -> Result<Self, KernelError> {
-        let (mut indptr, mut indices) = (vec![0], Vec::new());
-        let (mut codes, mut exponents) = (Vec::new(), Vec::new());
+        let mut batch = Self::empty(dim);
         for delta in deltas {
             if delta.dim() != dim {
                 let (got, expected) = (delta.dim() as usize, dim as usize);
                 return Err(KernelError::DimensionMismatch { got, expected });
             }
-            indices.extend_from_slice(delta.indices());
-            codes.extend_from_slice(delta.codes());
-            exponents.push(delta.exponent());
-            indptr.push(indices.len());
+            batch.push(delta);
         }
-        check_row_pointers(&indptr, indices.len())?;
-        Ok(Self::new(dim, indptr, indices, codes, exponents))
+        check_row_pointers(&batch.indptr, batch.indices.len())?;
+        Ok(batch)
+    }
+
+    pub(crate) fn empty(dim: u32) -> Self {
+        Self::new(dim, vec![0], Vec::new(), Vec::new(), Vec::new())
+    }
+
+    /// Appends a delta of this dimension, to a batch that no device has seen.
+    pub(crate) fn push(&mut self, delta: &DeltaVector) {
+        self.indices.extend_from_slice(delta.indices());
+        self.codes.extend_from_slice(delta.codes());
+        self.exponents.push(delta.exponent());
+        self.indptr.push(self.indices.len());
+    }
+
+    /// A copy of the rows from `first` on.
+    pub(crate) fn suffix(&self, first: usize) -> Self {
+        let start = self.indptr[first];
+        let indptr = self.indptr[first..].iter().map(|end| end - start).collect();
+        let (indices, codes) = (self.indices[start..].to_vec(), self.codes[start..].to_vec());
+        Self::new(self.dim, indptr, indices, codes, self.exponents[first..].to_vec())
     }
 
     fn new(dim: u32, indptr: Vec<usize>, indices: Vec<u32>, codes: Vec<i16>, exponents: Vec<i8>) -> Self {

@@ -80,6 +80,11 @@ impl DeltaVector {
         Ok(Self { dim, indices, codes, exponent })
     }
 
+    /// A delta from the parts of one that existed.
+    pub(crate) const fn from_checked(dim: u32, indices: Vec<u32>, codes: Vec<i16>, exponent: i8) -> Self {
+        Self { dim, indices, codes, exponent }
+    }
+
     /// The nearest delta to an f32 vector: every component is rounded to the nearest multiple of
     /// `2^exponent`, half to even, and a component that would vanish becomes one code of its sign.
     ///

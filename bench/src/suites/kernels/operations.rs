@@ -1,10 +1,11 @@
 //! Measures every operation at every instruction set and checks its whole result against the scalar oracle.
 
+use tensor_datasets::generate::{Distribution, dense_rows};
 use tensor_kernels::{
-    ByteView, ConsensusCodebook, CpuLevel, Decimal, DeltaVector, DensePairs, HalfKind, Int8Mode,
+    ByteView, ConsensusCodebook, CpuLevel, Decimal, DeltaVector, DeltaWindow, DensePairs, HalfKind, Int8Mode,
     KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, Measure, Metric, Pairs, Point,
     PreparedSparse, RecentEntries, Region, Similarity, SparseJoinOptions, SparseVec, StreamRate, Thresholds,
-    Wanted, independent_set,
+    ThresholdsBuilder, Wanted, independent_set,
 };
 
 use crate::error::BenchError;
@@ -27,7 +28,44 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     for n in or_default(&bench.options.n, &[rows]) {
         for dim in or_default(&bench.options.dim, &[128]) {
             dense(bench, n, dim as usize)?;
+            conflict_window(bench, n.min(4_096), dim as usize)?;
         }
+        sha256(bench, n.min(1_000))?;
+    }
+    Ok(())
+}
+
+/// A block of new deltas, and a single one, against a window, with the thresholds of the dense preset.
+fn conflict_window(bench: &mut Bench, rows: usize, dim: usize) -> Result<(), BenchError> {
+    let [conflict, structural] = [9_500, 10_001].map(Decimal::from_ten_thousandths);
+    let thresholds = ThresholdsBuilder { conflict, structural, ..Default::default() }.build()?;
+    for new in [88, 1] {
+        let variant = format!("{new} new deltas against {rows} x {dim}");
+        let work = Work::new("conflict_window", variant, ((new * rows) as f64, "pairs"));
+        if !bench.wants(&work) {
+            continue;
+        }
+        let all = dense_rows(Distribution::CommonMean, rows + new, dim, 1)?;
+        let round = |row| DeltaVector::from_sparse(&SparseVec::from_dense(row)?);
+        let all = all.view().iter().map(round).collect::<Result<Vec<_>, _>>()?;
+        let mut window = DeltaWindow::new(dim as u32);
+        all[..rows].iter().try_for_each(|delta| window.push(delta))?;
+        let new: Vec<_> = all[rows..].iter().map(|delta| (delta, 0)).collect();
+        beside_the_oracle(bench, &work, |kernels| {
+            Ok(kernels.conflict_window(&window, &new, &thresholds)?.value)
+        })?;
+    }
+    Ok(())
+}
+
+/// Messages as long as a tree node, and as a write of 1 KiB.
+fn sha256(bench: &mut Bench, count: usize) -> Result<(), BenchError> {
+    for len in [64, 1_060] {
+        let bytes: Vec<u8> = (0..count * len).map(|at| (at % 251) as u8).collect();
+        let bodies: Vec<_> = bytes.chunks(len).collect();
+        let work =
+            Work::new("sha256", format!("{count} messages of {} bytes", len + 1), (count as f64, "messages"));
+        beside_the_oracle(bench, &work, |kernels| Ok(kernels.sha256(&[1], &bodies).value))?;
     }
     Ok(())
 }

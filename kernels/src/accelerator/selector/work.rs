@@ -18,6 +18,8 @@ const CODING: f64 = 64.0;
 const FILTER_BYTES: (f64, f64) = (20.0, 64.0);
 /// The 8 bytes of a verified pair, and as much again for the time that checking them takes: an estimate.
 const VERIFIED_BYTES: f64 = 16.0;
+/// The share of a window's columns that the CPU reads before its bound rules a pair out: an estimate.
+const WINDOW_COLUMNS: f64 = 0.25;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -86,6 +88,9 @@ impl Work {
             Task::KMeans { rows, dim, k, max_iterations } => {
                 Some(Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS)))
             }
+            Task::ConflictWindow { pairs, rows, dim, bytes_on_device } => {
+                Some(Self::conflict_window(pairs, rows, dim).without_sending(bytes_on_device))
+            }
         }
     }
 
@@ -138,6 +143,13 @@ impl Work {
             up: sides.rows * (2.0 * sides.dim + 20.0),
             down: 12.0 * sides.rows,
         }
+    }
+
+    /// Both sides multiply 16-bit codes, as for the cosines of deltas. The sums of the device are verified.
+    fn conflict_window(pairs: usize, rows: usize, dim: usize) -> Self {
+        let (products, down) = (pairs as f64 * dim as f64, pairs as f64 * VERIFIED_BYTES);
+        let sent = Self::cosines(Class::CosineDeltas, rows, dim);
+        Self { cpu: products * WINDOW_COLUMNS, gpu: products, down, ..sent }
     }
 
     fn cosines(class: Class, rows: usize, dim: usize) -> Self {
