@@ -67,6 +67,15 @@ fn crates_use_what_the_table_says_and_nothing_else() {
     assert_eq!(dependencies(), stated, "left: the workspace; right: ARCHITECTURE.md, table of crates");
 }
 
+#[test]
+fn the_embedded_ledger_needs_no_c_compiler() {
+    let mut tree = std::process::Command::new(env!("CARGO"));
+    tree.args(["tree", "--locked", "-p", "tensor-chain", "--edges", "normal,build", "--prefix", "none"]);
+    let output = tree.current_dir(root()).output().expect("cargo tree");
+    let crates = String::from_utf8_lossy(&output.stdout);
+    assert!(crates.contains("\nsha2 ") && !crates.contains("\ncc "), "{output:?}");
+}
+
 /// Every Rust source file of the workspace, relative to the root.
 fn sources() -> Vec<PathBuf> {
     fn walk(folder: &Path, found: &mut Vec<PathBuf>) {

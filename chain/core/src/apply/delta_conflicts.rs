@@ -1,20 +1,15 @@
-//! Finds the caller-supplied deltas of a batch that conflict with each other or with recent commits. One kernel call
-//! covers the whole batch, unless there are very many pairs.
+//! Finds the caller-supplied deltas of a batch that conflict with each other or with recent commits, in one kernel call.
 
 use std::collections::BTreeMap;
 
 use tensor_kernels::{DeltaVector, KernelError};
 
+use crate::apply::Window;
 use crate::apply::head::{Head, Rules};
-use crate::apply::recent_deltas::SegmentSlice;
 use crate::delta::conflict_detector::similarity;
 use crate::model::changeset::Changeset;
-use crate::model::operation::BEGIN_WINDOW;
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::primitives::ids::Height;
-
-/// Maximum (row, committed delta) pairs per kernel call. All of them may conflict, and conflicts are held in memory.
-const MOST_PAIRS: usize = if cfg!(test) { 4 } else { 1 << 24 };
 
 /// The conflicts of each row of a batch that can be rejected.
 #[derive(Debug, Default)]
@@ -40,64 +35,44 @@ struct Supplied<'b> {
 }
 
 impl<'b> DeltaConflicts<'b> {
-    /// Compares the deltas of the chain's dimension; rows with others are rejected for that.
-    pub(crate) fn find(rules: &Rules, head: &Head, batch: &'b [Changeset]) -> Result<Self, KernelError> {
-        let supplied: Vec<Supplied<'b>> = batch.iter().enumerate().filter_map(of_row(rules)).collect();
-        // Nothing is committed since a transaction that began at the tip, and one that began too early is rejected for that.
-        let tip = head.tip.height;
-        let is_behind = |begin: Height| begin < tip && tip.0 - begin.0 <= BEGIN_WINDOW;
-        let mut behind: Vec<_> = supplied.iter().filter(|row| row.begin.is_some_and(is_behind)).collect();
-        let oldest = behind.iter().filter_map(|row| row.begin).min();
-        let slices: Vec<_> = oldest.into_iter().flat_map(|begin| head.recent.since(begin)).collect();
-
-        let dim = rules.params.embedding_dim.get();
-        let mut of_block: Vec<_> = supplied.iter().map(|row| row.delta).collect();
-        let (mut found, mut rest) = (Self::default(), &slices[..]);
-        loop {
-            let some;
-            (some, rest) = rest.split_at(count_at_once(rest, behind.len()));
-            let left: Vec<_> = behind.iter().map(|row| row.delta).collect();
-            let right = some.iter().map(|slice| slice.packed(dim)).collect::<Result<Vec<_>, _>>()?;
-            let (within, across) =
-                rules.conflict_detector.conflicts(&std::mem::take(&mut of_block), &left, &right)?;
-            let pair =
-                |(earlier, later): (u32, u32)| (&supplied[earlier as usize], &supplied[later as usize]);
-            found.note_earlier(within.into_iter().map(pair));
-            for (slice, conflicts) in some.iter().zip(across) {
-                let beside = |(row, with): (u32, u32)| (behind[row as usize], &slice.deltas[with as usize]);
-                found.note_committed(conflicts.into_iter().map(beside));
-            }
-            // Who is rejected needs no other reason.
-            behind.retain(|row| !found.committed.contains_key(&row.row));
-            if rest.is_empty() || behind.is_empty() {
-                return Ok(found);
+    /// Compares the deltas of the changesets that are not rejected for their dimension or their age.
+    pub(crate) fn find(
+        rules: &Rules,
+        head: &Head,
+        window: Window,
+        batch: &'b [Changeset],
+    ) -> Result<Self, KernelError> {
+        let supplied = |(row, changeset): (usize, &'b Changeset)| {
+            let delta =
+                changeset.supplied_delta().filter(|delta| delta.dim() == rules.conflict_detector.dim())?;
+            (!window.excludes(changeset, head)).then_some(Supplied {
+                row,
+                begin: changeset.begin_height(),
+                delta,
+            })
+        };
+        let supplied: Vec<_> = batch.iter().enumerate().filter_map(supplied).collect();
+        let mut found = Self::default();
+        if supplied.iter().all(|row| row.begin.is_none()) {
+            return Ok(found);
+        }
+        let first_row =
+            |row: &Supplied<'_>| head.deltas.first_row_after(row.begin.unwrap_or(head.tip.height));
+        let deltas: Vec<_> = supplied.iter().map(|row| (row.delta, first_row(row))).collect();
+        let conflicts = rules.conflict_detector.conflicts(head.deltas.window(), &deltas)?;
+        for (row, first) in supplied.iter().zip(conflicts.first) {
+            if let Some((with, other)) = first.and_then(|first| head.deltas.get(first)) {
+                found.committed.insert(row.row, conflict(row.delta, &other, with));
             }
         }
-    }
-
-    /// Records conflicts between rows of the batch.
-    fn note_earlier<'s>(&mut self, conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s Supplied<'b>)>)
-    where
-        'b: 's,
-    {
-        for (earlier, later) in conflicts.filter(|(_, later)| later.begin.is_some()) {
-            let deltas = [later.delta, earlier.delta];
-            self.earlier.entry(later.row).or_default().push(Earlier { row: earlier.row, deltas });
-        }
-    }
-
-    /// Records conflicts with committed deltas, oldest first.
-    fn note_committed<'s>(
-        &mut self,
-        conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s (Height, DeltaVector))>,
-    ) where
-        'b: 's,
-    {
-        for (row, &(with, ref other)) in conflicts {
-            if row.begin.is_some_and(|begin| begin < with) {
-                self.committed.entry(row.row).or_insert_with(|| conflict(row.delta, other, with));
+        for (earlier, later) in conflicts.within {
+            let (earlier, later) = (&supplied[earlier as usize], &supplied[later as usize]);
+            if later.begin.is_some() {
+                let deltas = [later.delta, earlier.delta];
+                found.earlier.entry(later.row).or_default().push(Earlier { row: earlier.row, deltas });
             }
         }
+        Ok(found)
     }
 
     /// Rejects a row that conflicts with a committed delta or with an accepted row of its own block.
@@ -111,24 +86,6 @@ impl<'b> DeltaConflicts<'b> {
             None => Ok(()),
         }
     }
-}
-
-fn of_row<'b>(rules: &Rules) -> impl Fn((usize, &'b Changeset)) -> Option<Supplied<'b>> {
-    let dim = rules.params.embedding_dim.get();
-    move |(row, changeset)| {
-        let delta = changeset.supplied_delta().filter(|delta| delta.dim() == dim)?;
-        Some(Supplied { row, begin: changeset.begin_height(), delta })
-    }
-}
-
-/// How many of the slices are compared with `rows` rows in one call; at least one, if there is any.
-fn count_at_once(slices: &[SegmentSlice<'_>], rows: usize) -> usize {
-    let mut pairs = 0usize;
-    let fits = |slice: &&SegmentSlice<'_>| {
-        pairs = pairs.saturating_add(rows.saturating_mul(slice.deltas.len()));
-        pairs <= MOST_PAIRS
-    };
-    slices.iter().take_while(fits).count().max(slices.len().min(1))
 }
 
 fn conflict(delta: &DeltaVector, other: &DeltaVector, with: Height) -> Rejection {
@@ -145,7 +102,7 @@ mod tests {
     use tensor_kernels::{Kernels, SparseVec, Thresholds};
 
     #[test]
-    fn committed_deltas_of_every_part_count_and_the_first_one_is_named() {
+    fn the_first_conflicting_block_since_each_begin_height_is_named() {
         let delta = |axis: usize| {
             let dense: [f32; 4] = std::array::from_fn(|at| f32::from(u8::from(at == axis)));
             DeltaVector::from_sparse(&SparseVec::from_dense(&dense).unwrap()).unwrap()
@@ -157,11 +114,8 @@ mod tests {
         };
         let rules = Rules::new(params, Kernels::scalar().unwrap());
         let mut head = Head::genesis(&block_of(0, []));
-        // The first block fills a segment; what follows is asked for by itself.
-        for (height, deltas) in
-            [(1, vec![delta(0); 4_096]), (2, vec![delta(1)]), (3, vec![delta(0), delta(1)])]
-        {
-            head.recent.push(&block_of(height, deltas));
+        for (height, deltas) in [(1, vec![delta(0); 2]), (2, vec![delta(1)]), (3, vec![delta(0), delta(1)])] {
+            head.deltas.push(&block_of(height, deltas));
             head.tip.height = Height(height);
         }
         let row = |begin, axis| {
@@ -169,7 +123,7 @@ mod tests {
             Changeset::new(Some(Height(begin)), [].into(), vec![delete], Some(delta(axis))).unwrap()
         };
         let batch = [row(0, 1), row(0, 0), row(0, 2), row(2, 1), row(3, 1)];
-        let found = DeltaConflicts::find(&rules, &head, &batch).unwrap();
+        let found = DeltaConflicts::find(&rules, &head, Window::STANDALONE, &batch).unwrap();
         let with = |rejection: &Rejection| match rejection {
             Rejection::Conflict { with, .. } => with.0,
             _ => 0,

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use tensor_kernels::{DeltaVector, KernelError, Kernels};
 
+use crate::apply::Window;
 use crate::apply::active_codebook::{self, ActiveCodebook};
+use crate::apply::additions::RecentAdditions;
 use crate::apply::contract_record;
 use crate::apply::contracts::ContractMonitor;
 use crate::apply::recent_deltas::RecentDeltas;
@@ -77,7 +79,8 @@ pub(crate) struct Head {
     pub(crate) tip: Tip,
     /// Transactions that began below it are refused.
     pub(crate) horizon: Height,
-    pub(crate) recent: RecentDeltas,
+    pub(crate) deltas: RecentDeltas,
+    pub(crate) additions: RecentAdditions,
     pub(crate) codebook: Option<Arc<ActiveCodebook>>,
     pub(crate) contract: Contract,
     /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
@@ -90,7 +93,8 @@ impl Head {
         Self {
             tip: Tip::of(block),
             horizon: Height::GENESIS,
-            recent: RecentDeltas::default(),
+            deltas: RecentDeltas::after(block.header.delta.dim(), Height::GENESIS, false),
+            additions: RecentAdditions::default(),
             codebook: None,
             contract: Contract::default(),
             tree: Some(StateTree::default()),
@@ -105,7 +109,8 @@ impl Head {
     pub(crate) fn advance(&mut self, block: &Block, tip: Tip, tree: StateTree) {
         self.tip = tip;
         self.tree = Some(tree);
-        self.recent.push(block);
+        self.deltas.push(block);
+        self.additions.push(block, Window::start(tip.height));
         if let Some(codebook) = active_codebook::last_codebook(block) {
             self.codebook = Some(Arc::new(codebook));
         }

@@ -6,7 +6,7 @@
 
 mod abort;
 pub(crate) mod active_codebook;
-mod additions;
+pub(crate) mod additions;
 pub(crate) mod batch;
 mod codebook_rules;
 pub(crate) mod contract_record;
@@ -72,7 +72,8 @@ pub(crate) struct Applied {
     pub(crate) tree: StateTree,
 }
 
-/// Validates each changeset against the state before the batch and the changesets accepted before it.
+/// Validates each changeset against the state before the batch and the changesets accepted before it. The head must
+/// have the recent deltas and additions that the batch meets: see `TensorStore::recall_for`.
 pub(crate) fn validate(
     rules: &Rules,
     head: &Head,
@@ -81,7 +82,7 @@ pub(crate) fn validate(
     batch: Vec<Changeset>,
 ) -> Result<Validated, ApplyError> {
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
-    let conflicts = DeltaConflicts::find(rules, head, &batch)?;
+    let conflicts = DeltaConflicts::find(rules, head, window, &batch)?;
     let mut classes = Classes::find(rules, head, &batch)?;
     let mut contracts = Contracts::prepare(rules, head, state, &batch)?;
     let mut is_accepted = vec![false; batch.len()];
@@ -125,9 +126,7 @@ fn check_shape(rules: &Rules, head: &Head, window: Window, changeset: &Changeset
     let tip = head.tip.height;
     match changeset.begin_height() {
         Some(begin) if begin > tip => return Err(Rejection::BeginAboveTip { begin, tip }.into()),
-        Some(begin)
-            if window.excludes(changeset, tip) || begin < head.horizon && window != Window::Replay =>
-        {
+        Some(begin) if window.excludes(changeset, head) => {
             return Err(Rejection::BeginTooOld { begin, tip }.into());
         }
         _ => {}
@@ -163,7 +162,7 @@ fn check_keys(
         } else if begin == head.tip.height {
             None // nothing can have been written since
         } else if is_addition {
-            head.recent.additions.overwritten_since(index, key, begin)?
+            head.additions.overwritten_since(index, key, begin)?
         } else {
             history::last_write(index, key)?
         };

@@ -1,130 +1,122 @@
 //! The caller-supplied deltas of recent blocks, which open transactions can still conflict with.
 
-use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::OnceLock;
 
-use tensor_kernels::{DeltaBatch, DeltaVector, KernelError};
+use tensor_kernels::{DeltaVector, DeltaWindow, KernelError};
 
-use crate::apply::additions::RecentAdditions;
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 
-/// Number of deltas at which a segment is full.
-const SEGMENT_DELTAS: usize = 4_096;
-
-/// Supplied deltas in segments, oldest first. Blocks without any take no space.
-#[derive(Debug, Clone, Default)]
+/// The supplied deltas of at most [`BEGIN_WINDOW`] blocks that have any.
+///
+/// A chain that is opened has none of them in memory. `ledger/store/recall.rs` reads them when a transaction needs them.
+#[derive(Debug, Clone)]
 pub(crate) struct RecentDeltas {
-    segments: VecDeque<Segment>,
-    /// No workspace can begin before this height any more.
-    oldest: Height,
-    /// The additions of the same blocks.
-    pub(crate) additions: RecentAdditions,
-}
-
-/// Deltas of consecutive blocks, each with the height of its own.
-#[derive(Debug, Clone, Default)]
-struct Segment {
-    deltas: Vec<(Height, DeltaVector)>,
-    /// The deltas as a batch, cached when the full segment is first compared, so it is packed and uploaded only once.
-    packed: OnceLock<DeltaBatch>,
+    window: DeltaWindow,
+    /// The blocks with deltas, oldest first, each with its first row in the window.
+    blocks: VecDeque<(Height, u64)>,
+    complete_after: Height,
+    expired: Height,
+    /// Whether storage may have older deltas that are still within the window.
+    has_older: bool,
 }
 
 impl RecentDeltas {
-    /// Takes note of a block at the tip and forgets what no workspace can begin before any more.
-    pub(crate) fn push(&mut self, block: &Block) {
-        let height = block.header.height;
-        self.forget_for(height);
-        self.additions.push(block, self.oldest);
-        self.add(height, block.changesets.iter().filter_map(Changeset::supplied_delta).cloned());
+    /// No deltas yet, of the blocks above a height. What came before is in storage if `has_older`, and else unknown.
+    pub(crate) fn after(dim: u32, height: Height, has_older: bool) -> Self {
+        let (window, blocks) = (DeltaWindow::new(dim), VecDeque::new());
+        let has_older = has_older && height > Height::GENESIS;
+        Self { window, blocks, complete_after: height, expired: Height::GENESIS, has_older }
     }
 
-    /// The same for a tip that has nothing to note.
-    pub(crate) fn forget_for(&mut self, tip: Height) {
-        self.oldest = Height(tip.0.saturating_sub(BEGIN_WINDOW));
-        self.additions.forget(self.oldest);
-        while self.segments.front().is_some_and(|segment| segment.after(self.oldest).is_empty()) {
-            self.segments.pop_front();
+    pub(crate) const fn window(&self) -> &DeltaWindow {
+        &self.window
+    }
+
+    /// The deltas of all blocks above this height are here.
+    pub(crate) const fn complete_after(&self) -> Height {
+        self.complete_after
+    }
+
+    /// The last block that is known to have been pushed out by later ones.
+    pub(crate) const fn expired(&self) -> Height {
+        self.expired
+    }
+
+    /// Whether storage may have deltas above `begin` that belong here and are missing.
+    pub(crate) fn lacks(&self, begin: Height) -> bool {
+        self.has_older && begin < self.complete_after
+    }
+
+    /// Takes note of the next block.
+    pub(crate) fn push(&mut self, block: &Block) {
+        for delta in block.changesets.iter().filter_map(Changeset::supplied_delta) {
+            let added = self.add(block.header.height, delta);
+            debug_assert!(added.is_ok(), "every block is validated against the chain's dimension");
         }
     }
 
-    fn add(&mut self, height: Height, supplied: impl IntoIterator<Item = DeltaVector>) {
-        let mut supplied = supplied.into_iter().map(|delta| (height, delta)).peekable();
-        if supplied.peek().is_some() {
-            match self.segments.back_mut().filter(|segment| !segment.is_full()) {
-                Some(segment) => segment.deltas.extend(supplied),
-                None => self.segments.push_back(Segment { deltas: supplied.collect(), ..Segment::default() }),
+    fn add(&mut self, height: Height, delta: &DeltaVector) -> Result<(), KernelError> {
+        let row = self.window.rows().end;
+        self.window.push(delta)?;
+        if self.blocks.back().is_none_or(|&(last, _)| last < height) {
+            self.blocks.push_back((height, row));
+        }
+        if self.blocks.len() as u64 > BEGIN_WINDOW {
+            self.expire(self.blocks[0].0);
+        }
+        Ok(())
+    }
+
+    /// Forgets the blocks up to one that [`BEGIN_WINDOW`] later blocks with deltas have pushed out.
+    pub(crate) fn expire(&mut self, height: Height) {
+        self.forget_through(height);
+        self.expired = height;
+    }
+
+    /// Forgets the blocks up to a height for good.
+    pub(crate) fn forget_through(&mut self, height: Height) {
+        self.window.forget_before(self.first_row_after(height));
+        self.blocks.drain(..self.blocks.partition_point(|&(own, _)| own <= height));
+        (self.complete_after, self.has_older) = (self.complete_after.max(height), false);
+    }
+
+    /// The first row of the blocks above a height.
+    pub(crate) fn first_row_after(&self, height: Height) -> u64 {
+        let first = self.blocks.get(self.blocks.partition_point(|&(own, _)| own <= height));
+        first.map_or(self.window.rows().end, |&(_, row)| row)
+    }
+
+    /// The delta in a row of the window, with the height of its block.
+    pub(crate) fn get(&self, row: u64) -> Option<(Height, DeltaVector)> {
+        let block = self.blocks.partition_point(|&(_, first)| first <= row).checked_sub(1)?;
+        Some((self.blocks[block].0, self.window.delta(row)?))
+    }
+
+    /// Adds the deltas that [`encode`](Encode::encode) wrote, as far as they are above
+    /// [`complete_after`](Self::complete_after).
+    pub(crate) fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        for _ in 0..reader.count(2)? {
+            let (height, delta) = (Height::decode(reader)?, DeltaVector::decode(reader)?);
+            if height > self.complete_after {
+                self.add(height, &delta)?;
             }
         }
-    }
-
-    /// Deltas of all blocks above `begin`, oldest first.
-    pub(crate) fn since(&self, begin: Height) -> impl DoubleEndedIterator<Item = SegmentSlice<'_>> {
-        let begin = begin.max(self.oldest);
-        let slice = move |segment| SegmentSlice { segment, deltas: Segment::after(segment, begin) };
-        self.segments.iter().map(slice).filter(|slice| !slice.deltas.is_empty())
+        Ok(())
     }
 }
 
-/// The deltas, each with its height, then the additions.
+/// The deltas, each with its height.
 impl Encode for RecentDeltas {
     fn encode(&self, writer: &mut Writer) {
-        let deltas = || self.since(Height::GENESIS).flat_map(|slice| slice.deltas);
-        writer.varint(deltas().count() as u64);
-        for (height, delta) in deltas() {
+        let rows = self.window.rows();
+        writer.varint(rows.end - rows.start);
+        for (height, delta) in rows.filter_map(|row| self.get(row)) {
             height.encode(writer);
             delta.encode(writer);
-        }
-        self.additions.encode(writer);
-    }
-}
-
-impl Decode for RecentDeltas {
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut recent = Self::default();
-        for _ in 0..reader.count(2)? {
-            recent.add(Height::decode(reader)?, [DeltaVector::decode(reader)?]);
-        }
-        Ok(Self { additions: RecentAdditions::decode(reader)?, ..recent })
-    }
-}
-
-impl Segment {
-    fn is_full(&self) -> bool {
-        self.deltas.len() >= SEGMENT_DELTAS
-    }
-
-    /// Those of blocks above a height.
-    fn after(&self, height: Height) -> &[(Height, DeltaVector)] {
-        &self.deltas[self.deltas.partition_point(|(own, _)| *own <= height)..]
-    }
-}
-
-/// A whole segment, or a suffix of one.
-pub(crate) struct SegmentSlice<'r> {
-    segment: &'r Segment,
-    pub(crate) deltas: &'r [(Height, DeltaVector)],
-}
-
-impl<'r> SegmentSlice<'r> {
-    /// The deltas as a batch.
-    ///
-    /// # Errors
-    /// None for the chain's dimension, which every block was validated against.
-    pub(crate) fn packed(&self, dim: u32) -> Result<Cow<'r, DeltaBatch>, KernelError> {
-        let Segment { deltas, packed } = self.segment;
-        let pack = || DeltaBatch::pack(dim, self.deltas.iter().map(|(_, delta)| delta));
-        match packed.get() {
-            _ if self.deltas.len() < deltas.len() || !self.segment.is_full() => pack().map(Cow::Owned),
-            Some(packed) => Ok(Cow::Borrowed(packed)),
-            None => {
-                let batch = pack()?;
-                Ok(Cow::Borrowed(packed.get_or_init(|| batch)))
-            }
         }
     }
 }
@@ -154,36 +146,32 @@ pub(crate) mod tests {
         block
     }
 
-    #[test]
-    fn what_no_workspace_can_have_begun_before_is_forgotten() {
-        let mut recent = RecentDeltas::default();
-        for height in 1..=2_000 {
-            // Every second block has a supplied delta.
-            recent.push(&block_of(height, (height % 2 == 0).then(|| DeltaVector::zero(4))));
-        }
-        let heights = |begin| {
-            let slices = recent.since(Height(begin));
-            slices.flat_map(|slice| slice.deltas).map(|(height, _)| height.0).collect::<Vec<_>>()
-        };
-        assert_eq!(heights(1_994), [1_996, 1_998, 2_000]);
-        assert_eq!(heights(2_000), [0; 0]);
-        // The oldest workspace that may commit began at 976 and can conflict with whatever came after.
-        assert_eq!(heights(2_000 - BEGIN_WINDOW).first(), Some(&978));
-        assert_eq!(heights(0).first(), Some(&978));
+    fn heights(recent: &RecentDeltas, begin: u64) -> Vec<u64> {
+        let rows = recent.first_row_after(Height(begin))..recent.window().rows().end;
+        rows.map(|row| recent.get(row).unwrap().0.0).collect()
     }
+
     #[test]
-    fn full_segments_are_packed_once_and_their_suffixes_every_time() {
-        let mut recent = RecentDeltas::default();
-        let deltas = |count: usize| vec![DeltaVector::zero(4); count];
-        for (height, count) in [(1, 4_000), (2, 200), (3, 5)] {
-            recent.push(&block_of(height, deltas(count)));
+    fn only_later_blocks_with_deltas_push_a_block_out() {
+        let mut recent = RecentDeltas::after(4, Height(5), true);
+        let mut block = block_of(0, vec![DeltaVector::zero(4); 2]);
+        for height in (10..).step_by(10).take(BEGIN_WINDOW as usize) {
+            block.header.height = Height(height);
+            recent.push(&block);
         }
-        let slices = |begin| recent.since(Height(begin)).collect::<Vec<_>>();
-        let rows =
-            |begin| slices(begin).iter().map(|slice| slice.packed(4).unwrap().rows()).collect::<Vec<_>>();
-        assert_eq!((rows(0), rows(1), rows(2), rows(3)), (vec![4_200, 5], vec![200, 5], vec![5], vec![]));
-        let is_kept = |slice: &SegmentSlice<'_>| matches!(slice.packed(4), Ok(Cow::Borrowed(_)));
-        assert_eq!(slices(0).iter().map(is_kept).collect::<Vec<_>>(), [true, false]);
-        assert_eq!(slices(1).iter().map(is_kept).collect::<Vec<_>>(), [false, false]);
+        recent.push(&block_of(10_245, []));
+        assert_eq!((recent.complete_after(), recent.expired()), (Height(5), Height(0)));
+        assert_eq!((recent.lacks(Height(4)), recent.lacks(Height(5))), (true, false));
+        assert_eq!(heights(&recent, 10_229), [10_230, 10_230, 10_240, 10_240]);
+        assert_eq!(heights(&recent, 10_240), [0; 0]);
+
+        recent.push(&block_of(10_246, [DeltaVector::zero(4)]));
+        assert_eq!((recent.complete_after(), recent.expired()), (Height(10), Height(10)));
+        assert!(!recent.lacks(Height(0)));
+        assert_eq!(heights(&recent, 0)[..3], [20, 20, 30]);
+
+        let mut back = RecentDeltas::after(4, Height(20), false);
+        back.read(&mut Reader::new(&recent.to_bytes())).unwrap();
+        assert_eq!(heights(&back, 0), heights(&recent, 20));
     }
 }

@@ -17,6 +17,16 @@ impl TensorChain {
         Ok(self.ledger()?.rules().prepare(changeset)?)
     }
 
+    /// [`prepare`](Self::prepare) for several. It also hashes them, which takes a fraction of the time from eight on.
+    ///
+    /// # Errors
+    /// The chain is not initialized.
+    #[doc(hidden)]
+    pub fn prepare_together(&self, changesets: &[&Changeset]) -> Result<(), ChainError> {
+        Changeset::hash_together(changesets.iter().copied());
+        changesets.iter().try_for_each(|changeset| self.prepare(changeset))
+    }
+
     /// Commits independent changesets in order and in as few blocks as possible, and returns the outcome of each. A
     /// rejected changeset does not stop the later ones.
     ///

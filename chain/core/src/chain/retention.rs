@@ -154,7 +154,7 @@ impl TensorChain {
         if horizon == old {
             return Ok((pruning, None));
         }
-        let (base, writes) = base::write(store, horizon, horizon, io::sink())?;
+        let (base, writes) = base::write(store, base::BaseSpec::of_horizon(horizon), io::sink())?;
         let offset = blocks::get(store.index(), horizon)?.ok_or(StoreError::Misplaced { height: horizon })?;
         let earlier = store.base().map_or((0, 0), |base| (base.block.offset, base.len()));
         let freed_bytes =
@@ -228,12 +228,14 @@ impl TensorChain {
         // While the blocks are there; afterwards an index that is behind has to start over.
         running.vectors.update_used(ledger)?;
         let path = files.scratch_path();
-        ledger.write_base((horizon, horizon), &path, |base| match base.digest == signed.digest {
-            true => Ok(signed.clone()),
-            false => Err(ChainError::refusal(
-                files.dir(),
-                "the state at the horizon is not the one that was signed; nothing was removed",
-            )),
+        ledger.write_base(base::BaseSpec::of_horizon(horizon), &path, |base| {
+            match base.digest == signed.digest {
+                true => Ok(signed.clone()),
+                false => Err(ChainError::refusal(
+                    files.dir(),
+                    "the state at the horizon is not the one that was signed; nothing was removed",
+                )),
+            }
         })?;
         ledger.prune_to(&path, horizon)
     }

@@ -7,11 +7,9 @@
 //! vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are classified
 //! in full. Both results are exact on every backend.
 
-use std::borrow::Cow;
-
 use tensor_kernels::{
-    ConflictInput, ConflictList, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels, KeySets, Thresholds,
-    ThresholdsBuilder,
+    ConflictInput, ConflictList, DeltaBatch, DeltaVector, DeltaWindow, KernelError, Kernels, KeySets,
+    Thresholds, ThresholdsBuilder, WindowConflicts,
 };
 
 use crate::primitives::kernels::kernel_span;
@@ -30,10 +28,6 @@ impl DeltaConflictDetector {
     pub(crate) fn new(kernels: Kernels, thresholds: Thresholds, dim: u32) -> Self {
         let for_additions =
             ThresholdsBuilder { allow_key_overlap_merge: true, ..*thresholds }.build().unwrap_or(thresholds);
-        // The kernels list every pair that is not orthogonal, and text embeddings hardly ever are. Only conflicts
-        // matter here, so the orthogonal threshold moves up to them. That changes no verdict.
-        let orthogonal = Decimal::from_ten_thousandths(thresholds.conflict.ten_thousandths() - 1);
-        let thresholds = ThresholdsBuilder { orthogonal, ..*thresholds }.build().unwrap_or(thresholds);
         Self { kernels, thresholds, for_additions, dim }
     }
 
@@ -46,30 +40,22 @@ impl DeltaConflictDetector {
     }
 
     /// The conflicting pairs (earlier, later) within one list, ascending.
-    pub(crate) fn conflicts_within(&self, deltas: &[&DeltaVector]) -> Result<Vec<Conflict>, KernelError> {
-        Ok(self.conflicts(deltas, &[], &[])?.0)
+    pub(crate) fn conflicts_within(&self, deltas: &[&DeltaVector]) -> Result<Vec<(u32, u32)>, KernelError> {
+        let deltas: Vec<_> = deltas.iter().map(|&delta| (delta, 0)).collect();
+        Ok(self.conflicts(&DeltaWindow::new(self.dim), &deltas)?.within)
     }
 
-    /// Like [`conflicts_within`](Self::conflicts_within), and also the conflicting pairs (left, right) for each batch
-    /// in `right`, ascending.
+    /// The conflicts of deltas with each other, and of each with the rows of a window from the given one on.
     pub(crate) fn conflicts(
         &self,
-        deltas: &[&DeltaVector],
-        left: &[&DeltaVector],
-        right: &[Cow<'_, DeltaBatch>],
-    ) -> Result<(Vec<Conflict>, Vec<Vec<Conflict>>), KernelError> {
-        if deltas.len() < 2 && (left.is_empty() || right.is_empty()) {
-            return Ok(Default::default());
+        window: &DeltaWindow,
+        deltas: &[(&DeltaVector, u64)],
+    ) -> Result<WindowConflicts, KernelError> {
+        if deltas.len() < 2 && deltas.iter().all(|&(_, first)| first >= window.rows().end) {
+            return Ok(WindowConflicts::default());
         }
-        let (batch, left) = (self.pack(deltas)?, self.pack(left)?);
-        let mut inputs = vec![ConflictInput::all_pairs((&batch).into(), None)?.verified()];
-        for right in right {
-            inputs.push(ConflictInput::cross((&left).into(), right.as_ref().into(), None)?.verified());
-        }
-        let _span = kernel_span("conflict_matrix", batch.rows() + left.rows());
-        let lists = self.kernels.conflict_matrices(&inputs, &self.thresholds).value;
-        let mut conflicts = lists.iter().map(rejected);
-        Ok((conflicts.next().unwrap_or_default(), conflicts.collect()))
+        let _span = kernel_span("conflict_matrix", deltas.len());
+        Ok(self.kernels.conflict_window(window, deltas, &self.thresholds)?.value)
     }
 
     /// The position of the first of `others` that conflicts with `delta`.
@@ -78,8 +64,9 @@ impl DeltaConflictDetector {
         delta: &DeltaVector,
         others: &[&DeltaVector],
     ) -> Result<Option<usize>, KernelError> {
-        let (_, across) = self.conflicts(&[], &[delta], &[Cow::Owned(self.pack(others)?)])?;
-        Ok(across.iter().flatten().next().map(|&(_, other)| other as usize))
+        let mut window = DeltaWindow::new(self.dim);
+        others.iter().try_for_each(|other| window.push(other))?;
+        Ok(self.conflicts(&window, &[(delta, 0)])?.first.pop().flatten().map(|row| row as usize))
     }
 
     /// For each pair of lists, the classes of its first against its second, as additions to one key. The deltas of a
@@ -108,18 +95,6 @@ impl DeltaConflictDetector {
         let _span = kernel_span("conflict_matrix", pairs.iter().map(|[left, _]| left.len()).sum());
         Ok(self.kernels.conflict_matrices(&inputs, &self.for_additions).value)
     }
-
-    fn pack(&self, deltas: &[&DeltaVector]) -> Result<DeltaBatch, KernelError> {
-        DeltaBatch::pack(self.dim, deltas.iter().copied())
-    }
-}
-
-/// Positions of two conflicting deltas.
-type Conflict = (u32, u32);
-
-fn rejected(list: &ConflictList) -> Vec<Conflict> {
-    let rejected = list.pairs().iter().filter(|pair| pair.class.should_reject());
-    rejected.map(|pair| (pair.left, pair.right)).collect()
 }
 
 /// The cosine of two deltas for people to read; verdicts never use it. One f64 expression of exact
@@ -204,25 +179,9 @@ mod tests {
         let (x, y, also_x) =
             (delta(&[1.0, 0.0, 0.0, 0.0]), delta(&[0.0, 1.0, 0.0, 0.0]), delta(&[9.0, 0.0, 0.0, 0.0]));
         assert_eq!(detector().conflicts_within(&[&x, &y, &also_x]).unwrap(), [(0, 2)]);
-        let right = [Cow::Owned(DeltaBatch::pack(4, [&also_x]).unwrap())];
-        let both = detector().conflicts(&[&x, &y, &also_x], &[&y, &x], &right).unwrap();
-        assert_eq!(both, (vec![(0, 2)], vec![vec![(1, 0)]]));
-        assert_eq!(detector().conflicts(&[&x], &[], &right).unwrap(), (vec![], vec![]));
-    }
-
-    #[test]
-    fn only_conflicts_are_listed_and_they_are_those_of_the_chains_thresholds() {
-        let component = |n: u32, at: u32| (n / 5u32.pow(at) % 5) as f32 - 2.0;
-        let deltas: Vec<_> =
-            (0..625).step_by(3).map(|n| delta(&[0, 1, 2, 3].map(|at| component(n, at)))).collect();
-        let (detector, batch) = (detector(), DeltaBatch::pack(4, &deltas).unwrap());
-        let input = [ConflictInput::all_pairs((&batch).into(), None).unwrap()];
-        let list =
-            |thresholds: &Thresholds| detector.kernels.conflict_matrices(&input, thresholds).value.remove(0);
-        let (all, listed) = (list(&Thresholds::default()), list(&detector.thresholds));
-        assert_eq!(rejected(&listed), rejected(&all));
-        assert_eq!(listed.pairs().len(), rejected(&all).len());
-        assert!(listed.pairs().len() < all.pairs().len());
+        assert_eq!(detector().first_conflict(&x, &[&y, &also_x, &x]).unwrap(), Some(1));
+        assert_eq!(detector().first_conflict(&y, &[&x]).unwrap(), None);
+        assert_eq!(detector().first_conflict(&y, &[]).unwrap(), None);
     }
 
     #[test]

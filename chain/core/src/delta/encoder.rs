@@ -89,8 +89,14 @@ impl OperationEncoder {
             // At most a few thousand features: the squared norm stays below 2^26, and shifted below 2^58.
             let mut unit = counts.take();
             let squared_norm: u64 = unit.iter().map(|(_, count)| count.unsigned_abs().pow(2)).sum();
-            let norm = i64::try_from((squared_norm << 32).isqrt()).unwrap_or(i64::MAX).max(1); // in units of 2^-16
-            unit.iter_mut().for_each(|(_, part)| *part = (*part << (UNIT_BITS + 16)) / norm);
+            let norm = (squared_norm << 32).isqrt().max(1); // in units of 2^-16
+            // count · one / norm, such that the division for each bucket has 32 bits, which is several times as fast.
+            let one = 1_u64 << (UNIT_BITS + 16);
+            let (quotient, remainder) = (one / norm, one % norm);
+            for (_, part) in &mut unit {
+                let count = part.unsigned_abs();
+                *part = part.signum() * (count * quotient + count * remainder / norm).cast_signed();
+            }
             unit
         };
         let mut operations = operations.into_iter();

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::sync::Arc;
 
+use crate::apply::Window;
+use crate::apply::additions::RecentAdditions;
 use crate::apply::head::Head;
-use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
 use crate::ledger::past;
 use crate::ledger::store::{TensorStore, head_at};
@@ -12,8 +13,7 @@ use crate::model::block::{Block, Tip};
 use crate::model::block_check::{self, BlockFault};
 use crate::model::genesis::ChainParams;
 use crate::model::import_keys::is_import_record;
-use crate::model::operation::BEGIN_WINDOW;
-use crate::primitives::encoding::{Decode, Encode};
+use crate::primitives::encoding::{Decode, Encode, Writer};
 use crate::primitives::hash::sha256;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -28,21 +28,38 @@ use crate::storage::tables::{blocks, history, state, tip};
 const LEAVES_AT_ONCE: u64 = if cfg!(test) { 16 } else { 1 << 22 };
 const KEYS_AT_ONCE: usize = 4_096;
 
+/// Which base to make.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BaseSpec {
+    pub(crate) height: Height,
+    pub(crate) horizon: Height,
+    /// The rule that says which deltas later transactions can still meet.
+    pub(crate) window: Window,
+}
+
+impl BaseSpec {
+    /// The base of a horizon. No transaction can meet its deltas, whatever the rule.
+    pub(crate) const fn of_horizon(horizon: Height) -> Self {
+        Self { height: horizon, horizon, window: Window::ForAll }
+    }
+}
+
 /// Writes the base of a height, without signatures, while later blocks are written. Also returns the number of writes
 /// below that height that it does not have. The store's own base must stay the same meanwhile.
 pub(crate) fn write(
     store: &TensorStore,
-    height: Height,
-    horizon: Height,
+    spec @ BaseSpec { height, horizon, .. }: BaseSpec,
     out: impl Write,
 ) -> Result<(Unsigned, u64), ChainError> {
     let log = store.log().ok_or(StoreError::NoLog)?;
     let frame = |height| store.frame(log, height)?.ok_or(StoreError::Misplaced { height });
     let failed =
         |error| LogError::io(&Base::path_in(store.locked_dir().unwrap_or("".as_ref()), height), error);
-    let window = window(store, height, horizon)?.to_bytes();
+    let params = ChainParams::from_bytes(log.params()).map_err(StoreError::Params)?;
+    let (deltas_after, window) = window(store, params.embedding_dim.get(), spec)?;
     let (block, genesis) = (frame(height)?, frame(Height::GENESIS)?.payload);
-    let mut base = BaseWriter::new(out, &block, horizon, log.params(), &genesis).map_err(failed)?;
+    let mut base =
+        BaseWriter::new(out, &block, (horizon, deltas_after), log.params(), &genesis).map_err(failed)?;
     let mut left_out = 0;
     for page in past::last_writes(store, height) {
         let page = page?;
@@ -68,20 +85,24 @@ pub(crate) fn write(
     Ok((base.finish().map_err(failed)?, left_out))
 }
 
-/// The deltas and additions that a transaction which began at or above the horizon can still meet.
-fn window(store: &TensorStore, tip: Height, horizon: Height) -> Result<RecentDeltas, StoreError> {
-    let (mut recent, oldest) =
-        (RecentDeltas::default(), Height(tip.0.saturating_sub(BEGIN_WINDOW)).max(horizon));
+/// The deltas and additions that a later transaction can still meet, and the height above which those are all deltas.
+fn window(store: &TensorStore, dim: u32, spec: BaseSpec) -> Result<(Height, Vec<u8>), StoreError> {
+    let BaseSpec { height: tip, horizon, window } = spec;
+    let oldest = Window::start(tip).max(horizon);
     if oldest < tip {
         store.require(Height(oldest.0 + 1))?;
     }
-    store.recall(&mut recent, oldest, tip)?;
-    if !recent.additions.is_empty() {
+    let deltas = store.deltas(dim, window.oldest_delta_begin(tip).max(horizon), tip)?;
+    let mut additions = store.additions(RecentAdditions::default(), oldest, tip)?;
+    if !additions.is_empty() {
         for height in (oldest.0..tip.0).map(|below| Height(below + 1)) {
-            recent.additions.note_overwrites(&store.block(height)?.ok_or(StoreError::Misplaced { height })?);
+            additions.note_overwrites(&store.existing_block(height)?);
         }
     }
-    Ok(recent)
+    let mut bytes = Writer::new();
+    deltas.encode(&mut bytes);
+    additions.encode(&mut bytes);
+    Ok((deltas.complete_after(), bytes.into_bytes()))
 }
 
 /// Checks every byte of a base against its digest, its signatures, and its rows against its block's state root. Returns
@@ -177,14 +198,18 @@ pub(crate) fn load(store: &TensorStore, base: &Base) -> Result<Head, ChainError>
             fault: BlockFault::StateRoot { expected, actual },
         });
     }
-    let genesis = blocks::Row { offset: genesis.offset, hash: Some(hash), is_plain: true };
+    let genesis = blocks::Row { offset: genesis.offset, hash: Some(hash), is_plain: true, last_delta: None };
     store.write_effects(
         &block,
         tip,
         base.block.offset,
         vec![blocks::put(Height::GENESIS, genesis), tip::put_chain(hash)],
     )?;
-    Ok(Head { tree: Some(tree), ..head_at(store, tip)? })
+    let mut head = Head { tree: Some(tree), ..head_at(store, &block)? };
+    // At once, so that a base whose window is wrong is refused here.
+    store.recall_deltas(&mut head, Height::GENESIS)?;
+    store.recall_additions(&mut head, Height::GENESIS)?;
+    Ok(head)
 }
 
 /// Removes the rows of the index that a pruned chain has no use for, and every trace of removed values from its files.

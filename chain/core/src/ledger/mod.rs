@@ -17,7 +17,7 @@ use tensor_kernels::KernelError;
 
 use crate::apply::batch::{self, BatchLimits};
 use crate::apply::head::{Head, Rules};
-use crate::apply::{self, Applied, Summary, Window, replay};
+use crate::apply::{self, Applied, Summary, Validated, Window, replay};
 use crate::config::Clock;
 use crate::error::{ChainError, TransactionFailure};
 use crate::ledger::background_worker::BackgroundWorker;
@@ -192,14 +192,26 @@ impl Ledger {
         let height = block.header.height;
         block_check::check(block, Some(&head.tip), &self.rules.params)
             .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+        self.store.recall_for(head, Window::Replay, &block.changesets)?;
         let tree = self.store.take_tree(head)?;
         replay::replay(&self.rules, head, tree, self.store.state()?, block).map_err(|error| error.at(height))
+    }
+
+    /// The verdicts on a batch on top of the head.
+    pub(crate) fn validate(
+        &self,
+        head: &mut Head,
+        window: Window,
+        batch: Vec<Changeset>,
+    ) -> Result<Validated, ChainError> {
+        self.store.recall_for(head, window, &batch)?;
+        Ok(apply::validate(&self.rules, head, self.store.state()?, window, batch)?)
     }
 
     /// The block that a batch would become, without writing it.
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
         let mut head = self.writable_head()?;
-        let validated = apply::validate(&self.rules, &head, self.store.state()?, Window::ForDeltas, batch)?;
+        let validated = self.validate(&mut head, Window::STANDALONE, batch)?;
         if let Some((_, refusal)) = validated.first_refusal() {
             return Err(refusal.to_rejection().into());
         }
@@ -225,8 +237,7 @@ impl Ledger {
     /// Validates a batch and writes a block of the accepted changesets; no block if none is accepted.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;
-        let mut validated =
-            apply::validate(&self.rules, &head, self.store.state()?, Window::ForDeltas, batch)?;
+        let mut validated = self.validate(&mut head, Window::STANDALONE, batch)?;
         let verdicts = std::mem::take(&mut validated.verdicts);
         let receipt = if validated.accepted.is_empty() {
             self.receipt()

@@ -4,7 +4,7 @@
 use tensor_kernels::KernelError;
 
 use crate::apply::head::{Head, Rules};
-use crate::apply::replay;
+use crate::apply::{Window, replay};
 use crate::config::ChainConfig;
 use crate::error::ChainError;
 use crate::ledger::base;
@@ -143,6 +143,7 @@ fn catch_up(
         let height = block.header.height;
         block_check::check_place(&block, Some(&head.tip), &rules.params)
             .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+        store.recall_for(head, Window::Replay, &block.changesets)?;
         let tree = store.take_tree(head)?;
         let applied =
             replay::replay(rules, head, tree, store.state()?, &block).map_err(|error| error.at(height))?;

@@ -12,7 +12,7 @@ use super::{Ledger, base};
 use crate::error::ChainError;
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
-use crate::storage::dir::SEGMENTS_FORMAT;
+use crate::storage::dir::{DELTA_BLOCKS_FORMAT, SEGMENTS_FORMAT};
 use crate::storage::index::{IndexOp, Keyspace};
 use crate::storage::log::base::{Unsigned, write_signed};
 use crate::storage::log::{Base, LogError, SignedDigest};
@@ -38,14 +38,14 @@ impl Ledger {
     /// Writes a base into a file, has `sign` sign it, and checks it. The file is removed if that fails.
     pub(crate) fn write_base(
         &self,
-        (height, horizon): (Height, Height),
+        spec: base::BaseSpec,
         path: &Path,
         sign: impl FnOnce(Unsigned) -> Result<SignedDigest, ChainError>,
     ) -> Result<Arc<Base>, ChainError> {
         let failed = |error| LogError::io(path, error);
         let write = || {
             let mut file = BufWriter::with_capacity(1 << 18, File::create(path).map_err(failed)?);
-            let (unsigned, _) = base::write(&self.store, height, horizon, &mut file)?;
+            let (unsigned, _) = base::write(&self.store, spec, &mut file)?;
             write_signed(&mut file, unsigned, &sign(unsigned)?)
                 .and_then(|()| file.flush())
                 .map_err(failed)?;
@@ -111,7 +111,11 @@ impl Ledger {
             File::open(&copy)?.sync_all()
         };
         link().map_err(|error| LogError::io(&copy, error))?;
-        self.store.raise_format(SEGMENTS_FORMAT)?;
+        self.store.raise_format(if base.has_long_window() {
+            DELTA_BLOCKS_FORMAT
+        } else {
+            SEGMENTS_FORMAT
+        })?;
         let mut head = self.writable_head()?;
         files.replace_base(Some((&copy, base.height())))?;
         *head =

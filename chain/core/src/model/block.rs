@@ -107,7 +107,7 @@ impl ProposerSignature {
     /// Signs a batch.
     #[must_use]
     pub fn sign(identity: &Identity, chain: ChainId, timestamp_ms: u64, changesets: &[Changeset]) -> Self {
-        Self::sign_digests(identity, chain, timestamp_ms, &digests(changesets))
+        Self::sign_digests(identity, chain, timestamp_ms, &Changeset::digests(changesets))
     }
 
     /// Signs the batch of these digests.
@@ -131,13 +131,9 @@ impl ProposerSignature {
     }
 }
 
-/// What a proposer signs of each changeset.
-pub(crate) fn digests(changesets: &[Changeset]) -> Vec<Hash> {
-    changesets.iter().map(Changeset::digest).collect()
-}
-
 /// The leaf of each changeset under `tx_root`.
 pub(crate) fn leaves(changesets: &[Changeset]) -> Vec<Hash> {
+    Changeset::hash_together(changesets);
     changesets.iter().map(Changeset::leaf).collect()
 }
 
@@ -223,15 +219,20 @@ impl Block {
             && self.omitted.is_sorted_by(|a, b| a.position < b.position)
     }
 
+    /// Whether a caller supplied the delta of any of its changesets.
+    pub(crate) fn has_supplied_delta(&self) -> bool {
+        self.changesets.iter().any(|changeset| changeset.supplied_delta().is_some())
+    }
+
     /// The digests of the batch in its order.
     fn batch_digests(&self) -> Vec<Hash> {
         let mut omitted = self.omitted.iter().peekable();
         let mut digests = Vec::with_capacity(self.changesets.len() + self.omitted.len());
-        for changeset in &self.changesets {
+        for digest in Changeset::digests(&self.changesets) {
             while let Some(next) = omitted.next_if(|next| next.position as usize == digests.len()) {
                 digests.push(next.digest);
             }
-            digests.push(changeset.digest());
+            digests.push(digest);
         }
         digests.extend(omitted.map(|next| next.digest));
         digests

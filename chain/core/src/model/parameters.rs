@@ -8,6 +8,10 @@ use tensor_kernels::{Decimal, KernelError, Thresholds, ThresholdsBuilder};
 use crate::delta::encoder::DEFAULT_EMBEDDING_DIM;
 use crate::model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
 
+const DENSE_REMEDY: &str = "use the dense preset, which must be chosen when a chain is created";
+/// What helps against any single conflict.
+pub(crate) const RETRY: &str = "run the transaction again if its change is still needed";
+
 /// The dimension and the conflict thresholds of a chain. They are fixed at genesis.
 ///
 /// ```
@@ -49,6 +53,40 @@ impl Parameters {
         Self { conflict_threshold, structural_threshold: Self::JACCARD_OFF, ..Self::sparse() }
     }
 
+    /// The parameters for a chain whose first vector has `nnz` non-zero components of `dim`: [`dense`](Self::dense) for
+    /// an embedding, which has 64 or more components and nine in ten not zero, and else [`sparse`](Self::sparse).
+    #[must_use]
+    pub fn for_vector(dim: NonZeroU32, nnz: usize) -> Self {
+        Self { dim, ..if is_embedding(dim, nnz) { Self::dense() } else { Self::sparse() } }
+    }
+
+    /// A warning if a delta with `nnz` non-zero components is an embedding and the Jaccard rule is on.
+    #[must_use]
+    pub fn warning_for_delta(&self, nnz: usize) -> Option<String> {
+        let threshold = self.structural_threshold;
+        (threshold != Self::JACCARD_OFF && is_embedding(self.dim, nnz)).then(|| {
+            format!(
+                "embeddings share all their positions, so any two concurrent ones conflict by the Jaccard rule \
+                 (threshold {threshold}); {DENSE_REMEDY}"
+            )
+        })
+    }
+
+    /// The rule by which two deltas with this cosine have conflicted, and what to do about it.
+    #[must_use]
+    pub fn conflict_advice(&self, cosine: f64) -> String {
+        let Self { conflict_threshold: conflict, structural_threshold: structural, .. } = *self;
+        match structural != Self::JACCARD_OFF && cosine.abs() < conflict.to_f64() {
+            true => format!(
+                "by the Jaccard rule (threshold {structural}), they are non-zero in the same positions; {RETRY}. If they \
+                 are embeddings, {DENSE_REMEDY}"
+            ),
+            false => {
+                format!("by the cosine rule (threshold {conflict}), they are alike or opposite; {RETRY}")
+            }
+        }
+    }
+
     /// Checks that a chain can have these parameters.
     ///
     /// # Errors
@@ -75,6 +113,10 @@ impl Parameters {
             orthogonal_threshold: thresholds.orthogonal,
         }
     }
+}
+
+const fn is_embedding(dim: NonZeroU32, nnz: usize) -> bool {
+    dim.get() >= 64 && 10 * nnz as u64 >= 9 * dim.get() as u64
 }
 
 impl Default for Parameters {

@@ -21,8 +21,9 @@ pub enum Rejection {
         /// The block that holds the other commit.
         with: Height,
     },
-    /// It began more than [`BEGIN_WINDOW`] blocks ago, too long to check its delta or its additions for conflicts.
-    /// Or it began below the horizon of a pruned chain.
+    /// It began too long ago to be checked for conflicts: more than [`BEGIN_WINDOW`] blocks with supplied deltas ago if
+    /// it has one, or more than that many blocks of any kind ago if it has additions. Or it began below the horizon of a
+    /// pruned chain.
     #[error("transaction began at height {begin}, {}", too_old(*begin, *tip))]
     BeginTooOld {
         /// Its begin height.
@@ -131,7 +132,10 @@ pub enum CodebookFault {
 /// A rejection does not hold the horizon.
 fn too_old(begin: Height, tip: Height) -> String {
     match tip.0.saturating_sub(begin.0) > BEGIN_WINDOW {
-        true => format!("more than {BEGIN_WINDOW} blocks below the tip {tip}"),
+        true => format!(
+            "more than {BEGIN_WINDOW} blocks below the tip {tip}: a delta is compared with the last {BEGIN_WINDOW} \
+             blocks that have deltas, an addition with the last {BEGIN_WINDOW} blocks, and nothing with pruned ones"
+        ),
         false => "and the history has been pruned beyond that since".to_owned(),
     }
 }

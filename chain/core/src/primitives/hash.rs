@@ -3,6 +3,8 @@
 //! Hashed and signed messages start with a tag that names their purpose, so bytes produced for one purpose are never
 //! accepted for another.
 
+use std::sync::LazyLock;
+
 use sha2::block_api::compress256;
 use sha2::{Digest, Sha256};
 
@@ -27,6 +29,11 @@ impl Domain {
         digest([PREFIX, self.0.as_bytes(), &[0]].iter().chain(parts).copied())
     }
 
+    /// [`hash`](Self::hash) of `prefix` followed by each of the bodies.
+    pub(crate) fn hash_each(self, prefix: &[u8], bodies: &[&[u8]]) -> Vec<Hash> {
+        sha256_of_each(&self.message(prefix), bodies)
+    }
+
     /// The bytes to sign: the tag followed by `message`.
     #[must_use]
     pub fn message(self, message: &[u8]) -> Vec<u8> {
@@ -42,8 +49,24 @@ pub fn sha256(parts: &[&[u8]]) -> Hash {
     digest(parts.iter().copied())
 }
 
+/// SHA-256 of `prefix` followed by each of the bodies. Many at once take a fraction of the time.
+pub(crate) fn sha256_of_each(prefix: &[u8], bodies: &[&[u8]]) -> Vec<Hash> {
+    static KERNEL: LazyLock<tensor_kernels::Sha256> = LazyLock::new(tensor_kernels::Sha256::detect);
+    // A message with more than a quarter of the blocks would leave most lanes idle.
+    let blocks = |body: &[u8]| (prefix.len() + body.len() + 9).div_ceil(64);
+    let total: usize = bodies.iter().map(|body| blocks(body)).sum();
+    let is_long = |body: &[u8]| 4 * blocks(body) > total;
+    if !bodies.iter().any(|body| is_long(body)) {
+        return KERNEL.digests(prefix, bodies);
+    }
+    let short: Vec<_> = bodies.iter().copied().filter(|body| !is_long(body)).collect();
+    let mut short = sha256_of_each(prefix, &short).into_iter();
+    let hash = |&body: &&[u8]| if is_long(body) { Some(sha256(&[prefix, body])) } else { short.next() };
+    bodies.iter().filter_map(hash).collect()
+}
+
 fn digest<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Hash {
-    #[cfg(target_arch = "x86_64")]
+    #[cfg(all(target_arch = "x86_64", feature = "ring"))]
     if lacks_sha_instructions() {
         let (mut context, mut hash) = (ring::digest::Context::new(&ring::digest::SHA256), Hash::default());
         parts.for_each(|part| context.update(part));
@@ -54,7 +77,7 @@ fn digest<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Hash {
 }
 
 /// As Intel's servers before Ice Lake do. There `sha2` has only portable code, and ring's assembly is faster.
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(target_arch = "x86_64", feature = "ring"))]
 fn lacks_sha_instructions() -> bool {
     !std::arch::is_x86_feature_detected!("sha")
 }
@@ -63,37 +86,27 @@ fn lacks_sha_instructions() -> bool {
 /// padding precomputed for the fixed length.
 #[must_use]
 pub fn sha256_of_pair(tag: u8, left: &Hash, right: &Hash) -> Hash {
-    let [hash] = sha256_of_pairs(tag, [[left, right]]);
+    #[cfg(all(target_arch = "x86_64", feature = "ring"))]
+    if lacks_sha_instructions() {
+        return sha256(&[&[tag], left, right]);
+    }
+    // FIPS 180-4, section 5.1.1: behind 65 bytes follow a one bit, zeros, and the length in bits as the last 8 bytes.
+    let mut message = [[0; 64]; 2];
+    let bytes = message.as_flattened_mut();
+    bytes[0] = tag;
+    bytes[1..33].copy_from_slice(left);
+    bytes[33..65].copy_from_slice(right);
+    bytes[65] = 0x80;
+    bytes[120..].copy_from_slice(&(65_u64 * 8).to_be_bytes());
+    let (mut state, mut hash) = (INITIAL_STATE, Hash::default());
+    compress256(&mut state, &message);
+    hash.copy_from_slice(state.map(u32::to_be_bytes).as_flattened());
     hash
 }
 
-/// [`sha256_of_pair`] of several. Their steps take turns, so that a processor works on one while another waits for a result.
-pub(crate) fn sha256_of_pairs<const N: usize>(tag: u8, pairs: [[&Hash; 2]; N]) -> [Hash; N] {
-    #[cfg(target_arch = "x86_64")]
-    if lacks_sha_instructions() {
-        return pairs.map(|[left, right]| sha256(&[&[tag], left, right]));
-    }
-    // FIPS 180-4, section 5.1.1: behind 65 bytes follow a one bit, zeros, and the length in bits as the last 8 bytes.
-    let mut messages = [[[0; 64]; 2]; N];
-    for (message, [left, right]) in messages.iter_mut().zip(pairs) {
-        let bytes = message.as_flattened_mut();
-        bytes[0] = tag;
-        bytes[1..33].copy_from_slice(left);
-        bytes[33..65].copy_from_slice(right);
-        bytes[65] = 0x80;
-        bytes[120..].copy_from_slice(&(65_u64 * 8).to_be_bytes());
-    }
-    let mut states = [INITIAL_STATE; N];
-    for block in 0..2 {
-        for (state, message) in states.iter_mut().zip(&messages) {
-            compress256(state, &message[block..=block]);
-        }
-    }
-    let mut hashes = [[0; 32]; N];
-    for (bytes, word) in hashes.as_flattened_mut().as_chunks_mut().0.iter_mut().zip(states.as_flattened()) {
-        *bytes = word.to_be_bytes();
-    }
-    hashes
+/// [`sha256_of_pair`] of each pair.
+pub(crate) fn sha256_of_pairs<'p>(tag: u8, pairs: impl Iterator<Item = &'p [Hash; 2]>) -> Vec<Hash> {
+    sha256_of_each(&[tag], &pairs.map(|pair| pair.as_flattened()).collect::<Vec<_>>())
 }
 
 /// FIPS 180-4, section 5.3.3.
@@ -106,6 +119,14 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
+        #[test]
+        fn long_and_short_messages_keep_their_order(lens in proptest::collection::vec(prop_oneof![9 => 0..200_usize, 1 => 0..9_000_usize], 0..30)) {
+            let bytes: Vec<u8> = (0..9_030_u32).map(|at| (at * at % 251) as u8).collect();
+            let bodies: Vec<_> = lens.iter().enumerate().map(|(at, &len)| &bytes[at..][..len]).collect();
+            let expected: Vec<_> = bodies.iter().map(|body| sha256(&[b"tag", body])).collect();
+            prop_assert_eq!(sha256_of_each(b"tag", &bodies), expected);
+        }
+
         #[test]
         fn a_pair_is_hashed_as_its_bytes(tag: u8, left: Hash, right: Hash) {
             let expected: Hash = Sha256::digest([&[tag][..], &left, &right].concat()).into();

@@ -5,7 +5,10 @@
 //! empty tree is the SHA-256 of the empty string. The left subtree of a branch with n leaves holds the largest power of
 //! two below n.
 
-use crate::primitives::hash::{Hash, sha256, sha256_of_pair};
+use crate::primitives::hash::{Hash, sha256, sha256_of_each, sha256_of_pair, sha256_of_pairs};
+
+const LEAF_TAG: u8 = 0x00;
+const BRANCH_TAG: u8 = 0x01;
 
 /// Root of the tree over `leaves`.
 #[must_use]
@@ -57,24 +60,23 @@ pub fn verify(root: &Hash, leaf: &[u8], index: usize, count: usize, proof: &[Has
     siblings.next().is_none() && hash == *root
 }
 
-fn leaf_hashes<L: AsRef<[u8]>>(leaves: &[L]) -> Vec<Hash> {
-    leaves.iter().map(|leaf| leaf_hash(leaf.as_ref())).collect()
+pub(crate) fn leaf_hashes<L: AsRef<[u8]>>(leaves: &[L]) -> Vec<Hash> {
+    sha256_of_each(&[LEAF_TAG], &leaves.iter().map(AsRef::as_ref).collect::<Vec<_>>())
 }
 
 fn next_level(level: &[Hash]) -> Vec<Hash> {
-    let parent = |pair: &[Hash]| match pair {
-        [left, right] => branch_hash(left, right),
-        odd => odd.first().copied().unwrap_or_default(), // chunks are never empty
-    };
-    level.chunks(2).map(parent).collect()
+    let (pairs, odd) = level.as_chunks();
+    let mut parents = sha256_of_pairs(BRANCH_TAG, pairs.iter());
+    parents.extend(odd);
+    parents
 }
 
 pub(crate) fn leaf_hash(leaf: &[u8]) -> Hash {
-    sha256(&[&[0x00], leaf])
+    sha256(&[&[LEAF_TAG], leaf])
 }
 
 pub(crate) fn branch_hash(left: &Hash, right: &Hash) -> Hash {
-    sha256_of_pair(0x01, left, right)
+    sha256_of_pair(BRANCH_TAG, left, right)
 }
 
 #[cfg(test)]

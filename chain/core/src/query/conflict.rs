@@ -7,6 +7,7 @@ use tensor_kernels::{Decimal, DeltaVector, Thresholds};
 use crate::chain::TensorChain;
 use crate::delta::conflict_detector::similarity;
 use crate::error::ChainError;
+use crate::model::parameters::RETRY;
 use crate::primitives::ids::Height;
 
 /// Maximum number of the other transaction's keys in an explanation.
@@ -53,7 +54,10 @@ impl ConflictFigures {
     /// The figures of two deltas that are known to conflict under `thresholds`.
     #[must_use]
     pub fn of(a: &DeltaVector, b: &DeltaVector, thresholds: &Thresholds) -> Self {
-        let shared = a.indices().iter().filter(|index| b.indices().binary_search(index).is_ok()).count();
+        let shared = match b.nnz() == b.dim() as usize && a.dim() == b.dim() {
+            true => a.nnz(),
+            false => a.indices().iter().filter(|index| b.indices().binary_search(index).is_ok()).count(),
+        };
         let union = (a.nnz() + b.nnz() - shared).max(1);
         let (cosine, jaccard) = (similarity(a, b), shared as f64 / union as f64);
         let structural = u64::from(thresholds.structural.ten_thousandths().unsigned_abs());
@@ -144,6 +148,6 @@ impl fmt::Display for ConflictExplanation {
         if self.key_count > keys.len() {
             write!(f, " and {} more", self.key_count - keys.len())?;
         }
-        self.figures.remedy().map_or(Ok(()), |remedy| write!(f, "; {remedy}"))
+        write!(f, "; {}", self.figures.remedy().unwrap_or(RETRY))
     }
 }

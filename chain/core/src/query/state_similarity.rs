@@ -2,6 +2,7 @@
 
 use tensor_kernels::DeltaSum;
 
+use crate::apply::Window;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
@@ -16,15 +17,16 @@ impl TensorChain {
     /// tip. It is 0.5 if either sum is zero.
     ///
     /// # Errors
-    /// The chain is not initialized.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn state_similarity(&self, height: Height) -> Result<f64, ChainError> {
         let ledger = self.ledger()?;
         let dim = ledger.embedding_dim();
         let (there, here) = {
-            let head = ledger.lock_head();
-            let slices = head.recent.since(Height::GENESIS).rev();
-            let latest = slices.flat_map(|slice| slice.deltas.iter().rev()).take(LATEST);
-            let latest: Vec<_> = latest.collect();
+            let mut head = ledger.lock_head();
+            let start = Window::start(head.tip.height);
+            ledger.store().recall_deltas(&mut head, start)?;
+            let rows = head.deltas.first_row_after(start)..head.deltas.window().rows().end;
+            let latest: Vec<_> = rows.rev().take(LATEST).filter_map(|row| head.deltas.get(row)).collect();
             let up_to = |height| latest.iter().filter(move |(at, _)| *at <= height).map(|(_, delta)| delta);
             (DeltaSum::of(dim, up_to(height))?, DeltaSum::of(dim, up_to(head.tip.height))?)
         };
@@ -34,7 +36,7 @@ impl TensorChain {
     /// An alias of [`state_similarity`](Self::state_similarity).
     ///
     /// # Errors
-    /// The chain is not initialized.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn nearness(&self, height: Height) -> Result<f64, ChainError> {
         self.state_similarity(height)
     }

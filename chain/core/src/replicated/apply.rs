@@ -8,7 +8,7 @@ use super::outcome::{DetailedOutcome, Remembered, WriteOutcome};
 use super::sessions::{Admission, RequestDigest, Sessions, request_digest};
 use super::shard::ShardInfo;
 use super::two_phase::Locks;
-use super::version::{REQUEST_DIGESTS, check_supported, window};
+use super::version::{REQUEST_DIGESTS, check_supported};
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
@@ -37,7 +37,7 @@ pub(super) fn apply_batch(
     batch: &ReplicatedBatch,
 ) -> Result<Vec<DetailedOutcome>, ChainError> {
     let (version, adopts) = (chain.cluster_version(), chain.shard().is_some_and(ShardInfo::adopts_sessions));
-    let mut head = ledger.writable_head()?;
+    let (window, mut head) = (chain.window(), ledger.writable_head()?);
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
     if stamp.timestamp_ms < head.tip.timestamp_ms || !batch.is_signed(rules.params.chain_id) {
         store.write(vec![applied_op(position)])?;
@@ -48,7 +48,7 @@ pub(super) fn apply_batch(
         admit(ledger, batch, version, &chain.locks(), &mut sessions)?;
 
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
-    let mut validated = apply::validate(rules, &head, store.state()?, window(version), changesets)?;
+    let mut validated = ledger.validate(&mut head, window, changesets)?;
     let verdicts = std::mem::take(&mut validated.verdicts);
     let mut is_in_block = vec![false; batch.writes().len()];
     for ((row, _), verdict) in fresh.iter().zip(&verdicts) {

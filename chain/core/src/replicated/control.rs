@@ -3,7 +3,7 @@
 //! The state lies beside the sessions in the index, so every snapshot carries it:
 //!
 //! ```text
-//! v   the cluster version; absent at version 1
+//! v   the cluster version; absent at version 1. From version 9 on, then the height up to which deltas count as forgotten
 //! t   the tokens; absent until the first is created
 //! z   the horizon, after the index of its entry; absent until the chain is pruned
 //! ```
@@ -18,9 +18,11 @@ use super::sessions;
 use super::shard::{ShardInfo, Sharding};
 use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
 use super::two_phase::{ShardId, TwoPhaseEntry};
-use super::version::{self, BASES, DOCUMENTS, FIRST_VERSION, SHARDS};
+use super::version::{self, BASES, DELTA_BLOCKS, DOCUMENTS, FIRST_VERSION, LONG_TRANSACTIONS, SHARDS};
+use crate::apply::Window;
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Keyspace};
 
@@ -108,6 +110,8 @@ impl ControlEntry {
 #[derive(Debug)]
 pub(super) struct Control {
     pub(super) version: u32,
+    /// See [`Window::DeltaBlocks`].
+    deltas_known_after: Option<Height>,
     pub(super) tokens: Arc<Tokens>,
     pub(super) sharding: Sharding,
     /// With the index of its log entry.
@@ -117,11 +121,17 @@ pub(super) struct Control {
 impl Control {
     pub(super) fn load(index: &dyn Index) -> Result<Self, StoreError> {
         let version = index.get(Keyspace::Sessions, VERSION_KEY)?;
-        let version = version.map_or(Ok(FIRST_VERSION), |row| version::decode(&mut Reader::new(&row)));
+        let read = |reader: &mut Reader<'_>| {
+            let version = version::decode(reader)?;
+            Ok((version, (version >= DELTA_BLOCKS).then(|| Height::decode(reader)).transpose()?))
+        };
+        let version = version.map_or(Ok((FIRST_VERSION, None)), |row| read(&mut Reader::new(&row)));
+        let (version, deltas_known_after) = version.map_err(StoreError::Session)?;
         let tokens = index.get(Keyspace::Sessions, TOKENS_KEY)?;
         let tokens = tokens.map_or_else(|| Ok(Tokens::default()), |row| Tokens::from_row(&row));
         Ok(Self {
-            version: version.map_err(StoreError::Session)?,
+            version,
+            deltas_known_after,
             tokens: Arc::new(tokens.map_err(StoreError::Session)?),
             sharding: Sharding::load(index)?,
             horizon: Horizon::load(index)?,
@@ -134,6 +144,16 @@ impl ReplicatedChain {
     #[must_use]
     pub fn cluster_version(&self) -> u32 {
         self.control().version
+    }
+
+    /// The limit on a transaction's age after the entries applied so far.
+    pub(super) fn window(&self) -> Window {
+        let control = self.control();
+        match control.deltas_known_after {
+            Some(known_after) => Window::DeltaBlocks { known_after },
+            None if control.version >= LONG_TRANSACTIONS => Window::ForDeltas,
+            None => Window::ForAll,
+        }
     }
 
     /// The tokens after the entries applied so far.
@@ -161,8 +181,13 @@ impl ReplicatedChain {
             &ControlEntry::Version(raised) if raised <= current => unchanged(ControlOutcome::Done),
             &ControlEntry::Version(raised) => {
                 store.raise_format(version::check(raised).map_err(StoreError::Session)?)?;
-                put(VERSION_KEY, raised.to_le_bytes().to_vec())?;
-                self.control().version = raised;
+                let window_start = (raised >= DELTA_BLOCKS).then_some(Window::start(self.chain().height()));
+                let known_after = self.control().deltas_known_after.or(window_start);
+                let mut row = raised.to_le_bytes().to_vec();
+                row.extend(known_after.iter().flat_map(Encode::to_bytes));
+                put(VERSION_KEY, row)?;
+                let mut control = self.control();
+                (control.version, control.deltas_known_after) = (raised, known_after);
                 tracing::info!(version = raised, "raised the cluster version");
                 Ok(ControlOutcome::Done)
             }

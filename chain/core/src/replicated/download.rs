@@ -102,7 +102,7 @@ impl ReplicatedChain {
     fn temporary_base(&self, height: Height) -> Result<Arc<Base>, ChainError> {
         let (ledger, store, horizon) = (self.chain().ledger()?, self.chain().store(), self.chain().horizon());
         let (_base_stays, path) = (self.hold_base(height, horizon)?, store.files()?.scratch_path());
-        let base = ledger.write_base((height, horizon), &path, |base| {
+        let base = ledger.write_base(self.base_spec(height, horizon), &path, |base| {
             Ok(SignedDigest::sign(base.digest, store.identity()?))
         })?;
         Ok(fs::remove_file(&path).map(|()| base).map_err(|error| LogError::io(&path, error))?)

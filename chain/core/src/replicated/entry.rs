@@ -110,7 +110,7 @@ impl ReplicatedBatch {
 }
 
 fn digests(writes: &[Write]) -> Vec<Hash> {
-    writes.iter().map(|write| write.changeset.digest()).collect()
+    Changeset::digests(writes.iter().map(|write| &write.changeset))
 }
 
 fn fits_a_block(writes: &[Write]) -> bool {
@@ -150,7 +150,7 @@ impl Decode for Write {
             true => Some(SessionRequest { client: reader.varint()?, sequence: reader.varint()? }),
             false => None,
         };
-        Ok(Self { session, changeset: Changeset::decode_and_digest(reader)? })
+        Ok(Self { session, changeset: Changeset::decode(reader)? })
     }
 }
 

@@ -4,17 +4,16 @@
 //! version, raise [`NODE_VERSION`] and the data directory's format, name a constant here, and test for it wherever a
 //! verdict changes. A new kind of entry names its version in [`ControlEntry::since`](super::ControlEntry::since).
 
-use crate::apply::Window;
 use crate::model::changeset::Changeset;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{DecodeError, Reader};
 use crate::storage::dir::{
-    DOCUMENTS_FORMAT, LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, SEGMENTS_FORMAT, VECTOR_RULES_FORMAT,
-    format_for,
+    DELTA_BLOCKS_FORMAT, DOCUMENTS_FORMAT, LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, SEGMENTS_FORMAT,
+    VECTOR_RULES_FORMAT, format_for,
 };
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 8;
+pub const NODE_VERSION: u32 = 9;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -31,15 +30,12 @@ pub const RESTARTS: u32 = 6;
 pub const BASES: u32 = 7;
 /// From this version on, a cluster accepts collections and documents, and tokens with a scope or an expiry.
 pub const DOCUMENTS: u32 = DOCUMENTS_FORMAT;
+/// From this version on, blocks without a supplied delta do not age a transaction that has one.
+pub(super) const DELTA_BLOCKS: u32 = DELTA_BLOCKS_FORMAT;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
 const _: () = assert!(LONG_TRANSACTIONS_FORMAT == LONG_TRANSACTIONS && SEGMENTS_FORMAT == BASES);
-
-/// The limit on a transaction's age in a cluster of this version.
-pub(super) const fn window(cluster: u32) -> Window {
-    if cluster >= LONG_TRANSACTIONS { Window::ForDeltas } else { Window::ForAll }
-}
 
 /// Checks that a cluster of this version supports a changeset. Call it before proposing or forwarding one: an older
 /// member cannot decode an addition, and takes a contract or a document for an ordinary value.

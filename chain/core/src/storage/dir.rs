@@ -31,7 +31,7 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 pub const FORMAT_FILE: &str = "FORMAT";
 /// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
 /// that [needs more](format_of_block). On a cluster node it follows the cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 8;
+pub(crate) const NEWEST_FORMAT: u32 = 9;
 /// From this format on, blocks may hold additions and contracts.
 pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
 /// From this format on, blocks may hold transactions that began before the window.
@@ -40,6 +40,8 @@ pub(crate) const LONG_TRANSACTIONS_FORMAT: u32 = 5;
 pub(crate) const SEGMENTS_FORMAT: u32 = 7;
 /// From this format on, blocks may hold collections and documents.
 pub(crate) const DOCUMENTS_FORMAT: u32 = 8;
+/// From this format on, transactions that began before the window may have a supplied delta, and bases have version 2.
+pub(crate) const DELTA_BLOCKS_FORMAT: u32 = 9;
 pub(crate) const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
 #[doc(hidden)]
@@ -202,9 +204,13 @@ pub(crate) fn format_for(changesets: &[Changeset]) -> u32 {
 /// an invalid one.
 pub(crate) fn format_of_block(block: &Block) -> u32 {
     let tip = block.header.height.previous();
-    let is_long = |changeset: &Changeset| tip.is_some_and(|tip| changeset.began_before_window(tip));
-    let by_age = if block.changesets.iter().any(is_long) { LONG_TRANSACTIONS_FORMAT } else { 1 };
-    by_age.max(format_for(&block.changesets))
+    let long =
+        block.changesets.iter().filter(|changeset| tip.is_some_and(|tip| changeset.began_before_window(tip)));
+    let by_age = long.map(|changeset| match changeset.supplied_delta() {
+        Some(_) => DELTA_BLOCKS_FORMAT,
+        None => LONG_TRANSACTIONS_FORMAT,
+    });
+    by_age.fold(format_for(&block.changesets), u32::max)
 }
 
 /// Refuses a directory in another format, without writing or locking.

@@ -9,6 +9,7 @@ mod collections;
 mod common;
 mod contracts;
 mod control;
+mod delta_window;
 mod deltas;
 mod examples_chain;
 mod examples_codebook;

@@ -48,7 +48,7 @@ fn an_explanation_is_short_and_only_for_a_conflict() {
     commit(&chain, &keys.iter().map(String::as_str).collect::<Vec<_>>(), &[1.0, 0.0, 0.0, 0.0]);
     let found = commit(&chain, &["x"], &[3.0, 0.0, 0.0, 0.0]).unwrap();
     assert_eq!((&found.keys[..], found.key_count), (&keys[..10], 25));
-    assert!(found.to_string().ends_with("\"k19\" and 15 more"), "{found}");
+    assert!(found.to_string().contains("\"k19\" and 15 more; run the transaction again"), "{found}");
     let other = delta(&[0.0, 1.0, 0.0, 0.0]);
     for height in [0, 1] {
         assert_eq!(chain.explain_conflict(&other, Height(height)).unwrap(), None);

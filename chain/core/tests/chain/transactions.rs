@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::thread;
 
-use crate::common::{begin_put, chain, chain_with, config, delete, delta, put};
+use crate::common::{begin_put, chain, chain_with, config, delete, put};
 use proptest::prelude::*;
 use tensor_chain::{
     BEGIN_WINDOW, ChainConfig, ChainError, Changeset, ChangesetError, ConflictCause, Height, Operation,
@@ -262,20 +262,14 @@ fn conditions_see_earlier_operations_of_their_own_transaction() {
 }
 
 #[test]
-fn only_a_transaction_with_a_delta_is_limited_to_1024_blocks() {
+fn a_transaction_of_any_age_commits_unless_its_keys_conflict() {
     let chain = chain();
-    let with_delta =
-        |key| Changeset::new(Some(Height(0)), [].into(), vec![put(key, "")], Some(delta(&[1.0; 4])));
-    let (plain, loser) = (begin_put(&chain, "c", ""), begin_put(&chain, "first", ""));
+    let (winner, loser) = (begin_put(&chain, "c", ""), begin_put(&chain, "first", ""));
     chain.put("first", "").unwrap();
-    for n in 1..BEGIN_WINDOW {
+    for n in 0..BEGIN_WINDOW {
         chain.put("other", n.to_le_bytes()).unwrap();
     }
-    chain.commit_changeset(with_delta("a").unwrap()).unwrap();
-    let tip = Height(BEGIN_WINDOW + 1);
-    let error = chain.commit_changeset(with_delta("b").unwrap()).unwrap_err();
-    assert_eq!(rejection(error), Rejection::BeginTooOld { begin: Height(0), tip });
-    chain.commit(plain).unwrap();
+    chain.commit(winner).unwrap();
     // The write that it conflicts with has left the window.
     assert_key_conflict(chain.commit(loser).unwrap_err(), "first", 1);
 }

@@ -30,7 +30,7 @@ fn embed(dense: &[f32]) -> Changeset {
     Changeset::single(Operation::Embed { key: "v".to_owned(), vector: delta(dense) }).unwrap()
 }
 
-fn plain(key: &str) -> Changeset {
+pub fn plain(key: &str) -> Changeset {
     Changeset::single(put(key, "x")).unwrap()
 }
 
@@ -48,13 +48,13 @@ fn rule_and_margin(refusal: &Refusal) -> (&str, Option<f64>) {
     (&violation.rule, violation.margin())
 }
 
-fn format_of(dir: &Path) -> u32 {
+pub fn format_of(dir: &Path) -> u32 {
     let line = fs::read_to_string(dir.join("FORMAT")).unwrap();
     line.trim().rsplit(' ').next().unwrap().parse().unwrap()
 }
 
 /// A node that has applied three entries: genesis, a session and the version.
-fn cluster_at(version: u32, dir: &Path) -> ReplicatedChain {
+pub fn cluster_at(version: u32, dir: &Path) -> ReplicatedChain {
     let node = node_in(dir);
     node.apply(at(1), &node.genesis_entry().unwrap()).unwrap();
     node.apply(at(CLIENT), &ReplicatedEntry::Session).unwrap();
@@ -63,7 +63,7 @@ fn cluster_at(version: u32, dir: &Path) -> ReplicatedChain {
 }
 
 /// Applies one entry of these changesets, each with its sequence number.
-fn apply(node: &ReplicatedChain, requests: &[(u64, Changeset)]) -> Vec<DetailedOutcome> {
+pub fn apply(node: &ReplicatedChain, requests: &[(u64, Changeset)]) -> Vec<DetailedOutcome> {
     let write = |(sequence, changeset): &(u64, Changeset)| Write {
         changeset: changeset.clone(),
         session: Some(SessionRequest { client: CLIENT, sequence: *sequence }),

@@ -104,7 +104,7 @@ impl<'b> Classes<'b> {
             let begins = all.iter().filter_map(|&number| Some((number, self.entries[number].begin?)));
             let (classified, begins): (Vec<_>, Vec<_>) = begins.unzip();
             let (Some(&oldest), Some(&last)) = (begins.iter().min(), classified.last()) else { continue };
-            let since = head.recent.additions.since(key, oldest);
+            let since = head.additions.since(key, oldest);
             let committed: Vec<_> = since.filter(|(_, delta)| delta.dim() == dim).collect();
             for (&number, begin) in classified.iter().zip(begins) {
                 let before = committed.partition_point(|(height, _)| *height <= begin);

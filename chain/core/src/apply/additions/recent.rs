@@ -16,6 +16,8 @@ pub(crate) struct RecentAdditions {
     by_key: BTreeMap<String, OfKey>,
     /// Each key once for each block that added to it, oldest first.
     by_age: VecDeque<(Height, String)>,
+    /// The additions of the blocks up to this height have not been read from storage.
+    unread: Height,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -34,6 +36,16 @@ impl OfKey {
 }
 
 impl RecentAdditions {
+    /// Those of a chain that was just opened at `tip`. They are read when a transaction needs them.
+    pub(crate) fn unread(tip: Height) -> Self {
+        Self { unread: tip, ..Self::default() }
+    }
+
+    /// Whether storage may have additions above `begin` that are missing here.
+    pub(crate) fn lacks(&self, begin: Height) -> bool {
+        begin < self.unread
+    }
+
     /// Records the new tip, and forgets the blocks up to `oldest`.
     pub(crate) fn push(&mut self, block: &Block, oldest: Height) {
         self.forget(oldest);
@@ -135,7 +147,7 @@ impl Decode for RecentAdditions {
             }
             by_key.insert(key, OfKey { additions, overwritten });
         }
-        Ok(Self { by_key, by_age: by_age.into_iter().collect() })
+        Ok(Self { by_key, by_age: by_age.into_iter().collect(), unread: Height::GENESIS })
     }
 }
 

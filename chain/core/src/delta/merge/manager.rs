@@ -161,7 +161,7 @@ impl ConflictDetector {
         deltas: &[KeyedDelta],
     ) -> Result<Vec<BatchConflict>, ConsensusError> {
         let list = self.conflict_list(&deltas.iter().collect::<Vec<_>>())?;
-        let mut scores = Scores::new(deltas, list.pairs().len());
+        let mut scores = Scores::new(&self.kernels, deltas, list.pairs().len());
         let conflict = |pair: &ConflictPair| {
             let (index_a, index_b) = (pair.left as usize, pair.right as usize);
             let (a, b) = (&deltas[index_a], &deltas[index_b]);
@@ -200,12 +200,21 @@ impl ConflictDetector {
     /// The deltas differ in dimension.
     pub fn find_merge_order(&self, deltas: &[KeyedDelta]) -> Result<Vec<usize>, ConsensusError> {
         let mut order = Vec::with_capacity(deltas.len());
+        let has_one_dim = deltas.iter().all(|delta| delta.dim() == deltas[0].dim());
+        let pairs = deltas.len() * deltas.len().saturating_sub(1) / 2;
+        // Spreading a delta out does not pay for a handful.
+        let mut scores =
+            (has_one_dim && deltas.len() > 16).then(|| Scores::new(&self.kernels, deltas, pairs)).flatten();
         // (greatest |cosine| to the deltas in `order`, index)
         let mut left: Vec<(f64, usize)> = (0..deltas.len()).map(|index| (0.0, index)).collect();
         while let Some(next) = (0..left.len()).min_by(|&i, &j| left[i].0.total_cmp(&left[j].0)) {
             let (_, taken) = left.remove(next);
             for (greatest, index) in &mut left {
-                *greatest = greatest.max(deltas[*index].cosine_similarity(&deltas[taken])?.abs());
+                let cosine = match &mut scores {
+                    Some(scores) => scores.cosine(taken, *index),
+                    None => deltas[*index].cosine_similarity(&deltas[taken])?,
+                };
+                *greatest = greatest.max(cosine.abs());
             }
             order.push(taken);
         }

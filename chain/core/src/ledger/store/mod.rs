@@ -3,26 +3,27 @@
 mod behind_log;
 mod open;
 mod options;
+mod recall;
 mod retention;
 mod tree;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use behind_log::Log;
 pub use options::StoreOptions;
 
 use crate::apply::active_codebook::{self, ActiveCodebook};
+use crate::apply::additions::RecentAdditions;
 use crate::apply::contract_record::stored_contract;
 use crate::apply::head::Head;
 use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
 use crate::model::block::{Block, BlockHeader, ProposerSignature, Tip};
 use crate::model::genesis::ChainParams;
-use crate::model::operation::BEGIN_WINDOW;
-use crate::primitives::encoding::{Decode, Encode};
+use crate::primitives::encoding::Encode;
 use crate::primitives::identity::{Identity, IdentityError};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::{DataDir, SEGMENTS_FORMAT, VECTORS};
@@ -53,6 +54,8 @@ pub struct TensorStore {
     memory_shares: usize,
     /// As a cluster's log has set it. The files follow later.
     horizon: AtomicU64,
+    /// The block that was indexed last, and the `last_delta` of its row. The next write need not read the index for it.
+    last_delta: Mutex<(Height, Option<Height>)>,
     /// Once the cluster's voters have signed another chain.
     divergence: OnceLock<Divergence>,
     /// The directory of a store that was opened without its lock.
@@ -90,6 +93,7 @@ impl TensorStore {
             source: Source::Commits,
             memory_shares: 1,
             horizon: AtomicU64::new(0),
+            last_delta: Mutex::default(),
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir: None,
@@ -335,7 +339,19 @@ impl TensorStore {
         offset: u64,
         mut effects: Vec<IndexOp>,
     ) -> Result<(), StoreError> {
-        effects.push(blocks::put(tip.height, blocks::Row::of(block, tip.hash, offset)));
+        let mut row = blocks::Row::of(block, tip.hash, offset);
+        let mut last = self.last_delta.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(below) = tip.height.previous() {
+            let known = if last.0 == below {
+                last.1
+            } else {
+                blocks::row(self.index(), below)?.and_then(|row| row.last_delta)
+            };
+            row = row.above(below, known);
+        }
+        *last = (tip.height, row.last_delta);
+        drop(last);
+        effects.push(blocks::put(tip.height, row));
         effects.extend(tip::put(tip, offset));
         Ok(self.index.write(effects)?)
     }
@@ -415,23 +431,19 @@ impl Default for TensorStore {
 /// The head where the index stands, and where in the log the next block would be.
 pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
     let Some((block, next)) = store.indexed()? else { return Ok(None) };
-    Ok(Some((head_at(store, Tip::of(&block))?, next)))
+    Ok(Some((head_at(store, &block)?, next)))
 }
 
-/// The head of a tip that the index has reached, without its tree.
-pub(crate) fn head_at(store: &TensorStore, tip: Tip) -> Result<Head, ChainError> {
-    let mut oldest = Height(tip.height.0.saturating_sub(BEGIN_WINDOW));
-    let mut recent = RecentDeltas::default();
-    if let Some(base) = store.base().filter(|base| base.height() > oldest) {
-        (recent, oldest) =
-            (RecentDeltas::from_bytes(&base.window()?).map_err(|_| base.corrupt())?, base.height());
-    }
-    store.recall(&mut recent, oldest, tip.height)?;
+/// The head of a block that the index has reached, without its tree and its recent deltas and additions.
+pub(crate) fn head_at(store: &TensorStore, block: &Block) -> Result<Head, ChainError> {
+    let tip = Tip::of(block);
+    let deltas = RecentDeltas::after(block.header.delta.dim(), tip.height, true);
+    let additions = RecentAdditions::unread(tip.height);
     let codebook = active_codebook::stored_codebook(store.state()?)?
         .as_ref()
         .map(ActiveCodebook::of)
         .transpose()?
         .map(Arc::new);
     let contract = stored_contract(store.state()?)?;
-    Ok(Head { tip, horizon: store.horizon(), recent, codebook, contract, tree: None })
+    Ok(Head { tip, horizon: store.horizon(), deltas, additions, codebook, contract, tree: None })
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use super::behind_log::{BehindLog, Log};
 use super::{Source, StoreOptions, TensorStore};
@@ -152,6 +152,7 @@ impl TensorStore {
             source,
             memory_shares: options.memory_shares,
             horizon: 0.into(),
+            last_delta: Mutex::default(),
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir,

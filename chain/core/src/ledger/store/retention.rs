@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::TensorStore;
-use crate::apply::recent_deltas::RecentDeltas;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::error::{MissingHistory, StoreError};
 use crate::storage::log::{Base, FileLog, MemoryLog};
@@ -95,22 +94,5 @@ impl TensorStore {
         indexed().or_else(|error: StoreError| {
             Ok(self.base().filter(|base| height <= base.height()).ok_or(error)?.hash(height)?)
         })
-    }
-
-    /// Adds the blocks above `after`, up to `tip`. Those that would change nothing are not read.
-    pub(crate) fn recall(
-        &self,
-        recent: &mut RecentDeltas,
-        after: Height,
-        tip: Height,
-    ) -> Result<(), StoreError> {
-        for height in (after.0..tip.0).map(|below| Height(below + 1)) {
-            let is_plain = blocks::row(self.index(), height)?.is_some_and(|row| row.is_plain);
-            if !is_plain || !recent.additions.is_empty() {
-                recent.push(&self.block(height)?.ok_or(StoreError::Misplaced { height })?);
-            }
-        }
-        recent.forget_for(tip);
-        Ok(())
     }
 }

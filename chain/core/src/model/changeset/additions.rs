@@ -129,7 +129,7 @@ mod tests {
         let stored = request.with_results([(ones(3), false), (ones(3), true)]);
         for changeset in [&request, &stored] {
             let bytes = changeset.to_bytes();
-            let back = Changeset::decode_and_digest(&mut Reader::new(&bytes)).unwrap();
+            let back = Changeset::decode(&mut Reader::new(&bytes)).unwrap();
             assert_eq!(&back, changeset);
             assert_eq!((back.digest(), back.block_len()), (request.digest(), request.block_len()));
             assert_eq!((back.leaf(), changeset.encoded_len()), (changeset.leaf(), bytes.len()));

@@ -7,23 +7,11 @@ use crate::model::addition::Addition;
 use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
-use crate::primitives::merkle;
 
 impl Changeset {
     /// Like `encode`, and reports where each operation ends.
     pub(crate) fn encode_noting(&self, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
         self.0.encode_noting(self.0.has_results, writer, note);
-    }
-
-    /// Like `decode`, and computes the digest while the bytes are at hand.
-    pub(crate) fn decode_and_digest(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut again = reader.clone();
-        let changeset = Self::decode(reader)?;
-        if !changeset.0.has_results {
-            let bytes = again.raw(changeset.encoded_len())?;
-            changeset.0.digest.get_or_init(|| merkle::leaf_hash(bytes));
-        }
-        Ok(changeset)
     }
 }
 
@@ -43,7 +31,8 @@ impl Encode for Parts {
     }
 
     fn size_hint(&self) -> usize {
-        self.transactions.iter().map(Operation::size_hint).sum()
+        let delta = self.delta.as_ref().map_or(0, Encode::size_hint);
+        16 + delta + self.transactions.iter().map(Operation::size_hint).sum::<usize>()
     }
 }
 
@@ -51,8 +40,13 @@ impl Parts {
     /// The encoding without the results of additions.
     pub(super) fn request_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::with_capacity(self.encoded_len);
-        self.encode_noting(false, &mut writer, &mut |_| ());
+        self.encode_request(&mut writer);
         writer.into_bytes()
+    }
+
+    /// Appends [`request_bytes`](Self::request_bytes).
+    pub(super) fn encode_request(&self, writer: &mut Writer) {
+        self.encode_noting(false, writer, &mut |_| ());
     }
 
     fn encode_noting(&self, with_results: bool, writer: &mut Writer, note: &mut dyn FnMut(usize)) {

@@ -2,8 +2,10 @@
 
 mod additions;
 mod encoding;
+mod hashes;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use tensor_kernels::DeltaVector;
@@ -16,7 +18,6 @@ use crate::model::operation::{
 use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
-use crate::primitives::merkle;
 
 /// An atomic write batch with its read set.
 ///
@@ -39,6 +40,10 @@ struct Parts {
     block_len: usize,
     /// Of the canonical bytes without results, once it has been asked for.
     digest: OnceLock<Hash>,
+    /// Of what the first operation writes, once it is known.
+    value_digest: OnceLock<Hash>,
+    /// Whether somebody will ask for `value_digest`.
+    wants_value_digest: AtomicBool,
     /// What an encoder makes of the operations, where somebody has had it made.
     encoded_delta: OnceLock<DeltaVector>,
 }
@@ -93,12 +98,10 @@ impl Changeset {
     }
 
     /// Checks and measures a new changeset.
-    fn request(mut parts: Parts) -> Result<Self, ChangesetError> {
+    fn request(parts: Parts) -> Result<Self, ChangesetError> {
         parts.check()?;
-        let bytes = parts.to_bytes();
-        // The caller hashes, so that the single block writer need not.
-        parts.digest = merkle::leaf_hash(&bytes).into();
-        Self::fitting(parts, bytes.len(), bytes.len())
+        let len = parts.to_bytes().len();
+        Self::fitting(parts, len, len)
     }
 
     /// Takes the encoded length with and without the results that the changeset has.
@@ -184,17 +187,6 @@ impl Changeset {
     pub fn block_len(&self) -> usize {
         self.0.block_len
     }
-
-    /// What a proposer signs: the leaf hash of the request, without results. Computed once for all clones.
-    #[must_use]
-    pub(crate) fn digest(&self) -> Hash {
-        *self.0.digest.get_or_init(|| merkle::leaf_hash(&self.0.request_bytes()))
-    }
-
-    /// Its leaf under a block's transaction root, which covers the results too.
-    pub(crate) fn leaf(&self) -> Hash {
-        if self.0.has_results { merkle::leaf_hash(&self.to_bytes()) } else { self.digest() }
-    }
 }
 
 impl Parts {
@@ -217,6 +209,7 @@ mod tests {
     use super::*;
     use crate::model::operation::tests::any_transaction;
     use crate::primitives::encoding::{Decode, Writer};
+    use crate::primitives::merkle;
     use proptest::prelude::*;
     use tensor_kernels::SparseVec;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tensor_kernels::DeltaVector;
+use tensor_kernels::{Decimal, DeltaVector};
 
 use super::scope::stored_vector;
 use super::{Error, Scanned, Scope, VectorKind};
@@ -19,6 +19,7 @@ use crate::storage::error::StoreError;
 
 /// Maximum length of [`Analysis::first_invalid`].
 pub const MAX_LISTED_TRANSITIONS: usize = 20;
+const PERCENTILES: [u8; 5] = [1, 5, 25, 50, 95];
 
 /// What the transition validator says about the history. A *transition* is a write that replaces a key's vector with
 /// another. An invalid one is counted under the first check that it fails.
@@ -51,6 +52,9 @@ pub struct Analysis {
     pub mean_similarity: f64,
     /// The earliest invalid transitions.
     pub first_invalid: Vec<InvalidTransition>,
+    /// The percentiles 1, 5, 25, 50 and 95 of the cosine with the nearest entry, rounded down to three decimals. Each
+    /// transition counts with the lower cosine of its two vectors. Empty if there are no transitions.
+    pub similarity_percentiles: Vec<(u8, Decimal)>,
 }
 
 /// A transition that failed validation.
@@ -68,6 +72,13 @@ pub struct InvalidTransition {
 }
 
 impl Analysis {
+    /// The highest state threshold with two decimals that 99 % of the transitions reach.
+    #[must_use]
+    pub fn suggested_min_similarity(&self) -> Option<Decimal> {
+        let lowest = self.similarity_percentiles.first()?.1.ten_thousandths();
+        Some(Decimal::from_ten_thousandths(lowest.div_euclid(100) * 100))
+    }
+
     const fn new(epoch: u64, scanned: Scanned, config: ValidationConfig) -> Self {
         Self {
             epoch,
@@ -83,6 +94,7 @@ impl Analysis {
             max_step: 0.0,
             mean_similarity: 0.0,
             first_invalid: Vec::new(),
+            similarity_percentiles: Vec::new(),
         }
     }
 
@@ -120,8 +132,10 @@ impl TensorChain {
         let scanned = self.resolve(&scope.clone().kind(VectorKind::Keys))?;
         let (blocks, dim) = (self.blocks_between(scanned.from, scanned.to), self.ledger()?.embedding_dim());
         let mut analysis = Analysis::new(codebook.epoch(), scanned, config);
-        let manager = CodebookManager::new(codebook, CodebookConfig::default())?;
-        let validator = TransitionValidator::new(Arc::new(manager), config);
+        let manager = Arc::new(CodebookManager::new(codebook, CodebookConfig::default())?);
+        let validator = TransitionValidator::new(Arc::clone(&manager), config);
+        // By thousandths, so that memory does not grow with the number of transitions.
+        let mut similarities = BTreeMap::<i32, u64>::new();
         let dense = |vector: &DeltaVector| vector.to_sparse().to_dense();
         for block in blocks {
             let block = block?;
@@ -138,10 +152,15 @@ impl TensorChain {
                     None => self.vector_before(key, height)?.filter(|old| old.dim() == dim),
                 };
                 if let Some(old) = old {
-                    analysis.record(key, height, validator.validate_globally(&dense(&old), &dense(new))?);
+                    let (old, new) = (dense(&old), dense(new));
+                    analysis.record(key, height, validator.validate_globally(&old, &new)?);
+                    let lower = manager.global().quantize(&old)?.1.min(manager.global().quantize(&new)?.1);
+                    *similarities.entry((1e3 * lower).floor() as i32).or_default() += 1;
                 }
             }
         }
+        let percentile = |percent| Some((percent, percentile(&similarities, percent)?));
+        analysis.similarity_percentiles = PERCENTILES.into_iter().filter_map(percentile).collect();
         Ok(analysis)
     }
 
@@ -153,6 +172,14 @@ impl TensorChain {
         let vector = value.filter(|value| value.is_vector).map(|value| DeltaVector::from_bytes(&value.bytes));
         Ok(vector.transpose().map_err(|source| StoreError::State { key: key.to_owned(), source })?)
     }
+}
+
+/// The highest cosine that all but `percent` % of the counted thousandths reach.
+fn percentile(counts: &BTreeMap<i32, u64>, percent: u8) -> Option<Decimal> {
+    let mut below = counts.values().sum::<u64>() * u64::from(percent) / 100;
+    let (thousandths, _) =
+        counts.iter().find(|&(_, &count)| below.checked_sub(count).map(|rest| below = rest).is_none())?;
+    Some(Decimal::from_ten_thousandths(10 * thousandths))
 }
 
 fn check(config: ValidationConfig) -> Result<(), Error> {

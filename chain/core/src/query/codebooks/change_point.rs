@@ -14,6 +14,8 @@ const MIN_DEVIATIONS: f64 = 0.5;
 const MIN_STANDARD_ERRORS: f64 = 6.0;
 /// Bounds the work at this many passes over the series.
 const MAX_DEPTH: u32 = 16;
+/// A steady trend is a change at every step; each costs a segmentation.
+const MAX_CHANGES: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Change {
@@ -21,6 +23,22 @@ pub(super) struct Change {
     pub(super) index: usize,
     pub(super) before: f64,
     pub(super) after: f64,
+}
+
+/// The first lasting change, then the first one of the values from there on, and so on. The `after` of each is the mean up
+/// to the next.
+pub(super) fn lasting_changes(values: &[f64]) -> Vec<Change> {
+    let (mut changes, mut start) = (Vec::<Change>::new(), 0);
+    while changes.len() < MAX_CHANGES
+        && let Some(change) = lasting_change(&values[start..])
+    {
+        if let Some(last) = changes.last_mut() {
+            last.after = PrefixSums::of(&values[start..]).moments(0..change.index).mean;
+        }
+        start += change.index;
+        changes.push(Change { index: start, ..change });
+    }
+    changes
 }
 
 pub(super) fn lasting_change(values: &[f64]) -> Option<Change> {
@@ -126,6 +144,22 @@ mod tests {
                 assert!(index.is_some_and(|at| at.abs_diff(expected) <= 10), "{runs:?}, {seed}: {index:?}");
             }
         }
+    }
+
+    #[test]
+    fn an_early_change_hides_no_later_one() {
+        for last in [0.55, 0.9] {
+            let runs = [(10, 0.3), (31, 0.7), (20, last)].map(|(length, level)| vec![level; length]);
+            let changes = lasting_changes(&runs.concat());
+            let found = changes
+                .iter()
+                .map(|change| (change.index, format!("{:.2} {:.2}", change.before, change.after)));
+            assert_eq!(
+                Vec::from_iter(found),
+                [(10, "0.30 0.70".to_owned()), (41, format!("0.70 {last:.2}"))]
+            );
+        }
+        assert_eq!(lasting_changes(&[0.3; 500]), []);
     }
 
     #[test]

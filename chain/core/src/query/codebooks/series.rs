@@ -1,6 +1,6 @@
 //! The error of the history against one codebook, as a series over heights, and where it changes for good.
 
-use super::change_point::lasting_change;
+use super::change_point::{Change, lasting_change, lasting_changes};
 use super::{Error, Errors, Scanned, Scope};
 use crate::chain::TensorChain;
 use crate::codebook::GlobalCodebook;
@@ -26,6 +26,8 @@ pub struct DriftSeries {
     pub points: Vec<DriftPoint>,
     /// The first lasting change, if there is one. It does not depend on the number of points.
     pub change: Option<DriftChange>,
+    /// Every lasting change, up to 32. Each is measured from the one before, and its `after` reaches to the next.
+    pub changes: Vec<DriftChange>,
 }
 
 /// The errors of consecutive blocks.
@@ -92,16 +94,15 @@ impl TensorChain {
             Ok(())
         })?;
         let means: Vec<f64> = blocks.iter().map(|block| block.errors.mean().unwrap_or_default()).collect();
-        let change = lasting_change(&means).map(|change| DriftChange {
-            height: blocks[change.index].from,
-            before: change.before,
-            after: change.after,
-        });
+        let at_height =
+            |Change { index, before, after }| DriftChange { height: blocks[index].from, before, after };
+        let change = lasting_change(&means).map(at_height);
+        let changes = lasting_changes(&means).into_iter().map(at_height).collect();
         let count = points.min(blocks.len());
         let bound = |point: usize| point * blocks.len() / count;
         let points = (0..count).filter_map(|point| merged(&blocks[bound(point)..bound(point + 1)])).collect();
         let errors = merged(&blocks).map(|all| all.errors).unwrap_or_default();
-        Ok(DriftSeries { epoch: codebook.epoch(), scanned, errors, points, change })
+        Ok(DriftSeries { epoch: codebook.epoch(), scanned, errors, points, change, changes })
     }
 }
 

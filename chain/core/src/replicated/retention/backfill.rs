@@ -97,7 +97,7 @@ impl ReplicatedChain {
             }
         };
         let frames = frames_in(bytes, from).ok_or(LogError::NoSuchOffset { offset: from })?;
-        let (mut ops, mut hashes) = (Vec::new(), Vec::new().into_iter());
+        let (mut ops, mut hashes, mut last_delta) = (Vec::new(), Vec::new().into_iter(), None);
         for frame in &frames {
             let (height, block) = (frame.height, blocks::decode(frame)?);
             if hashes.len() == 0 && height < own.height() {
@@ -112,7 +112,10 @@ impl ReplicatedChain {
             check_contents(&block, &ledger.rules().params)
                 .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
             ops.extend(history::of_block(&block));
-            ops.push(blocks::put(height, blocks::Row::of(&block, block.hash(), frame.offset)));
+            let row = blocks::Row::of(&block, block.hash(), frame.offset)
+                .above(height.previous().unwrap_or(height), last_delta);
+            last_delta = row.last_delta;
+            ops.push(blocks::put(height, row));
         }
         ops.extend(frames.last().map(|last| fetched(last.end)));
         store.files()?.add_older(frames)?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::incoming_base::IncomingBase;
 use crate::chain::retention::Pruning;
 use crate::error::ChainError;
-use crate::ledger::base;
+use crate::ledger::base::{self, BaseSpec};
 use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::hash::{Hash, sha256};
 use crate::primitives::ids::Height;
@@ -92,7 +92,10 @@ impl ReplicatedChain {
     pub fn sign_base(&self, height: Height, horizon: Height) -> Result<SignedDigest, ChainError> {
         let store = self.chain().store();
         let _base_stays = self.hold_base(height, horizon)?;
-        Ok(SignedDigest::sign(base::write(store, height, horizon, io::sink())?.0.digest, store.identity()?))
+        Ok(SignedDigest::sign(
+            base::write(store, self.base_spec(height, horizon), io::sink())?.0.digest,
+            store.identity()?,
+        ))
     }
 
     /// Writes that base into a file. `cosign` adds the signatures of other nodes to this one's.
@@ -110,7 +113,12 @@ impl ReplicatedChain {
         let sign = |digest| {
             Ok(cosign(SignedDigest::sign(digest, identity)).map_err(|error| LogError::io(path, error))?)
         };
-        ledger.write_base((height, horizon), path, |base| sign(base.digest)).map(SharedBase)
+        ledger.write_base(self.base_spec(height, horizon), path, |base| sign(base.digest)).map(SharedBase)
+    }
+
+    /// A base of a block from before an upgrade is the same before and after it, so all nodes agree on its bytes.
+    pub(in crate::replicated) fn base_spec(&self, height: Height, horizon: Height) -> BaseSpec {
+        BaseSpec { height, horizon, window: self.window() }
     }
 
     pub(in crate::replicated) fn hold_base(

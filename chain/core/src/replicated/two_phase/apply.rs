@@ -19,7 +19,7 @@ use crate::replicated::entry::LogPosition;
 use crate::replicated::outcome::Remembered;
 use crate::replicated::sessions::{Admission, Sessions};
 use crate::replicated::shard::ShardInfo;
-use crate::replicated::version::{RESTARTS, window};
+use crate::replicated::version::RESTARTS;
 use crate::storage::index::IndexOp;
 
 impl ReplicatedChain {
@@ -165,7 +165,7 @@ impl Turn<'_> {
         }
     }
 
-    fn prepare(&mut self, head: &Head, open: &Open<'_>, part: &Part) -> Result<StepOutcome, ChainError> {
+    fn prepare(&mut self, head: &mut Head, open: &Open<'_>, part: &Part) -> Result<StepOutcome, ChainError> {
         let &Open { tx, holder, session_fault } = open;
         if let Some(Intent { merges, .. }) = holder.and_then(|holder| holder.intent.as_ref()) {
             return Ok(StepOutcome::Prepared { merges: merges.clone() });
@@ -192,7 +192,7 @@ impl Turn<'_> {
                 let state = PendingState::Waiting { holders: holders.clone(), key };
                 (StepOutcome::Blocked { holders }, since_ms, state, None)
             }
-            None => match prepare::validate(self.ledger, head, window(self.chain.cluster_version()), part)? {
+            None => match prepare::validate(self.ledger, head, self.chain.window(), part)? {
                 Ok(intent) => {
                     let (locks, writes) = (locks::count(part), intent.part.changeset().is_some());
                     let outcome = StepOutcome::Prepared { merges: intent.merges.clone() };
@@ -230,8 +230,7 @@ impl Turn<'_> {
             let Some(stamp) = self.entry.stamp.as_ref().filter(is_valid) else {
                 return Ok(StepOutcome::BadStamp);
             };
-            let window = window(self.chain.cluster_version());
-            let validated = apply::validate(rules, head, store.state()?, window, vec![changeset.clone()])?;
+            let validated = self.ledger.validate(head, self.chain.window(), vec![changeset.clone()])?;
             if let Some((_, refusal)) = validated.first_refusal() {
                 // The locks rule this out. An error would stop every replica; this keeps only these keys locked.
                 return Ok(invalid(tx, &format!("it was prepared and is now refused: {refusal}")));

@@ -116,7 +116,7 @@ impl Encode for Part {
 impl Decode for Part {
     fn decode(reader: &mut Reader<'_>) -> Decoded<Self> {
         Ok(match reader.u8()? {
-            0 => Self::Write(Changeset::decode_and_digest(reader)?),
+            0 => Self::Write(Changeset::decode(reader)?),
             1 => Self::Read {
                 begin: decode_option(reader, Decode::decode)?,
                 keys: decode_set(reader, decode_string)?,

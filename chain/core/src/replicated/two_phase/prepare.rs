@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::locks::Intent;
 use super::tx::Part;
+use crate::apply::Window;
 use crate::apply::head::Head;
-use crate::apply::{self, Window};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::addition::{Merge, Step};
@@ -20,7 +20,7 @@ use crate::storage::tables::history;
 /// The verdict that the part would get if it were committed now.
 pub(super) fn validate(
     ledger: &Ledger,
-    head: &Head,
+    head: &mut Head,
     window: Window,
     part: &Part,
 ) -> Result<Result<Intent, Refusal>, ChainError> {
@@ -33,8 +33,7 @@ pub(super) fn validate(
         }
         Part::Read { begin: None, .. } | Part::Exclusive => return Ok(Ok(unchanged())),
     };
-    let mut validated =
-        apply::validate(ledger.rules(), head, ledger.store().state()?, window, vec![changeset.clone()])?;
+    let mut validated = ledger.validate(head, window, vec![changeset.clone()])?;
     match validated.verdicts.remove(0) {
         Ok(Accepted { merges, .. }) => {
             // Cannot fail: it is no larger than the changeset.

@@ -48,6 +48,8 @@ struct Pending {
     /// When the first of them was made.
     since: Option<Instant>,
     older: Arc<WriteBuffer>,
+    /// How often changes have left for good. While it stays the same, all that the index below lacked is still here.
+    generation: u64,
 }
 
 /// The thread that flushes buffers, one at a time. A single long-lived thread, because memory that many threads
@@ -158,7 +160,10 @@ impl<I: Index + 'static> BufferedIndex<I> {
                 }
             }
         }
-        let settled = std::mem::take(&mut self.modify().older);
+        let mut pending = self.modify();
+        let settled = std::mem::take(&mut pending.older);
+        pending.generation += 1;
+        drop(pending);
         drop(settled); // not under the lock
         Ok(())
     }
@@ -201,9 +206,15 @@ impl<I: Index + 'static> Lookup for BufferedIndex<I> {
         at_most: Option<&[u8]>,
     ) -> Result<Option<Entry>, IndexError> {
         let Some(range) = bounds(prefix, None, at_most) else { return Ok(None) };
-        // Under the lock, though it reads: what is pending and what is below must be of one moment.
-        let pending = self.read();
-        let below = self.below.last(space, prefix, at_most)?;
+        // Not under the lock: the index below may be waiting for its disk, and every write would wait with it.
+        let (pending, below) = loop {
+            let generation = self.read().generation;
+            let below = self.below.last(space, prefix, at_most)?;
+            let pending = self.read();
+            if pending.generation == generation {
+                break (pending, below);
+            }
+        };
         if below.as_ref().is_some_and(|(key, _)| pending.change(space, key) == Some(None)) {
             // What was last below has been removed, and which one comes before it only the index below knows.
             drop(pending);
@@ -267,7 +278,7 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         // Whether or not that goes well, nothing comes after the index below has been cleared.
         drop(self.settle(&mut in_flight));
         let mut pending = self.modify();
-        *pending = Pending::default();
+        *pending = Pending { generation: pending.generation + 1, ..Pending::default() };
         self.below.clear()
     }
 
@@ -354,6 +365,30 @@ mod tests {
         agrees();
         index.flush().unwrap();
         agrees();
+    }
+
+    #[test]
+    fn a_slow_search_for_the_last_key_holds_up_no_write_and_misses_no_flush() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = &BufferedIndex::new(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1), put(b"b", 1)]).unwrap();
+        index.flush().unwrap();
+        index.write(vec![IndexOp::delete(SPACE, b"b".to_vec())]).unwrap();
+        thread::scope(|scope| {
+            let held = probe.hold_last.lock().unwrap();
+            let search = scope.spawn(|| last_key(index));
+            while probe.reads.load(Ordering::Relaxed) == 0 {
+                thread::yield_now();
+            }
+            // The index below has answered "b", and the flush takes its deletion out of the buffer.
+            let (told, answer) = mpsc::channel();
+            scope.spawn(move || {
+                told.send(index.write(vec![put(b"0", 1)]).and_then(|()| index.flush()).is_ok())
+            });
+            assert_eq!(answer.recv_timeout(Duration::from_secs(60)), Ok(true));
+            drop(held);
+            assert_eq!(search.join().unwrap(), Some(b"a".to_vec()));
+        });
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub(crate) struct IndexProbe {
     pub(crate) flushes: AtomicU64,
     /// Nothing is written or made durable while a test holds it.
     pub(crate) hold_writes: Mutex<()>,
+    /// The same for a search for the last key, which fjall makes wait for a sync.
+    pub(crate) hold_last: Mutex<()>,
 }
 
 impl IndexProbe {
@@ -37,8 +39,10 @@ impl Lookup for std::sync::Arc<IndexProbe> {
         prefix: &[u8],
         at_most: Option<&[u8]>,
     ) -> Result<Option<Entry>, IndexError> {
+        let last = self.index.last(space, prefix, at_most);
         self.count();
-        self.index.last(space, prefix, at_most)
+        let _held = self.hold_last.lock();
+        last
     }
 }
 

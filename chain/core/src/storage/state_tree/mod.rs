@@ -26,7 +26,7 @@ mod undo;
 mod update;
 
 pub use nodes::value_hash;
-use nodes::{Node, Nodes, Slot};
+use nodes::{Node, Nodes, Slot, value_hashes};
 use page::corrupt;
 pub(crate) use past::{PastNode, PastValues};
 use path::{Path, bit};
@@ -35,7 +35,8 @@ use undo::UndoLog;
 pub(crate) use update::Change;
 
 use crate::model::changeset::Changeset;
-use crate::primitives::hash::sha256;
+use crate::model::operation::Operation;
+use crate::primitives::hash::{sha256, sha256_of_each};
 use crate::primitives::ids::{Height, StateRoot};
 use crate::storage::index::{IndexError, IndexOp, Lookup, MemoryIndex};
 use crate::storage::thresholds::StorageThresholds;
@@ -135,10 +136,13 @@ impl StateTree {
         height: Height,
         changesets: &[Changeset],
     ) -> Result<Self, IndexError> {
-        let operations = changesets.iter().flat_map(Changeset::transactions);
-        let changes = operations.map(|operation| Change {
-            key_hash: sha256(&[operation.key().as_bytes()]),
-            value_hash: operation.written().map(|value| value_hash(height, &value)),
+        let operations = || changesets.iter().flat_map(Changeset::transactions);
+        let keys: Vec<_> = operations().map(|operation| operation.key().as_bytes()).collect();
+        let written: Vec<_> = operations().map(Operation::written).collect();
+        let values: Vec<_> = written.iter().filter_map(Option::as_deref).collect();
+        let mut value_hashes = value_hashes(height, &values).into_iter();
+        let changes = sha256_of_each(&[], &keys).into_iter().zip(&written).map(|(key_hash, written)| {
+            Change { key_hash, value_hash: written.as_ref().and_then(|_| value_hashes.next()) }
         });
         let changes: Vec<_> = changes.collect();
         self.lag_bytes += changes.len() * OPERATION_BYTES;

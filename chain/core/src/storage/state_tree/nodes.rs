@@ -19,6 +19,16 @@ pub fn value_hash(written_at: Height, value: &[u8]) -> Hash {
     VALUE.hash(&[&written_at.0.to_le_bytes(), value])
 }
 
+/// [`value_hash`] of each value.
+pub(super) fn value_hashes(written_at: Height, values: &[&[u8]]) -> Vec<Hash> {
+    VALUE.hash_each(&written_at.0.to_le_bytes(), values)
+}
+
+/// [`leaf_hash`] of each pair.
+pub(super) fn leaf_hashes(leaves: &[[Hash; 2]]) -> Vec<Hash> {
+    sha256_of_pairs(LEAF_TAG, leaves.iter())
+}
+
 /// Hash of a leaf from those of its key and value.
 pub(super) fn leaf_hash(key_hash: &Hash, value_hash: &Hash) -> Hash {
     sha256_of_pair(LEAF_TAG, key_hash, value_hash)
@@ -165,13 +175,18 @@ impl Nodes {
 
     /// Puts a leaf or nothing where a leaf or nothing is.
     pub(super) fn set_leaf(&mut self, slot: Slot, leaf: Option<Leaf>) {
+        self.set_hashed_leaf(slot, leaf.map(|leaf| (leaf, leaf_hash(&leaf.key_hash, &leaf.value_hash))));
+    }
+
+    /// The same for a leaf whose hash is known.
+    pub(super) fn set_hashed_leaf(&mut self, slot: Slot, leaf: Option<(Leaf, Hash)>) {
         if let Node::Leaf(old) = self.node(slot) {
             self.free_leaves.push(old);
         }
-        let Some(leaf) = leaf else { return self.set(slot, Node::Empty, EMPTY_HASH) };
+        let Some((leaf, hash)) = leaf else { return self.set(slot, Node::Empty, EMPTY_HASH) };
         let id = self.free_leaves.pop().unwrap_or_else(|| LeafId(self.leaves.push(leaf)));
         self.leaves[id.0] = leaf;
-        self.set(slot, Node::Leaf(id), leaf_hash(&leaf.key_hash, &leaf.value_hash));
+        self.set(slot, Node::Leaf(id), hash);
     }
 
     /// A branch with nothing below it, which stands nowhere yet.
@@ -182,10 +197,19 @@ impl Nodes {
         })
     }
 
-    /// Puts branches into slots, with the hashes of what is below them now. None is below another.
-    pub(super) fn set_branches<const N: usize>(&mut self, branches: [(Slot, BranchId); N]) {
-        let below = branches.map(|(_, branch)| self.hashes[branch.0].0.each_ref());
-        for (&(slot, branch), &hash) in branches.iter().zip(&sha256_of_pairs(BRANCH_TAG, below)) {
+    /// Puts a branch into a slot, with the hash of what is below it now.
+    pub(super) fn set_branch(&mut self, slot: Slot, branch: BranchId) {
+        let [left, right] = &self.hashes[branch.0].0;
+        self.set(slot, Node::Branch { branch, is_saved: false }, branch_hash(left, right));
+    }
+
+    /// The same for many, of which none is below another.
+    pub(super) fn set_branches(&mut self, branches: &[(Slot, BranchId)]) {
+        if let &[(slot, branch)] = branches {
+            return self.set_branch(slot, branch);
+        }
+        let hashes = sha256_of_pairs(BRANCH_TAG, branches.iter().map(|(_, branch)| &self.hashes[branch.0].0));
+        for (&(slot, branch), hash) in branches.iter().zip(hashes) {
             self.set(slot, Node::Branch { branch, is_saved: false }, hash);
         }
     }

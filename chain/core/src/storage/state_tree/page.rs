@@ -148,7 +148,7 @@ fn join_sectors(nodes: &mut Nodes, slot: Slot, index: &dyn Lookup, path: Path) -
         join_sectors(nodes, branch.child(right), index, path.child(right))?;
     }
     if !nodes.collapse(slot, branch) {
-        nodes.set_branches([(slot, branch)]);
+        nodes.set_branch(slot, branch);
     }
     Ok(())
 }
@@ -192,7 +192,7 @@ fn decode(nodes: &mut Nodes, slot: Slot, levels: usize, reader: &mut Reader<'_>)
             let branch = nodes.new_branch();
             decode(nodes, branch.child(false), levels - 1, reader)?;
             decode(nodes, branch.child(true), levels - 1, reader)?;
-            nodes.set_branches([(slot, branch)]);
+            nodes.set_branch(slot, branch);
             nodes.mark_saved(slot);
         }
         OTHER_PAGE if levels == 0 => nodes.set(slot, Node::Saved, reader.array()?),

@@ -3,7 +3,7 @@
 //! Updating a large tree is dominated by cache misses, not hashing. Nodes on one level are independent, so the CPU can
 //! fetch them in parallel, and a branch above many changes is hashed only once.
 
-use super::nodes::{BranchId, Leaf, Node, Nodes, Slot};
+use super::nodes::{BranchId, Leaf, Node, Nodes, Slot, leaf_hashes};
 use super::page;
 use super::path::{Path, bit};
 use crate::primitives::hash::Hash;
@@ -17,12 +17,20 @@ pub(crate) struct Change {
     pub(crate) value_hash: Option<Hash>,
 }
 
+/// A change with the hash of its leaf. That of a removal is not used.
+#[derive(Clone, Copy)]
+struct HashedChange {
+    key_hash: Hash,
+    value_hash: Option<Hash>,
+    leaf_hash: Hash,
+}
+
 /// A slot with the changes that lie below it: ascending, one at least.
 #[derive(Clone, Copy)]
 struct Visit<'c> {
     slot: Slot,
     depth: usize,
-    changes: &'c [Change],
+    changes: &'c [HashedChange],
 }
 
 impl Visit<'_> {
@@ -46,6 +54,11 @@ pub(super) fn apply(
     if changes.is_empty() {
         return Ok(Vec::new());
     }
+    let leaves: Vec<_> =
+        changes.iter().map(|change| [change.key_hash, change.value_hash.unwrap_or_default()]).collect();
+    let hashed =
+        |(Change { key_hash, value_hash }, leaf_hash)| HashedChange { key_hash, value_hash, leaf_hash };
+    let changes: Vec<_> = changes.into_iter().zip(leaf_hashes(&leaves)).map(hashed).collect();
     let passed = descend(nodes, index, &changes, undo)?;
     Ok(ascend(nodes, &passed))
 }
@@ -54,7 +67,7 @@ pub(super) fn apply(
 fn descend<'c>(
     nodes: &mut Nodes,
     index: &dyn Lookup,
-    changes: &'c [Change],
+    changes: &'c [HashedChange],
     undo: &mut impl FnMut(Change),
 ) -> Result<Vec<(Visit<'c>, BranchId)>, IndexError> {
     let (mut level, mut below) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
@@ -65,7 +78,7 @@ fn descend<'c>(
         for visit @ Visit { depth, changes, .. } in level.drain(..) {
             let Some(branch) = enter(nodes, index, visit, undo)? else { continue };
             passed.push((visit, branch));
-            let goes_right = |change: &Change| bit(&change.key_hash, depth);
+            let goes_right = |change: &HashedChange| bit(&change.key_hash, depth);
             for changes in changes.chunk_by(|a, b| goes_right(a) == goes_right(b)) {
                 below.push(Visit { slot: branch.child(goes_right(&changes[0])), depth: depth + 1, changes });
             }
@@ -87,9 +100,7 @@ fn ascend(nodes: &mut Nodes, passed: &[(Visit<'_>, BranchId)]) -> Vec<Path> {
                 removed.push(visit.path());
             }
         }
-        let (fours, rest) = staying.as_chunks::<4>();
-        fours.iter().for_each(|&four| nodes.set_branches(four));
-        rest.iter().for_each(|&one| nodes.set_branches([one]));
+        nodes.set_branches(&staying);
     }
     removed
 }
@@ -109,11 +120,11 @@ fn enter(
         Node::Leaf(leaf) => Some(*nodes.leaf(leaf)),
         Node::Empty => None,
     };
-    if let &[Change { key_hash, value_hash }] = changes
+    if let &[HashedChange { key_hash, value_hash, leaf_hash }] = changes
         && resident.is_none_or(|resident| resident.key_hash == key_hash)
     {
         undo(Change { key_hash, value_hash: resident.map(|resident| resident.value_hash) });
-        nodes.set_leaf(slot, value_hash.map(|value_hash| Leaf { key_hash, value_hash }));
+        nodes.set_hashed_leaf(slot, value_hash.map(|value_hash| (Leaf { key_hash, value_hash }, leaf_hash)));
         return Ok(None);
     }
     let branch = nodes.new_branch();

@@ -344,7 +344,10 @@ mod tests {
         changeset.encode_noting(&mut writer, &mut |end| ends.push(end as u32));
         let index = MemoryIndex::new();
         index
-            .write(vec![blocks::put(HEIGHT, blocks::Row { offset: 0, hash: None, is_plain: false })])
+            .write(vec![blocks::put(
+                HEIGHT,
+                blocks::Row { offset: 0, hash: None, is_plain: false, last_delta: None },
+            )])
             .unwrap();
         for ((position, end), transaction) in (0..).zip(ends).zip(changeset.transactions()) {
             index.write(vec![effect(transaction, OpPosition { height: HEIGHT, position }, end)]).unwrap();

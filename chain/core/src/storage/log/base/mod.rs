@@ -8,6 +8,7 @@
 //! each part   length u32 │ crc32c of its position u64 and its content │ content
 //! frame       the block, as the log has it
 //! about       its offset in the log │ horizon │ chain parameters │ genesis block
+//!             │ in version 2, the height above which the window has all supplied deltas
 //! rows        key │ height │ position │ 0 deleted, 1 bytes or 2 vector │ end of the value in its block │ value
 //! window      what later verdicts need of the last blocks
 //! hashes      of every block up to this one, 256 in a part
@@ -33,12 +34,15 @@ pub(crate) use writer::{BaseWriter, Unsigned, write_signed};
 
 use super::frame::{FRAME_HEADER_BYTES, FrameHeader, file_header};
 use super::{Damage, Frame, LogError};
+use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::encoding::{Decode, DecodeError, Reader};
 use crate::primitives::ids::{BlockHash, Height};
 
 const MAGIC: [u8; 8] = *b"TCSTBASE";
-const VERSION: u32 = 1;
+/// A base has this version only if its deltas reach further back than [`short_window_start`].
+const LONG_WINDOW_VERSION: u32 = 2;
+const FIRST_VERSION: u32 = 1;
 const FILE_PREFIX_BYTES: u64 = 12;
 const PART_HEADER_BYTES: u64 = 8;
 const HASHES_IN_PART: u64 = 256;
@@ -52,6 +56,8 @@ pub struct Base {
     pub(crate) block: Frame,
     /// Transactions that began below this height are refused, so it remembers nothing for them.
     pub(crate) horizon: Height,
+    /// It has the supplied deltas of all blocks above this height.
+    pub(crate) deltas_after: Height,
     pub(crate) params: Vec<u8>,
     pub(crate) genesis: Vec<u8>,
     pub(crate) rows: u64,
@@ -116,6 +122,16 @@ impl Parts {
     }
 }
 
+/// The height above which a base of the first version has all supplied deltas.
+fn short_window_start(height: Height, horizon: Height) -> Height {
+    Height(height.0.saturating_sub(BEGIN_WINDOW)).max(horizon)
+}
+
+fn file_prefix(has_long_window: bool) -> Vec<u8> {
+    let version = if has_long_window { LONG_WINDOW_VERSION } else { FIRST_VERSION };
+    [&MAGIC[..], &version.to_le_bytes()].concat()
+}
+
 fn part_header(position: u64, content: &[u8]) -> [u8; PART_HEADER_BYTES as usize] {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&position.to_le_bytes()), content);
     (u64::from(crc) << 32 | content.len() as u64).to_le_bytes()
@@ -158,14 +174,23 @@ impl Base {
         let within = within.map_or(0..len, |within| within.start.min(len)..within.end.min(len));
         let bytes = Parts { file, path: path.to_owned(), within, is_damaged: AtomicBool::new(false) };
         let prefix = bytes.read(0, FILE_PREFIX_BYTES)?;
-        match prefix.strip_prefix(&MAGIC).and_then(|version| Reader::new(version).u32().ok()) {
-            Some(VERSION) => {}
-            Some(got) => return Err(LogError::UnknownVersion { file: bytes.path, got, expected: VERSION }),
+        let version = match prefix.strip_prefix(&MAGIC).and_then(|version| Reader::new(version).u32().ok()) {
+            Some(version @ FIRST_VERSION..=LONG_WINDOW_VERSION) => version,
+            Some(got) => {
+                return Err(LogError::UnknownVersion {
+                    file: bytes.path,
+                    got,
+                    expected: LONG_WINDOW_VERSION,
+                });
+            }
             None => return Err(bytes.corrupt(0)),
-        }
+        };
         let (frame, next) = bytes.part(FILE_PREFIX_BYTES)?;
-        let ((offset, horizon, params, genesis), _) = bytes.decode(next, |about| {
-            Ok((about.u64()?, Height::decode(about)?, about.bytes()?.to_vec(), about.bytes()?.to_vec()))
+        let ((offset, horizon, params, genesis, deltas_after), _) = bytes.decode(next, |about| {
+            let (offset, horizon) = (about.u64()?, Height::decode(about)?);
+            let (params, genesis) = (about.bytes()?.to_vec(), about.bytes()?.to_vec());
+            let deltas_after = (version == LONG_WINDOW_VERSION).then(|| Height::decode(about)).transpose()?;
+            about.clone().finish().map(|()| (offset, horizon, params, genesis, deltas_after))
         })?;
         let block = frame.split_first_chunk::<FRAME_HEADER_BYTES>().and_then(|(header, payload)| {
             let header = FrameHeader::parse(header, offset).filter(|header| header.fits(payload))?;
@@ -173,6 +198,7 @@ impl Base {
             Some(Frame { offset, end, height: header.height, payload: payload.to_vec() })
         });
         let block = block.ok_or_else(|| bytes.corrupt(FILE_PREFIX_BYTES))?;
+        let deltas_after = deltas_after.unwrap_or(short_window_start(block.height, horizon));
         let last = bytes.len() - 8;
         let position = Reader::new(&bytes.read(last, 8)?).u64().unwrap_or(0);
         let ((rows, window, directory), digested) = bytes.decode(position, |reader| {
@@ -185,6 +211,7 @@ impl Base {
                 bytes,
                 block,
                 horizon,
+                deltas_after,
                 params,
                 genesis,
                 rows,
@@ -212,6 +239,11 @@ impl Base {
     /// Whether the blocks below it are gone for good, and not just missing on this node.
     pub(crate) fn is_horizon(&self) -> bool {
         self.horizon == self.height()
+    }
+
+    /// Whether it has the version that programs from before cluster version 9 cannot read.
+    pub(crate) fn has_long_window(&self) -> bool {
+        self.deltas_after < short_window_start(self.height(), self.horizon)
     }
 
     pub(crate) const fn len(&self) -> u64 {
@@ -332,7 +364,7 @@ impl Base {
     /// Checks the first and the last bytes, which belong to no part and are otherwise read only at a start.
     fn check_ends(&self) -> Result<(), LogError> {
         let last = self.len() - 8;
-        if self.bytes.read(0, FILE_PREFIX_BYTES)? != [&MAGIC[..], &VERSION.to_le_bytes()].concat() {
+        if self.bytes.read(0, FILE_PREFIX_BYTES)? != file_prefix(self.has_long_window()) {
             return Err(self.corrupt());
         }
         let is_sound = self.bytes.read(last, 8)? == self.directory_position.to_le_bytes();

@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use sha2::{Digest, Sha256};
 
 use super::{
-    BaseRow, FILE_PREFIX_BYTES, HASHES_IN_PART, MAGIC, PART_HEADER_BYTES, SignedDigest, VERSION, part_header,
+    BaseRow, FILE_PREFIX_BYTES, HASHES_IN_PART, PART_HEADER_BYTES, SignedDigest, file_prefix, part_header,
+    short_window_start,
 };
 use crate::primitives::encoding::{Encode, Writer};
 use crate::primitives::hash::Hash;
@@ -39,12 +40,13 @@ impl<W: Write> BaseWriter<W> {
     pub(crate) fn new(
         out: W,
         block: &Frame,
-        horizon: Height,
+        (horizon, deltas_after): (Height, Height),
         params: &[u8],
         genesis: &[u8],
     ) -> io::Result<Self> {
         let mut out = Digesting(out, Sha256::new());
-        out.write_all(&[&MAGIC[..], &VERSION.to_le_bytes()].concat())?;
+        let has_long_window = deltas_after < short_window_start(block.height, horizon);
+        out.write_all(&file_prefix(has_long_window))?;
         let (position, part, directory) = (FILE_PREFIX_BYTES, Vec::new(), Vec::new());
         let mut writer = Self { out, position, part, rows: 0, directory, window: [0; 2] };
         let header = FrameHeader::new(block.height, &block.payload).to_bytes(block.offset);
@@ -54,6 +56,9 @@ impl<W: Write> BaseWriter<W> {
         horizon.encode(&mut about);
         about.bytes(params);
         about.bytes(genesis);
+        if has_long_window {
+            deltas_after.encode(&mut about);
+        }
         writer.write_part(about.as_bytes()).map(|()| writer)
     }
 
