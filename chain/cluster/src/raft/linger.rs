@@ -1,7 +1,7 @@
-//! Lets a busy shard wait for the clients of its last entry before it proposes the next.
+//! Lets a busy leader wait for the clients of its last entry before it proposes the next.
 //!
-//! Shards divide the clients among them, so their entries are small, while the signature, the fsyncs and the messages
-//! of an entry cost the same. The node's other shards keep the cores and the disk busy during the wait.
+//! The signature, the fsyncs and the messages of an entry cost the same however few writes it has. Without the wait, the
+//! clients split into groups that each get an entry of their own.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_busy_shard_waits_and_never_long() {
+    async fn only_a_busy_leader_waits_and_never_long() {
         let wait = |active, took_ms| {
             let linger = Linger::after(active, Duration::from_millis(took_ms))?;
             Some((linger.writes, (linger.until - Instant::now()).as_millis()))

@@ -329,8 +329,7 @@ pub(super) async fn run(
                 Some(ended) = in_flight.entries.join_next() => {
                     let (writes, took) = ended.unwrap_or_default();
                     // The rest of a large request does not wait for others.
-                    let may_linger = kept.is_empty() && chain.shard().is_some();
-                    in_flight.linger = Linger::after(in_flight.writes + waiting.len(), took).filter(|_| may_linger);
+                    in_flight.linger = Linger::after(in_flight.writes + waiting.len(), took).filter(|_| kept.is_empty());
                     in_flight.writes -= writes;
                     waiting.append(&mut kept); // behind what is left of their requests, which was here before
                 }

@@ -22,6 +22,7 @@ use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError, is_damaged_block};
 use crate::raft::log::backlog::Backlog;
 use crate::raft::log::durable_index::Durable;
+use crate::raft::log::marks::Marks;
 use crate::raft::log::store::LogStore;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::files::SnapshotFiles;
@@ -44,6 +45,7 @@ pub(super) struct StateMachine {
     /// How much of the log is on disk.
     durable: Durable,
     backlog: Arc<Backlog>,
+    marks: Arc<Marks>,
     counters: Arc<Counters>,
     failure: FirstFailure,
     tokens: watch::Sender<Arc<Tokens>>,
@@ -60,8 +62,8 @@ impl StateMachine {
         failure: FirstFailure,
     ) -> Self {
         let tokens = watch::Sender::new(chain.tokens());
-        let (durable, backlog) = (log.durable(), log.backlog());
-        Self { chain, snapshots, durable, backlog, counters, failure, tokens, _in_use: log.in_use() }
+        let (durable, backlog, marks) = (log.durable(), log.backlog(), log.marks());
+        Self { chain, snapshots, durable, backlog, marks, counters, failure, tokens, _in_use: log.in_use() }
     }
 
     pub(super) fn watch_tokens(&self) -> watch::Receiver<Arc<Tokens>> {
@@ -168,6 +170,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.durable.reach(index, &self.failure).await?;
             let answer = self.apply_or_wait(entry).await?;
             self.backlog.applied(index);
+            self.marks.note_applied(index);
             if let Some(responder) = responder {
                 responder.send(answer);
             }

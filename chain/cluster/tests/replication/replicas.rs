@@ -376,3 +376,18 @@ async fn a_log_of_few_long_entries_is_purged_again_and_again() {
         until_async("the log is purged", is_purged).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_member_reads_without_a_round_and_needs_one_as_soon_as_there_is_another() {
+    let mut cluster = Cluster::of(1).await;
+    let committed = cluster.put("key", "value", None).await;
+    // A future that is ready at its first poll has not waited for Raft's task.
+    let at_once = cluster.node(0).read_barrier().now_or_never();
+    assert!(matches!(at_once, Some(Ok(index)) if index >= committed.log_index), "{at_once:?}");
+
+    let second = cluster.add().await;
+    cluster.node(0).add_learner(cluster.peer(second)).await.unwrap();
+    cluster.promote(second).await;
+    cluster.stop(second).await;
+    assert!(cluster.node(0).read_barrier().await.is_err());
+}

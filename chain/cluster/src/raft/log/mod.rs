@@ -4,6 +4,7 @@ pub(super) mod backlog;
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;
+pub(super) mod marks;
 mod purged_files;
 pub(super) mod record;
 pub(super) mod store;

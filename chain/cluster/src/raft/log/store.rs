@@ -31,12 +31,13 @@ use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::backlog::Backlog;
 use crate::raft::log::durable_index::Durable;
+use crate::raft::log::marks::Marks;
 use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord, damaged};
 use crate::raft::log::types::{LogTypes, Synced, Waiting, command, size};
 use crate::raft::log::{format, purged_files, torn_tail};
 #[cfg(feature = "simulation")]
 use crate::raft::runtime::hooks::{Disk, LogMark};
-use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
+use crate::raft::types::{Entry, LogId, Payload, TypeConfig, Vote};
 
 /// How long a change waits for others to share its sync: enough to take some dozens that are there already. At 0 each
 /// would be synced alone. What a lone client waits for is mostly syncs, so see to [`with_exact_timers`], too.
@@ -72,6 +73,7 @@ pub(in crate::raft) struct LogStore {
     failure: FirstFailure,
     durable: Durable,
     backlog: Arc<Backlog>,
+    marks: Arc<Marks>,
     /// Says when a sync ends instead of the disk below.
     #[cfg(feature = "simulation")]
     disk: Option<Arc<dyn Disk>>,
@@ -156,6 +158,7 @@ impl LogStore {
             failure,
             backlog: Backlog::new(dir, durable.clone())?,
             durable,
+            marks: Arc::default(),
             #[cfg(feature = "simulation")]
             disk: None,
         })
@@ -215,6 +218,10 @@ impl LogStore {
         Arc::clone(&self.backlog)
     }
 
+    pub(in crate::raft) fn marks(&self) -> Arc<Marks> {
+        Arc::clone(&self.marks)
+    }
+
     /// Counts the entries that an earlier process left unapplied. Damage is reported when they are read to be applied.
     pub(in crate::raft) fn restore_backlog(&self, applied: Option<u64>) {
         let log = self.lock();
@@ -233,7 +240,12 @@ impl LogStore {
     /// Follows the log without keeping it open.
     pub(in crate::raft) fn hold(&self) -> Hold {
         let Self { log, noted, .. } = self;
-        Hold { log: Arc::downgrade(log), open: Arc::downgrade(&log.open), noted: Arc::clone(noted) }
+        Hold {
+            log: Arc::downgrade(log),
+            open: Arc::downgrade(&log.open),
+            noted: Arc::clone(noted),
+            marks: self.marks(),
+        }
     }
 
     /// After a panic of another task under the lock the library has stopped the node; reading goes on.
@@ -319,6 +331,7 @@ impl LogStore {
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Hold {
     pub(in crate::raft) log: Weak<OpenLog>,
+    pub(in crate::raft) marks: Arc<Marks>,
     open: Weak<()>,
     noted: Arc<AtomicBool>,
 }
@@ -600,7 +613,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let records: Vec<_> = entries.into_iter().map(record).collect();
         let last = records.last().map(|(place, _)| place.0.index);
         let commands = records.iter().filter_map(|(_, record)| command(&record.payload)).collect();
-        records.iter().for_each(|(place, record)| self.backlog.append(place.0.index, &record.payload));
+        for (place, record) in &records {
+            self.backlog.append(place.0.index, &record.payload);
+            if matches!(record.payload, Payload::Membership(_)) {
+                self.marks.note_membership(place.0.index);
+            }
+        }
         self.begin(Waiting::Raft(callback), last, |log| log.append(records).map(drop))?;
         self.check_early(commands);
         Ok(())

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::api::ReadError;
+use crate::raft::log::marks::Marks;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{RaftNode, TypeConfig, peer, position};
 
@@ -120,6 +121,22 @@ impl Confirmations {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RaftNode, Sent>> {
         self.followed.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The applied index, if this node leads a cluster without any other member. A read then needs no round: every write that
+/// was acknowledged or read anywhere has been applied here, and no other node can become the leader.
+pub(in crate::raft) fn index_of_sole_member(
+    raft: &Raft<TypeConfig, StateMachine>,
+    marks: &Marks,
+) -> Option<u64> {
+    let metrics = raft.metrics();
+    let seen = metrics.borrow_watched();
+    // An entry of its own term comes after all that earlier terms have committed.
+    let applied = position(seen.last_applied.as_ref()?);
+    let leads = seen.state.is_leader() && seen.running_state.is_ok() && applied.term == seen.current_term;
+    let members = &seen.membership_config;
+    let is_current = members.log_id().as_ref()?.index() >= marks.membership();
+    (leads && is_current && members.nodes().count() == 1).then(|| applied.index.max(marks.applied()))
 }
 
 fn read_error(error: RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> ReadError {

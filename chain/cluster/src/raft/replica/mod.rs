@@ -52,7 +52,7 @@ use crate::raft::log::disk_guard::DiskGuard;
 use crate::raft::log::store::{Hold, LogFigures};
 use crate::raft::proposer::{Queue, propose_entry};
 use crate::raft::read::coalesce::Coalescer;
-use crate::raft::read::read_index::Confirmations;
+use crate::raft::read::read_index::{Confirmations, index_of_sole_member};
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::peer_service::Service;
 use crate::raft::replica::version::Versions;
@@ -201,6 +201,9 @@ impl Replica {
     /// # Errors
     /// No leader is reachable, or no quorum confirms it before the timeout.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
+        if let Some(index) = index_of_sole_member(&self.inner.raft, &self.inner.log.marks) {
+            return Ok(index);
+        }
         let replica = self.clone();
         let answer = self.inner.reads.ask(async move { replica.reach_read_index().await });
         answer.await.unwrap_or(Err(ReadError::Stopped))
