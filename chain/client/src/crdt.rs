@@ -8,7 +8,7 @@ use crate::client::{Client, json_body};
 use crate::endpoint::{encoded, with_query};
 use crate::error::{ClientError, with_cause};
 use crate::request::Request;
-use crate::wire::{self, CrdtReceipt, CrdtWrite, Refused};
+use crate::wire::{self, CrdtReceipt, CrdtWrite, CrdtWritten, Refused};
 
 impl Client {
     /// Returns one node's view of which members are alive. The node is chosen as by [`status`](Self::status).
@@ -50,6 +50,19 @@ impl Client {
         write: &CrdtWrite,
         idempotency_key: Option<&str>,
     ) -> Result<CrdtReceipt, ClientError> {
+        Ok(self.crdt_write_detailed(key, write, idempotency_key).await?.receipt)
+    }
+
+    /// Like [`crdt_write`](Self::crdt_write). For an append to a log, it also returns the entry's id.
+    ///
+    /// # Errors
+    /// As [`crdt_write`](Self::crdt_write).
+    pub async fn crdt_write_detailed(
+        &self,
+        key: &str,
+        write: &CrdtWrite,
+        idempotency_key: Option<&str>,
+    ) -> Result<CrdtWritten, ClientError> {
         let idempotency_key = idempotency_key.map(str::to_owned);
         self.json(&Request { idempotency_key, ..json_body(path(key), write) }).await
     }

@@ -110,7 +110,7 @@ impl Workspace {
 
     fn into_request(self) -> (Client, Request) {
         let Self { client, begin_height, token, reads, ops, embedding } = self;
-        let (reads, embedding) = (reads.into_iter().collect(), embedding.map(Vector::Dense));
+        let (reads, embedding) = (reads.into_iter().collect(), embedding.as_deref().map(Vector::base64));
         let request = match token {
             None => {
                 additions::post_batch(&WriteBatch { begin_height: Some(begin_height), reads, ops, embedding })

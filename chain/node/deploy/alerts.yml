@@ -172,6 +172,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.instance }} are errors" }
+      - alert: TensorchainManyConflicts
+        expr: >-
+          sum by (job) (rate(tensorchain_conflicts_total[10m]))
+          / (sum by (job) (rate(tensorchain_conflicts_total[10m]))
+          + sum by (job) (rate(tensorchain_block_commit_duration_seconds_count[10m]))) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $value | humanizePercentage }} of the writes are refused for a conflict" }
       - alert: TensorchainDeviceFaults
         expr: >-
           increase(tensorchain_kernel_fallback_total{reason!~"no_version|too_wide|too_few|slower|not_ready|absent|out_of_memory"}[5m]) > 0

@@ -15,6 +15,11 @@ pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<Tensor
     Ok(local::open_or_create(&config.local(), dim)?)
 }
 
+/// See [`local::open_or_create_for`].
+pub(crate) fn open_or_create_for(config: &Config, dim: u32, nnz: usize) -> Result<TensorChain, Failure> {
+    Ok(local::open_or_create_for(&config.local(), dim, nnz)?)
+}
+
 /// See [`local::open`].
 pub fn open(config: &Config) -> Result<TensorChain, Failure> {
     Ok(local::open(&config.local())?)

@@ -105,6 +105,19 @@ def test_opposite_deltas_conflict_and_committed_ones_are_found(ledger, prefix):
     assert (best.score, other.score) == pytest.approx((1, 0))
 
 
+def test_an_embedding_under_the_jaccard_rule_warns_and_its_conflict_names_the_remedy():
+    deltas = np.random.default_rng(0).normal(size=(2, 384))
+    with tc.Ledger(None, dim=384) as ledger:
+        first, second = transactions = [ledger.transaction() for _ in deltas]
+        for number, tx in enumerate(transactions):
+            tx.put(f"key-{number}", "")
+            with pytest.warns(UserWarning, match='Jaccard rule.*preset="dense"'):
+                tx.set_delta(deltas[number])
+        first.commit()
+        with pytest.raises(tc.ConflictError, match='Jaccard rule.*"key-0".*preset dense'):
+            second.commit()
+
+
 @everywhere
 def test_nearest_agrees_with_numpy(ledger, prefix):
     rows = np.random.default_rng(0).integers(-99, 99, (1100, 4))

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tensor_chain::{Changeset, Height, TensorChain};
+use tensor_chain::{Changeset, CommitError, Height, TensorChain};
 
 use crate::database::{
     BlockSummary, Database, DocumentRows, DocumentScan, Entry, HistoryPage, KeyPage, KeyRange, Member,
@@ -127,7 +127,11 @@ impl Database for Embedded {
     }
 
     async fn commit(&self, changeset: Changeset, _: &Snapshot) -> Result<Receipt> {
-        let receipt = self.run(|chain| Ok(chain.commit_changeset_detailed(changeset)?.receipt)).await?;
+        let commit = |chain: &TensorChain| match chain.commit_changeset_detailed(changeset) {
+            Err(CommitError::Refused(refusal)) => Err(Error::of_refusal(refusal, chain)),
+            outcome => Ok(outcome?.receipt),
+        };
+        let receipt = self.run(commit).await?;
         Ok(Receipt { height: receipt.height.0, hash: receipt.hash.to_string(), shard: None })
     }
 

@@ -5,7 +5,8 @@ use std::fmt;
 use tensor_chain::log::LogError;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
-    ChainError, ChangesetError, CommitError, Rejection, StoreError, TransactionFailure, VectorError,
+    ChainError, ChangesetError, CommitError, ConflictCause, Parameters, Rejection, StoreError, TensorChain,
+    TransactionFailure, VectorError,
 };
 
 /// The result of anything in this crate.
@@ -135,6 +136,26 @@ impl Error {
     #[must_use]
     pub fn shifted(self, characters: usize) -> Self {
         Self { position: self.position.map(|position| position + characters), ..self }
+    }
+}
+
+impl Error {
+    /// The error for a commit that `chain` has refused. For a conflict of deltas, its hint names the rule and the remedy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_refusal(refusal: Refusal, chain: &TensorChain) -> Self {
+        match (&refusal, chain.params()) {
+            (
+                &Refusal::Rejected(Rejection::Conflict {
+                    cause: ConflictCause::Delta { similarity }, ..
+                }),
+                Ok(params),
+            ) => {
+                let advice = Parameters::from(params).conflict_advice(similarity);
+                Self::from(refusal).with_hint(format!("Nothing was written. The deltas conflict {advice}."))
+            }
+            _ => refusal.into(),
+        }
     }
 }
 

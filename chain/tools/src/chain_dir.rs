@@ -26,6 +26,22 @@ pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<Tensor
     chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
 }
 
+/// Opens the chain, or creates it for vectors like one that has `nnz` non-zero components of `dim`. Says so if that is an
+/// embedding, which gets the dense preset.
+pub fn open_or_create_for(config: &Config, dim: u32, nnz: usize) -> Result<TensorChain, Failure> {
+    let Some(dim) = NonZeroU32::new(dim) else { return open_or_create(config, None) };
+    let parameters = Parameters::for_vector(dim, nnz);
+    let (chain, is_new) = open_or_create_with(config, parameters)?;
+    if is_new && parameters.structural_threshold == Parameters::JACCARD_OFF {
+        let dir = config.data_dir.display();
+        notice::info(
+            config,
+            format_args!("created a chain in {dir} with dimension {dim} and the dense preset"),
+        );
+    }
+    Ok(chain)
+}
+
 /// Opens the chain, or creates it with these parameters. Also returns whether it was created.
 pub fn open_or_create_with(config: &Config, parameters: Parameters) -> Result<(TensorChain, bool), Failure> {
     let kernels = Some(device::open(config)?);

@@ -1,5 +1,6 @@
 //! [`Ledger`]: one blocking handle for a chain in this process and for a cluster.
 
+mod conflicts;
 mod document_search;
 mod documents;
 mod error;

@@ -133,7 +133,7 @@ fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
 
 /// The request for a changeset. Its vectors are already rounded, so the node stores exactly these values.
 pub(super) fn batch(changeset: &Changeset) -> WriteBatch {
-    let dense = |vector: &DeltaVector| Vector::Dense(vector.to_sparse().to_dense());
+    let dense = |vector: &DeltaVector| Vector::base64(&vector.to_sparse().to_dense());
     let operation = |operation: &Operation| {
         let key = operation.key().to_owned();
         match operation {

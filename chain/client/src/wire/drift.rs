@@ -23,6 +23,9 @@ pub struct DriftSeries {
     pub points: Vec<DriftPoint>,
     /// The first lasting change; null if there is none. It does not depend on the number of points.
     pub change: Option<DriftChange>,
+    /// Every lasting change, up to 32. Each is measured from the one before, and its `after` reaches to the next.
+    #[serde(default)]
+    pub changes: Vec<DriftChange>,
 }
 
 /// The errors of consecutive blocks.
@@ -75,6 +78,7 @@ impl From<codebooks::DriftSeries> for DriftSeries {
             errors: series.errors.into(),
             points: series.points.into_iter().map(point).collect(),
             change: series.change.map(change),
+            changes: series.changes.into_iter().map(change).collect(),
         }
     }
 }
@@ -89,15 +93,15 @@ impl fmt::Display for DriftSeries {
         for DriftPoint { from, to, errors } in &self.points {
             write!(f, "\n{from:>8}  {to:>8}  {}", errors.columns())?;
         }
-        match self.change {
-            Some(DriftChange { height, before, after }) => {
-                write!(
-                    f,
-                    "\nlasting change at height {height}: mean error {before:.4} before, {after:.4} after"
-                )
-            }
-            None => f.write_str("\nno lasting change"),
+        // A node of an earlier release lists only the first.
+        let changes = if self.changes.is_empty() { self.change.as_slice() } else { &self.changes };
+        for DriftChange { height, before, after } in changes {
+            write!(
+                f,
+                "\nlasting change at height {height}: mean error {before:.4} before, {after:.4} after"
+            )?;
         }
+        if changes.is_empty() { f.write_str("\nno lasting change") } else { Ok(()) }
     }
 }
 
@@ -135,6 +139,24 @@ pub struct Analysis {
     pub mean_similarity: f64,
     /// The earliest invalid transitions, at most 20.
     pub first_invalid: Vec<InvalidTransition>,
+    /// Percentiles of the cosine that `min_similarity` is compared with, ascending. Each transition counts with the lower
+    /// cosine of its two vectors.
+    #[serde(default)]
+    pub similarity_percentiles: Vec<Percentile>,
+    /// The highest `min_similarity` with two decimals that 99 % of the transitions reach; null if there are none.
+    #[serde(default)]
+    pub suggested_min_similarity: Option<f64>,
+}
+
+/// A cosine that all but a share of the transitions reach.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct Percentile {
+    /// That share, in percent.
+    pub percent: u8,
+    /// The cosine, rounded down to three decimals.
+    pub similarity: f64,
 }
 
 /// A transition that failed a check.
@@ -160,7 +182,12 @@ impl From<codebooks::Analysis> for Analysis {
             step,
             reason: reason.to_string(),
         };
+        let percentiles = analysis.similarity_percentiles.iter();
+        let percentiles =
+            percentiles.map(|&(percent, cosine)| Percentile { percent, similarity: cosine.to_f64() });
         Self {
+            similarity_percentiles: percentiles.collect(),
+            suggested_min_similarity: analysis.suggested_min_similarity().map(|cosine| cosine.to_f64()),
             epoch: analysis.epoch,
             scanned: analysis.scanned.into(),
             min_similarity: analysis.config.state_threshold.to_f64(),
@@ -192,6 +219,13 @@ impl fmt::Display for Analysis {
         write!(f, "\n{:>8} with a step longer than {max_step}", self.too_far)?;
         let Self { mean_step, longest_step, mean_similarity, .. } = self;
         write!(f, "\nstep mean {mean_step:.4}, max {longest_step:.4}; mean cosine {mean_similarity:.4}")?;
+        for (number, Percentile { percent, similarity }) in self.similarity_percentiles.iter().enumerate() {
+            let before = if number == 0 { "\ncosine with the nearest entry: " } else { ", " };
+            write!(f, "{before}p{percent} {similarity:.3}")?;
+        }
+        if let Some(suggested) = self.suggested_min_similarity {
+            write!(f, "\n99 % of the transitions reach --min-similarity {suggested}")?;
+        }
         self.first_invalid.iter().try_for_each(|InvalidTransition { key, height, reason, .. }| {
             write!(f, "\nblock {height}, {key:?}: {reason}")
         })

@@ -41,13 +41,16 @@ pub struct DetailedMembers {
     pub members: Vec<DetailedMember>,
     /// Whether the responding node can reach a quorum of the voters.
     pub partition: Partition,
+    /// True while `quorum_reachable` rests on voters that the responding node has not heard from since it started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partition_unknown: bool,
 }
 
 impl DetailedMembers {
     #[doc(hidden)]
     #[must_use]
     pub const fn new(node: String, members: Vec<DetailedMember>, partition: Partition) -> Self {
-        Self { node, members, partition }
+        Self { node, members, partition, partition_unknown: false }
     }
 }
 
@@ -151,6 +154,7 @@ impl fmt::Display for DetailedMembers {
                 None => writeln!(f)?,
             }
         }
-        writeln!(f, "partition: {}", self.partition.name().replace('_', " "))
+        let partition = if self.partition_unknown { "unknown" } else { self.partition.name() };
+        writeln!(f, "partition: {}", partition.replace('_', " "))
     }
 }

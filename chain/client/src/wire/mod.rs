@@ -50,7 +50,7 @@ pub use contract::{Contract, ContractCheck, ContractQuery, Finding, RuleTally};
 pub use crdt::{
     CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, PatternVersion, Resolution, pattern_key,
 };
-pub use crdt_log::{CrdtChange, CrdtChanges, CrdtLog, CrdtLogEntry, CrdtTrim};
+pub use crdt_log::{CrdtChange, CrdtChanges, CrdtLog, CrdtLogEntry, CrdtTrim, CrdtWritten};
 pub use crdt_search::{Duplicate, Duplicates, NearPattern, NearestPatterns, PatternQuery};
 pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use device::DeviceUse;
@@ -59,7 +59,7 @@ pub use documents::{
     DocumentSearch, DocumentSelection, DocumentUpdate, DropCollection, NearDocuments, NewCollection,
     NewDocument,
 };
-pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
+pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition, Percentile};
 pub use local_codebook::{LocalCodebook, LocalEntry};
 pub use members::{DetailedMember, DetailedMembers, GossipMember, MemberState, Members, Partition};
 pub use merged::{InShard, KeyPage, MergedNearest, MergedSimilar, MergedTransactions};

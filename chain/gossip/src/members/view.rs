@@ -110,6 +110,16 @@ pub struct View {
     pub partition: Partition,
 }
 
+impl View {
+    /// Whether the quorum counts as reachable only because of voters that the node has not heard from since it started.
+    #[must_use]
+    pub fn is_quorum_assumed(&self) -> bool {
+        let voters = self.members.iter().filter(|member| member.voter);
+        let heard = voters.clone().filter(|member| member.state == State::Healthy && member.heard).count();
+        self.partition == Partition::QuorumReachable && 2 * heard <= voters.count()
+    }
+}
+
 /// News about another member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
@@ -149,4 +159,25 @@ pub struct Statistics {
     pub refutations: u64,
     /// The current value, 0 to 3: timers run `1 + slowness` times as long.
     pub slowness: u32,
+}
+
+#[cfg(test)]
+mod tests {
+    use tensor_chain::Identity;
+
+    use super::*;
+
+    #[test]
+    fn a_quorum_is_assumed_until_a_majority_has_been_heard() {
+        let is_assumed = |heard: &[bool]| {
+            let voter = |(seed, &heard)| Member {
+                heard,
+                ..Member::listed(Identity::from_bytes(&[seed; 32]).node_id(), true)
+            };
+            let members: Vec<_> = (0..).zip(heard).map(voter).collect();
+            View { partition: Partition::of(&members), members }.is_quorum_assumed()
+        };
+        assert!(is_assumed(&[true, false]) && is_assumed(&[true, false, false]));
+        assert!(!is_assumed(&[true]) && !is_assumed(&[true, true, false]));
+    }
 }

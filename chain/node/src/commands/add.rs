@@ -1,7 +1,5 @@
 //! `add`: adds a vector to the one that a key holds.
 
-use std::num::NonZeroU32;
-
 use clap::Args;
 use tensor_chain::addition::Addition;
 use tensor_chain::{ChainError, Changeset, Height};
@@ -52,8 +50,14 @@ pub(super) fn run(config: &Config, args: AddArgs) -> Result<(), Failure> {
     let mut add = wire::Add::new(Vector::Sparse((&vector).into()));
     (add.begin_height, add.deduplicate) = (begin_height, deduplicate);
     let dir = || match begin_height {
-        None | Some(0) => chain_dir::open_or_create(config, NonZeroU32::new(vector.dim())),
+        None | Some(0) => chain_dir::open_or_create_for(config, vector.dim(), vector.nnz()),
         Some(_) => chain_dir::open(config),
     };
-    source::write(config, dir, |ledger| ledger.add(&key, &add).map_err(Failure::of_transaction))
+    source::write(config, dir, |ledger| {
+        // Without a begin height, an addition is compared with nothing.
+        if begin_height.is_some() {
+            source::warn_of_delta(config, ledger, vector.dim(), vector.nnz());
+        }
+        ledger.add(&key, &add).map_err(Failure::of_transaction)
+    })
 }

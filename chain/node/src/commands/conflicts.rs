@@ -1,4 +1,4 @@
-//! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds.
+//! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds, or tries thresholds on a file.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,6 +9,8 @@ use serde::Serialize;
 use tensor_chain::{Changeset, TensorChain};
 use tensor_kernels::{Decimal, DeltaVector, Kernels, Thresholds, ThresholdsBuilder};
 use tensor_tools::classes::{self, Classes};
+use tensor_tools::commands::files::flags::ColumnArgs;
+use tensor_tools::commands::files::thresholds::Sweep;
 use tensor_tools::format::{grouped, percent};
 use tensor_tools::output;
 
@@ -19,10 +21,13 @@ use crate::exit::Failure;
 /// Flags of `conflicts`.
 #[derive(Debug, Args)]
 pub struct ConflictsArgs {
-    /// Compare all pairs within each window of N consecutive deltas.
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Take the deltas from the rows of this file instead of the chain, in any format that `convert` reads. Needs --sweep.
+    #[arg(requires = "sweep")]
+    pub(super) file: Option<PathBuf>,
+    /// The number of transactions that begin together. All pairs within each window of N consecutive deltas are compared.
+    #[arg(long, visible_alias = "concurrent", value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
     window: u32,
-    /// Repeat the count for a range of thresholds.
+    /// For a range of thresholds, show how many transactions would be refused, example pairs, and the `init` command.
     #[arg(long)]
     sweep: bool,
     /// List the conflicting pairs instead of counting them: height, position and first key of both transactions, the
@@ -32,6 +37,8 @@ pub struct ConflictsArgs {
     /// Write the whole list to this .csv, .tsv, .parquet or .jsonl file.
     #[arg(long, value_name = "FILE", requires = "list")]
     out: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Input options for FILE")]
+    columns: ColumnArgs,
 }
 
 #[derive(Serialize)]
@@ -40,6 +47,9 @@ struct Conflicts {
     window: u32,
     windows: usize,
     rows: Vec<Row>,
+    /// With `--sweep`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transactions: Option<Sweep>,
     #[serde(skip)]
     has_defaults: bool,
 }
@@ -56,12 +66,18 @@ struct Row {
 }
 
 pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> {
-    let chain = chain_dir::open_for_reading(config)?;
     let window = args.window as usize;
+    if let Some(file) = &args.file {
+        let sweep = Sweep::of_file(&config.local(), file, &args.columns.options(), window)?;
+        return Ok(output::answer(config.output, &sweep)?);
+    }
+    let chain = chain_dir::open_for_reading(config)?;
     if args.list {
         return super::conflict_pairs::list(config, &chain, window, args.out.as_deref());
     }
-    let (kernels, own, deltas) = (chain.kernels()?.clone(), chain.params()?.thresholds, deltas(&chain)?);
+    let (kernels, own, parameters) =
+        (chain.kernels()?.clone(), chain.params()?.thresholds, chain.params()?.into());
+    let (deltas, labels) = deltas(&chain)?;
     // Writers need not wait for the count.
     drop(chain);
     let settings = if args.sweep { sweep(&own) } else { vec![Setting::Conflict(own.conflict)] };
@@ -70,11 +86,16 @@ pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> 
         .map(|setting| row(&kernels, &deltas, window, *own, setting))
         .collect::<Result<Vec<_>, _>>()?;
     let windows = deltas.len().div_ceil(window);
+    let label = |row: usize| labels[row].clone();
+    let transactions = args.sweep && !deltas.is_empty();
+    let transactions =
+        transactions.then(|| Sweep::of(&config.local(), &kernels, &deltas, &label, parameters, window));
     let answer = Conflicts {
         deltas: deltas.len(),
         window: args.window,
         windows,
         rows,
+        transactions: transactions.transpose()?,
         has_defaults: own == Thresholds::default(),
     };
     Ok(output::answer(config.output, &answer)?)
@@ -120,18 +141,23 @@ fn row(
     Ok(Row { threshold, value: value.to_f64(), is_default, classes })
 }
 
-/// The deltas that the callers of the chain supplied, in order.
-fn deltas(chain: &TensorChain) -> Result<Vec<DeltaVector>, Failure> {
-    let mut deltas = Vec::new();
+/// The deltas that the callers of the chain supplied, in order, and the first key and the height of each transaction.
+fn deltas(chain: &TensorChain) -> Result<(Vec<DeltaVector>, Vec<String>), Failure> {
+    let mut found = (Vec::new(), Vec::new());
     for block in chain.iter() {
-        deltas.extend(block?.changesets.iter().filter_map(Changeset::supplied_delta).cloned());
+        let block = block?;
+        let labelled = |changeset: &Changeset| {
+            let (delta, key) = (changeset.supplied_delta()?, changeset.transactions().first()?.key());
+            Some((delta.clone(), format!("block {}: {key}", block.header.height)))
+        };
+        found.extend(block.changesets.iter().filter_map(labelled));
     }
-    Ok(deltas)
+    Ok(found)
 }
 
 impl fmt::Display for Conflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { deltas, window, windows, rows, has_defaults } = self;
+        let Self { deltas, window, windows, rows, transactions, has_defaults } = self;
         let pairs = grouped(rows.first().map_or(0, |row| row.classes.pairs));
         let deltas = grouped(*deltas as u64);
         writeln!(
@@ -156,6 +182,7 @@ impl fmt::Display for Conflicts {
             )?;
         }
         let own = if *has_defaults { "the default" } else { "this chain's value" };
-        writeln!(f, "* {own}; each row changes one threshold only")
+        writeln!(f, "* {own}; each row changes one threshold only")?;
+        transactions.as_ref().map_or(Ok(()), |sweep| write!(f, "\n{sweep}"))
     }
 }

@@ -75,7 +75,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.blocks.blocks > 0 {
+        // The delta of a block that stores vectors is a hash of their keys and bytes, which no codebook of vectors fits.
+        let is_of_keys = self.series.as_ref().is_some_and(|series| series.scanned.kind == "keys");
+        if self.blocks.blocks > 0 && !is_of_keys {
             writeln!(f, "{}\n", self.blocks)?;
         }
         match &self.series {

@@ -168,7 +168,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
 fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
     let needs_dir = match command {
         AnyCommand::Verify(VerifyArgs { dir, .. }) | AnyCommand::Dump(DumpArgs { dir, .. }) => dir.is_none(),
-        AnyCommand::Backup(_) | AnyCommand::Conflicts(_) | AnyCommand::Report(_) => true,
+        AnyCommand::Conflicts(ConflictsArgs { file, .. }) => file.is_none(),
+        AnyCommand::Backup(_) | AnyCommand::Report(_) => true,
         AnyCommand::Drift(DriftArgs { train, .. }) => train.is_some(),
         _ => false,
     };

@@ -236,7 +236,9 @@ pub enum AnyCommand {
     /// Current values stay, and everything at or above that horizon answers as before. It cannot be undone: try --dry-run
     /// first. A cluster needs TENSORCHAIN_ADMIN_TOKEN.
     Prune(PruneArgs),
-    /// Count or list the pairs of a chain's deltas that would conflict.
+    /// Count or list the deltas that would conflict, or choose thresholds for a new chain.
+    ///
+    /// Thresholds cannot be changed later, so try them first: `conflicts deltas.npy --sweep --concurrent 100`.
     Conflicts(ConflictsArgs),
     /// Add, list, remove and try out the geometric rules that every commit must satisfy.
     ///

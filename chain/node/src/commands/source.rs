@@ -7,7 +7,7 @@ use serde::Serialize;
 use tensor_chain::TensorChain;
 use tensor_client::wire::TxCommit;
 use tensor_client::{Client, ClientConfig, Consistency, Ledger, LedgerError};
-use tensor_tools::output;
+use tensor_tools::{notice, output};
 
 use crate::chain_dir;
 use crate::config::Config;
@@ -70,6 +70,13 @@ pub(super) fn write(
     let ledger = open_with(config, Freshness::default(), dir)?;
     let answered = commit(&ledger).and_then(|receipt| Ok(output::answer(config.output, &receipt)?));
     answered.and(ledger.close().map_err(Failure::from))
+}
+
+/// Warns if a delta with `nnz` non-zero components of `dim` is an embedding, and the ledger has the Jaccard rule.
+pub(super) fn warn_of_delta(config: &Config, ledger: &Ledger, dim: u32, nnz: usize) {
+    if let Some(warning) = ledger.warning_for_delta(dim, nnz) {
+        notice::warning(&config.local(), warning);
+    }
 }
 
 /// The same ledger with the admin token, which only a cluster needs.

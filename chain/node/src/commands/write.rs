@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -57,12 +56,14 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
         (None, None) => return Err(Failure::new(Exit::Usage, "a value, --file or --vector is required")),
     };
     let vector = embedding.as_deref().map(vector_input::delta).transpose()?;
-    // A chain that is made now takes the dimension of the vector that it is to hold.
-    let dim = vector.as_ref().and_then(|vector| NonZeroU32::new(vector.dim()));
     validate(Operation::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;
-    let dir = || chain_dir::open_or_create(config, dim);
+    let dir = || match &vector {
+        Some(vector) => chain_dir::open_or_create_for(config, vector.dim(), vector.nnz()),
+        None => chain_dir::open_or_create(config, None),
+    };
     source::write(config, dir, |ledger| {
-        let Some(vector) = vector else { return Ok(ledger.put(&key, data)?) };
+        let Some(vector) = &vector else { return Ok(ledger.put(&key, data)?) };
+        source::warn_of_delta(config, ledger, vector.dim(), vector.nnz());
         let mut batch = WriteBatch::new(vec![WriteOperation::Put { key, value: Data::of(&data) }]);
         batch.embedding = Some(Vector::Dense(vector.to_dense()));
         Ok(ledger.commit(batch, None)?)
@@ -72,7 +73,7 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
 fn put_vector(config: &Config, key: &str, vector: &SparseVec) -> Result<(), Failure> {
     let dir = || {
         validate(Operation::Embed { key: key.to_owned(), vector: DeltaVector::from_sparse(vector)? }, None)?;
-        chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))
+        chain_dir::open_or_create_for(config, vector.dim(), vector.nnz())
     };
     source::write(config, dir, |ledger| Ok(ledger.put_vector(key, &vector.to_dense())?))
 }

@@ -25,6 +25,7 @@ mod ledger;
 mod life_cycle;
 mod load;
 mod lost_writes;
+mod mixed_releases;
 mod new_clusters;
 mod newcomers;
 mod operations;

@@ -56,7 +56,12 @@ fn a_codebook_trained_on_sound_blocks_finds_where_the_data_went_wrong() {
         (&series["change"]["height"], column(&series["points"], "to")),
         (&json!(61), json!([20, 40, 60, 80]))
     );
-    assert!(dir.ok("drift --data-dir chain").0.contains("lasting change at height 61"));
+    assert_eq!(column(&series["changes"], "height"), json!([61]));
+    let report = dir.ok("drift --data-dir chain").0;
+    assert!(
+        report.contains("lasting change at height 61") && !report.contains("with a delta and a code"),
+        "{report}"
+    );
     assert!(dir.ok("drift --to 60 --data-dir chain").0.contains("no lasting change"));
     assert_eq!(on_chain(&dir, "drift --train 1 --prefix sensor/1")["series"]["vectors"], 40);
 
@@ -66,6 +71,14 @@ fn a_codebook_trained_on_sound_blocks_finds_where_the_data_went_wrong() {
         [78, 58, 2, 18]
     );
     assert_eq!(analysis["first_invalid"][0]["height"], 61);
+    let cosines = column(&analysis["similarity_percentiles"], "similarity");
+    assert!(cosines[2].as_f64() < Some(0.73) && cosines[3].as_f64() > Some(0.99), "{cosines}");
+    let suggested = analysis["suggested_min_similarity"].as_f64().unwrap();
+    let valid_from = |bound: f64| {
+        on_chain(&dir, &format!("codebook analyze --min-similarity {bound:.2} --max-step 2"))["valid"]
+            .as_u64()
+    };
+    assert!(valid_from(suggested) == Some(78) && valid_from(suggested + 0.01) < Some(78));
     assert_eq!(on_chain(&dir, "codebook analyze --min-similarity -1 --max-step 0.5")["too_far"], 2);
 
     // The corrupted vectors of both keys leave the same residual.

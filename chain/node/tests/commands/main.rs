@@ -13,6 +13,7 @@ mod demo;
 mod deploy;
 mod directory;
 mod documents;
+mod embeddings;
 mod files;
 mod import;
 mod import_values;

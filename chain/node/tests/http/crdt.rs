@@ -66,7 +66,7 @@ impl Node {
         self.get(&format!("/v1/crdt/{key}")).json()
     }
 
-    fn check(&self, name: &str) -> Value {
+    pub fn check(&self, name: &str) -> Value {
         let health = self.get("/health").json();
         health["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).unwrap().clone()
     }
@@ -78,6 +78,18 @@ fn pattern(vector: &[f32], confidence: f64, citation: &str) -> Value {
 
 fn cause(answer: &Answer) -> (u16, Value) {
     (answer.status, answer.json()["error"]["cause"]["code"].clone())
+}
+
+#[test]
+fn an_append_is_answered_with_the_id_and_the_sequence_number_of_its_entry() {
+    let node = single();
+    let answers =
+        [1, 2].map(|n| node.post("/v1/crdt/events", &json!({"type": "log", "append": n}).to_string()).json());
+    let entries = &node.get("/v1/crdt-log/events").json()["entries"];
+    for (at, answer) in answers.iter().enumerate() {
+        assert!(answer["id"].is_string() && answer["sequence"].is_u64(), "{answer}");
+        assert_eq!((&answer["id"], &answer["sequence"]), (&entries[at]["id"], &entries[at]["sequence"]));
+    }
 }
 
 #[test]

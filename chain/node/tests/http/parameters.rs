@@ -65,3 +65,18 @@ fn a_conflict_is_explained_wherever_it_is_reported() {
     let (code, _, stderr) = run(dir.path(), &["tx", "--file", "tx.json", "--endpoint", &node.url()]);
     assert!(code != 0 && stderr.contains(message), "{stderr}");
 }
+
+#[test]
+fn many_conflicts_make_a_health_check_warn_but_not_fail() {
+    let node = Node::start();
+    let conflict = |count| {
+        (0..count).for_each(|_| assert_eq!(node.post("/v1/batch", &batch("b", -1.0).to_string()).status, 409))
+    };
+    assert_eq!(node.post("/v1/batch", &batch("a", 1.0).to_string()).status, 200);
+    conflict(10);
+    assert!(!node.get("/health").json().to_string().contains("conflict_ratio"), "too few writes to judge");
+    conflict(39);
+    let check = node.check("conflict_ratio");
+    assert_eq!((&check["band"], &check["value"]), (&json!("warning"), &json!(0.98)));
+    assert_eq!(node.get("/health").status, 200);
+}

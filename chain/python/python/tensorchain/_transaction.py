@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from . import _native
-from ._inputs import unmasked
+from ._inputs import unmasked, warn
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -123,6 +123,8 @@ class Transaction:
         """Describes the change by a vector. Concurrent transactions with similar or opposite deltas conflict."""
         self._check_open()
         self._delta = as_vector(delta, self._dim)
+        if warning := self._store.warning_for_delta(int(np.count_nonzero(self._delta))):
+            warn(f'{warning}: Ledger(path, dim={self._dim}, preset="dense")')
 
     def commit(self) -> Receipt | None:
         """Ends the transaction and applies its writes. Returns None if there are none.

@@ -5,7 +5,7 @@ mod errors;
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
@@ -74,11 +74,17 @@ struct Store {
     ledger: Mutex<Option<(Ledger, u32)>>,
     /// Gives a forked child its own connection to a cluster.
     reconnect: Option<Connect>,
+    /// Known once `dim` has been called. They never change.
+    parameters: OnceLock<Option<Parameters>>,
 }
 
 impl Store {
     fn new(ledger: Ledger, reconnect: Option<Connect>) -> Self {
-        Self { ledger: Mutex::new(Some((ledger, std::process::id()))), reconnect }
+        Self {
+            ledger: Mutex::new(Some((ledger, std::process::id()))),
+            reconnect,
+            parameters: OnceLock::new(),
+        }
     }
 
     fn ledger(&self) -> PyResult<Ledger> {
@@ -176,7 +182,14 @@ impl Store {
     }
 
     fn dim(&self, py: Python<'_>) -> PyResult<u32> {
-        Ok(self.call(py, Ledger::parameters)?.dim)
+        let parameters = self.call(py, Ledger::parameters)?;
+        self.parameters.get_or_init(|| parameters.try_into().ok());
+        Ok(parameters.dim)
+    }
+
+    /// A warning if the ledger's thresholds do not suit a delta with so many non-zero components.
+    fn warning_for_delta(&self, nnz: usize) -> Option<String> {
+        self.parameters.get()?.as_ref()?.warning_for_delta(nnz)
     }
 
     fn height(&self, py: Python<'_>) -> PyResult<u64> {
@@ -242,11 +255,20 @@ impl Store {
             deduplicate: false,
         });
         let mut batch = WriteBatch::new(operations.chain(additions).collect());
-        (batch.reads, batch.embedding) = (reads, delta.map(|delta| Vector::base64(&copy(&delta))));
-        let done = self.call(py, |ledger| match begin {
-            Some(begin) => ledger.commit(batch, Some(&begin.0)),
-            // Without a height, the keys need not be in the ledger's shard.
-            None => ledger.on_shard(None).commit(batch, None),
+        let delta = delta.as_ref().map(copy);
+        (batch.reads, batch.embedding) = (reads, delta.as_deref().map(Vector::base64));
+        let ledger = self.ledger()?;
+        let done = py.detach(|| {
+            let done = match begin {
+                Some(begin) => ledger.commit(batch, Some(&begin.0)),
+                // Without a height, the keys need not be in the ledger's shard.
+                None => ledger.on_shard(None).commit(batch, None),
+            };
+            done.map_err(|error| {
+                let explanation =
+                    delta.and_then(|delta| ledger.explain_conflict(&parse_vector(&delta).ok()?, &error));
+                explanation.map_or_else(|| exception(error), ConflictError::new_err)
+            })
         })?;
         Ok((done.height(), done.commit.receipt.hash, done.shard))
     }

@@ -18,6 +18,8 @@ use super::metrics::Fallbacks;
 pub const SILENT: Duration = Duration::from_secs(5);
 /// How long slow writes are held against a node, at least.
 const MEMORY: Duration = Duration::from_secs(60);
+/// Among fewer recent writes than this, the share of conflicts says little.
+const LEAST_WRITES: u64 = 50;
 
 /// A value that is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,7 @@ enum Measure {
     VotersChanging,
     HistoryMissing,
     PruningStalled,
+    ConflictRatio,
 }
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
@@ -59,7 +62,7 @@ pub const LOG_REVERTED_CHECK: &str = "log_reverted";
 pub const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 27] = [
+const MEASURES: [Measure; 28] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::Removed,
@@ -87,6 +90,7 @@ const MEASURES: [Measure; 27] = [
     Measure::VotersChanging,
     Measure::HistoryMissing,
     Measure::PruningStalled,
+    Measure::ConflictRatio,
 ];
 
 /// What is known of a node when it is judged.
@@ -101,6 +105,8 @@ pub(crate) struct Seen<'s> {
     pub(crate) shards_degraded: Option<usize>,
     /// Seconds that commits took lately.
     pub(crate) commits: Distribution,
+    /// Writes that were refused for a conflict lately.
+    pub(crate) conflicts: u64,
     /// Seconds that changes of the log took lately to reach the disk.
     pub(crate) log_sync: Distribution,
     /// Share of the connections that may be open.
@@ -145,6 +151,7 @@ impl Measure {
             Self::VotersChanging => "voters_changing",
             Self::HistoryMissing => "history_missing_blocks",
             Self::PruningStalled => "pruning_stalled",
+            Self::ConflictRatio => "conflict_ratio",
         }
     }
 
@@ -177,6 +184,7 @@ impl Measure {
             Self::VotersChanging => "1 while a change of voters is half done and needs the old majority too",
             Self::HistoryMissing => "older blocks that this node has yet to fetch",
             Self::PruningStalled => "1 if this node cannot prune its files, or cannot follow `keep_history`",
+            Self::ConflictRatio => "fraction of recent writes refused for a conflict of keys or deltas",
         }
     }
 
@@ -219,6 +227,7 @@ impl Measure {
             Self::ShardsWithoutLeader => (1.0, f64::INFINITY),
             Self::HistoryMissing | Self::PruningStalled => (1.0, f64::INFINITY),
             Self::ShardsDegraded | Self::VotersChanging => (1.0, f64::INFINITY),
+            Self::ConflictRatio => (0.25, f64::INFINITY),
         };
         Bounds { warning, critical }
     }
@@ -266,6 +275,10 @@ impl Measure {
                     .sum::<u64>() as f64,
             ),
             Self::PruningStalled => Some(f64::from(u8::from(seen.diagnosis.pruning_stalled.is_some()))),
+            Self::ConflictRatio => {
+                let writes = seen.conflicts + seen.commits.count();
+                (writes >= LEAST_WRITES).then(|| seen.conflicts as f64 / writes as f64)
+            }
             Self::KernelFaults => Some(faults(seen.fallbacks) as f64),
             Self::MembersFailed => {
                 Some(view?.members.iter().filter(|member| member.state == State::Failed).count() as f64)
@@ -344,6 +357,11 @@ impl FromStr for HealthLimits {
             };
             let place = limits.0.get_mut(place.ok_or_else(unknown)?).ok_or_else(wrong)?;
             *place = Bounds { warning: bound(warning)?, critical: bound(critical)? };
+            if name == Measure::ConflictRatio.name() && place.critical.is_finite() {
+                return Err(format!(
+                    "{part:?}: clients cause conflicts, so they cannot fail a node; use `never`"
+                ));
+            }
             if place.warning > place.critical {
                 return Err(format!("{part:?}: the warning threshold is above the critical threshold"));
             }
@@ -416,7 +434,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 27] = [
+        let table: [(Measure, &[(f64, Band)]); 28] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
@@ -447,6 +465,7 @@ mod tests {
             (Measure::VotersChanging, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::HistoryMissing, &[(0.0, Healthy), (1.0, Warning), (1e9, Warning)]),
             (Measure::PruningStalled, &[(0.0, Healthy), (1.0, Warning)]),
+            (Measure::ConflictRatio, &[(0.24, Healthy), (0.25, Warning), (1.0, Warning)]),
         ];
         for ((measure, cases), expected) in table.iter().zip(MEASURES) {
             assert_eq!(*measure, expected, "each measure has its line");
@@ -469,6 +488,7 @@ mod tests {
             ("members_silent=-1:2", "is not NAME=WARNING:CRITICAL"),
             ("members_silent=NaN:2", "is not NAME=WARNING:CRITICAL"),
             ("members=1:2", "unknown health check \"members\": expected one of quorum_missing"),
+            ("conflict_ratio=0.1:0.5", "cannot fail a node"),
             ("members_silent=3:2", "the warning threshold is above the critical threshold"),
         ] {
             let error = HealthLimits::from_str(wrong).unwrap_err();

@@ -2,11 +2,12 @@
 //! token within its scope, and has the leader check the token again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::join_all;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
-use tensor_chain::{CODEBOOK_KEY, Changeset, Operation};
+use tensor_chain::{CODEBOOK_KEY, Changeset, Operation, Parameters};
 use tensor_client::wire::{self, CRDT_CHECKPOINT_KEY, Kind, Problem};
 use tensor_cluster::api::{Applied, SessionRequest, SubmitError, Write, WriteError, WriteResult};
 use tensor_shards::cut::Cut;
@@ -81,6 +82,7 @@ impl Service {
         priority: u8,
     ) -> Result<Verdict, Refusal> {
         authorise(&write)?;
+        self.warn_of_delta(&write.changeset);
         // Boxed, to keep the futures of the handlers small.
         if let Some(sharding) = self.sharded() {
             return Box::pin(self.drive(sharding, write, begin, priority)).await;
@@ -103,6 +105,7 @@ impl Service {
         writes: Vec<Write>,
     ) -> Result<Vec<Result<Written, Refusal>>, Refusal> {
         writes.iter().try_for_each(authorise)?;
+        writes.first().inspect(|write| self.warn_of_delta(&write.changeset));
         if let Some(sharding) = self.sharded() {
             return Ok(Box::pin(self.commit_in_order(sharding, writes)).await);
         }
@@ -117,6 +120,21 @@ impl Service {
             outcome.map(|applied| Written::in_one(applied, None)).map_err(|error| of_write(error, session))
         };
         Ok(outcomes.into_iter().zip(sessions).map(result).collect())
+    }
+
+    /// Logs once that the cluster's thresholds do not suit the deltas of its clients.
+    fn warn_of_delta(&self, changeset: &Changeset) {
+        let Some(delta) = changeset.supplied_delta().filter(|_| !self.has_warned_of_deltas.load(Relaxed))
+        else {
+            return;
+        };
+        let parameters = self.upstream.chain().params().ok().map(Parameters::from);
+        let parameters = parameters.filter(|parameters| parameters.dim.get() == delta.dim());
+        if let Some(warning) = parameters.and_then(|parameters| parameters.warning_for_delta(delta.nnz()))
+            && !self.has_warned_of_deltas.swap(true, Relaxed)
+        {
+            tracing::warn!("{warning}");
+        }
     }
 
     /// Opens a session for the current request.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use tensor_chain::hash::sha256;
+use tensor_chain::hash::{Hash, sha256};
 use tensor_chain::{Changeset, Height, Operation};
 use tensor_client::at::At;
 use tensor_client::text::hex;
@@ -29,13 +29,31 @@ pub(crate) struct Fingerprint(String);
 
 impl Fingerprint {
     pub(crate) fn of(value: &[u8]) -> Self {
-        Self(hex(&sha256(&[value])[..16]))
+        Self::of_digest(sha256(&[value]))
+    }
+
+    fn of_digest(digest: Hash) -> Self {
+        Self(hex(&digest[..16]))
     }
 
     /// The entity tag of the value as the block at `written` wrote it. The height alone would not do: one block can
     /// write a key twice, and heights are used again after a restore.
     pub(crate) fn tag(&self, written: Height) -> String {
         format!("\"{written}-{}\"", self.0)
+    }
+}
+
+/// A committed write of one key.
+#[derive(Debug)]
+pub(crate) struct KeyWrite {
+    pub(crate) written: Written,
+    changeset: Changeset,
+}
+
+impl KeyWrite {
+    /// The entity tag of the value that was written.
+    pub(crate) fn tag(&self) -> String {
+        Fingerprint::of_digest(self.changeset.value_digest()).tag(self.written.applied.committed.height)
     }
 }
 
@@ -87,7 +105,7 @@ pub(crate) async fn write(
     session: Option<SessionRequest>,
     preconditions: Preconditions,
     transaction: Operation,
-) -> Result<Written, Refusal> {
+) -> Result<KeyWrite, Refusal> {
     // The chain can decide by itself whether a key exists.
     let transaction = match (&preconditions.if_match, &preconditions.if_none_match, transaction) {
         (None, None, transaction) => transaction,
@@ -116,7 +134,7 @@ pub(crate) async fn swap(
     service: &Service,
     session: Option<SessionRequest>,
     swap: Operation,
-) -> Result<Written, Refusal> {
+) -> Result<KeyWrite, Refusal> {
     let is_large = swap.check().is_ok() && !swap.fits_a_block();
     match swap {
         Operation::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
@@ -134,7 +152,7 @@ async fn commit_if(
     session: Option<SessionRequest>,
     condition: Condition,
     transaction: Operation,
-) -> Result<Option<Written>, Refusal> {
+) -> Result<Option<KeyWrite>, Refusal> {
     let key = transaction.key();
     if session.is_some() {
         // The session may already have an outcome for this request, which the state no longer shows, and it must
@@ -192,8 +210,11 @@ async fn commit(
     session: Option<SessionRequest>,
     begin: Option<Height>,
     transaction: Operation,
-) -> Result<Written, Refusal> {
+) -> Result<KeyWrite, Refusal> {
     let changeset =
         Changeset::new(begin, BTreeSet::new(), vec![transaction], None).map_err(BatchError::from)?;
-    service.commit_changeset(changeset, session).await
+    // The leader hashes the values of a whole batch in less time than each request would take for its own.
+    changeset.request_value_digest();
+    let written = service.commit_changeset(changeset.clone(), session).await?;
+    Ok(KeyWrite { written, changeset })
 }

@@ -52,6 +52,9 @@ pub(crate) struct Service {
     tls: Option<Tls>,
     pub(crate) lanes: Lanes,
     recent_commits: SlidingWindow,
+    recent_conflicts: SlidingWindow,
+    /// Whether the log has said that embeddings meet the Jaccard rule.
+    has_warned_of_deltas: AtomicBool,
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
     /// The lookups that writes need.
@@ -136,6 +139,8 @@ impl Service {
             stop,
             started: Instant::now(),
             recent_commits: SlidingWindow::new(),
+            recent_conflicts: SlidingWindow::new(),
+            has_warned_of_deltas: AtomicBool::new(false),
             recent_syncs: SlidingWindow::new(),
             tls: listeners.tls,
             lanes: Lanes::new(),
@@ -171,6 +176,7 @@ impl Service {
     /// Advances the sliding windows, also when nobody requests the health checks.
     pub(crate) fn sample(&self) {
         self.recent_commits.of(self.metrics.commits());
+        self.recent_conflicts.of(self.metrics.conflicted());
         self.recent_syncs.of(self.upstream.statistics().log_sync);
     }
 
@@ -180,6 +186,7 @@ impl Service {
         self.config.health.evaluate(&Seen {
             status,
             commits: self.recent_commits.of(self.metrics.commits()),
+            conflicts: self.recent_conflicts.of(self.metrics.conflicted()).count(),
             log_sync: self.recent_syncs.of(statistics.log_sync.clone()),
             statistics: &statistics,
             diagnosis: &self.diagnosis(),

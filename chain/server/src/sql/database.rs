@@ -1,6 +1,7 @@
 //! The cluster as a [`Database`], for one user.
 
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
@@ -194,7 +195,8 @@ impl Database for Cluster {
                 Some(_) => Box::pin(self.get_from_shards(keys, view)).await,
             }
         };
-        self.read_page(usize::from(keys.len() > 1), get).await
+        // Pinned here, or each of the futures around it would hold and move a copy.
+        self.read_page(usize::from(keys.len() > 1), pin!(get)).await
     }
 
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
@@ -291,8 +293,9 @@ impl Database for Cluster {
             await_map(&self.service).await?;
             self.service.commit_transaction(Write { changeset, session: None }, begin, 0).await
         };
-        let Written { applied, shard, .. } =
-            as_part_of(&self.node, self.user.write(commit)).await?.map_err(errors::of_commit)?;
+        let Written { applied, shard, .. } = as_part_of(&self.node, self.user.write(commit))
+            .await?
+            .map_err(|error| errors::of_commit(error, &self.service.upstream.chain()))?;
         Ok(Receipt {
             height: applied.committed.height.0,
             hash: applied.committed.block_hash.to_string(),

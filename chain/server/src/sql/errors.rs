@@ -65,12 +65,10 @@ fn classify(problem: &Problem) -> (SqlState, Option<&'static str>) {
 }
 
 /// The ledger's verdicts keep the codes that they have on an embedded chain.
-pub(super) fn of_commit(error: WriteError) -> Error {
+pub(super) fn of_commit(error: WriteError, chain: &tensor_chain::TensorChain) -> Error {
     match error {
-        WriteError::Refused(refusal) => refusal.into(),
-        WriteError::Submit(SubmitError::Rejected(rejection)) => {
-            tensor_chain::verdict::Refusal::from(rejection).into()
-        }
+        WriteError::Refused(refusal) => Error::of_refusal(refusal, chain),
+        WriteError::Submit(SubmitError::Rejected(rejection)) => Error::of_refusal(rejection.into(), chain),
         other => of_write(other, None).into(),
     }
 }

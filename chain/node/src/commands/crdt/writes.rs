@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::Value;
 use tensor_client::text::hex;
-use tensor_client::wire::{CrdtReceipt, CrdtWrite};
+use tensor_client::wire::{CrdtReceipt, CrdtWrite, CrdtWritten};
 use tensor_client::{Ledger, LedgerErrorKind};
 use tensor_tools::output;
 
@@ -55,8 +55,11 @@ pub(super) fn write(
     write: &CrdtWrite,
     retry: RetryArgs,
 ) -> Result<(), Failure> {
-    let receipt = send(ledger, key, write, retry)?;
-    confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
+    let written = send(ledger, key, write, retry)?;
+    let mut line =
+        confirmation(&written.receipt, if written.receipt.applied { "written" } else { "already written" });
+    line.extend(written.id.iter().map(|id| format!(", as entry {id}")));
+    Ok(output::answer_as(config.output, &written, &line)?)
 }
 
 pub(super) fn send(
@@ -64,17 +67,19 @@ pub(super) fn send(
     key: &str,
     write: &CrdtWrite,
     retry: RetryArgs,
-) -> Result<CrdtReceipt, Failure> {
+) -> Result<CrdtWritten, Failure> {
     // Without an idempotency key, the client could not retry after a lost response.
     let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
-    ledger.ask(|client| client.crdt_write(key, write, Some(&id))).map_err(|error| match error.kind() {
-        LedgerErrorKind::Unknown => Failure::new(
-            Exit::Timeout,
-            format!(
-                "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
+    ledger.ask(|client| client.crdt_write_detailed(key, write, Some(&id))).map_err(|error| {
+        match error.kind() {
+            LedgerErrorKind::Unknown => Failure::new(
+                Exit::Timeout,
+                format!(
+                    "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
+                ),
             ),
-        ),
-        _ => failure(error),
+            _ => failure(error),
+        }
     })
 }
 
@@ -91,6 +96,9 @@ pub(super) fn delete(config: &Config, ledger: &Ledger, key: &str) -> Result<(), 
 }
 
 pub(super) fn confirm(config: &Config, receipt: &CrdtReceipt, outcome: &str) -> Result<(), Failure> {
-    let line = format!("{outcome} on node {:.12} (CRDT store, not the ledger)", receipt.node);
-    Ok(output::answer_as(config.output, receipt, &line)?)
+    Ok(output::answer_as(config.output, receipt, &confirmation(receipt, outcome))?)
+}
+
+fn confirmation(receipt: &CrdtReceipt, outcome: &str) -> String {
+    format!("{outcome} on node {:.12} (CRDT store, not the ledger)", receipt.node)
 }

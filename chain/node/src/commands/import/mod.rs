@@ -35,6 +35,8 @@ use crate::exit::{Exit, Failure};
 
 /// Threads that prepare batches. More would only wait for the one that commits.
 const MAX_WORKERS: usize = 4;
+/// Batches that a thread prepares at a time for a directory. Each may be one changeset, and so one lane of the hash kernel.
+const HASHED_TOGETHER: usize = 8;
 
 /// Arguments of `import`.
 #[derive(Debug, Args)]
@@ -138,6 +140,9 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let mut table = Table::load(config, args)?;
     let mut fingerprint = table.check(config)?;
     let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
+    if let Some(delta) = table.delta(table.rows() - 1)? {
+        super::source::warn_of_delta(config, &ledger, delta.dim(), delta.nnz());
+    }
     if let Some(name) = &args.collection {
         // An import into a collection that has been dropped since counts for nothing.
         fingerprint ^= u128::from(spread::open_collection(config, &ledger, &table, name, args.metric)?);
@@ -186,33 +191,41 @@ fn write(
     let token = if let Spread::AllShards(token) = spread { Some(token.as_str()) } else { None };
     let progress = Progress::new(&config.local(), "importing", done.rows - done.skipped);
     let workers = thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
-    let prepare = |rows: &Range<usize>| -> Result<Vec<Changeset>, Failure> {
-        let changesets = batches.changesets(rows.clone())?;
+    let groups = ranges.chunks(if ledger.chain().is_some() { HASHED_TOGETHER } else { 1 });
+    // A batch that cannot be made fails in its turn, after those before it are committed.
+    let prepare = |group: &[Range<usize>]| -> Result<Vec<Result<Vec<Changeset>, Failure>>, Failure> {
+        let prepared: Vec<_> = group.iter().map(|rows| batches.changesets(rows.clone())).collect();
         if let Some(chain) = ledger.chain() {
-            changesets.iter().try_for_each(|changeset| chain.prepare(changeset))?;
+            chain.prepare_together(&prepared.iter().flatten().flatten().collect::<Vec<_>>())?;
         }
-        Ok(changesets)
+        Ok(prepared)
     };
+    let report_on_interrupt = |done: &Imported| {
+        interrupt::set_report(&config.local(), Some(format!("interrupted: {}", how_far(done, true))));
+    };
+    report_on_interrupt(done);
     thread::scope(|scope| {
         let mut queues = Vec::new();
         for worker in 0..workers {
-            let (sender, receiver) = sync_channel(2);
-            let share = ranges.iter().skip(worker).step_by(workers);
+            let (sender, receiver) = sync_channel(usize::from(ledger.chain().is_none()));
+            let share = groups.clone().skip(worker).step_by(workers);
             // Sending fails once the import has stopped.
-            let work = move || share.map(prepare).all(|batch| sender.send(batch).is_ok());
+            let work = move || share.map(prepare).all(|group| sender.send(group).is_ok());
             thread::Builder::new().spawn_scoped(scope, work).map_err(|error| broken(&error))?;
             queues.push(receiver);
         }
-        for (rows, queue) in ranges.iter().zip(queues.iter().cycle()) {
-            interrupt::set_report(&config.local(), Some(format!("interrupted: {}", how_far(done, true))));
-            let changesets = queue.recv().map_err(|error| broken(&error))??;
-            let rows_each = rows.len() / changesets.len();
-            for outcome in ledger.commit_all(&changesets, token)? {
-                let receipt = outcome?;
-                (done.shard, done.height) = (receipt.shard, receipt.height());
-                done.imported += rows_each;
+        for (group, queue) in groups.zip(queues.iter().cycle()) {
+            for (rows, changesets) in group.iter().zip(queue.recv().map_err(|error| broken(&error))??) {
+                let changesets = changesets?;
+                let rows_each = rows.len() / changesets.len();
+                for outcome in ledger.commit_all(&changesets, token)? {
+                    let receipt = outcome?;
+                    (done.shard, done.height) = (receipt.shard, receipt.height());
+                    done.imported += rows_each;
+                }
+                report_on_interrupt(done);
+                progress.advance(rows.len());
             }
-            progress.advance(rows.len());
         }
         Ok(())
     })

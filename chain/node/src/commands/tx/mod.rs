@@ -7,14 +7,12 @@ mod script;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::verdict::Refusal;
-use tensor_chain::{Changeset, CommitError, ConflictCause, Rejection};
-use tensor_client::wire::{Problem, Refused, TxCommit, Vector, WriteBatch, WriteOperation};
-use tensor_client::{Ledger, LedgerError, State};
+use tensor_chain::Changeset;
+use tensor_client::wire::{Problem, Refused, TxCommit, Vector, WriteOperation};
+use tensor_client::{Ledger, State};
 
 use self::script::{Condition, Script};
 use super::json_input::{check_dim, decode_text, read_up_to};
@@ -101,10 +99,17 @@ pub(super) fn run(config: &Config, args: TxArgs) -> Result<(), Failure> {
             return chain_dir::open(config);
         }
         let first_addition = request.additions().next().map(|(_, addition)| addition.delta());
-        let vector = request.supplied_delta().or(first_addition);
-        chain_dir::open_or_create(config, vector.and_then(|vector| NonZeroU32::new(vector.dim())))
+        match request.supplied_delta().or(first_addition) {
+            Some(vector) => chain_dir::open_or_create_for(config, vector.dim(), vector.nnz()),
+            None => chain_dir::open_or_create(config, None),
+        }
     };
-    source::write(config, dir, |ledger| commit(ledger, &script, &request))
+    source::write(config, dir, |ledger| {
+        request
+            .supplied_delta()
+            .inspect(|delta| source::warn_of_delta(config, ledger, delta.dim(), delta.nnz()));
+        commit(ledger, &script, &request)
+    })
 }
 
 fn parse(args: TxArgs) -> Result<Script, Failure> {
@@ -183,28 +188,13 @@ fn commit(ledger: &Ledger, script: &Script, request: &Changeset) -> Result<TxCom
             (_, Some(Refused::Aborted { .. })) if attempts < MAX_ABORTS => {}
             _ => {
                 // The rejection stands even if nobody can explain it.
-                let explanation = explain_conflict(ledger, request, &error);
+                let explanation =
+                    request.supplied_delta().and_then(|delta| ledger.explain_conflict(delta, &error));
                 let failure = Failure::of_transaction(error);
                 return Err(explanation.map(|text| Failure::new(failure.exit(), text)).unwrap_or(failure));
             }
         }
     }
-}
-
-/// Why the supplied delta conflicts, if that is the error.
-fn explain_conflict(ledger: &Ledger, request: &Changeset, error: &LedgerError) -> Option<String> {
-    let delta = request.supplied_delta()?;
-    if let LedgerError::Commit(CommitError::Refused(Refusal::Rejected(rejection))) = error
-        && let Rejection::Conflict { cause: ConflictCause::Delta { .. }, with } = *rejection
-    {
-        return Some(ledger.chain()?.explain_conflict(delta, with).ok()??.to_string());
-    }
-    let Problem::DeltaConflict { with, .. } = *error.problem()? else { return None };
-    // The node compares only the delta and commits nothing, but a batch must have an operation.
-    let key = request.transactions().first()?.key().to_owned();
-    let mut batch = WriteBatch::new(vec![WriteOperation::Delete { key }]);
-    batch.embedding = Some(Vector::Dense(delta.to_sparse().to_dense()));
-    Some(ledger.ask(|client| client.explain_rejection(&batch, with)).ok()?.message)
 }
 
 /// Whether the transaction could succeed on an empty chain and store something. Only then is a missing chain created.

@@ -23,14 +23,20 @@ pub(super) fn delta_at_risk(changeset: &Changeset) -> Option<DeltaVector> {
     changeset.begin_height().and(changeset.supplied_delta()).cloned()
 }
 
-/// The body of an error. The message of a delta conflict explains it, unless this node cannot read the other block.
-/// With shards it does not know which chain has that block.
+/// The body of an error. The message of a delta conflict names the rule, and also the other transaction if this node can
+/// read its block. With shards it does not know which chain has that block.
 pub(super) async fn explained(
     service: &Service,
     problem: Problem,
     delta: Option<DeltaVector>,
 ) -> ProblemBody {
     let mut body = ProblemBody::from(problem);
+    if let (&Problem::DeltaConflict { similarity, .. }, Ok(params)) =
+        (&body.error.problem, service.upstream.chain().params())
+    {
+        body.error.message +=
+            &format!(" {}", tensor_chain::Parameters::from(params).conflict_advice(similarity));
+    }
     if let (&Problem::DeltaConflict { with, .. }, Some(delta)) = (&body.error.problem, delta)
         && service.sharded().is_none()
     {

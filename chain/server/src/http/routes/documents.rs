@@ -204,7 +204,7 @@ pub(super) async fn put(
 ) -> Result<Response, Refusal> {
     conditional::write(&service, session, unconditional, document.into_operation(named(&path)?.2)?)
         .await
-        .map(kv::receipt)
+        .map(|write| kv::receipt(write.written))
 }
 
 /// Deletes a document. Succeeds even if it does not exist.
@@ -221,5 +221,5 @@ pub(super) async fn delete(
 ) -> Result<Response, Refusal> {
     conditional::write(&service, session, unconditional, Operation::Delete { key: named(&path)?.2 })
         .await
-        .map(kv::receipt)
+        .map(|write| kv::receipt(write.written))
 }

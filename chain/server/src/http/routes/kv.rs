@@ -16,7 +16,7 @@ use crate::http::body::{Json, Raw};
 use crate::http::dispatch::Named;
 use crate::http::request::{Key, Params, Session};
 use crate::service::commit::Written;
-use crate::service::conditional::{self, Fingerprint, Preconditions};
+use crate::service::conditional::{self, Fingerprint, KeyWrite, Preconditions};
 use crate::service::lanes::{Lane, off_network};
 use crate::service::ledger::keys::{self, KeyRange, KeyRead, MAX_PAGE};
 use crate::service::ledger::{Past, View};
@@ -125,10 +125,9 @@ pub(super) async fn put(
     preconditions: Preconditions,
     Raw(data): Raw,
 ) -> Result<Response, Refusal> {
-    let fingerprint = Fingerprint::of(&data);
-    let written =
-        conditional::write(&service, session.0, preconditions, Operation::Put { key, data }).await?;
-    Ok(tagged_receipt(&fingerprint, written))
+    conditional::write(&service, session.0, preconditions, Operation::Put { key, data })
+        .await
+        .map(tagged_receipt)
 }
 
 /// Deletes a key. Succeeds even if the key does not exist.
@@ -147,7 +146,9 @@ pub(super) async fn delete(
     session: Session,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    conditional::write(&service, session.0, preconditions, Operation::Delete { key }).await.map(receipt)
+    conditional::write(&service, session.0, preconditions, Operation::Delete { key })
+        .await
+        .map(|write| receipt(write.written))
 }
 
 /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
@@ -168,9 +169,7 @@ pub(super) async fn cas(
     let bytes = |value: Data| value.into_bytes().map_err(BatchError::from);
     let swap =
         Operation::CompareAndSwap { key, expected: expected.map(bytes).transpose()?, new: bytes(new)? };
-    let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
-    let written = conditional::swap(&service, session.0, swap).await?;
-    Ok(tagged_receipt(&fingerprint, written))
+    conditional::swap(&service, session.0, swap).await.map(tagged_receipt)
 }
 
 /// The response that says where a write went, and how its additions merged.
@@ -182,8 +181,8 @@ pub(super) fn receipt(written: Written) -> Response {
 }
 
 /// A [`receipt`] with the entity tag of the value that was written.
-pub(super) fn tagged_receipt(value: &Fingerprint, written: Written) -> Response {
-    ([(ETAG, value.tag(written.applied.committed.height))], receipt(written)).into_response()
+pub(super) fn tagged_receipt(write: KeyWrite) -> Response {
+    ([(ETAG, write.tag())], receipt(write.written)).into_response()
 }
 
 #[derive(Debug, Deserialize)]

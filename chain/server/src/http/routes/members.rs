@@ -24,7 +24,9 @@ pub(super) async fn list(
         Partition::Stalemate => wire::Partition::Stalemate,
     };
     let members = view.members.iter().map(member).collect();
-    Ok(Json(wire::DetailedMembers::new(gossip.node().to_string(), members, partition)))
+    let mut answer = wire::DetailedMembers::new(gossip.node().to_string(), members, partition);
+    answer.partition_unknown = view.is_quorum_assumed();
+    Ok(Json(answer))
 }
 
 fn member(member: &Member) -> wire::DetailedMember {

@@ -66,10 +66,9 @@ pub(super) async fn put(
     Json(wire::PutVector { vector }): Json<wire::PutVector>,
 ) -> Result<Response, Refusal> {
     let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
-    let embed = Operation::Embed { key, vector };
-    let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
-    let written = conditional::write(&service, session.0, preconditions, embed).await?;
-    Ok(kv::tagged_receipt(&fingerprint, written))
+    conditional::write(&service, session.0, preconditions, Operation::Embed { key, vector })
+        .await
+        .map(kv::tagged_receipt)
 }
 
 /// Adds a vector to the one that a key holds. Concurrent additions merge. Responds when the write is durable.

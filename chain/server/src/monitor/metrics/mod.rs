@@ -70,6 +70,8 @@ pub(crate) struct Metrics {
     requests: Family<RequestLabels, Counter>,
     durations: Family<RouteLabels, histogram::Histogram, fn() -> histogram::Histogram>,
     commits: Histogram,
+    /// How long the writes took that were refused for a conflict.
+    conflicted: Histogram,
     conflicts: Family<ClassLabels, Counter>,
     merges: Family<ClassLabels, Counter>,
 }
@@ -99,6 +101,7 @@ impl Metrics {
             requests: Family::default(),
             durations: Family::new_with_constructor(seconds),
             commits: Histogram::of_durations(),
+            conflicted: Histogram::of_durations(),
             conflicts: Family::default(),
             merges: Family::default(),
             registry: Registry::default(),
@@ -154,6 +157,12 @@ impl Metrics {
             Err(_) => return,
         };
         self.conflicts.get_or_create(&ClassLabels { class }).inc();
+        self.conflicted.took(began.elapsed());
+    }
+
+    /// The same as [`commits`](Self::commits) for the writes that were refused for a conflict.
+    pub(crate) fn conflicted(&self) -> Distribution {
+        self.conflicted.distribution()
     }
 
     /// How long commits took so far, in seconds.

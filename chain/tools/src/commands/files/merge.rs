@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -15,7 +16,7 @@ use crate::commands::parameters::InitArgs;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
-use crate::{device, output};
+use crate::{device, notice, output};
 
 /// Every pair is compared, and kept unless it is orthogonal.
 const MAX_ROWS: usize = 2_000;
@@ -95,6 +96,13 @@ pub(super) fn run(config: &Config, args: &MergeArgs) -> Result<(), Failure> {
         };
         rows.iter().enumerate().map(delta).collect::<Result<Vec<_>, Failure>>()
     })?;
+    let mut parameters = chosen;
+    parameters.dim = u32::try_from(input.dim()).ok().and_then(NonZeroU32::new).unwrap_or(chosen.dim);
+    let nnz = deltas.iter().map(|delta| delta.vector().nnz()).sum::<usize>() / deltas.len().max(1);
+    if parameters.warning_for_delta(nnz).is_some() {
+        let warning = "embeddings share all their positions, so any two conflict by the Jaccard rule; use --preset dense";
+        notice::warning(config, warning);
+    }
     let mut report = merge(&detector, &deltas, input.describe()).map_err(|error| match error {
         // The deltas themselves are finite.
         ConsensusError::Kernel(KernelError::NonFinite { .. }) => {

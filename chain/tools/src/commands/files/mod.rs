@@ -24,6 +24,7 @@ mod pairs;
 mod quantize;
 pub mod results;
 mod search;
+pub mod thresholds;
 
 use clap::Subcommand;
 

@@ -1,0 +1,110 @@
+//! Embeddings as deltas: the preset of a chain that one creates, warnings, and the choice of thresholds.
+
+use serde_json::{Value, json};
+
+use crate::workdir::Workdir;
+
+const JACCARD_WARNING: &str = "conflict by the Jaccard rule";
+
+/// A row of a Hadamard matrix: no component is zero, and any two rows are orthogonal.
+fn unrelated(row: usize) -> [f32; 64] {
+    std::array::from_fn(|column| if (row & column).count_ones().is_multiple_of(2) { 1.0 } else { -1.0 })
+}
+
+/// A vector with this cosine to the first of two unrelated ones.
+fn between(a: usize, b: usize, cosine: f32) -> [f32; 64] {
+    std::array::from_fn(|at| cosine * unrelated(a)[at] + (1.0 - cosine * cosine).sqrt() * unrelated(b)[at])
+}
+
+fn argument(vector: &[f32]) -> String {
+    json!(vector).to_string()
+}
+
+#[test]
+fn a_chain_that_an_embedding_creates_gets_the_dense_preset_and_says_so() {
+    let [first, second] = [1, 2].map(|row| argument(&unrelated(row)));
+    for create in ["put a --vector", "put a v --delta", "tx put a v --delta", "add a --vector"] {
+        let dir = Workdir::new();
+        let said = dir.ok(&format!("{create} {first}")).1;
+        assert!(
+            said.contains("dimension 64 and the dense preset") && !said.contains("warning"),
+            "{create}: {said}"
+        );
+        assert_eq!(dir.json("info")["parameters"]["conflict_threshold"], 0.95);
+        for (key, delta) in [("b", argument(&unrelated(3))), ("c", second.clone())] {
+            assert_eq!(dir.ok(&format!("tx put {key} v --begin-height 0 --delta {delta}")).1, "");
+        }
+        dir.fails(&format!("tx put d v --begin-height 0 --delta {second}"), 1, "run the transaction again");
+    }
+    let half_zero: Vec<_> = (0..64).map(|at| f32::from(at % 2_u8)).collect();
+    for vector in [&unrelated(1)[..63], &half_zero] {
+        let dir = Workdir::new();
+        assert_eq!(dir.ok(&format!("put a v --delta {}", argument(vector))).1, "");
+        assert_eq!(dir.json("info")["parameters"]["structural_threshold"], 0.5);
+    }
+}
+
+#[test]
+fn an_embedding_under_the_jaccard_rule_gets_a_warning_and_changes_no_parameter() {
+    let (dir, delta) = (Workdir::new(), argument(&unrelated(1)));
+    dir.matrix("rows", &[unrelated(1), unrelated(2)]);
+    dir.ok("init --dim 64");
+    for command in [
+        format!("put a v --delta {delta}"),
+        format!("tx put a v --delta {delta}"),
+        "import rows.npy --as deltas".to_owned(),
+        "merge rows.npy".to_owned(),
+    ] {
+        let said = dir.ok(&command).1;
+        assert!(said.contains(JACCARD_WARNING) && said.contains("dense"), "{command}: {said}");
+    }
+    assert_eq!(dir.json("info")["parameters"]["structural_threshold"], 0.5);
+    // A stored vector is compared with nothing.
+    for command in [format!("put b --vector {delta}"), "merge rows.npy --preset dense".to_owned()] {
+        assert!(!dir.ok(&command).1.contains(JACCARD_WARNING), "{command}");
+    }
+}
+
+fn column(sweep: &Value, name: &str) -> Value {
+    sweep["thresholds"].as_array().unwrap().iter().map(|row| row[name].clone()).collect()
+}
+
+#[test]
+fn a_sweep_counts_the_transactions_that_a_chain_of_its_init_command_refuses() {
+    let dir = Workdir::new();
+    // Row 2 is near row 1 alone, so it passes where row 1 is refused.
+    let chained = [unrelated(1), between(1, 2, 0.75), unrelated(2)];
+    let rows = [&chained[..], &[unrelated(3), between(3, 4, 0.96), unrelated(5)]].concat();
+    dir.matrix("rows", &rows);
+    let sweep = dir.json("conflicts rows.npy --sweep --concurrent 6");
+    assert_eq!(
+        column(&sweep, "conflict_threshold"),
+        json!([0.5, 0.6, 0.7, 0.8, 0.85, 0.9, 0.95, 0.97, 0.99])
+    );
+    assert_eq!(column(&sweep, "refused"), json!([2, 2, 2, 1, 1, 1, 1, 0, 0]));
+    assert_eq!(sweep["suggestion"], sweep["thresholds"][7]["init"]);
+    let loosest = &sweep["thresholds"][0];
+    assert_eq!(
+        (&loosest["examples"][0]["accepted"], &loosest["examples"][0]["refused"]),
+        (&json!("row 0"), &json!("row 1"))
+    );
+    assert_eq!(
+        column(&dir.json("conflicts rows.npz --sweep --concurrent 2"), "refused"),
+        json!([1, 1, 1, 0, 0, 0, 0, 0, 0])
+    );
+    let table = dir.ok("conflicts rows.npy --sweep").0;
+    assert!(
+        table.contains("33.33 %") && table.contains("tensorchain init --dim 64 --conflict-threshold 0.97"),
+        "{table}"
+    );
+    assert_eq!(dir.names(), ["rows.npy", "rows.npz"]);
+
+    dir.ok(loosest["init"].as_str().unwrap().strip_prefix("tensorchain ").unwrap());
+    let commit = |(key, row): (usize, &[f32; 64])| {
+        dir.run(&format!("tx put {key} v --begin-height 0 --delta {}", argument(row))).0
+    };
+    assert_eq!(rows.iter().enumerate().map(commit).collect::<Vec<_>>(), [0, 1, 0, 0, 1, 0]);
+
+    dir.fails("conflicts rows.npy", 2, "--sweep");
+    dir.fails("conflicts absent.npy --sweep", 1, "absent.npy");
+}
