@@ -18,6 +18,8 @@ pub(crate) const PATH_FOLLOWER: &str = "cluster path follower";
 pub(crate) const PATH_TLS: &str = "cluster path TLS";
 /// Transactions that carry deltas, and their baseline.
 pub(crate) const DELTAS: &str = "cluster deltas";
+/// Transactions that began many deltas ago.
+pub(crate) const WINDOWS: &str = "cluster windows";
 /// The variant of [`DELTAS`] that has none.
 pub(crate) const DELTAS_BASELINE: &str = "plain writes";
 /// Many clients that change one vector.

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::cluster_targets::{TargetResult, target_results};
 use super::text::duration;
-use crate::record::names::{CLUSTER, CRDT_WRITES, DELTAS, HOT_VECTOR, SHARD_COMMITS, SHARD_WRITES};
+use crate::record::names::{CLUSTER, CRDT_WRITES, DELTAS, HOT_VECTOR, SHARD_COMMITS, SHARD_WRITES, WINDOWS};
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
@@ -65,7 +65,7 @@ pub fn markdown(record: &Record) -> String {
         let _ = writeln!(
             out,
             "| {} | {} | {} | {} | {} | {} | {} | {} |",
-            if [DELTAS, HOT_VECTOR, CRDT_WRITES, SHARD_COMMITS, SHARD_WRITES]
+            if [DELTAS, WINDOWS, HOT_VECTOR, CRDT_WRITES, SHARD_COMMITS, SHARD_WRITES]
                 .contains(&case.workload.as_str())
             {
                 case.variant.as_str()

@@ -1,7 +1,7 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up`, `memory` and `growth` (what only ours is asked).
+//! `paths`, `validation`, `windows`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up`, `memory` and `growth` (what only ours is asked).
 //! The table and its targets are in `report`.
 
 mod additions;
@@ -19,6 +19,7 @@ mod process;
 mod shards;
 mod system;
 mod validation;
+mod windows;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub use crate::error::ClusterError;
 use crate::harness::runner::Bench;
 use crate::record::Case;
 pub use crate::record::names::CLUSTER as OURS;
-use crate::record::names::CRDT_VECTORS;
+use crate::record::names::{CRDT_VECTORS, WINDOWS};
 pub use crate::report::cluster::{markdown, table};
 use etcd::Etcd;
 use load::{Load, LoadResult, RequestKind, VALUE_BYTES};
@@ -78,7 +79,7 @@ fn measured(
     rounds: usize,
     peers: bool,
 ) -> Result<(), BenchError> {
-    if !bench.options.wants(CRDT_VECTORS, "") {
+    if !bench.options.wants(CRDT_VECTORS, "") && !bench.options.wants(WINDOWS, "") {
         bench.without_data("cluster")?;
     }
     let program = program(options)?;
@@ -95,6 +96,7 @@ fn measured(
             loads(bench, options, &program, rounds, peers).await?;
             paths::run(bench, options, &program).await?;
             validation::run(bench, options, &program).await?;
+            windows::run(bench, options, &program).await?;
             additions::run(bench, options, &program).await?;
             crdt::run(bench, options, &program).await?;
             shards::run(bench, options, &program).await?;

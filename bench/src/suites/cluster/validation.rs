@@ -147,7 +147,7 @@ impl Connection for Committer {
             loop {
                 batch.begin_height = Some(height.load(Relaxed));
                 let delta = deltas.get(self.number, self.attempts.fetch_add(1, Relaxed));
-                batch.embedding = Some(Vector::Dense(delta.to_vec()));
+                batch.embedding = Some(Vector::base64(delta));
                 match client.commit_batch(&batch).await {
                     Ok(commit) => {
                         height.fetch_max(commit.receipt.height, Relaxed);
