@@ -1,6 +1,7 @@
 //! API errors. Node and client share one type, so each error's code, HTTP status and fields are defined once.
 
 use serde::{Deserialize, Serialize};
+use tensor_chain::BEGIN_WINDOW;
 
 use super::node::Leader;
 use crate::text::Data;
@@ -81,7 +82,11 @@ pub enum Problem {
         with: u64,
     },
     /// The transaction's begin height is too old, or above the tip. Retry the transaction.
-    #[error("transaction began at height {begin}, which is too old or above the tip {tip}")]
+    #[error(
+        "transaction began at height {begin}, which is too old or above the tip {tip}; begin it again. A delta is \
+         compared with the last {BEGIN_WINDOW} blocks that have deltas, an addition with the last {BEGIN_WINDOW} blocks, \
+         and nothing with pruned ones"
+    )]
     BeginOutOfRange {
         /// The begin height.
         begin: u64,

@@ -12,7 +12,7 @@ use tensor_tools::classes::{self, Classes};
 use tensor_tools::commands::files::flags::ColumnArgs;
 use tensor_tools::commands::files::thresholds::Sweep;
 use tensor_tools::format::{grouped, percent};
-use tensor_tools::output;
+use tensor_tools::{notice, output};
 
 use crate::chain_dir;
 use crate::config::Config;
@@ -67,6 +67,9 @@ struct Row {
 
 pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> {
     let window = args.window as usize;
+    if args.sweep && args.out.is_some() {
+        notice::warning(&config.local(), "--out is only for --list; to save a sweep, redirect --output json");
+    }
     if let Some(file) = &args.file {
         let sweep = Sweep::of_file(&config.local(), file, &args.columns.options(), window)?;
         return Ok(output::answer(config.output, &sweep)?);

@@ -212,9 +212,10 @@ pub enum AnyCommand {
     Similar(SimilarArgs),
     /// Show how far the history is from the codebook, and where that changes for good.
     ///
-    /// The series compares every block of the range with the current codebook. A lasting change is the first height from
-    /// which the mean error stays above, or below, its initial level; it needs 8 blocks on each side. A summary before
-    /// it covers the blocks that were committed under a codebook, whatever --prefix and --kind say.
+    /// The series compares every block of the range with the current codebook. A lasting change is a height from which
+    /// the mean error stays above, or below, its level since the previous change; it needs 8 blocks on each side. Unless
+    /// the series is of stored vectors, a summary before it covers the blocks that were committed under a codebook,
+    /// whatever --prefix says.
     #[command(after_help = "Examples:
   tensorchain codebook train -k 32 --to 1000 --install && tensorchain drift
   tensorchain drift --prefix sensor/ --points 100 --output json")]

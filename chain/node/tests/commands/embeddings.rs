@@ -97,6 +97,13 @@ fn a_sweep_counts_the_transactions_that_a_chain_of_its_init_command_refuses() {
         table.contains("33.33 %") && table.contains("tensorchain init --dim 64 --conflict-threshold 0.97"),
         "{table}"
     );
+    assert!(table.contains("\n0.97 *  off"), "{table}");
+    // Where nothing is compared, nothing speaks against the preset.
+    let (table, said) = dir.ok("conflicts rows.npy --sweep --concurrent 1 --out sweep.csv");
+    assert!(
+        table.contains("--conflict-threshold 0.95 ") && said.contains("--out is only for --list"),
+        "{table}{said}"
+    );
     assert_eq!(dir.names(), ["rows.npy", "rows.npz"]);
 
     dir.ok(loosest["init"].as_str().unwrap().strip_prefix("tensorchain ").unwrap());

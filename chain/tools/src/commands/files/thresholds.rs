@@ -24,7 +24,7 @@ const JACCARD_INDICES: [i32; 4] = [30, 50, 70, 90];
 const BLOCK: usize = 256;
 /// Example pairs for each threshold.
 const EXAMPLES: usize = 2;
-/// The suggested threshold is the lowest that refuses at most this share.
+/// The suggested thresholds refuse at most this share.
 const TOLERATED: f64 = 0.01;
 /// Characters of a label in the table.
 const LABEL_WIDTH: usize = 60;
@@ -37,7 +37,7 @@ pub struct Sweep {
     /// The number of transactions that begin together.
     concurrent: usize,
     thresholds: Vec<Row>,
-    /// The `init` command of the first row that refuses few; null if none does.
+    /// The `init` command of the first row that refuses few, from the preset or the chain's thresholds on; null if none does.
     suggestion: Option<String>,
 }
 
@@ -113,7 +113,7 @@ impl Sweep {
     ) -> Result<Self, Failure> {
         let candidates = candidates(own);
         let progress = Progress::new(config, "comparing", candidates.len() * deltas.len());
-        let mut rows = Vec::new();
+        let (mut rows, mut suggestion) = (Vec::new(), None);
         for parameters in candidates {
             let (conflict, structural) = (parameters.conflict_threshold, parameters.structural_threshold);
             let orthogonal = parameters.orthogonal_threshold;
@@ -138,16 +138,23 @@ impl Sweep {
                 cosine,
                 jaccard,
             };
+            let share = pairs.len() as f64 / deltas.len().max(1) as f64;
+            // That few were refused in a sample is no reason for stricter thresholds. Only the pairs can show that.
+            if share <= TOLERATED
+                && conflict >= own.conflict_threshold
+                && structural >= own.structural_threshold
+            {
+                suggestion.get_or_insert_with(|| init_command(parameters));
+            }
             rows.push(Row {
                 conflict_threshold: conflict.to_f64(),
                 structural_threshold: (structural != Parameters::JACCARD_OFF).then(|| structural.to_f64()),
                 refused: pairs.len(),
-                share: pairs.len() as f64 / deltas.len().max(1) as f64,
+                share,
                 examples: pairs.iter().take(EXAMPLES).map(example).collect(),
                 init: init_command(parameters),
             });
         }
-        let suggestion = rows.iter().find(|row| row.share <= TOLERATED).map(|row| row.init.clone());
         Ok(Self { deltas: deltas.len(), dim: own.dim.get(), concurrent, thresholds: rows, suggestion })
     }
 }
@@ -230,11 +237,13 @@ impl fmt::Display for Sweep {
             Some((end, _)) => format!("{:?}...", &label[..end]),
             None => format!("{label:?}"),
         };
-        for Row { conflict_threshold, structural_threshold, refused, share, examples, .. } in &self.thresholds
+        for Row { conflict_threshold, structural_threshold, refused, share, examples, init } in
+            &self.thresholds
         {
             let jaccard = structural_threshold.map_or("off".to_owned(), |threshold| threshold.to_string());
             let (refused, percent) = (grouped(*refused as u64), 100.0 * share);
-            write!(f, "{conflict_threshold:<6}  {jaccard:<7}  {refused:>9}  {percent:>6.2} %")?;
+            let mark = if self.suggestion.as_ref() == Some(init) { '*' } else { ' ' };
+            write!(f, "{conflict_threshold:<5}{mark}  {jaccard:<7}  {refused:>9}  {percent:>6.2} %")?;
             for (number, Example { accepted, refused, cosine, .. }) in examples.iter().enumerate() {
                 let indent = if number == 0 { String::new() } else { format!("\n{:36}", "") };
                 write!(f, "{indent}  {cosine:.3}: {} and {}", short(accepted), short(refused))?;
@@ -245,12 +254,12 @@ impl fmt::Display for Sweep {
         match &self.suggestion {
             Some(init) => write!(
                 f,
-                "\nThis command is for the first row that refuses at most {tolerated} %. Take a later row if its pairs \
-                 are not real conflicts.\n  {init}"
+                "\n* refuses at most {tolerated} %, and is no stricter than the preset or the chain. Take an earlier row if its pairs are \
+                 real conflicts, and a later one if these are not.\n  {init}"
             ),
             None => write!(
                 f,
-                "\nEvery row refuses more than {tolerated} %. Unless these pairs are real conflicts, the deltas are too much \
+                "\nEven the last row refuses more than {tolerated} %. Unless these pairs are real conflicts, the deltas are too much \
                  alike to tell transactions apart."
             ),
         }
