@@ -53,7 +53,7 @@ def main() -> None:
     record = '{{"type": "user", "name": "{}", "plan": "premium", "country": "Germany", "newsletter": true}}'
     is_open, is_closed = embed("The ticket is open"), embed("The ticket is closed")
     pairs = {
-        "a near copy": (request, embed("Please refund order 1042: the parcel arrived damaged.")),
+        "a near copy": (request, embed("Refund order 1042: the parcel has arrived damaged.")),
         "a change and its undoing": (is_closed - is_open, is_open - is_closed),
         "unrelated requests": (request, embed("Add a dark theme to the settings page")),
         "one request in other words": (request, embed("Give the customer their money back for broken delivery 1042")),
