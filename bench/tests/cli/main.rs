@@ -115,6 +115,7 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
         "all_pairs",
         "check_regions",
         "conflict_matrix",
+        "conflict_window",
         "cosine_classes",
         "int8",
         "kmeans",
