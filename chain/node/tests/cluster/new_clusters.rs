@@ -86,7 +86,7 @@ fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
         let attempts = [(); 2].map(|()| ask(&node.http, "DELETE", "/v1/kv/d", &headers, ""));
         assert!(attempts[0].contains("hash") && attempts[1] == attempts[0], "{attempts:?}");
         assert_eq!(["a", "b", "c"].map(|key| value(&after, key).is_some()), [false, true, false]);
-        assert_eq!(after.wait(after.client().versions()).unwrap().cluster_version, 8);
+        assert_eq!(after.wait(after.client().versions()).unwrap().cluster_version, 9);
     }
 }
 
