@@ -50,10 +50,9 @@ fn each_type_is_written_read_listed_and_deleted() {
         ("delete a/json", &says("nothing to delete")),
         ("list", "register  a/é?#%\nlog       events\ncounter   visits\n"),
     ] {
-        let said = ok(&cluster, 0, &format!("crdt {line}"));
-        let without_id = said.split_once(", as entry ").map(|(before, _)| format!("{before}\n"));
-        assert_eq!(without_id.is_some(), line.starts_with("append"), "{line}: {said}");
-        assert_eq!(without_id.unwrap_or(said), expected, "{line}");
+        let (code, stdout, stderr) = run(&cluster, 0, &format!("crdt {line}"));
+        assert_eq!((code, &*stdout), (0, expected), "{line}: {stderr}");
+        assert_eq!(stderr.contains("the entry's id is "), line.starts_with("append"), "{line}: {stderr}");
     }
     assert_eq!(json(&cluster, 0, "crdt get a/é?#%"), json!({"type": "register", "value": "17"}));
     assert_eq!(json(&cluster, 0, "crdt add visits 1")["ledger"], false);

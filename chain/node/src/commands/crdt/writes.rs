@@ -5,7 +5,7 @@ use serde_json::Value;
 use tensor_client::text::hex;
 use tensor_client::wire::{CrdtReceipt, CrdtWrite, CrdtWritten};
 use tensor_client::{Ledger, LedgerErrorKind};
-use tensor_tools::output;
+use tensor_tools::{notice, output};
 
 use super::{failure, parse_key};
 use crate::config::Config;
@@ -56,9 +56,12 @@ pub(super) fn write(
     retry: RetryArgs,
 ) -> Result<(), Failure> {
     let written = send(ledger, key, write, retry)?;
-    let mut line =
+    let line =
         confirmation(&written.receipt, if written.receipt.applied { "written" } else { "already written" });
-    line.extend(written.id.iter().map(|id| format!(", as entry {id}")));
+    // Scripts compare the whole line, so the id is not part of it.
+    if let Some(id) = &written.id {
+        notice::info(&config.local(), format_args!("the entry's id is {id}"));
+    }
     Ok(output::answer_as(config.output, &written, &line)?)
 }
 
