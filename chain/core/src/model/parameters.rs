@@ -78,11 +78,13 @@ impl Parameters {
         let Self { conflict_threshold: conflict, structural_threshold: structural, .. } = *self;
         match structural != Self::JACCARD_OFF && cosine.abs() < conflict.to_f64() {
             true => format!(
-                "by the Jaccard rule (threshold {structural}), they are non-zero in the same positions; {RETRY}. If they \
+                "by the Jaccard rule (threshold {structural}), because they are non-zero in the same positions; {RETRY}. If they \
                  are embeddings, {DENSE_REMEDY}"
             ),
             false => {
-                format!("by the cosine rule (threshold {conflict}), they are alike or opposite; {RETRY}")
+                format!(
+                    "by the cosine rule (threshold {conflict}), because they are alike or opposite; {RETRY}"
+                )
             }
         }
     }
