@@ -9,6 +9,7 @@ docs/internals/benchmarking.md describes the method. A wrong result ends the run
 import argparse
 import base64
 import json
+import os
 import shutil
 import signal
 import statistics
@@ -62,7 +63,7 @@ def load(path: Path, count: int, queries: int) -> tuple[np.ndarray, np.ndarray, 
     weight = random.uniform(0.2, 0.8, (missing, 1)).astype(np.float32)
     rows = np.concatenate([stored, weight * stored[first] + (1 - weight) * stored[second]])
     origin = f"{count:,} x {real.shape[1]}: {len(stored):,} rows of {path.name}"
-    return rows, real[held_out], origin + (f" and {missing:,} seeded mixtures of two of them" if missing else "")
+    return (rows, real[held_out], origin + (f" and {missing:,} seeded mixtures of two of them" if missing else ""))
 
 
 def key(row: int) -> str:
@@ -78,6 +79,24 @@ def seconds(work: Callable[[], object]) -> float:
     start = time.perf_counter()
     work()
     return time.perf_counter() - start
+
+
+def children_cpu_seconds() -> float:
+    """Of the child processes that have ended."""
+    times = os.times()
+    return times.children_user + times.children_system
+
+
+def process_cpu_seconds(pid: int) -> float:
+    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def wall_and_cpu(work: Callable[[], object], cpu_seconds: Callable[[], float]) -> tuple[float, float]:
+    start = cpu_seconds()
+    wall = seconds(work)
+    # A short run may take less than one tick of the clock.
+    return wall, max(cpu_seconds() - start, 1 / os.sysconf("SC_CLK_TCK"))
 
 
 def median_ms(searches: list[Search], queries: np.ndarray) -> list[float]:
@@ -110,20 +129,21 @@ def measure_import(report: Report, program: Path, folder: Path, rows: np.ndarray
     copy = sql.SQL("COPY items FROM {} (FORMAT binary)").format(str(copy_file))
     on_directory: list[str | Path] = [program, "-q", "--data-dir", chain]
     ours, theirs = [], []
-    for _ in range(2):
+    for _ in range(ROUNDS):
         run([*on_directory, "init", "--dim", str(dim), "--preset", "dense"], env=environment())
         command = [*on_directory, "import", folder / "rows.npz", "--column", "vector", "--key-column", "key"]
-        ours.append(seconds(partial(run, command, env=environment())))
+        ours.append(wall_and_cpu(partial(run, command, env=environment()), children_cpu_seconds))
         run([*on_directory, "get", key(len(rows) - 1)], env=environment())
         shutil.rmtree(chain)
         pg.execute(f"DROP TABLE IF EXISTS items; CREATE TABLE items (key text, vector vector({dim}))")
-        theirs.append(seconds(partial(pg.execute, copy)))
+        theirs.append(wall_and_cpu(partial(pg.execute, copy), partial(process_cpu_seconds, pg.info.backend_pid)))
         pg.execute("CHECKPOINT")
     pg.execute("VACUUM (FREEZE, ANALYZE) items")
     pg.execute("CHECKPOINT")
-    ratio = min(theirs) / min(ours)
-    detail = f"{min(ours):.2f} s against {min(theirs):.2f} s"
-    report.add("import into a directory, speed relative to COPY", ratio, detail, "0.25", ratio >= 0.25)
+    figures = [("import into a directory, speed relative to COPY", 0.25), ("that import in CPU time", 0.55)]
+    for at, (name, floor) in enumerate(figures):
+        own, other = (statistics.median(times[at] for times in runs) for runs in (ours, theirs))
+        report.add(name, other / own, f"{own:.2f} s against {other:.2f} s", str(floor), other >= floor * own)
 
 
 def nearest(server: Node, prefix: str, query: np.ndarray) -> list[str]:
@@ -156,7 +176,7 @@ def compare(ours: Search, theirs: Search, rows: np.ndarray, queries: np.ndarray)
 def measure_nearest(
     report: Report, server: Node, pg: psycopg.Connection, rows: np.ndarray, queries: np.ndarray
 ) -> None:
-    everything, some, theirs = partial(nearest, server, ""), partial(nearest, server, PREFIX), partial(scan, pg, "")
+    everything, some, theirs = (partial(nearest, server, ""), partial(nearest, server, PREFIX), partial(scan, pg, ""))
     agreement = compare(everything, theirs, rows, queries)
     prefix_agreement = compare(some, partial(scan, pg, PREFIX), rows, queries)
 
@@ -178,7 +198,7 @@ def memory_after_restart(server: Node, queries: np.ndarray) -> int:
 def memory_without_vectors(program: Path, folder: Path, rows: np.ndarray, queries: np.ndarray) -> int:
     """Of a node with the same keys, and plain values of two bytes a component."""
     with node(program, folder / "plain", rows.shape[1]) as server:
-        value, step = "v" * 2 * rows.shape[1], max(1, min(500, 200_000 // rows.shape[1]))
+        value, step = ("v" * 2 * rows.shape[1], max(1, min(500, 200_000 // rows.shape[1])))
         for start in range(0, len(rows), step):
             numbers = range(start, min(start + step, len(rows)))
             puts = [{"op": "put", "key": key(number), "value": {"text": value}} for number in numbers]

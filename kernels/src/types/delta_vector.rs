@@ -3,6 +3,8 @@
 //! Because every value is `code · 2^exponent` with an integer code, dot products and norms of deltas
 //! are integers, and a verdict about two deltas is the same on every machine.
 
+use std::borrow::Cow;
+
 use super::{KernelError, SparseVec, check_indices};
 
 /// Least exponent.
@@ -11,6 +13,16 @@ pub const MIN_EXPONENT: i8 = -64;
 pub const MAX_EXPONENT: i8 = 16;
 /// Most non-zero components; with [`DeltaVector::MAX_CODE`] it keeps every dot product below 2^50.
 pub const MAX_NNZ: usize = 1 << 20;
+
+/// The indices that dense vectors share. Their own would be two thirds of their memory.
+static DENSE_INDICES: [u32; 4_096] = {
+    let (mut indices, mut index) = ([0; _], 0);
+    while (index as usize) < indices.len() {
+        indices[index as usize] = index;
+        index += 1;
+    }
+    indices
+};
 
 /// A sparse vector `x[indices[i]] = codes[i] · 2^exponent`, held exactly.
 ///
@@ -30,7 +42,7 @@ pub const MAX_NNZ: usize = 1 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DeltaVector {
     dim: u32,
-    indices: Vec<u32>,
+    indices: Cow<'static, [u32]>,
     codes: Vec<i16>,
     exponent: i8,
 }
@@ -42,7 +54,7 @@ impl DeltaVector {
     /// The zero delta of `dim` components.
     #[must_use]
     pub const fn zero(dim: u32) -> Self {
-        Self { dim, indices: Vec::new(), codes: Vec::new(), exponent: MIN_EXPONENT }
+        Self { dim, indices: Cow::Borrowed(&[]), codes: Vec::new(), exponent: MIN_EXPONENT }
     }
 
     /// A delta from codes and an exponent that are already in canonical form. Decoders use this.
@@ -77,12 +89,12 @@ impl DeltaVector {
         if exponent > MIN_EXPONENT && u32::from(greatest) * 2 <= u32::from(Self::MAX_CODE.unsigned_abs()) {
             return Err(KernelError::NotCanonical { what: "exponent not the smallest" });
         }
-        Ok(Self { dim, indices, codes, exponent })
+        Ok(Self { dim, indices: stored_indices(indices.into()), codes, exponent })
     }
 
     /// A delta from the parts of one that existed.
     pub(crate) const fn from_checked(dim: u32, indices: Vec<u32>, codes: Vec<i16>, exponent: i8) -> Self {
-        Self { dim, indices, codes, exponent }
+        Self { dim, indices: Cow::Owned(indices), codes, exponent }
     }
 
     /// The nearest delta to an f32 vector: every component is rounded to the nearest multiple of
@@ -100,13 +112,13 @@ impl DeltaVector {
         let exponent = smallest_exponent(x.values(), 0)?;
         let scale = exact_power_of_two(-exponent);
         let codes = x.values().iter().map(|&value| round_code(value, scale)).collect();
-        Ok(Self { dim: x.dim(), indices: x.indices().to_vec(), codes, exponent })
+        Ok(Self { dim: x.dim(), indices: stored_indices(x.indices().into()), codes, exponent })
     }
 
     /// The same values as f32, exactly.
     #[must_use]
     pub fn to_sparse(&self) -> SparseVec {
-        SparseVec::from_checked(self.dim, self.indices.clone(), self.values().collect())
+        SparseVec::from_checked(self.dim, self.indices.to_vec(), self.values().collect())
     }
 
     /// Number of components, stored or not.
@@ -118,13 +130,13 @@ impl DeltaVector {
     /// Number of non-zero components.
     #[must_use]
     pub const fn nnz(&self) -> usize {
-        self.indices.len()
+        self.codes.len()
     }
 
     /// Whether every component is zero.
     #[must_use]
     pub const fn is_zero(&self) -> bool {
-        self.indices.is_empty()
+        self.codes.is_empty()
     }
 
     /// Indices of the non-zero components, ascending.
@@ -152,11 +164,20 @@ impl DeltaVector {
     }
 }
 
+/// Takes strictly ascending indices, which have no gap if the last is one below their number.
+fn stored_indices(indices: Cow<'_, [u32]>) -> Cow<'static, [u32]> {
+    match DENSE_INDICES.get(..indices.len()) {
+        Some(dense) if dense.last() == indices.last() => Cow::Borrowed(dense),
+        _ => Cow::Owned(indices.into_owned()),
+    }
+}
+
 /// The smallest exponent for which every value, rounded, fits a code; `start` counts the values of the rows before.
 #[inline(always)]
 pub(crate) fn smallest_exponent(values: &[f32], start: usize) -> Result<i8, KernelError> {
-    let greatest = values.iter().fold(0.0f32, |greatest, value| greatest.max(value.abs()));
-    exponent_of(greatest).ok_or_else(|| {
+    // Finite magnitudes order as their bits do, and a maximum of integers is vectorised.
+    let greatest = values.iter().fold(0, |greatest, value| value.abs().to_bits().cast_signed().max(greatest));
+    exponent_of(f32::from_bits(greatest.cast_unsigned())).ok_or_else(|| {
         let magnitudes = (start..).zip(values.iter().map(|value| value.abs()));
         let (position, got) = magnitudes.fold((start, 0.0), |most, at| if at.1 > most.1 { at } else { most });
         let limit = f32::from(DeltaVector::MAX_CODE) * exact_power_of_two(MAX_EXPONENT);
@@ -187,13 +208,12 @@ fn exponent_of(greatest: f32) -> Option<i8> {
     reason = "the exponent was chosen so that the rounded code fits i16"
 )]
 fn round_code(value: f32, scale: f32) -> i16 {
-    // Exact in f64, whose exponents reach much further.
-    let code = round_half_even(f64::from(value) * f64::from(scale)) as i16;
-    match code {
-        0 if value < 0.0 => -1,
-        0 => 1,
-        code => code,
-    }
+    // The product is exact unless it is below 2^-126, where it rounds to zero anyway. Where the sum lies, f32 has no
+    // fractions, and its low bits are the code. Unlike a conversion, this is vectorised on every processor.
+    const NO_FRACTIONS: f32 = (3 << 22) as f32;
+    let code = (value * scale + NO_FRACTIONS).to_bits() as i16;
+    let sign = (value.to_bits().cast_signed() >> 31) as i16 | 1;
+    if code == 0 { sign } else { code }
 }
 
 /// Nearest integer, half to even, of a magnitude below 2^51: where the sum lies, f64 has no fractions, and addition rounds
@@ -237,6 +257,30 @@ mod tests {
     fn the_exponent_grows_exactly_when_the_rounded_code_no_longer_fits() {
         assert_eq!(delta(&[32_639.5]).exponent(), 1); // rounds half to even to 32,640
         assert_eq!(delta(&[32_639.49]).exponent(), 0);
+    }
+
+    #[test]
+    fn codes_are_those_of_exact_arithmetic_around_every_tie() {
+        for exponent in [MIN_EXPONENT, -17, 0, MAX_EXPONENT] {
+            let (step, scale) = (exact_power_of_two(exponent), exact_power_of_two(-exponent));
+            let ties =
+                (-DeltaVector::MAX_CODE..DeltaVector::MAX_CODE).map(|code| (f32::from(code) + 0.5) * step);
+            for value in ties.flat_map(|tie| [tie.next_down(), tie, tie.next_up()]).chain([1e-45, -1e-45]) {
+                let exact = f64::from(value) * f64::from(scale);
+                let expected = exact.abs().round_ties_even().max(1.0).copysign(exact);
+                assert_eq!(f64::from(round_code(value, scale)), expected, "{value}");
+            }
+        }
+    }
+
+    #[test]
+    fn indices_are_kept_with_and_without_a_gap() {
+        for (dim, zero) in
+            [2, 4_096, 4_097, 4_098].into_iter().flat_map(|dim| [0, dim - 1, dim].map(|at| (dim, at)))
+        {
+            let dense: Vec<f32> = (0..dim).map(|at| f32::from(at != zero)).collect();
+            assert!(delta(&dense).indices().iter().copied().eq((0..dim).filter(|&at| at != zero)));
+        }
     }
 
     #[test]

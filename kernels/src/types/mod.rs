@@ -102,11 +102,12 @@ pub use vectors::Vectors;
 
 /// Checks one row of strictly ascending indices below `dim`; `start` counts the indices of the rows before it.
 pub(crate) fn check_indices(indices: &[u32], dim: u32, start: usize) -> Result<(), KernelError> {
-    for (position, pair) in (start + 1..).zip(indices.windows(2)) {
-        if pair[0] >= pair[1] {
-            let (previous, got) = (pair[0], pair[1]);
-            return Err(KernelError::UnsortedIndices { position, got, previous });
-        }
+    let pairs = || indices.iter().zip(indices.get(1..).unwrap_or_default());
+    // The first pass does not branch, so it is vectorised.
+    if pairs().fold(false, |found, (previous, got)| found | (previous >= got))
+        && let Some((position, (&previous, &got))) = (start + 1..).zip(pairs()).find(|(_, (a, b))| a >= b)
+    {
+        return Err(KernelError::UnsortedIndices { position, got, previous });
     }
     let within = indices.partition_point(|&index| index < dim);
     match indices.get(within) {
@@ -136,7 +137,7 @@ pub(crate) fn first_position<T: Copy>(values: &[T], is_bad: impl Fn(T) -> bool) 
 /// Checks that every value is finite and not zero.
 pub(crate) fn check_sparse_values(values: &[f32]) -> Result<(), KernelError> {
     check_finite(values)?;
-    match values.iter().position(|&value| value == 0.0) {
+    match first_position(values, |value| value == 0.0) {
         Some(position) => Err(KernelError::ExplicitZero { position }),
         None => Ok(()),
     }

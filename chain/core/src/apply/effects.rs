@@ -79,13 +79,14 @@ impl Effects {
 
     /// Each operation sees those before it.
     fn check_conditions(&mut self, transactions: &[Operation], state: State<'_>) -> Result<(), Abort> {
-        let mut staged = BTreeMap::<&str, usize>::new();
-        for (number, transaction) in transactions.iter().enumerate() {
+        // Only the keys with a condition are followed: an import has one among a thousand.
+        let conditional = transactions.iter().filter(|operation| has_condition(operation));
+        let mut staged: BTreeMap<&str, Option<&Operation>> =
+            conditional.map(|operation| (operation.key(), None)).collect();
+        for transaction in transactions {
             let key = transaction.key();
-            let earlier = match staged.get(key) {
-                Some(&number) => transactions.get(number),
-                None => self.last_on(key),
-            };
+            let Some(last) = staged.get_mut(key) else { continue };
+            let earlier = last.replace(transaction).or_else(|| self.last_on(key));
             match transaction {
                 Operation::Update { .. } => {
                     let is_live =
@@ -105,7 +106,6 @@ impl Effects {
                 }
                 _ => {}
             }
-            staged.insert(key, number);
         }
         Ok(())
     }

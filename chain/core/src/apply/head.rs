@@ -17,7 +17,6 @@ use crate::delta::encoder::OperationEncoder;
 use crate::model::block::{Block, Tip};
 use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
-use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 use crate::storage::state_tree::StateTree;
 
@@ -66,10 +65,8 @@ impl Rules {
     }
 
     fn encode(&self, changeset: &Changeset) -> Result<DeltaVector, KernelError> {
-        let operations = changeset.transactions();
-        let written: Vec<_> = operations.iter().map(|op| op.written().unwrap_or_default()).collect();
-        let keys = operations.iter().map(Operation::key);
-        self.encoder.encode(keys.zip(written.iter().map(AsRef::as_ref)))
+        let operations = changeset.transactions().iter();
+        self.encoder.encode_each(operations.map(|op| (op.key(), op.written().unwrap_or_default())))
     }
 }
 

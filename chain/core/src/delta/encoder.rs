@@ -83,29 +83,21 @@ impl OperationEncoder {
         &self,
         operations: impl IntoIterator<Item = (&'a str, &'a [u8])>,
     ) -> Result<DeltaVector, KernelError> {
+        self.encode_each(operations.into_iter())
+    }
+
+    /// As [`encode`](Self::encode), for values that are made one at a time.
+    pub(crate) fn encode_each<'a>(
+        &self,
+        operations: impl Iterator<Item = (&'a str, impl AsRef<[u8]>)>,
+    ) -> Result<DeltaVector, KernelError> {
         let mut counts = Sums::new(self.dim());
-        let mut unit = |(key, value)| {
-            self.count_features(key, value, &mut counts);
-            // At most a few thousand features: the squared norm stays below 2^26, and shifted below 2^58.
-            let mut unit = counts.take();
-            let squared_norm: u64 = unit.iter().map(|(_, count)| count.unsigned_abs().pow(2)).sum();
-            let norm = (squared_norm << 32).isqrt().max(1); // in units of 2^-16
-            // count · one / norm, such that the division for each bucket has 32 bits, which is several times as fast.
-            let one = 1_u64 << (UNIT_BITS + 16);
-            let (quotient, remainder) = (one / norm, one % norm);
-            for (_, part) in &mut unit {
-                let count = part.unsigned_abs();
-                *part = part.signum() * (count * quotient + count * remainder / norm).cast_signed();
-            }
-            unit
-        };
-        let mut operations = operations.into_iter();
-        let mut sum = operations.next().map(&mut unit).unwrap_or_default();
+        let mut units = operations.map(|(key, value)| self.unit(key, value.as_ref(), &mut counts));
+        let mut sum = units.next().unwrap_or_default();
         // Most changesets have one operation, and nothing to add up.
-        if let Some(second) = operations.next() {
+        if let Some(second) = units.next() {
             let mut sums = Sums::new(self.dim());
-            let others = std::iter::once(second).chain(operations).flat_map(unit);
-            sum.into_iter().chain(others).for_each(|(bucket, part)| sums.add(bucket, part));
+            [sum, second].into_iter().chain(units).for_each(|unit| sums.extend(unit));
             sum = sums.take();
         }
         // Rounding to f32 and scaling by a power of two are the same on every machine.
@@ -115,21 +107,43 @@ impl OperationEncoder {
         DeltaVector::from_sparse(&SparseVec::new(self.dim(), buckets, values)?)
     }
 
-    /// Adds each feature of an operation, +1 or −1, to its bucket.
-    fn count_features(&self, key: &str, value: &[u8], counts: &mut Sums) {
-        let mut add = |kind, bytes: &[u8]| {
-            let (bucket, sign) = self.hash(kind, bytes);
-            counts.add(bucket, sign);
-        };
-        add(Feature::Key, key.as_bytes());
-        for_each_word(key.as_bytes(), |word| add(Feature::KeyWord, word));
+    /// The unit vector of an operation. `counts` is zero before and afterwards.
+    fn unit(&self, key: &str, value: &[u8], counts: &mut Sums) -> Vec<(u32, i64)> {
+        self.count_features(key.as_bytes(), [Feature::Key, Feature::KeyWord], usize::MAX, counts);
         if !value.is_empty() {
-            add(Feature::Value, value);
-            for_each_word(&value[..value.len().min(WORDS_FROM)], |word| add(Feature::ValueWord, word));
+            self.count_features(value, [Feature::Value, Feature::ValueWord], WORDS_FROM, counts);
         }
+        // At most a few thousand features: the squared norm stays below 2^26, and shifted below 2^58.
+        let mut unit = counts.take();
+        let squared_norm: u64 = unit.iter().map(|(_, count)| count.unsigned_abs().pow(2)).sum();
+        let norm = (squared_norm << 32).isqrt().max(1); // in units of 2^-16
+        // count · one / norm, such that the division for each count has 32 bits, which is several times as fast.
+        let one = 1_u64 << (UNIT_BITS + 16);
+        let (quotient, remainder) = (one / norm, one % norm);
+        let scaled = |count: u64| (count * quotient + count * remainder / norm).cast_signed();
+        // Nearly all counts are small.
+        let [once, twice, thrice] = [1, 2, 3].map(scaled);
+        let small = [-thrice, -twice, -once, 0, once, twice, thrice];
+        for (_, part) in &mut unit {
+            let known = small.get((*part + 3) as usize).copied();
+            *part = known.unwrap_or_else(|| part.signum() * scaled(part.unsigned_abs()));
+        }
+        unit
+    }
+
+    /// Adds +1 or −1 to the bucket of a key or value, and to that of each word in its first `head` bytes.
+    #[inline(always)] // so that the seeds are constants
+    fn count_features(&self, bytes: &[u8], [whole, word]: [Feature; 2], head: usize, counts: &mut Sums) {
+        counts.extend([self.hash(whole, bytes)]);
+        for_each_word(
+            &bytes[..bytes.len().min(head)],
+            #[inline(always)]
+            |bytes| counts.extend([self.hash(word, bytes)]),
+        );
     }
 
     /// Bucket and sign of a feature, from the two ends of its hash.
+    #[inline(always)]
     fn hash(&self, kind: Feature, bytes: &[u8]) -> (u32, i64) {
         let uniform = xxh3_64_with_seed(bytes, kind as u64);
         // The high half of a 64 × 32 bit product: uniform over 0..dim, and below dim.
@@ -144,7 +158,7 @@ impl OperationEncoder {
     reason = "one or two on the stack, instead of an allocation for each write"
 )]
 enum Sums {
-    /// By bucket, and a bit for each that is not zero: a short write has a handful.
+    /// By bucket, and a bit for each that was given a part: a short write has a handful.
     Counters { sums: Vec<i64>, used: [u64; MOST_COUNTERS as usize / 64] },
     /// As they came, for dimensions of which few have a part.
     Parts(Vec<(u32, i64)>),
@@ -158,15 +172,18 @@ impl Sums {
         }
     }
 
-    fn add(&mut self, bucket: u32, part: i64) {
+    #[inline(always)]
+    fn extend(&mut self, more: impl IntoIterator<Item = (u32, i64)>) {
         match self {
             Self::Counters { sums, used } => {
-                // Every bucket is below the dimension.
-                let (sum, bits) = (&mut sums[bucket as usize], &mut used[bucket as usize / 64]);
-                *sum = sum.saturating_add(part);
-                *bits = *bits & !(1 << (bucket % 64)) | u64::from(*sum != 0) << (bucket % 64);
+                let sums = sums.as_mut_slice();
+                for (bucket, part) in more {
+                    // Every bucket is below the dimension.
+                    sums[bucket as usize] += part;
+                    used[bucket as usize / 64] |= 1 << (bucket % 64);
+                }
             }
-            Self::Parts(parts) => parts.push((bucket, part)),
+            Self::Parts(parts) => parts.extend(more),
         }
     }
 
@@ -175,14 +192,19 @@ impl Sums {
         match self {
             Self::Counters { sums, used } => {
                 let used = &mut used[..sums.len().div_ceil(64)];
-                let mut taken = Vec::with_capacity(used.iter().map(|bits| bits.count_ones() as usize).sum());
-                for (first, bits) in (0..).step_by(64).zip(used) {
-                    while *bits != 0 {
+                let mut taken = vec![(0, 0); used.iter().map(|bits| bits.count_ones() as usize).sum()];
+                let (sums, mut len) = (sums.as_mut_slice(), 0);
+                for (first, mut bits) in (0..).step_by(64).zip(used.iter_mut().map(std::mem::take)) {
+                    while bits != 0 {
                         let bucket = first + bits.trailing_zeros();
-                        taken.push((bucket, std::mem::take(&mut sums[bucket as usize])));
-                        *bits &= *bits - 1;
+                        let sum = std::mem::take(&mut sums[bucket as usize]);
+                        // The next one overwrites a sum that has cancelled, which a branch would mispredict.
+                        taken[len] = (bucket, sum);
+                        len += usize::from(sum != 0);
+                        bits &= bits - 1;
                     }
                 }
+                taken.truncate(len);
                 taken
             }
             Self::Parts(parts) => {
@@ -257,10 +279,8 @@ mod tests {
             let (mut counters, mut listed) = (Sums::new(40), Sums::Parts(Vec::new()));
             // Twice: what has been taken is gone.
             for parts in [&parts[..], &parts[..parts.len() / 2]] {
-                for &(bucket, part) in parts {
-                    counters.add(bucket, part);
-                    listed.add(bucket, part);
-                }
+                counters.extend(parts.iter().copied());
+                listed.extend(parts.iter().copied());
                 let mut expected = BTreeMap::<u32, i64>::new();
                 parts.iter().for_each(|&(bucket, part)| *expected.entry(bucket).or_default() += part);
                 expected.retain(|_, sum| *sum != 0);

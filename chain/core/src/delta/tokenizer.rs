@@ -4,24 +4,31 @@
 use wide::u8x16;
 
 /// Visits the words in their order.
+#[inline(always)]
 pub(crate) fn for_each_word<'b>(bytes: &'b [u8], mut visit: impl FnMut(&'b [u8])) {
     let (whole, rest) = bytes.as_chunks();
     // Filled up with what is no letter, so that the last word ends.
     let mut last = [0; 64];
     last[..rest.len()].copy_from_slice(rest);
-    // Where a word may begin: behind the last byte that is no letter.
-    let mut begin = 0;
+    let (mut begin, mut is_in_word) = (0, false);
     for (start, bytes_here) in (0..).step_by(64).zip(whole.iter().chain([&last])) {
         let letters = letters(bytes_here);
-        let behind_last = |gaps: u64, or| gaps.checked_ilog2().map_or(or, |gap| start + gap as usize + 1);
-        // A bit for each byte that is no letter while the one before is.
-        let mut ends = !letters & (letters << 1 | u64::from(begin < start));
-        while ends != 0 {
-            let end = ends.trailing_zeros() as usize;
-            visit(&bytes[behind_last(!letters & ((1 << end) - 1), begin)..start + end]);
-            ends &= ends - 1;
+        let after_letters = letters << 1 | u64::from(is_in_word);
+        let (mut begins, mut ends) = (letters & !after_letters, !letters & after_letters);
+        // Beginnings and ends alternate, so the position that an empty mask gives is never used.
+        let take_first = |bits: &mut u64| {
+            let position = start + bits.trailing_zeros() as usize;
+            *bits &= bits.wrapping_sub(1);
+            position
+        };
+        if !is_in_word {
+            begin = take_first(&mut begins);
         }
-        begin = behind_last(!letters, begin);
+        while ends != 0 {
+            visit(&bytes[begin..take_first(&mut ends)]);
+            begin = take_first(&mut begins);
+        }
+        is_in_word = letters >> 63 == 1;
     }
 }
 

@@ -157,6 +157,11 @@ impl Writer {
         &mut self.bytes[start..]
     }
 
+    /// Forgets the bytes, and keeps their memory.
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+    }
+
     /// The bytes collected so far.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {

@@ -8,7 +8,6 @@ use tensor_kernels::DeltaVector;
 use super::{Changeset, ChangesetError, Parts};
 use crate::model::addition::{Addition, Step};
 use crate::model::operation::Operation;
-use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 
 impl Changeset {
@@ -95,7 +94,7 @@ impl Changeset {
             parts.transactions[position] = Operation::Embed { key: addition.key().to_owned(), vector };
             parts.additions.push((position, addition.clone().with_left_out(left_out)));
         }
-        parts.encoded_len = parts.to_bytes().len();
+        parts.encoded_len = parts.measure();
         Self(Arc::new(parts))
     }
 }
@@ -114,7 +113,7 @@ mod tests {
     use super::*;
     use crate::model::addition::MAX_ADDITION_DIM;
     use crate::model::operation::{MAX_BLOCK_BYTES, MAX_KEY_BYTES};
-    use crate::primitives::encoding::{Decode, Reader};
+    use crate::primitives::encoding::{Decode, Encode, Reader};
     use tensor_kernels::SparseVec;
 
     fn ones(dim: u32) -> DeltaVector {

@@ -11,13 +11,13 @@ use crate::primitives::ids::Height;
 impl Changeset {
     /// Like `encode`, and reports where each operation ends.
     pub(crate) fn encode_noting(&self, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
-        self.0.encode_noting(self.0.has_results, writer, note);
+        self.0.encode_noting(self.0.has_results, writer, &mut |writer| note(writer.as_bytes().len()));
     }
 }
 
 impl Encode for Changeset {
     fn encode(&self, writer: &mut Writer) {
-        self.0.encode(writer);
+        self.encode_noting(writer, &mut |_| ());
     }
 
     fn size_hint(&self) -> usize {
@@ -25,18 +25,19 @@ impl Encode for Changeset {
     }
 }
 
-impl Encode for Parts {
-    fn encode(&self, writer: &mut Writer) {
-        self.encode_noting(self.has_results, writer, &mut |_| ());
-    }
-
-    fn size_hint(&self) -> usize {
-        let delta = self.delta.as_ref().map_or(0, Encode::size_hint);
-        16 + delta + self.transactions.iter().map(Operation::size_hint).sum::<usize>()
-    }
-}
-
 impl Parts {
+    /// The length of the encoding. Only one operation is held at a time, so its bytes stay in the cache.
+    pub(super) fn measure(&self) -> usize {
+        let first = self.transactions.first().map_or(0, Operation::size_hint);
+        let delta = self.delta.as_ref().map_or(0, Encode::size_hint);
+        let (mut writer, mut len) = (Writer::with_capacity(16 + first.max(delta)), 0);
+        self.encode_noting(self.has_results, &mut writer, &mut |writer| {
+            len += writer.as_bytes().len();
+            writer.clear();
+        });
+        len + writer.as_bytes().len()
+    }
+
     /// The encoding without the results of additions.
     pub(super) fn request_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::with_capacity(self.encoded_len);
@@ -49,7 +50,7 @@ impl Parts {
         self.encode_noting(false, writer, &mut |_| ());
     }
 
-    fn encode_noting(&self, with_results: bool, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
+    fn encode_noting(&self, with_results: bool, writer: &mut Writer, note: &mut dyn FnMut(&mut Writer)) {
         writer.bool(self.begin_height.is_some());
         if let Some(height) = self.begin_height {
             height.encode(writer);
@@ -64,7 +65,7 @@ impl Parts {
                 }
                 (transaction, _) => transaction.encode(writer),
             }
-            note(writer.as_bytes().len());
+            note(writer);
         }
         writer.bool(self.delta.is_some());
         if let Some(delta) = &self.delta {

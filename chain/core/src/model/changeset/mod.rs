@@ -15,7 +15,6 @@ use crate::model::addition::Addition;
 use crate::model::operation::{
     BEGIN_WINDOW, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation, TransactionError, is_key,
 };
-use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
 
@@ -100,7 +99,7 @@ impl Changeset {
     /// Checks and measures a new changeset.
     fn request(parts: Parts) -> Result<Self, ChangesetError> {
         parts.check()?;
-        let len = parts.to_bytes().len();
+        let len = parts.measure();
         Self::fitting(parts, len, len)
     }
 
@@ -208,7 +207,7 @@ impl Parts {
 mod tests {
     use super::*;
     use crate::model::operation::tests::any_transaction;
-    use crate::primitives::encoding::{Decode, Writer};
+    use crate::primitives::encoding::{Decode, Encode, Writer};
     use crate::primitives::merkle;
     use proptest::prelude::*;
     use tensor_kernels::SparseVec;
