@@ -69,6 +69,12 @@ pub mod roofs {
     pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};
 }
 
+/// The allocator of this project's programs.
+#[doc(hidden)]
+pub mod allocator {
+    pub use crate::platform::allocator::{Watched, exit_at_once, on_failure};
+}
+
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
 pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
 pub use api::Kernels;

@@ -5,15 +5,19 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand};
+use tensor_kernels::allocator::Watched;
 use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, logging};
-use tensor_tools::{exit, interrupt};
+use tensor_tools::{exit, interrupt, memory_limit};
+use tikv_jemallocator::Jemalloc;
+
+const PROGRAM: &str = "tensorchain";
 
 /// A node allocates buffers of every size on many threads. With this allocator a write takes a tenth less time than
 /// with mimalloc, and a node a quarter less memory.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: Watched<Jemalloc> = Watched(Jemalloc);
 
 fn main() -> ExitCode {
     let cli = match Program::try_parse() {
@@ -27,7 +31,7 @@ fn main() -> ExitCode {
             return if answer.use_stderr() { Exit::Usage } else { Exit::Ok }.into();
         }
     };
-    exit::report("tensorchain", run(cli))
+    exit::report(PROGRAM, run(cli))
 }
 
 fn run(cli: Program) -> Result<(), Failure> {
@@ -41,6 +45,7 @@ fn run(cli: Program) -> Result<(), Failure> {
         _ => false,
     };
     if !watches {
+        memory_limit::install(PROGRAM);
         interrupt::install()?;
     }
     commands::run_any(cli.command, &config)

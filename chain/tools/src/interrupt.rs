@@ -63,14 +63,51 @@ pub fn install() -> Result<(), Failure> {
 pub fn end() -> ! {
     // The lock is held until the exit, so that other threads cannot register or finish a file meanwhile.
     let paths = paths();
-    for path in paths.iter() {
-        let gone = |_: &usize| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).is_ok();
-        let _ = (0..ATTEMPTS).find(gone);
+    paths.iter().for_each(|path| remove(path));
+    print(REPORT.lock().unwrap_or_else(PoisonError::into_inner).as_deref());
+    std::process::exit(Exit::Interrupted.code().into())
+}
+
+/// What [`end`] does before it exits, for a thread that has no memory and may hold one of this module's locks.
+pub(crate) fn clean_up_without_waiting() {
+    if let Ok(report) = REPORT.try_lock() {
+        print(report.as_deref());
     }
-    if let Some(line) = REPORT.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
+    if let Ok(paths) = IN_THE_MAKING.try_lock() {
+        for path in paths.iter() {
+            #[cfg(target_os = "linux")]
+            let _ = remove_files_in(path);
+            if fs::remove_dir(path).is_err() {
+                remove(path);
+            }
+        }
+    }
+}
+
+/// Unlike `fs::remove_dir_all`, this allocates no memory, unless the path is long.
+#[cfg(target_os = "linux")]
+fn remove_files_in(folder: &Path) -> rustix::io::Result<()> {
+    use rustix::fs::{AtFlags, Mode, OFlags, RawDir, open, unlinkat};
+
+    let folder = open(folder, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
+    let mut buffer = [std::mem::MaybeUninit::uninit(); 1_024];
+    let mut entries = RawDir::new(&folder, &mut buffer);
+    while let Some(entry) = entries.next() {
+        // This fails for folders, such as `.` and `..`.
+        let _ = unlinkat(&folder, entry?.file_name(), AtFlags::empty());
+    }
+    Ok(())
+}
+
+fn remove(path: &Path) {
+    let gone = |_: &usize| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).is_ok();
+    let _ = (0..ATTEMPTS).find(gone);
+}
+
+fn print(report: Option<&str>) {
+    if let Some(line) = report {
         // A progress bar may be on the current line.
         let start = if std::io::stderr().is_terminal() { "\n" } else { "" };
         let _ = writeln!(std::io::stderr(), "{start}{line}");
     }
-    std::process::exit(Exit::Interrupted.code().into())
 }

@@ -19,6 +19,7 @@ pub mod format;
 pub mod home;
 pub mod interrupt;
 pub mod logging;
+pub mod memory_limit;
 pub mod notice;
 pub mod output;
 pub mod progress;

@@ -1,13 +1,18 @@
 //! `tensor-tools`: the commands of `tensorchain` that need no cluster, in a program that builds quickly.
 #![forbid(unsafe_code)]
 
+use std::alloc::System;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use tensor_kernels::allocator::Watched;
 use tensor_tools::commands::{caps, data, demo, files};
 use tensor_tools::config::{Config, Flags, Format, GlobalArgs, GpuArgs};
 use tensor_tools::exit::{self, Exit, Failure};
-use tensor_tools::{interrupt, logging, notice};
+use tensor_tools::{interrupt, logging, memory_limit, notice};
+
+#[global_allocator]
+static ALLOCATOR: Watched<System> = Watched(System);
 
 const PROGRAM: &str = "tensor-tools";
 const FULL_PROGRAM: &str =
@@ -65,6 +70,7 @@ fn run(Program { global, gpu, command }: Program) -> Result<(), Failure> {
     let loaded = Flags::of(&global).and(&gpu).load()?;
     let config = Config::checked(PROGRAM, &global, &loaded)?;
     logging::start(&config, Vec::new());
+    memory_limit::install(PROGRAM);
     interrupt::install()?;
     for warning in &loaded.warnings {
         notice::warning(&config, warning);

@@ -1,6 +1,7 @@
 //! What the machine provides: instruction-set levels and their tokens, aligned memory, the thread pool.
 
 pub(crate) mod aligned;
+pub(crate) mod allocator;
 pub(crate) mod bit_count;
 pub(crate) mod byte_dots;
 pub(crate) mod cpu_level;

@@ -64,6 +64,13 @@ impl Workdir {
 
     /// Stderr of a command that must exit with code 1 under a `ulimit` such as `-f 1`.
     pub(crate) fn fails_under(&self, limit: &str, args: &str) -> String {
+        let (code, stderr) = self.run_under(limit, args);
+        assert_eq!(code, Some(1), "{args}: {stderr}");
+        stderr
+    }
+
+    /// The exit code, unless a signal ended the command, and stderr.
+    pub(crate) fn run_under(&self, limit: &str, args: &str) -> (Option<i32>, String) {
         let (binary, mut shell) = (self.command(args), Command::new("sh"));
         shell.arg("-c").arg(format!("trap '' XFSZ; ulimit {limit} && exec \"$0\" \"$@\""));
         shell.arg(binary.get_program()).args(binary.get_args()).current_dir(self.0.path());
@@ -74,9 +81,7 @@ impl Workdir {
             };
         }
         let output = shell.output().unwrap();
-        let stderr = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(1), "{args}: {stderr}");
-        stderr
+        (output.status.code(), String::from_utf8(output.stderr).unwrap())
     }
 
     /// Stdout and stderr of a command that must succeed.

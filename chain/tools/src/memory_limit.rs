@@ -1,0 +1,59 @@
+//! Ends a command with a message and exit code 1 when it reaches the limit of `ulimit -v` or `-d`.
+//!
+//! Commands check their large allocations in advance, and then name a remedy. This covers all others.
+
+use std::cell::Cell;
+use std::fmt::Arguments;
+use std::io::{self, Write};
+use std::sync::OnceLock;
+use std::{fs, panic};
+
+use tensor_datasets::files::fits_in_memory;
+use tensor_kernels::allocator;
+
+use crate::exit::Exit;
+use crate::interrupt;
+
+/// The default stack of a new thread.
+const STACK_BYTES: u64 = 2 << 20;
+
+static PROGRAM: OnceLock<&str> = OnceLock::new();
+
+/// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after logging has
+/// started, which may replace the panic hook.
+pub fn install(program: &'static str) {
+    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
+    let is_set =
+        |name| limits.split_once(name).is_some_and(|(_, rest)| !rest.trim_start().starts_with("unlimited"));
+    if !is_set("Max address space") && !is_set("Max data size") {
+        return;
+    }
+    PROGRAM.get_or_init(|| program);
+    allocator::on_failure(|bytes| end(format_args!("another {bytes} bytes are not available")));
+    // Stacks and the memory of C libraries do not come from the allocator, and their users panic if there is none.
+    let earlier = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| match fits_in_memory(STACK_BYTES) {
+        true => earlier(panic),
+        false => end(format_args!("{}", panic.payload_as_str().unwrap_or("a thread panicked"))),
+    }));
+}
+
+/// The message needs no allocation.
+fn end(cause: Arguments<'_>) -> ! {
+    thread_local! {
+        static IS_ENDING: Cell<bool> = const { Cell::new(false) };
+    }
+    // Removing nested folders allocates, and may lead here again.
+    if !IS_ENDING.replace(true) {
+        // Other threads that fail wait for this lock until the process has ended.
+        let mut stderr = io::stderr().lock();
+        let program = PROGRAM.get().copied().unwrap_or_default();
+        let _ = writeln!(
+            stderr,
+            "{program}: out of memory: {cause}; raise the limit of `ulimit`, or split the file"
+        );
+        interrupt::clean_up_without_waiting();
+        std::mem::forget(stderr);
+    }
+    allocator::exit_at_once(Exit::Failed.code())
+}
