@@ -83,6 +83,11 @@ fn import_and_export(dir: &Workdir, at: &dyn Fn(&str) -> String) {
     assert!(table.starts_with("shard,key,height,"), "{table}");
     let balances = table.lines().skip(1).map(|line| line.rsplit(',').next().unwrap().parse::<i64>().unwrap());
     assert_eq!(balances.sum::<i64>(), 31_000);
+
+    dir.write("named.csv", "w,h\n1.5,90\n");
+    let import = |columns| dir.ok(&at(&format!("import named.csv --collection named --columns {columns}"))).1;
+    assert!(!import("w,h").contains("differ"));
+    assert!(import("h,w").contains("again with --columns w,h\n"));
 }
 
 #[test]

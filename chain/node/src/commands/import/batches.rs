@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
+use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation};
 
 use super::marker::{self, Marker, Start};
 use super::spread::Spread;
-use super::table::{Mode, Table};
+use super::table::{Mode, Size, Table};
 use crate::exit::Failure;
 
 /// A node accepts 4 MiB of JSON in one request.
@@ -19,15 +19,23 @@ pub(super) struct Batches<'a> {
     start: Start,
     /// Whether vectors too get a changeset for each row.
     per_row: bool,
+    /// The keys that the first changeset deletes to record the columns.
+    record: Vec<String>,
 }
 
 impl<'a> Batches<'a> {
-    pub(super) const fn new(table: &'a Table<'a>, marker: &'a Marker, start: Start, per_row: bool) -> Self {
-        Self { table, marker, start, per_row }
+    pub(super) const fn new(
+        table: &'a Table<'a>,
+        marker: &'a Marker,
+        start: Start,
+        per_row: bool,
+        record: Vec<String>,
+    ) -> Self {
+        Self { table, marker, start, per_row, record }
     }
 
-    /// The rows of each batch that is still to be written.
-    pub(super) fn ranges(&self, is_cluster: bool, spread: &Spread) -> Vec<Range<usize>> {
+    /// The rows of each batch that is still to be written. Drops the record of the columns if a row leaves no room for it.
+    pub(super) fn ranges(&mut self, is_cluster: bool, spread: &Spread) -> Vec<Range<usize>> {
         let mode = self.table.mode();
         // Operations, bytes in a block, and bytes in a request.
         let limits = [
@@ -42,19 +50,28 @@ impl<'a> Batches<'a> {
             Mode::Vectors | Mode::Deltas => [1, marker::MAX_BYTES, marker::MAX_BYTES],
             Mode::Series => [0; 3],
         };
-        let (mut ranges, mut used) = (Vec::<Range<usize>>::new(), [0; 3]);
+        let plus = |used: [usize; 3], size: &Size| {
+            let size = [size.operations, size.block_bytes, size.request_bytes];
+            std::array::from_fn(|at| used[at] + size[at] + own_marker[at])
+        };
+        let fits = |used: [usize; 3]| (0..3).all(|at| used[at] <= limits[at]);
+        let record = Size::without_vectors(self.record.len(), self.record.iter().map(String::len).sum(), 0);
+        let mut used = [record.operations, record.block_bytes, record.request_bytes];
+        let mut ranges = Vec::<Range<usize>>::new();
         for row in self.start.row..self.table.rows() {
             let size = self.table.size(row);
-            let size = [size.operations, size.block_bytes, size.request_bytes];
-            let fits = (0..3).all(|at| used[at] + size[at] + own_marker[at] <= limits[at]);
+            used = plus(used, &size);
             match ranges.last_mut() {
-                Some(last) if fits && mode != Mode::Series => last.end += 1,
-                _ => {
+                Some(last) if fits(used) && mode != Mode::Series => last.end += 1,
+                None if fits(used) => ranges.push(row..row + 1),
+                last => {
+                    if last.is_none() {
+                        self.record.clear();
+                    }
                     ranges.push(row..row + 1);
-                    used = [0; 3];
+                    used = plus([0; 3], &size);
                 }
             }
-            used = std::array::from_fn(|at| used[at] + size[at] + own_marker[at]);
         }
         ranges
     }
@@ -73,6 +90,9 @@ impl<'a> Batches<'a> {
         let mut operations = Vec::with_capacity(rows.len() + marker::MAX_OPERATIONS);
         rows.clone().try_for_each(|row| self.table.add_operations(row, &mut operations))?;
         self.marker.advance(rows, &mut operations);
+        if rows.start == self.start.row {
+            operations.extend(self.record.iter().map(|key| Operation::Delete { key: key.clone() }));
+        }
         // The counter is absent both before and after an import. The begin height tells the two apart.
         let begin = (rows.start == 0).then_some(Height(self.start.height));
         let delta = self.table.delta(rows.start)?;

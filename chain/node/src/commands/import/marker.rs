@@ -31,12 +31,17 @@ pub(super) struct Start {
     pub(super) height: u64,
 }
 
+/// The key whose deletion stays in the history even when its block is pruned. `name` has the form of a counter's key.
+pub(super) fn lasting_key(name: &str) -> String {
+    format!("{name}:done")
+}
+
 impl Marker {
     /// `fingerprint` identifies everything that the import writes. If the rows go to one shard, so does the marker.
     pub(super) fn new(fingerprint: u128, rows: usize, spread: &Spread) -> Self {
         let tag = if let Spread::OneShard { tag, .. } = spread { tag.as_str() } else { "" };
         let counter_key = format!("{IMPORT_KEY_PREFIX}{fingerprint:032x}{tag}");
-        Self { finished_key: format!("{counter_key}:done"), counter_key, rows }
+        Self { finished_key: lasting_key(&counter_key), counter_key, rows }
     }
 
     /// Finds where to start. An unfinished import is always continued; a finished one is repeated only if `again`.

@@ -1,9 +1,11 @@
 //! `import`: writes the rows of a data file to a chain.
 //!
 //! `table` loads and checks the whole file first. `batches` turns its rows into changesets, each of which also
-//! advances the `marker` that makes the import resumable. `spread` finds their shards.
+//! advances the `marker` that makes the import resumable. `spread` finds their shards, and `columns` compares the
+//! file's columns with those of earlier imports.
 
 mod batches;
+mod columns;
 mod documents;
 mod marker;
 mod spread;
@@ -36,7 +38,7 @@ use crate::exit::{Exit, Failure};
 /// Threads that prepare batches. More would only wait for the one that commits.
 const MAX_WORKERS: usize = 4;
 /// Batches that a thread prepares at a time for a directory. Each may be one changeset, and so one lane of the hash kernel.
-const HASHED_TOGETHER: usize = 8;
+const HASHED_TOGETHER: usize = 16;
 
 /// Arguments of `import`.
 #[derive(Debug, Args)]
@@ -143,9 +145,12 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     if let Some(delta) = table.delta(table.rows() - 1)? {
         super::source::warn_of_delta(config, &ledger, delta.dim(), delta.nnz());
     }
-    if let Some(name) = &args.collection {
+    let mut collection = None;
+    if let Some(name) = args.collection.as_deref() {
+        let created = spread::open_collection(config, &ledger, &table, name, args.metric)?;
         // An import into a collection that has been dropped since counts for nothing.
-        fingerprint ^= u128::from(spread::open_collection(config, &ledger, &table, name, args.metric)?);
+        fingerprint ^= u128::from(created);
+        collection = Some((name, created));
     }
     let marker = Marker::new(fingerprint, table.rows(), &spread);
     let start = marker.read(&ledger, args.again)?;
@@ -170,8 +175,24 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     if (1..table.rows()).contains(&start.row) {
         notice::info(&config.local(), format_args!("resuming at row {}", grouped(start.row as u64)));
     }
-    let batches = Batches::new(&table, &marker, start, args.transaction_per_row);
-    let written = write(config, &ledger, &spread, &batches, &mut imported);
+    let compare_columns = || columns::compare(config, &ledger, &spread, &table, collection);
+    let batches = |record| Batches::new(&table, &marker, start, args.transaction_per_row, record);
+    let record = if start.row < table.rows() { compare_columns() } else { Ok(Vec::new()) };
+    let written = record.and_then(|record| {
+        let has_record = !record.is_empty();
+        let written = write(config, &ledger, &spread, batches(record), &mut imported);
+        let is_refused =
+            matches!(written.as_ref().map_err(Failure::exit), Err(Exit::Unexpected | Exit::Failed));
+        // An import of other rows may have recorded its columns first, which is no reason to fail.
+        if is_refused
+            && has_record
+            && imported.imported == 0
+            && compare_columns().is_ok_and(|record| record.is_empty())
+        {
+            return write(config, &ledger, &spread, batches(Vec::new()), &mut imported);
+        }
+        written
+    });
     interrupt::set_report(&config.local(), None);
     let closed = ledger.close();
     written.map_err(|failure| stopped(&failure, &imported))?;
@@ -184,7 +205,7 @@ fn write(
     config: &Config,
     ledger: &Ledger,
     spread: &Spread,
-    batches: &Batches<'_>,
+    mut batches: Batches<'_>,
     done: &mut Imported,
 ) -> Result<(), Failure> {
     let ranges = batches.ranges(ledger.chain().is_none(), spread);

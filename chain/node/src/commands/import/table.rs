@@ -49,6 +49,18 @@ pub(super) struct Size {
     pub(super) request_bytes: usize,
 }
 
+impl Size {
+    /// Takes the bytes of all keys and of all plain values.
+    pub(super) const fn without_vectors(operations: usize, keys: usize, values: usize) -> Self {
+        Self {
+            operations,
+            block_bytes: operations * OPERATION_BYTES + keys + values,
+            // JSON escapes a byte of a key in at most six bytes, and a byte of a value in two.
+            request_bytes: operations * OPERATION_JSON_BYTES + 6 * keys + 2 * values,
+        }
+    }
+}
+
 pub(super) struct Table<'a> {
     args: &'a ImportArgs,
     loaded: Loaded,
@@ -110,6 +122,11 @@ impl<'a> Table<'a> {
     /// The metric of the collection that the file was exported from.
     pub(super) fn recorded_metric(&self) -> Option<tensor_kernels::Metric> {
         self.loaded.table.as_ref()?.property(METRIC_PROPERTY)?.parse().ok()
+    }
+
+    /// The name of each component, if there are several and the file has them in columns of their own.
+    pub(super) fn column_names(&self) -> Option<&[String]> {
+        Some(&self.loaded.columns[..]).filter(|names| names.len() > 1)
     }
 
     pub(super) const fn has_documents(&self) -> bool {
@@ -174,10 +191,7 @@ impl<'a> Table<'a> {
     pub(super) fn check(&mut self, config: &Config) -> Result<u128, Failure> {
         let progress = Progress::new(&config.local(), "checking", self.rows());
         let (mut hash, mut bytes) = (Xxh3Default::new(), Vec::new());
-        let mut add = |part: &[u8]| {
-            hash.update(&(part.len() as u64).to_le_bytes());
-            hash.update(part);
-        };
+        let mut add = |part: &[u8]| add_part(&mut hash, part);
         add(&[self.mode() as u8, self.args.log_returns.into(), self.loaded.values.is_some().into()]);
         add(&self.dim.get().to_le_bytes());
         for key in &self.column_keys {
@@ -201,9 +215,7 @@ impl<'a> Table<'a> {
             bytes.clear();
             bytes.extend(indices.iter().flat_map(|index| index.to_le_bytes()));
             bytes.resize(size_of_val(indices) + size_of_val(values), 0);
-            for (word, value) in bytes[size_of_val(indices)..].as_chunks_mut().0.iter_mut().zip(values) {
-                *word = value.to_le_bytes();
-            }
+            copy_as_bytes(values, bytes[size_of_val(indices)..].as_chunks_mut().0);
             add(&bytes);
             if row % 1_024 == 1_023 {
                 progress.advance(1_024);
@@ -229,8 +241,7 @@ impl<'a> Table<'a> {
                 check_key(&format!("{VALUE_PREFIX}{key}")).map_err(|reason| self.failure(row, reason))?;
             }
         }
-        // Counted rather than searched, so that the loop is vectorised.
-        if self.stored(row).1.iter().filter(|value| value.abs() > SAFE_MAGNITUDE).count() > 0 {
+        if has_large_value(self.stored(row).1) {
             self.vector(row)?;
         }
         if self.mode() == Mode::Series {
@@ -308,15 +319,10 @@ impl<'a> Table<'a> {
             vectors += 1;
             vector_bytes += vector(dim);
         }
-        Size {
-            operations,
-            block_bytes: operations * OPERATION_BYTES + keys + values + vector_bytes,
-            // JSON escapes a byte of a key in at most six bytes, and a byte of a value in two.
-            request_bytes: operations * OPERATION_JSON_BYTES
-                + 6 * keys
-                + 2 * values
-                + vectors * dim * NUMBER_BYTES,
-        }
+        let mut size = Size::without_vectors(operations, keys, values);
+        size.block_bytes += vector_bytes;
+        size.request_bytes += vectors * dim * NUMBER_BYTES;
+        size
     }
 
     /// Adds the writes of a row.
@@ -432,6 +438,31 @@ impl<'a> Table<'a> {
     fn failure(&self, row: usize, reason: impl Display) -> Failure {
         Failure::new(Exit::Failed, format!("{}: row {row}: {reason}", self.args.file.display()))
     }
+}
+
+/// As a function of its own, whose arguments cannot overlap, this compiles to `memcpy`.
+#[inline(never)]
+fn copy_as_bytes(values: &[f32], words: &mut [[u8; 4]]) {
+    for (word, value) in words.iter_mut().zip(values) {
+        *word = value.to_le_bytes();
+    }
+}
+
+fn has_large_value(values: &[f32]) -> bool {
+    // This crate's loops are not vectorised. The union of all bits is a cheaper bound, which settles values below 2.
+    let union = values.iter().fold(0, |union, value| union | value.to_bits());
+    union << 1 > SAFE_MAGNITUDE.to_bits() << 1 && values.iter().any(|value| value.abs() > SAFE_MAGNITUDE)
+}
+
+fn add_part(hash: &mut Xxh3Default, part: &[u8]) {
+    hash.update(&(part.len() as u64).to_le_bytes());
+    hash.update(part);
+}
+
+pub(super) fn fingerprint_of<'a>(texts: impl Iterator<Item = &'a str>) -> u128 {
+    let mut hash = Xxh3Default::new();
+    texts.for_each(|text| add_part(&mut hash, text.as_bytes()));
+    hash.digest128()
 }
 
 fn round(vector: Result<SparseVec, KernelError>) -> Result<DeltaVector, KernelError> {
