@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use tensor_datasets::generate::clustered_dense;
 use tensor_kernels::{
-    DenseView, Index, IndexError, KernelError, Kernels, MappedIndex, Metric, TrainOptions, Wanted,
+    DenseView, Index, IndexError, KernelError, Kernels, MappedIndex, Metric, Query, SparseBatch, SparseIndex,
+    TrainOptions, Wanted,
 };
 use tensor_tests::every_backend;
 
@@ -16,6 +17,8 @@ use tensor_tests::every_backend;
 const FIXTURE: &[u8] = include_bytes!("fixtures/v1.index");
 /// Format version 2: the same rows, trained for distance with two lists, and an attachment. Never regenerate it either.
 const TRAINED_FIXTURE: &[u8] = include_bytes!("fixtures/v2.index");
+/// A sparse index of format version 2, with one row and an attachment. Never regenerate it.
+const SPARSE_FIXTURE: &[u8] = include_bytes!("fixtures/v2-sparse.index");
 
 type Model = BTreeMap<u64, Vec<f32>>;
 
@@ -280,4 +283,103 @@ fn save_leaves_open_readers_intact_and_no_temporary_file() {
     assert!(matches!(reader.save(dir.path().join("folder")), Err(IndexError::Io { action: "save", .. })));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     assert!(matches!(Index::open(dir.path().join("absent")), Err(IndexError::Io { action: "open", .. })));
+}
+
+#[test]
+fn the_sparse_version_2_file_opens_and_is_what_save_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, mut index) = (dir.path().join("index"), SparseIndex::new(2).unwrap());
+    index.add(&[7], &SparseBatch::view(2, &[0, 1], &[1], &[2.5]).unwrap()).unwrap();
+    index.attach(b"names");
+    index.save(&path).unwrap();
+    assert_eq!(fs::read(&path).unwrap(), SPARSE_FIXTURE);
+    let opened = SparseIndex::open(&path).unwrap();
+    assert!(opened.iter().eq(index.iter()) && opened.attachment() == b"names");
+    for at in 0..SPARSE_FIXTURE.len() {
+        let mut flipped = SPARSE_FIXTURE.to_vec();
+        flipped[at] ^= 1;
+        for bytes in [&flipped, &SPARSE_FIXTURE[..at]] {
+            fs::write(&path, bytes).unwrap();
+            assert!(SparseIndex::open(&path).is_err(), "byte {at}");
+        }
+    }
+}
+
+#[test]
+fn overwriting_a_file_leaves_a_loaded_index_alone_and_is_an_error_of_a_mapped_one() {
+    type Change = fn(&mut Vec<u8>);
+    const DIM: usize = 128;
+    let dir = tempfile::tempdir().unwrap();
+    let values = Vec::from_iter((0..1_100 * DIM as u64).map(|n| (n * n % 10_007) as f32));
+    let (path, other, row) = (dir.path().join("index"), dir.path().join("other"), view(&values[..DIM], DIM));
+    let (mut index, options) = (Index::new(DIM).unwrap(), TrainOptions::new(Metric::L2));
+    index.add(&Vec::from_iter(0..1_100), view(&values, DIM)).unwrap();
+    index.train(kernels(), &options).unwrap();
+    let queries = [Query::new(Metric::L2).top(3), Query::new(Metric::L2).top(3).with_recall(0.5)];
+    let answers = |index: &Index| {
+        queries.each_ref().map(|query| index.query(kernels(), row, query).unwrap().value.nearest)
+    };
+
+    // Each change shows in only one of the length, the header and the time.
+    let changes: [(Change, u64); 3] =
+        [(Vec::clear, 0), (|bytes| bytes.reverse(), 0), (|bytes| bytes[1_000..].fill(0xff), 10)];
+    for file in [path.clone(), MappedIndex::codes_path(&path)] {
+        for (change, seconds) in changes {
+            index.save_prepared(kernels(), &path).unwrap();
+            let (sound, time) = (fs::read(&file).unwrap(), fs::metadata(&file).unwrap().modified().unwrap());
+            if sound.len() < values.len() / 2 {
+                println!("SKIPPED: this processor makes no codes, so their file is not mapped");
+                continue;
+            }
+            let overwrite = |bytes: &[u8], time| {
+                fs::write(&file, bytes).unwrap();
+                fs::File::options().write(true).open(&file).unwrap().set_modified(time).unwrap();
+            };
+            let (loaded, mut mapped) = (Index::open(&path).unwrap(), Index::open_mapped(&path).unwrap());
+            let lazy = MappedIndex::open(&path).unwrap();
+            assert_eq!(answers(&mapped), answers(&index));
+            let mut bytes = sound.clone();
+            change(&mut bytes);
+            overwrite(&bytes, time + std::time::Duration::from_secs(seconds));
+
+            assert_eq!((answers(&loaded), content(&loaded)), (answers(&index), content(&index)));
+            let mut errors = vec![
+                lazy.entry(1_000).err(),
+                mapped.prepare(kernels(), Metric::Cosine).err().map(Into::into),
+                mapped.train(kernels(), &options).err(),
+                mapped.upsert(&[1_000], row).err(),
+                mapped.save(&other).err(),
+                mapped.save_prepared(kernels(), &other).err(),
+            ];
+            // So many removals would copy the remaining rows.
+            assert!((0..600).all(|id| mapped.remove(id)) && !other.exists());
+            overwrite(&sound, time);
+            for query in &queries {
+                errors.extend([
+                    mapped.query(kernels(), row, query).err(),
+                    lazy.query(kernels(), row, query).err(),
+                ]);
+            }
+            for error in errors {
+                let is_named = matches!(&error, Some(IndexError::Input(KernelError::FileChanged { path })) if *path == file);
+                assert!(is_named, "{error:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_mapped_file_may_be_replaced_by_a_rename_or_overwritten_once_its_rows_are_copied() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("index");
+    fs::write(&path, FIXTURE).unwrap();
+    let replaced = Index::open_mapped(&path).unwrap();
+    replaced.save(&path).unwrap();
+    let mut copied = Index::open_mapped(&path).unwrap();
+    assert!(copied.remove(0) && copied.remove(u64::MAX));
+    fs::write(&path, []).unwrap();
+    for index in [replaced, copied] {
+        let found = index.search(kernels(), view(&[0.1, 0.2, 0.3], 3), Metric::L2, Wanted::Top(1));
+        assert_eq!(found.unwrap().value[0][0].id, 7);
+    }
 }

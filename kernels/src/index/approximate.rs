@@ -5,7 +5,7 @@ use super::training::Structure;
 use super::{Hit, Index, IndexError};
 use crate::api::Kernels;
 use crate::run::Run;
-use crate::types::{Answers, Filter, Metric, Probing, Query, SearchRows};
+use crate::types::{Answers, Filter, KernelError, Metric, Probing, Query, SearchRows};
 
 /// The result of [`Index::search_approximate`].
 #[derive(Debug, Clone, PartialEq)]
@@ -80,7 +80,7 @@ impl Index {
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
-        let approximate = match &training.structure {
+        let approximate = || match &training.structure {
             _ if wanted.is_exact => None,
             Structure::Lists(lists) => {
                 // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual share.
@@ -95,7 +95,8 @@ impl Index {
                 search.widened(wanted.beam).map(|beam| (run(beam), Probing { beam, ..wanted }))
             }
         };
-        let (run, probing) = approximate
+        let (run, probing) = self
+            .guarded(|| Ok::<_, KernelError>(approximate()))?
             .unwrap_or_else(|| (self.exact(kernels, queries, query.spec(), &masks), training.exact()));
         Ok((run?, Probing { is_stale: self.is_stale(), ..probing }))
     }

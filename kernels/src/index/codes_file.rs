@@ -10,6 +10,7 @@ use crc32c::{crc32c, crc32c_append};
 
 use super::IndexError;
 use super::file::read_array;
+use super::open_file::{MappedFiles, OpenFile};
 use crate::platform::aligned::AlignedBuf;
 use crate::search::ivf::Centroids;
 use crate::search::{Context, Prepared};
@@ -119,9 +120,13 @@ pub(super) fn read(
     index_path: &Path,
     (index, rows): ([u8; 64], usize),
     centroids: &Arc<Centroids>,
+    (maps_from, mapped): (u64, &mut MappedFiles),
 ) -> Result<Option<(Prepared, Vec<u32>)>, IndexError> {
     let path = path_of(index_path);
-    let read = File::open(&path).and_then(|file| read_file(&file, (index, rows), centroids));
+    let read = File::open(&path).and_then(|file| {
+        let mut file = OpenFile::new(file, &path, maps_from)?;
+        read_file(&mut file, (index, rows), centroids).inspect(|_| mapped.add(file))
+    });
     read.or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(None),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Err(IndexError::DamagedCodes { path }),
@@ -130,11 +135,12 @@ pub(super) fn read(
 }
 
 fn read_file(
-    mut file: &File,
+    opened: &mut OpenFile,
     (index, rows): ([u8; 64], usize),
     centroids: &Arc<Centroids>,
 ) -> io::Result<Option<(Prepared, Vec<u32>)>> {
     let require = |holds: bool| if holds { Ok(()) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) };
+    let mut file = &opened.handle;
     let header = read_array::<Header>(file, 1)?[0];
     require(header.magic == MAGIC && header.checksum() == header.header_crc)?;
     if header.version != VERSION || header.index != index {
@@ -164,8 +170,8 @@ fn read_file(
         let mut matrix = Matrix::zeroed(bands(dim) * BAND, dim);
         matrix.words.copy_from_slice(cast_slice(&weights));
         let projection = Arc::new(Projection { dim, matrix, step: header.step, defect: header.defect });
-        codes = Codes { projection, profile: header.profile, blocks: Bytes::map(file, start, block_bytes)? }
-            .into();
+        codes =
+            Codes { projection, profile: header.profile, blocks: opened.part(start, block_bytes)? }.into();
     }
     Ok(Some((Prepared { centroids: centroids.clone(), members, codes }, crcs)))
 }

@@ -92,6 +92,10 @@ impl Dense {
         self.borrow_owner().view()
     }
 
+    pub(super) fn is_of_file(&self) -> bool {
+        !matches!(self.borrow_owner(), Storage::Memory { .. })
+    }
+
     pub(super) fn checks(&self) -> Option<&Checks> {
         if let Storage::Unchecked(checks) = self.borrow_owner() { Some(checks) } else { None }
     }

@@ -1,4 +1,4 @@
-//! The index file: atomic save, and open by memory map. `docs/internals/formats.md` gives the layout.
+//! The index file: saving it atomically, and opening it. `docs/internals/formats.md` gives the layout.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
@@ -11,6 +11,7 @@ use crc32c::{crc32c, crc32c_append};
 use super::checks::Checks;
 use super::dense_rows::Dense;
 use super::lists::Lists;
+use super::open_file::{LARGE, MappedFiles, OpenFile};
 use super::segment::Segment;
 use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::{Index, IndexError, codes_file, graph_file};
@@ -18,13 +19,13 @@ use crate::api::Kernels;
 use crate::graph::Graph;
 use crate::search::ivf::Centroids;
 use crate::simd::bands::Guard;
-use crate::types::{Bytes, Codebook, MapError, MappedRows, Metric};
+use crate::types::{Codebook, MappedRows, Metric};
 
 const MAGIC: [u8; 8] = *b"TCINDEX\0";
 pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
 pub(super) const VERSION: u32 = 1;
-/// Of a dense index with lists or an attachment. Any other is written as before, so that earlier releases open it.
-const TRAINED_VERSION: u32 = 2;
+/// Of an index with lists or an attachment. Any other is written as before, so that earlier releases open it.
+pub(super) const TRAINED_VERSION: u32 = 2;
 /// Of one with a graph.
 const GRAPH_VERSION: u32 = 3;
 /// The bit of [`Header::nnz`] for [`Lists::has_copies`].
@@ -83,16 +84,19 @@ fn save_codes(
     kernels: &Kernels,
     path: &Path,
     header: Header,
-    rows: &Dense,
+    (rows, files): (&Dense, &MappedFiles),
     lists: &Lists,
 ) -> Result<(), IndexError> {
+    files.check()?;
     let run = kernels.run_watched(|engine, watch| {
         let (context, source) = (engine.context(watch), rows.corpus().source());
         let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(()) };
         save(&codes_file::path_of(path), &|file| {
-            codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)
+            codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)?;
+            files.check().map_err(io::Error::other)
         })
     });
+    files.check()?;
     run?.value
 }
 
@@ -115,9 +119,10 @@ impl Index {
     /// ```
     ///
     /// # Errors
-    /// [`IndexError::Io`]. The file keeps its old content, unless only the final sync of its directory failed.
+    /// [`IndexError::Io`], or a mapped file has been modified. The file at `path` keeps its old content, unless
+    /// only the final sync of its directory failed.
     pub fn save(&self, path: impl AsRef<Path>) -> Result<(), IndexError> {
-        save(path.as_ref(), &|file| self.write(file)).map(drop)
+        self.guarded(|| save(path.as_ref(), &|file| self.write(file))).map(drop)
     }
 
     /// [`save`](Self::save), and for an index with lists their rows and codes in a second file, whose name ends in `.codes`.
@@ -144,14 +149,19 @@ impl Index {
             return Ok(());
         };
         // The handle keeps this content, whoever replaces the file next.
-        let (file, header) = save(path, &|file| Ok((file.try_clone()?, self.write(file)?)))?;
+        let (file, header) =
+            self.guarded(|| save(path, &|file| Ok((file.try_clone()?, self.write(file)?))))?;
         let saved;
+        let mut files = MappedFiles::default();
         let rows = match &self.segments.list[..] {
             [] => return Ok(()),
-            [only] if only.live().is_none() => &only.rows,
+            [only] if only.live().is_none() => (&only.rows, &self.files),
             _ => {
-                saved = Dense::mapped(map_rows(&file, path, &header)?);
-                &saved
+                let failed = |error| IndexError::opening(path, error);
+                let mut file = OpenFile::new(file, path, 0).map_err(failed)?;
+                saved = Dense::mapped(rows_of(&mut file, &header).map_err(failed)?);
+                files.add(file);
+                (&saved, &files)
             }
         };
         save_codes(kernels, path, header, rows, lists)
@@ -159,24 +169,42 @@ impl Index {
 
     /// Writes the codes of a saved index anew, and leaves its file as it is.
     pub(super) fn rewrite_codes(kernels: &Kernels, path: &Path) -> Result<(), IndexError> {
-        let (index, header) = Self::read(path, Reading::RowsOnly)?;
+        let (index, header) = Self::read(path, Reading::RowsOnly, 0)?;
         let training = index.training().ok_or(IndexError::NotTrained)?;
         let Some((lists, segment)) = training.as_lists().zip(index.segments.list.first()) else {
             return Ok(());
         };
-        save_codes(kernels, path, header, &segment.rows, lists)
+        save_codes(kernels, path, header, (&segment.rows, &index.files), lists)
     }
 
-    /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded. So are the codes of
-    /// [`save_prepared`](Self::save_prepared), if they belong to this file.
+    /// Opens and verifies a saved index, with the codes of [`save_prepared`](Self::save_prepared) if they belong to this
+    /// file. Changes stay in memory until [`save`](Self::save).
     ///
-    /// Changes stay in memory until [`save`](Self::save). While the index is open, the file may be replaced by a
-    /// rename, as `save` does, but must not be modified in place or truncated: see [`MappedRows`].
+    /// Rows and codes of less than 256 MiB each are loaded, so that nothing that happens to their file affects the index.
+    ///
+    /// # Mapped files
+    /// Larger ones are memory-mapped. Their file may be replaced by a rename, as `save` does, but not modified in place, as
+    /// `cp` does. Searching, adding, preparing, training and saving compare its length, modification time and header
+    /// before and after their work, and fail with [`FileChanged`](crate::KernelError::FileChanged) from the first
+    /// difference on. That cannot protect a call during which the file is truncated, or the slices that
+    /// [`get`](Self::get) and [`iter`](Self::iter) lend: see [`MappedRows`].
     ///
     /// # Errors
     /// The file cannot be read, is not an index, has a newer format, is truncated or is damaged.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::read(path.as_ref(), Reading::Verified)?.0)
+        Ok(Self::read(path.as_ref(), Reading::Verified, LARGE)?.0)
+    }
+
+    /// [`open`](Self::open) for a caller that is short of memory: it maps the files whatever their size.
+    #[doc(hidden)]
+    pub fn open_mapped(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Ok(Self::read(path.as_ref(), Reading::Verified, 0)?.0)
+    }
+
+    /// The same for a caller that watches the files itself, and may have too many to keep a handle for each.
+    #[doc(hidden)]
+    pub fn open_unwatched(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Ok(Self { files: MappedFiles::default(), ..Self::open_mapped(path)? })
     }
 
     fn write(&self, file: &File) -> io::Result<Header> {
@@ -235,17 +263,21 @@ impl Index {
                 out.write_all(part)?;
             }
         }
+        // Rows of another file must not be saved under valid checksums.
+        self.check_files().map_err(io::Error::other)?;
         header.header_crc = header.checksum();
         out.rewind()?;
         out.write_all(bytemuck::bytes_of(&header))?;
         out.flush().map(|()| header)
     }
 
-    pub(super) fn read(path: &Path, reading: Reading) -> Result<(Self, Header), IndexError> {
+    /// Parts of fewer than `maps_from` bytes are loaded.
+    pub(super) fn read(path: &Path, reading: Reading, maps_from: u64) -> Result<(Self, Header), IndexError> {
         let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
         require_little_endian().map_err(failed)?;
-        let mut file = File::open(path).map_err(failed)?;
-        let header = read_header(&file, path, MAGIC)?;
+        let mut file =
+            File::open(path).and_then(|file| OpenFile::new(file, path, maps_from)).map_err(failed)?;
+        let header = read_header(&file.handle, path, MAGIC)?;
         let mut index = Self::new(header.dim as usize).map_err(|_| damaged(path, "its dimension is 0"))?;
 
         // The size is checked first, so that nothing is allocated for rows that the file does not have.
@@ -254,33 +286,32 @@ impl Index {
         let ids_at = (rows * dim).saturating_mul(4).saturating_add(HEADER_BYTES);
         let crcs_at = ids_at.saturating_add(8 * rows);
         let (is_plain, training_at) = (header.version == VERSION, crcs_at.saturating_add(4 * rows));
-        let graph =
-            (header.version == GRAPH_VERSION).then(|| graph_file::Head::read(&file, path, training_at));
+        let graph = (header.version == GRAPH_VERSION)
+            .then(|| graph_file::Head::read(&file.handle, path, training_at));
         let graph = graph.transpose()?;
         let lists_bytes = (lists * dim).saturating_add(queries * max_k).saturating_mul(4);
         let attachment_at =
             training_at.saturating_add(graph.map_or(lists_bytes, |graph| graph.bytes(&header)));
         check_len(
-            &file,
+            &file.handle,
             path,
             if is_plain { crcs_at } else { attachment_at.saturating_add(header.attachment_bytes) },
         )?;
-        file.seek(SeekFrom::Start(ids_at)).map_err(failed)?;
-        let ids = read_ids(&file, path, &header)?;
+        file.handle.seek(SeekFrom::Start(ids_at)).map_err(failed)?;
+        let ids = read_ids(&file.handle, path, &header)?;
         let (mut row_crcs, mut uncovered) = (None, None);
         if !is_plain {
-            row_crcs = Some(Bytes::map(&file, crcs_at, 4 * rows).map_err(failed)?);
-            index.attachment =
-                Some(Bytes::map(&file, attachment_at, header.attachment_bytes).map_err(failed)?);
-            file.seek(SeekFrom::Start(training_at)).map_err(failed)?;
+            row_crcs = Some(file.part(crcs_at, 4 * rows).map_err(failed)?);
+            index.attachment = Some(file.part(attachment_at, header.attachment_bytes).map_err(failed)?);
+            file.handle.seek(SeekFrom::Start(training_at)).map_err(failed)?;
             let structure = match graph {
                 Some(head) => {
                     check_training_crc(path, &header, &[index.attachment()])?;
-                    let (graph, rows) = head.read_body(&file, path, &header)?;
+                    let (graph, rows) = head.read_body(&file.handle, path, &header)?;
                     uncovered = Some(rows);
                     Some(graph)
                 }
-                None => read_lists(&file, path, &header, index.attachment())?.map(Structure::Lists),
+                None => read_lists(&file.handle, path, &header, index.attachment())?.map(Structure::Lists),
             };
             let changed_rows = header.nnz as usize & MAX_CHANGED_ROWS;
             index.training = structure.map(|structure| Training { structure, changed_rows });
@@ -288,20 +319,24 @@ impl Index {
 
         let content = (bytemuck::cast(header), ids.len());
         let codes = index
-            .training()
+            .training
+            .as_ref()
             .and_then(Training::as_lists)
             .filter(|_| reading != Reading::RowsOnly)
-            .map(|lists| codes_file::read(path, content, &lists.centroids));
+            .map(|lists| codes_file::read(path, content, &lists.centroids, (maps_from, &mut index.files)));
         let (prepared, block_crcs) = codes.transpose()?.flatten().unzip();
         let block_crcs = block_crcs.unwrap_or_default();
-        let checks =
-            Checks::new(path, map_rows(&file, path, &header)?, (row_crcs, header.values_crc), &block_crcs);
+        let rows = rows_of(&mut file, &header).map_err(failed)?;
+        index.files.add(file);
+        index.check_files()?;
+        let checks = Checks::new(path, rows, (row_crcs, header.values_crc), &block_crcs);
         let mut rows = if reading != Reading::Mapped {
             let codes = prepared.as_ref().and_then(|prepared| prepared.codes.get());
             let _ = checks.are_all_rows_sound()
                 && codes.is_none_or(|codes| {
                     (0..block_crcs.len()).all(|block| checks.is_sound_block(codes, block))
                 });
+            index.check_files()?;
             checks.result()?;
             Dense::mapped(checks.rows)
         } else {
@@ -368,11 +403,9 @@ pub(super) fn damaged(path: &Path, reason: &'static str) -> IndexError {
 }
 
 /// The rows of a dense file that is long enough, unchecked.
-fn map_rows(file: &File, path: &Path, header: &Header) -> Result<MappedRows, IndexError> {
-    MappedRows::unchecked(file, HEADER_BYTES, header.rows as usize, header.dim as usize).map_err(|error| {
-        let error = if let MapError::Io(error) = error { error } else { io::Error::other(error) };
-        IndexError::Io { action: "open", path: path.to_owned(), error }
-    })
+fn rows_of(file: &mut OpenFile, header: &Header) -> io::Result<MappedRows> {
+    let bytes = file.part(HEADER_BYTES, 4 * u64::from(header.rows) * u64::from(header.dim))?;
+    Ok(MappedRows::unchecked(bytes, header.rows as usize, header.dim as usize))
 }
 
 pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<Header, IndexError> {
@@ -394,7 +427,7 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
     if header.checksum() != header.header_crc {
         return Err(IndexError::Damaged { path, reason: "the checksum of the header does not match" });
     }
-    let supported = if magic == MAGIC { GRAPH_VERSION } else { VERSION };
+    let supported = if magic == MAGIC { GRAPH_VERSION } else { TRAINED_VERSION };
     if !(VERSION..=supported).contains(&header.version) {
         return Err(IndexError::UnsupportedVersion { path, got: header.version, supported });
     }

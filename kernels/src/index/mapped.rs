@@ -7,13 +7,13 @@ use super::{Approximate, Hit, Index, IndexError, Training, codes_file};
 use crate::api::Kernels;
 use crate::run::Run;
 use crate::simd::bands::Guard;
-use crate::types::{Answers, Metric, Query, SearchRows, Threshold};
+use crate::types::{Answers, KernelError, Metric, Query, SearchRows, Threshold};
 
 /// A saved [`Index`], read-only, that may be larger than memory.
 ///
 /// Opening loads 12 bytes a row and a graph, if there is one, and maps the rest. Each row and each block of codes is verified when a search reaches it.
-/// Damage is an error of that search and of all later ones, and never a wrong answer. The files must not be modified in
-/// place: see [`MappedRows`](crate::MappedRows).
+/// Damage is an error of that search and of all later ones, and never a wrong answer. The files are mapped whatever
+/// their size, so they may be replaced by a rename but not modified in place: see [`Index::open`].
 #[derive(Debug)]
 pub struct MappedIndex(Index);
 
@@ -23,7 +23,7 @@ impl MappedIndex {
     /// # Errors
     /// As [`Index::open`], but for damage in rows and blocks.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self(Index::read(path.as_ref(), Reading::Mapped)?.0))
+        Ok(Self(Index::read(path.as_ref(), Reading::Mapped, 0)?.0))
     }
 
     /// Where the codes of an index file are: its path with `.codes` added.
@@ -88,12 +88,14 @@ impl MappedIndex {
     /// The id and the row at a position, in ascending order of id.
     ///
     /// # Errors
-    /// The row is damaged.
+    /// The row is damaged, or a file has been modified.
     pub fn entry(&self, position: usize) -> Result<Option<(u64, &[f32])>, IndexError> {
         let Some(segment) = self.0.segments.list.first().filter(|_| position < self.len()) else {
             return Ok(None);
         };
-        segment.rows.checks().map(|checks| checks.is_sound_row(position));
+        self.0.guarded(|| {
+            Ok::<_, IndexError>(segment.rows.checks().map(|checks| checks.is_sound_row(position)))
+        })?;
         self.unless_damaged(Ok(Some((segment.id(position), segment.rows.view().row(position)))))
     }
 
@@ -144,7 +146,17 @@ impl MappedIndex {
         self.unless_damaged(self.0.search_approximate(kernels, queries, metric, k, recall, only))
     }
 
+    /// As [`Index::check_files`].
+    #[doc(hidden)]
+    pub fn check_files(&self) -> Result<(), KernelError> {
+        self.0.check_files()
+    }
+
     fn unless_damaged<T>(&self, result: Result<T, IndexError>) -> Result<T, IndexError> {
+        // Another index in the place of this one fails its checksums too, but is not damaged.
+        if matches!(result, Err(IndexError::Input(KernelError::FileChanged { .. }))) {
+            return result;
+        }
         self.0
             .segments
             .list

@@ -14,6 +14,7 @@ mod list_search;
 mod lists;
 mod mapped;
 mod merge;
+mod open_file;
 mod search;
 mod segment;
 mod segments;
@@ -26,6 +27,7 @@ pub use self::approximate::Approximate;
 use self::dense_rows::Dense;
 pub use self::error::IndexError;
 pub use self::mapped::MappedIndex;
+use self::open_file::MappedFiles;
 pub use self::search::Hit;
 use self::segment::Segment;
 use self::segments::Segments;
@@ -62,6 +64,7 @@ pub struct Index {
     training: Option<Training>,
     attachment: Option<Bytes>,
     prepares_by_itself: bool,
+    files: MappedFiles,
 }
 
 impl Index {
@@ -70,7 +73,13 @@ impl Index {
     /// # Errors
     /// `dim` is 0 or above `u32::MAX`.
     pub fn new(dim: usize) -> Result<Self, IndexError> {
-        Ok(Self { segments: Segments::new(dim)?, training: None, attachment: None, prepares_by_itself: true })
+        Ok(Self {
+            segments: Segments::new(dim)?,
+            training: None,
+            attachment: None,
+            prepares_by_itself: true,
+            files: MappedFiles::default(),
+        })
     }
 
     /// An index that uses the rows of a file in place, row `i` under `ids[i]`. They may be larger than memory.
@@ -157,19 +166,51 @@ impl Index {
     ///
     /// # Errors
     /// The numbers of ids and rows differ, the rows have another dimension, an id is given twice, or the index would
-    /// exceed `u32::MAX` rows.
+    /// exceed `u32::MAX` rows; [`KernelError::FileChanged`].
     pub fn upsert(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
+        self.check_files()?;
         let is_change = |&(&id, row): &(&u64, &[f32])| self.get(id) != Some(row);
         let changes = self.training().map_or(0, |_| ids.iter().zip(rows.iter()).filter(is_change).count());
         self.segments.upsert(ids, rows.dim(), rows.iter())?;
         self.training.iter_mut().for_each(|training| training.count_changes(changes));
-        Ok(())
+        Ok(self.finish_merge()?)
     }
 
     /// Removes the row with this id and returns whether there was one.
     pub fn remove(&mut self, id: u64) -> bool {
-        let is_removed = self.segments.remove(id);
+        let is_removed = self.segments.mark_removed(id);
+        if self.segments.needs_merge() && self.check_files().is_ok() {
+            self.segments.merge(&[]);
+            // The next call that can fail reports it.
+            let _ = self.finish_merge();
+        }
         self.training.iter_mut().for_each(|training| training.count_changes(is_removed.into()));
         is_removed
+    }
+
+    /// Fails if a mapped file has been modified. A caller of [`get`](Self::get), [`iter`](Self::iter) or
+    /// [`attachment`](Self::attachment), which lend parts of it, asks before and after reading them.
+    #[doc(hidden)]
+    pub fn check_files(&self) -> Result<(), KernelError> {
+        self.files.check()
+    }
+
+    /// Runs a call that reads rows or codes. The first check keeps it away from lost pages, and the second discards what
+    /// it has made of a file that changed meanwhile.
+    fn guarded<T, E: From<KernelError>>(&self, call: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+        self.check_files()?;
+        let result = call();
+        self.check_files()?;
+        result
+    }
+
+    /// Checks that a merge has copied the right rows, and closes the files once nothing of them is in use.
+    fn finish_merge(&mut self) -> Result<(), KernelError> {
+        self.check_files()?;
+        let has_rows = self.segments.list.iter().any(|segment| segment.rows.is_of_file());
+        if !has_rows && !matches!(self.attachment, Some(Bytes::Mapped(_))) {
+            self.files = MappedFiles::default();
+        }
+        Ok(())
     }
 }

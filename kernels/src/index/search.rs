@@ -208,7 +208,7 @@ impl Index {
         let prepare = |segment: &Segment<Dense>| {
             segment.rows.source(self.preparation(metric)).prepare(kernels.context(), metric)
         };
-        kernels.watched(|_| self.segments.list.iter().for_each(prepare))
+        self.guarded(|| kernels.watched(|_| self.segments.list.iter().for_each(prepare)))
     }
 
     /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then takes
@@ -269,7 +269,11 @@ impl Index {
         spec: SearchSpec<'_>,
         masks: &Masks<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
-        self.search_segments(kernels, queries, spec, masks, &|rows, job| kernels.answer(rows.corpus(), &job))
+        self.guarded(|| {
+            self.search_segments(kernels, queries, spec, masks, &|rows, job| {
+                kernels.answer(rows.corpus(), &job)
+            })
+        })
     }
 
     /// Searches all segments, the largest first.

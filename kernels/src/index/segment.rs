@@ -49,6 +49,10 @@ impl<R: Rows> Segment<R> {
         self.live_rows
     }
 
+    pub(super) fn is_mostly_removed(&self) -> bool {
+        self.live_rows < self.stored_rows().div_ceil(2)
+    }
+
     pub(super) fn id(&self, row: usize) -> u64 {
         self.ids[row]
     }

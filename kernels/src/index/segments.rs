@@ -101,16 +101,20 @@ impl<R: Rows> Segments<R> {
         if got == self.dim { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected: self.dim }) }
     }
 
-    fn mark_removed(&mut self, id: u64) -> bool {
+    /// Whether a [`merge`](Self::merge) of nothing would rewrite a segment.
+    pub(super) fn needs_merge(&self) -> bool {
+        self.list.iter().any(Segment::is_mostly_removed)
+    }
+
+    pub(super) fn mark_removed(&mut self, id: u64) -> bool {
         self.list.iter_mut().any(|segment| segment.remove(id))
     }
 
     /// Writes one new segment from `added` and the trailing segments that would break an invariant.
     ///
     /// The segments after a mostly removed one are together smaller than it, so its removals pay for rewriting them.
-    fn merge(&mut self, added: &[(u64, R::Row<'_>)]) {
-        let mostly_removed = |segment: &Segment<R>| segment.live_rows() < segment.stored_rows().div_ceil(2);
-        let mut first = self.list.iter().position(mostly_removed).unwrap_or(self.list.len());
+    pub(super) fn merge(&mut self, added: &[(u64, R::Row<'_>)]) {
+        let mut first = self.list.iter().position(Segment::is_mostly_removed).unwrap_or(self.list.len());
         let mut rows = added.len() + self.list[first..].iter().map(Segment::live_rows).sum::<usize>();
         while first > 0 && self.list[first - 1].stored_rows().div_ceil(2) <= rows {
             first -= 1;

@@ -235,6 +235,10 @@ impl Index {
         options: &TrainOptions<'_>,
     ) -> Result<Training, IndexError> {
         self.check_training(options)?;
+        self.guarded(|| self.build_training(kernels, options))
+    }
+
+    fn build_training(&self, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<Training, IndexError> {
         let lists = match options.method {
             TrainMethod::Lists => options.lists.unwrap_or(2 * self.len().isqrt()).min(self.len()),
             TrainMethod::Graph => 0,

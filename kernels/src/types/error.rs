@@ -225,6 +225,15 @@ pub enum KernelError {
         /// How much was asked for.
         bytes: usize,
     },
+    /// A file that an index has mapped was written to. Every later call that needs its rows fails in the same way.
+    #[error(
+        "{} was modified while the index was open; open it again, and replace an open file only by renaming another over it",
+        path.display()
+    )]
+    FileChanged {
+        /// The index file or its codes file.
+        path: std::path::PathBuf,
+    },
     /// A [`Query`](crate::Query) forces a method that cannot answer it.
     #[error("the search method \"{method}\" needs {needs}")]
     MethodUnavailable {

@@ -57,7 +57,7 @@ pub enum MapError {
 /// the old content.
 #[derive(Debug)]
 pub struct MappedRows {
-    map: Mmap,
+    bytes: Bytes,
     rows: usize,
     dim: usize,
 }
@@ -69,13 +69,6 @@ impl MappedRows {
     /// A file that is too short or cannot be mapped, an offset that is not a multiple of 4, and any error of
     /// [`DenseView::new`].
     pub fn new(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
-        let mapped = Self::unchecked(file, offset, rows, dim)?;
-        check_dense(bytemuck::cast_slice(&mapped.map), rows, dim)?;
-        Ok(mapped)
-    }
-
-    /// Reads no value. The caller must check each row before a kernel reads it.
-    pub(crate) fn unchecked(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
         let too_large =
             || KernelError::TooLarge { what: "rows × dimension", got: rows, limit: usize::MAX / 4 };
         let bytes =
@@ -85,28 +78,38 @@ impl MappedRows {
             return Err(MapError::TooShort { got, expected });
         }
         let map = map(file, offset, bytes)?;
-        bytemuck::try_cast_slice::<_, f32>(&map).map_err(|_| MapError::Misaligned { offset })?;
-        Ok(Self { map, rows, dim })
+        check_dense(bytemuck::try_cast_slice(&map).map_err(|_| MapError::Misaligned { offset })?, rows, dim)?;
+        Ok(Self::unchecked(Bytes::Mapped(map), rows, dim))
+    }
+
+    /// Reads no value. The bytes are `rows × dim` aligned values, and the caller must check each row before a kernel
+    /// reads it.
+    pub(crate) const fn unchecked(bytes: Bytes, rows: usize, dim: usize) -> Self {
+        Self { bytes, rows, dim }
     }
 
     /// Tells the system whether single rows will be read, around which it should not read ahead.
     #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix takes advice"))]
     pub(crate) fn advise_random(&self, is_random: bool) {
         #[cfg(unix)]
-        let _ = self.map.advise(if is_random { memmap2::Advice::Random } else { memmap2::Advice::Normal });
+        if let Bytes::Mapped(map) = &self.bytes {
+            let _ = map.advise(if is_random { memmap2::Advice::Random } else { memmap2::Advice::Normal });
+        }
     }
 
     /// Starts reading a row from the disk.
     #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix takes advice"))]
     pub(crate) fn request(&self, row: usize) {
         #[cfg(unix)]
-        let _ = self.map.advise_range(memmap2::Advice::WillNeed, 4 * row * self.dim, 4 * self.dim);
+        if let Bytes::Mapped(map) = &self.bytes {
+            let _ = map.advise_range(memmap2::Advice::WillNeed, 4 * row * self.dim, 4 * self.dim);
+        }
     }
 
     /// The rows; costs nothing, the values have been checked.
     #[must_use]
     pub fn view(&self) -> DenseView<'_> {
-        DenseView::from_checked(bytemuck::cast_slice(&self.map), self.rows, self.dim)
+        DenseView::from_checked(bytemuck::cast_slice(&self.bytes), self.rows, self.dim)
     }
 }
 

@@ -11,8 +11,8 @@ use super::SparseIndex;
 use super::rows::Sparse;
 use crate::index::IndexError;
 use crate::index::file::{
-    HEADER_BYTES, Header, SPARSE_MAGIC, VERSION, check_len, read_array, read_header, read_ids,
-    require_little_endian, save,
+    HEADER_BYTES, Header, SPARSE_MAGIC, TRAINED_VERSION, VERSION, check_len, read_array, read_header,
+    read_ids, require_little_endian, save,
 };
 use crate::index::segment::Segment;
 use crate::types::SparseBatch;
@@ -40,11 +40,13 @@ impl SparseIndex {
         let lens: Vec<u32> = rows.iter().map(|row| row.0.len() as u32).collect();
         let mut header = Header {
             magic: SPARSE_MAGIC,
-            version: VERSION,
+            version: if self.attachment.is_empty() { VERSION } else { TRAINED_VERSION },
             dim: self.dim(),
             rows: ids.len() as u32,
             nnz: lens.iter().sum(),
             ids_crc: crc32c(cast_slice(&ids)),
+            attachment_bytes: self.attachment.len() as u64,
+            training_crc: crc32c(&self.attachment),
             ..Header::zeroed()
         };
         let mut out = BufWriter::with_capacity(1 << 20, file);
@@ -56,6 +58,7 @@ impl SparseIndex {
             out.write_all(bytes)?;
         }
         out.write_all(cast_slice(&ids))?;
+        out.write_all(&self.attachment)?;
         header.header_crc = header.checksum();
         out.rewind()?;
         out.write_all(bytemuck::bytes_of(&header))?;
@@ -71,11 +74,16 @@ impl SparseIndex {
         let mut index = Self::new(header.dim).map_err(|_| damaged("its dimension is 0"))?;
 
         // The size is checked first, so that nothing is allocated for rows that the file does not have.
-        check_len(&file, path, HEADER_BYTES + 12 * u64::from(header.rows) + 8 * u64::from(header.nnz))?;
+        let attachment_at = HEADER_BYTES + 12 * u64::from(header.rows) + 8 * u64::from(header.nnz);
+        check_len(&file, path, attachment_at.saturating_add(header.attachment_bytes))?;
         let lens: Vec<u32> = read_array(&file, header.rows as usize).map_err(failed)?;
         let columns: Vec<u32> = read_array(&file, header.nnz as usize).map_err(failed)?;
         let values: Vec<f32> = read_array(&file, header.nnz as usize).map_err(failed)?;
         let ids = read_ids(&file, path, &header)?;
+        index.attachment = read_array(&file, header.attachment_bytes as usize).map_err(failed)?;
+        if crc32c(&index.attachment) != header.training_crc {
+            return Err(damaged("the checksum of the attachment does not match"));
+        }
         let parts = [cast_slice(&lens), cast_slice(&columns), cast_slice(&values)];
         if parts.into_iter().fold(0, crc32c_append) != header.values_crc {
             return Err(damaged("the checksum of the rows does not match"));

@@ -31,6 +31,7 @@ use crate::types::{KernelError, SparseBatch};
 #[derive(Debug)]
 pub struct SparseIndex {
     segments: Segments<Sparse>,
+    attachment: Vec<u8>,
 }
 
 impl SparseIndex {
@@ -39,7 +40,20 @@ impl SparseIndex {
     /// # Errors
     /// `dim` is 0.
     pub fn new(dim: u32) -> Result<Self, IndexError> {
-        Ok(Self { segments: Segments::new(dim as usize)? })
+        Ok(Self { segments: Segments::new(dim as usize)?, attachment: Vec::new() })
+    }
+
+    /// As [`Index::attachment`](super::Index::attachment).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn attachment(&self) -> &[u8] {
+        &self.attachment
+    }
+
+    /// Replaces the [`attachment`](Self::attachment).
+    #[doc(hidden)]
+    pub fn attach(&mut self, bytes: &[u8]) {
+        self.attachment = bytes.to_vec();
     }
 
     /// Columns of each row.

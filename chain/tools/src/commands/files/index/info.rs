@@ -177,7 +177,7 @@ pub(super) fn run(config: &Config, args: &InfoArgs) -> Result<(), Failure> {
     let path = std::fs::canonicalize(&args.file).unwrap_or_else(|_| args.file.clone());
     if args.verify {
         let _progress = Progress::spinner(config, "verifying");
-        Index::open(&path)?;
+        Index::open_mapped(&path)?;
     }
     let mut info = Info::of((&args.file, &path), &index, args.k.get())?;
     if let Some(training) = index.training().filter(|_| !args.no_timing && !index.is_empty()) {

@@ -146,6 +146,10 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         };
         for_each_query((rows.rows(), MAX_BATCH), index.len(), k, search, |query, hits| {
             progress.step();
+            if origin.id_column().is_some() {
+                // The ids are read from the file, and a slow reader of the results can delay that for long.
+                index.check_files()?;
+            }
             hits.iter().enumerate().try_for_each(|(rank, hit)| {
                 let too_large =
                     |_| Failure::new(Exit::Failed, format!("the id {} does not fit 63 bits", hit.id));
@@ -158,6 +162,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
             })
         })
     })?;
+    index.check_files()?;
     drop(progress);
     notice::detail(config, format_args!("search stages: {stats}"));
     let stale = probing.is_some_and(|probing| probing.is_stale);
