@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 
 use pyo3::PyErr;
-use pyo3::exceptions::{PyMemoryError, PyRuntimeError, PyValueError};
+use pyo3::exceptions::{PyMemoryError, PyOSError, PyRuntimeError, PyValueError};
 use tensor_kernels::{IndexError, KernelError};
 
 /// A Python exception. It can be created without the GIL.
@@ -47,6 +47,7 @@ impl From<KernelError> for Error {
         match error {
             KernelError::Threads { .. } | KernelError::IsaUnavailable { .. } => Self::runtime(error),
             KernelError::OutOfMemory { .. } => Self(PyMemoryError::new_err(error.to_string())),
+            KernelError::FileChanged { .. } => Self(PyOSError::new_err(error.to_string())),
             _ => Self::value(error),
         }
     }

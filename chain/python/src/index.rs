@@ -8,7 +8,7 @@ use numpy::{IntoPyArray, PyArray1, PyArrayDyn, PyReadonlyArray1, PyUntypedArrayM
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
-use tensor_datasets::files::Origin;
+use tensor_datasets::files::{Origin, fits_in_memory};
 use tensor_kernels::{
     Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod, TrainOptions,
 };
@@ -42,6 +42,30 @@ macro_rules! either {
 impl Kind {
     fn dense(&self) -> Result<&tensor_kernels::Index> {
         if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
+    }
+
+    /// Runs a call that reads borrowed rows or the attachment, unless their file is modified before it ends.
+    fn guarded<T>(&self, call: impl FnOnce() -> Result<T>) -> Result<T> {
+        let Self::Dense(index) = self else { return call() };
+        index.check_files()?;
+        let result = call();
+        index.check_files()?;
+        result
+    }
+
+    fn attachment(&self) -> &[u8] {
+        either!(self, index => index.attachment())
+    }
+
+    /// The attachment with these names of the columns.
+    fn attachment_with(&self, columns: &[String]) -> Result<Vec<u8>> {
+        let origin = Origin::decode(self.attachment());
+        let ids = Vec::from_iter((0..origin.named_rows()).map(|row| origin.id(row).unwrap_or_default()));
+        let with = |columns| Origin::encode_borrowed(columns, origin.id_column(), &ids);
+        if !self.attachment().is_empty() && self.attachment() != with(origin.columns()) {
+            return Err(Error::value("another program has attached its own data to this index"));
+        }
+        Ok(with(columns))
     }
 
     fn ids(&self) -> Vec<u64> {
@@ -162,6 +186,15 @@ impl Index {
         Ok(py.detach(|| call(&state.lock())))
     }
 
+    /// [`read`](Self::read) for a call that touches rows or the attachment.
+    fn read_stored<T: Send>(
+        &self,
+        py: Python<'_>,
+        call: impl FnOnce(&Kind) -> Result<T> + Send,
+    ) -> Result<T> {
+        self.read(py, |state| state.kind.guarded(|| call(&state.kind)))?
+    }
+
     fn search(
         &self,
         py: Python<'_>,
@@ -197,12 +230,16 @@ impl Index {
     #[staticmethod]
     fn open(py: Python<'_>, path: PathBuf, next_id: u64) -> Result<Self> {
         py.detach(|| {
-            let kind = match tensor_kernels::Index::open(&path) {
+            // Mapped pages can be dropped under a memory limit. The factor leaves room for the codes.
+            let dense = match path.metadata().is_ok_and(|file| fits_in_memory(file.len().saturating_mul(2))) {
+                true => tensor_kernels::Index::open(&path),
+                false => tensor_kernels::Index::open_mapped(&path),
+            };
+            let kind = match dense {
                 Err(IndexError::WrongKind { .. }) => Kind::Sparse(SparseIndex::open(&path)?),
                 dense => Kind::Dense(dense?),
             };
-            let next_id =
-                next_id.max(kind.dense().map_or(0, |index| Origin::decode(index.attachment()).named_rows()));
+            let next_id = next_id.max(Origin::decode(kind.attachment()).named_rows());
             match kind.ids().into_iter().max() {
                 Some(id) if id > MAX_ID => Err(Error::value(format!(
                     "{}: got the id {id}, expected at most {MAX_ID}",
@@ -280,15 +317,29 @@ impl Index {
         })
     }
 
+    /// The name of each column, or none.
+    fn columns(&self, py: Python<'_>) -> Result<Vec<String>> {
+        self.read_stored(py, |kind| Ok(Origin::decode(kind.attachment()).columns().to_vec()))
+    }
+
+    /// Stores the names where `index build` does, so that the commands match tables by them too.
+    fn name_columns(&self, py: Python<'_>, columns: Vec<String>) -> Result<()> {
+        self.write(py, |State { kind, .. }| {
+            let attachment = kind.guarded(|| kind.attachment_with(&columns))?;
+            either!(kind, index => index.attach(&attachment));
+            Ok(())
+        })?
+    }
+
     /// The names that `index build --id-column` has stored for these ids; `None` if the index has none.
     fn names(&self, py: Python<'_>, ids: Vec<i64>) -> Result<Option<Vec<Option<String>>>> {
-        self.read(py, |state| {
-            let index = state.kind.dense().ok()?;
+        self.read_stored(py, |kind| {
+            let Kind::Dense(index) = kind else { return Ok(None) };
             let origin = Origin::decode(index.attachment());
             let name = |id: i64| {
                 origin.id(u64::try_from(id).ok().filter(|&id| index.contains(id))?).map(str::to_owned)
             };
-            origin.id_column().map(|_| ids.into_iter().map(name).collect())
+            Ok(origin.id_column().map(|_| ids.into_iter().map(name).collect()))
         })
     }
 
@@ -314,9 +365,9 @@ impl Index {
             check_bytes(ids.len().saturating_mul(self.dim).saturating_mul(8), "the rows")?;
         }
         let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
-        self.read(py, |state| {
+        self.read_stored(py, |kind| {
             ids.iter().try_for_each(|&id| {
-                let row = match &state.kind {
+                let row = match kind {
                     Kind::Dense(index) => index.get(id).map(|row| (&[][..], row)),
                     Kind::Sparse(index) => index.get(id),
                 };
@@ -324,9 +375,9 @@ impl Index {
                 indices.extend_from_slice(row.0);
                 values.extend_from_slice(row.1);
                 indptr.push(values.len());
-                PyResult::Ok(())
+                Ok(())
             })
-        })??;
+        })?;
         Ok((indptr.into_pyarray(py), indices.into_pyarray(py), values.into_pyarray(py)))
     }
 

@@ -105,7 +105,7 @@ class CrdtStore:
 
 
 def _any_vector(vector: ArrayLike) -> NDArray[np.float32]:
-    return as_vector(vector, unmasked(vector).size)
+    return as_vector(vector, unmasked("vector", vector).size)
 
 
 def _pattern(found: dict[str, Any]) -> Pattern:

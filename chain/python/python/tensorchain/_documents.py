@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from . import _native
-from ._inputs import Matrix, as_dense, integer
+from ._inputs import Matrix, as_dense, from_dlpack, integer
 from ._requests import check_json, receipt, request
 from ._transaction import Receipt, Transaction, as_vector
 
@@ -293,6 +293,7 @@ def _encoded(vector: ArrayLike, dim: int) -> str:
 
 def _query(vector: ArrayLike) -> str:
     """The ledger checks its dimension, since another state may have another collection of this name."""
+    vector = from_dlpack("vector", vector)
     return _encoded(vector, max(np.shape(vector), default=0))
 
 

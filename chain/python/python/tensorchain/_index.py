@@ -25,6 +25,7 @@ from ._inputs import (
     check_metric,
     choice,
     column_names,
+    from_dlpack,
     in_order_of,
     integer,
     scipy_sparse,
@@ -83,7 +84,7 @@ class Index:
 
     Repeated searches are faster than with `search`, because the rows are checked and packed once. A change succeeds
     completely or not at all. Threads can share an index, and it can be pickled. Tables are matched by name with the
-    first table that was added, but a file or a pickle does not hold these names.
+    first table that was added, or with the one that ``index build`` read. Files and pickles keep these names.
 
     Args:
         dim: Columns of each row.
@@ -110,10 +111,12 @@ class Index:
     def open(cls, path: str | os.PathLike[str]) -> Index:
         """Opens and verifies a saved index. Changes stay in memory until `save`.
 
-        Dense rows are memory-mapped: `save` may replace the file, but nothing may truncate or overwrite it in place.
+        Dense rows of 256 MiB or more are memory-mapped. Replace such a file by a rename, as `save` does. Once it has
+        been overwritten in place, as by ``cp``, calls raise OSError, and one that is running can kill the process.
         """
         index = cls.__new__(cls)
         index._index = _native.Index.open(os.fspath(path), 0)
+        index._columns = index._index.columns()
         if index.training and index.training.lists and _native.Index.has_outdated_codes(os.fspath(path)):
             warn(f"{path}.codes has an earlier format, so the first searches are slower; save the index to rewrite it")
         return index
@@ -213,7 +216,7 @@ class Index:
 
         An id that has none gets None: a row that was added later, an unknown id, or the -1 that pads a result.
         """
-        array = np.asarray(ids)
+        array = np.asarray(from_dlpack("ids", ids))
         if array.size and array.dtype.kind not in "iu":
             raise TypeError(f"ids: got dtype {array.dtype}, expected integers")
         names = self._index.names(array.astype(np.int64).ravel().tolist())
@@ -321,23 +324,37 @@ class Index:
         return f"<tensorchain.Index of {len(self)} {'sparse' if self.sparse else 'dense'} rows, {self.dim} columns>"
 
     def __getstate__(self) -> dict[str, Any]:
+        state = {"next_id": self._index.next_id(), "columns": list(self._columns)}
         if self.training:
             with tempfile.TemporaryDirectory() as folder:
                 self._index.save(None, str(path := Path(folder, "index")))
-                return {"next_id": self._index.next_id(), "file": path.read_bytes()}
+                return {**state, "file": path.read_bytes()}
         ids = np.sort(self._index.ids())
-        return {"dim": self.dim, "next_id": self._index.next_id(), "ids": ids, "values": self._stored(ids).values}
+        return {**state, "dim": self.dim, "ids": ids, "values": self._stored(ids).values}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         if "file" in state:
-            # The mapping keeps the content of the deleted file.
+            # A mapping keeps the content of the deleted file.
             with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
                 (path := Path(folder, "index")).write_bytes(state["file"])
                 self._index = _native.Index.open(str(path), state["next_id"])
+        else:
+            rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
+            self._index = _native.Index(rows.dim, rows.is_sparse, state["next_id"])
+            self._index.add(rows, state["ids"], False)
+        self._columns = self._index.columns()
+        # Pickles of earlier releases have no names.
+        self._name_columns(state.get("columns", []))
+
+    def _name_columns(self, names: list[str]) -> None:
+        """The first names stay. That of a column of whole vectors names no component."""
+        if self._columns or not 1 < len(names) == self.dim:
             return
-        rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
-        self._index = _native.Index(rows.dim, rows.is_sparse, state["next_id"])
-        self._index.add(rows, state["ids"], False)
+        self._columns = names
+        try:
+            self._index.name_columns(names)
+        except ValueError as error:
+            warn(f"`save` will not keep the names of the columns: {error}")
 
     def _rows(self, name: str, data: Matrix) -> Rows:
         data = in_order_of(list(self._columns), name, data)
@@ -355,7 +372,7 @@ class Index:
         if ids is not None and len(ids) != rows.rows:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")
         added = self._index.add(rows, ids, replace).view(np.int64)
-        self._columns = self._columns or column_names(data)
+        self._name_columns(column_names(data))
         return added
 
     def _check_exact(self, metric: str) -> None:
@@ -367,5 +384,5 @@ class Index:
 
 def _ordered(ids: Ids) -> NDArray[np.uint64]:
     if isinstance(ids, (set, frozenset)) and len(ids) > 1:
-        raise TypeError("ids: got a set, which has no order, expected a sequence with the id of each row")
+        warn("ids: got a set, which has no order, so any row may get any of them; pass a list with the id of each row")
     return as_ids("ids", ids)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import decimal
 import math
 import numbers
@@ -16,7 +17,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 Matrix: TypeAlias = Any
-"""Rows of real numbers: an array, nested lists, a pandas, Polars or Arrow table or list column, or a SciPy matrix."""
+"""Rows of real numbers: an array, nested lists, a pandas, Polars or Arrow table or list column, or a SciPy matrix.
+An array is NumPy's, or any object with DLPack."""
 Csr: TypeAlias = tuple[NDArray[np.uintp], NDArray[np.uint32], NDArray[np.float32]]
 
 MAX_SIZE = 2**32 - 1
@@ -25,6 +27,9 @@ METRICS = ("cosine", "dot", "l2", "jaccard")
 DISTANCES = ("l2", "hamming")
 _FLOAT32 = np.dtype(np.float32)
 _NARROW = (np.dtype(np.float16), np.dtype(np.int8))
+# The DLPack devices whose memory the CPU reads: its own, pinned by CUDA or ROCm, and managed by CUDA.
+_HOST_DEVICES = (1, 3, 11, 13)
+_DEVICE_NAMES = {2: "CUDA", 4: "OpenCL", 7: "Vulkan", 8: "Metal", 10: "ROCm", 14: "oneAPI", 15: "WebGPU"}
 
 
 class Rows(NamedTuple):
@@ -83,12 +88,12 @@ def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
 
 
 def threshold_text(threshold: Any, metric: str) -> str:
-    """Refuses a threshold that no pair can meet, such as a cosine of 80 that was meant as a percentage."""
+    """Warns of a threshold that no pair can meet, such as a cosine of 80 that was meant as a percentage."""
     text = decimal_text("threshold", threshold)
     if metric in ("cosine", "jaccard") and threshold > 1:
-        raise ValueError(f"threshold: got {text}, expected at most 1, the highest score of the metric {metric!r}")
+        warn(f"threshold: got {text}, but a score of the metric {metric!r} is at most 1, so nothing is found")
     if metric in DISTANCES and threshold < 0:
-        raise ValueError(f"threshold: got {text}, expected a distance of at least 0")
+        warn(f"threshold: got {text}, but a distance is at least 0, so nothing is found")
     return text
 
 
@@ -121,8 +126,32 @@ def in_order_of(names: list[str], name: str, data: Matrix) -> Matrix:
     return data
 
 
+def from_dlpack(name: str, data: Any) -> Any:
+    """A NumPy view of an object that offers its values only by DLPack. What NumPy converts by itself stays as it is."""
+    if isinstance(data, np.ndarray) or not hasattr(type(data), "__dlpack__"):
+        return data
+    converts = hasattr(data, "__array__") or hasattr(data, "__array_interface__")
+    device, kind = _HOST_DEVICES[0], type(data).__name__
+    # Arrow refuses even this question for lists, texts and missing values.
+    with contextlib.suppress(Exception):
+        device = int(data.__dlpack_device__()[0])
+    if device not in _HOST_DEVICES:
+        if converts:
+            # JAX copies to the CPU by itself, while PyTorch and CuPy refuse.
+            with contextlib.suppress(TypeError, RuntimeError):
+                return np.asarray(data)
+        raise TypeError(
+            f"{name}: got {kind} on the device {_DEVICE_NAMES.get(device, f'of DLPack type {device}')}, expected an "
+            "array in main memory; copy it there first, as .cpu() does in PyTorch and .get() in CuPy"
+        )
+    try:
+        return data if converts else np.from_dlpack(data)
+    except (BufferError, RuntimeError) as error:
+        raise TypeError(f"{name}: got {kind}, which NumPy cannot read by DLPack: {error}") from error
+
+
 def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
-    array = np.atleast_1d(list(ids) if isinstance(ids, AbstractSet) else ids)
+    array = np.atleast_1d(list(ids) if isinstance(ids, AbstractSet) else from_dlpack(name, ids))
     if array.ndim != 1:
         raise ValueError(f"{name}: got shape {array.shape}, expected one dimension")
     if array.size and array.dtype.kind not in "iu":
@@ -157,7 +186,10 @@ def as_dense(name: str, data: Matrix, *, vector: bool = False) -> Rows:
 
 def warn_if_packed(name: str, data: Matrix, metric: str) -> None:
     """Counts seldom use the highest bit of a byte, and packed bits do."""
-    if metric == "jaccard" and isinstance(data, np.ndarray) and data.dtype == np.uint8 and (data[:64] >= 128).any():
+    if metric != "jaccard":
+        return
+    data = from_dlpack(name, data)
+    if isinstance(data, np.ndarray) and data.dtype == np.uint8 and (data[:64] >= 128).any():
         warn(f"{name}: each byte counts as one element; if it holds eight bits, pass packed=True")
 
 
@@ -227,12 +259,12 @@ def _warn_of_rounding(name: str, data: Matrix, array: NDArray[Any], rounded: NDA
                 return
 
 
-def unmasked(data: Any) -> NDArray[Any]:
+def unmasked(name: str, data: Any) -> NDArray[Any]:
     """As `np.asarray`, which would expose the values under a mask. They become NaN, so that they are refused."""
     masked = sys.modules.get("numpy.ma")
     if masked is not None and masked.is_masked(data):
         return np.where(data.mask, np.nan, data.data)
-    return np.asarray(data)
+    return np.asarray(from_dlpack(name, data))
 
 
 def scipy_sparse(caller: str) -> Any:
@@ -266,8 +298,10 @@ def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
         column = np.asarray(data[(column_names(data) or data.columns)[0]])
         if column.ndim == 2 or (column.dtype.kind == "O" and any(map(_is_sequence, column))):
             return column
+    if isinstance(data, (list, tuple)) and data and hasattr(type(data[0]), "__dlpack__"):
+        data = [from_dlpack(name, row) for row in data]
     try:
-        return unmasked(data)
+        return unmasked(name, data)
     except ValueError:
         if not isinstance(data, (list, tuple)):
             raise

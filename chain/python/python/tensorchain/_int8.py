@@ -9,7 +9,7 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_dense, choice
+from ._inputs import Matrix, as_dense, choice, from_dlpack
 
 _MODES = ("symmetric", "minmax")
 
@@ -49,10 +49,11 @@ def dequantize_int8(quantized: Int8Rows, *, threads: int | None = None, device: 
     if not isinstance(quantized, Int8Rows):
         raise TypeError(f"quantized: got {type(quantized).__name__}, expected Int8Rows as quantize_int8 returns")
     symmetric = choice("mode", quantized.mode, _MODES) == "symmetric"
-    codes = np.ascontiguousarray(quantized.codes)
+    codes = np.ascontiguousarray(from_dlpack("codes", quantized.codes))
     if codes.dtype != np.int8 or codes.ndim != 2:
         raise TypeError(f"codes: got {codes.dtype} of shape {codes.shape}, expected a matrix of int8")
-    scales, offsets = (np.array(values, np.float32) for values in (quantized.scales, quantized.offsets))
+    scales = np.array(from_dlpack("scales", quantized.scales), np.float32)
+    offsets = np.array(from_dlpack("offsets", quantized.offsets), np.float32)
     if not scales.shape == offsets.shape == (len(codes),):
         raise ValueError(f"scales and offsets: got shapes {scales.shape} and {offsets.shape}, expected ({len(codes)},)")
     out = np.empty(codes.shape, np.float32)

@@ -96,7 +96,7 @@ def kmeans(
 
 
 def _weights(weights: ArrayLike, rows: int) -> NDArray[Any]:
-    given = unmasked(weights)
+    given = unmasked("weights", weights)
     if given.shape != (rows,):
         raise ValueError(f"weights: got shape {given.shape}, expected ({rows},), one for each row")
     values = as_array("weights", given[:, None])[:, 0]

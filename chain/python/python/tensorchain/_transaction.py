@@ -43,7 +43,7 @@ def as_value(value: object) -> bytes:
 
 def as_vector(vector: ArrayLike, dim: int, owner: str = "ledger") -> NDArray[np.float32]:
     """Returns a float32 copy, so that the caller may reuse its array before the commit."""
-    array = unmasked(vector)
+    array = unmasked("vector", vector)
     if array.dtype.kind not in "biuf":
         raise TypeError(f"vector: got dtype {array.dtype}, expected real numbers")
     # A model gives a matrix of one row for one text.

@@ -13,7 +13,7 @@ from sklearn.utils.validation import check_array, check_is_fitted, validate_data
 
 from .. import _native
 from .._engine import engine
-from .._inputs import Matrix, as_dense, as_rows, integer
+from .._inputs import Matrix, as_dense, as_rows, from_dlpack, integer
 from .._kmeans import kmeans
 from .._pairs import distances
 from .._search import Neighbors, search
@@ -71,7 +71,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
     def fit(self, X: Matrix, y: object = None, sample_weight: ArrayLike | None = None) -> Self:
         """Clusters the rows of `X`. `y` is ignored."""
         k = integer("n_clusters", self.n_clusters, 1)
-        X = validate_data(self, X, accept_sparse="csr", dtype=_FLOATS)
+        X = validate_data(self, from_dlpack("X", X), accept_sparse="csr", dtype=_FLOATS)
         if X.shape[0] < k:
             raise ValueError(f"n_samples={X.shape[0]} should be >= n_clusters={k}.")
         runs = 10 if isinstance(self.init, str) and self.init == "random" else 1
@@ -118,7 +118,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
 
     def _rows(self, X: Matrix) -> Matrix:
         check_is_fitted(self)
-        return validate_data(self, X, accept_sparse="csr", dtype=_FLOATS, reset=False)
+        return validate_data(self, from_dlpack("X", X), accept_sparse="csr", dtype=_FLOATS, reset=False)
 
     def _nearest(self, X: Matrix) -> Neighbors:
         X = self._rows(X)
@@ -132,6 +132,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
 
 
 def _weights(sample_weight: Any, rows: int) -> NDArray[np.float64]:
+    sample_weight = from_dlpack("sample_weight", sample_weight)
     if np.isscalar(sample_weight):
         sample_weight = np.full(rows, sample_weight)
     weights: NDArray[np.float64] = check_array(

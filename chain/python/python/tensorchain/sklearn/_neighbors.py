@@ -10,7 +10,7 @@ from scipy.sparse import csr_matrix, issparse
 from sklearn.base import BaseEstimator, ClassNamePrefixFeaturesOutMixin, TransformerMixin
 from sklearn.utils.validation import check_is_fitted, validate_data
 
-from .._inputs import Matrix, as_array, choice, decimal_text, integer
+from .._inputs import Matrix, as_array, choice, decimal_text, from_dlpack, integer
 from .._search import range_search, search
 
 if TYPE_CHECKING:
@@ -64,6 +64,7 @@ class _KNeighbors(BaseEstimator):
 
     def _validated(self, X: Matrix, reset: bool) -> Matrix:
         """The rows are rounded here and not by scikit-learn, which would not warn."""
+        X = from_dlpack("X", X)
         rows = validate_data(self, X, accept_sparse="csr", dtype=(np.float64, np.float32), reset=reset)
         return rows.astype(np.float32, copy=False) if issparse(rows) else as_array("X", rows)
 
