@@ -22,7 +22,20 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::config::{Config, LogFormat};
+use crate::config::{Config, LogFormat, LogTargets};
+
+/// How the targets of [`LogTargets::Server`] begin, and how those of [`LogTargets::Node`] do. The first match counts.
+const NODE_TARGETS: [(&str, &str); 9] = [
+    ("tensor_server::http::router", "tensor_node::http::routes"),
+    ("tensor_server::http::routes::shards", "tensor_node::http::shards::status"),
+    ("tensor_server::http::routes", "tensor_node::http"),
+    ("tensor_server::http", "tensor_node::http"),
+    ("tensor_server::service::commit", "tensor_node::http::auth::writes"),
+    ("tensor_server::service::status", "tensor_node::http::cluster"),
+    ("tensor_server::service", "tensor_node::http"),
+    ("tensor_server::upstream", "tensor_node"),
+    ("tensor_server", "tensor_node::http"),
+];
 
 /// The node that this process runs, and its term: a line of another library would not name them.
 static NODE: OnceLock<NodeId> = OnceLock::new();
@@ -54,7 +67,7 @@ pub fn start(config: &Config, quieter: Vec<(&'static str, LevelFilter)>) {
             // A descriptor of its own, so that a node can redirect what libraries print.
             let Ok(stderr) = io::stderr().as_fd().try_clone_to_owned() else { return };
             let builder = builder.with_writer(Mutex::new(File::from(stderr)));
-            builder.event_format(JsonLines).finish().with(targets).init();
+            builder.event_format(JsonLines(config.log_targets)).finish().with(targets).init();
             IS_JSON.store(true, Ordering::Relaxed);
             // Else a panic would be text among the lines.
             std::panic::set_hook(Box::new(|panic| tracing::error!(%panic, "a thread panicked")));
@@ -79,7 +92,18 @@ pub fn in_term(term: u64) {
 }
 
 /// An object a line, the fields of the event beside time, level, source, spans from the outermost, node and term.
-struct JsonLines;
+struct JsonLines(LogTargets);
+
+impl JsonLines {
+    /// Operators filter by the target, so it must not follow code that moves to another crate.
+    fn target(&self, module: &str) -> String {
+        let of_server = if self.0 == LogTargets::Node { &NODE_TARGETS[..] } else { &[] };
+        let mut renamed = of_server.iter().chain(&[("tensor_tools", "tensor_node")]);
+        renamed
+            .find_map(|(from, to)| Some(format!("{to}{}", module.strip_prefix(from)?)))
+            .unwrap_or_else(|| module.to_owned())
+    }
+}
 
 impl<S, N> FormatEvent<S, N> for JsonLines
 where
@@ -100,7 +124,7 @@ where
         let metadata = event.metadata();
         line.insert("timestamp".to_owned(), time.into());
         line.insert("level".to_owned(), metadata.level().as_str().into());
-        line.insert("target".to_owned(), metadata.target().into());
+        line.insert("target".to_owned(), self.target(metadata.target()).into());
         let spans = context.event_scope().into_iter().flat_map(|scope| scope.from_root());
         let spans: Vec<_> = spans
             .map(|span| {

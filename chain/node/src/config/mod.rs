@@ -16,7 +16,7 @@ use tensor_gossip::members;
 use tensor_kernels::Threads;
 use tensor_server::http::{HealthLimits, SqlConfig, Token};
 use tensor_shards::driver::DriverConfig;
-use tensor_tools::config::{COMMAND_LINE, Config as LocalConfig, Flags, HIDDEN, Raw};
+use tensor_tools::config::{COMMAND_LINE, Config as LocalConfig, Flags, HIDDEN, LogTargets, Raw};
 pub use tensor_tools::config::{Device, Format, GlobalArgs, GpuArgs, LogFormat, OnFallback, Setting};
 use tensor_tools::home;
 
@@ -70,6 +70,7 @@ pub struct Config {
     /// The period that a node prunes to by itself.
     pub(crate) keep_history: Option<Duration>,
     pub(crate) limits: Limits,
+    log_targets: LogTargets,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -163,7 +164,8 @@ impl Config {
                 .map_err(|(key, ms, expected)| parse_error(key, &ms.to_string(), expected))?,
             transactions: transactions(raw)
                 .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
-            sql: sql::checked(raw).map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
+            sql: sql::checked(raw, origin("sql_memory_mib") != "default")
+                .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
             limits: Limits::checked(raw)
                 .map_err(|(key, value, expected)| parse_error(key, &value, &expected))?,
             keep_history: match raw.keep_history.as_str() {
@@ -186,6 +188,7 @@ impl Config {
             threads: local.threads,
             output: local.output,
             log_format: local.log_format,
+            log_targets: local.log_targets,
             node: NodeConfig {
                 listen_peer: raw
                     .listen_peer
@@ -246,6 +249,7 @@ impl Config {
             threads: self.threads,
             output: self.output,
             log_format: self.log_format,
+            log_targets: self.log_targets,
             verbosity: self.verbosity,
         }
     }
@@ -317,7 +321,7 @@ mod tests {
     fn the_defaults_are_those_of_the_libraries() {
         let raw = Raw::default();
         let ours =
-            (failure_detector(&raw).unwrap(), transactions(&raw).unwrap(), sql::checked(&raw).unwrap());
+            (failure_detector(&raw).unwrap(), transactions(&raw).unwrap(), sql::checked(&raw, true).unwrap());
         let theirs = (members::Config::default(), DriverConfig::default(), SqlConfig::default());
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
     }

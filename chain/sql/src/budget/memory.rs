@@ -6,6 +6,10 @@ use crate::error::{Error, Result, SqlState};
 
 /// What each session may hold outside the total, so that small statements run while others have taken all of it.
 const FREE_BYTES: usize = 256 << 10;
+/// A sort of more bytes moves to the reserve, if there is one. Its statement still has room to read rows until then.
+const LARGE_SORT_BYTES: usize = 64 << 20;
+/// 256 MiB of values, and the list of as many rows as a sort may have.
+const SORT_RESERVE_BYTES: usize = 264 << 20;
 
 /// The memory that some sessions may hold together. Clones share it.
 ///
@@ -18,16 +22,16 @@ impl MemoryBudget {
     /// A budget of this many bytes, none of which is in use.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
-        Self(Arc::new(Pool { level: Level::All, limit: bytes, used: Mutex::new(0), parent: None }))
+        Self(Arc::new(Pool::new(Level::All, bytes)))
     }
 
-    /// Its size in bytes.
+    /// Its size in bytes, without a reserve for sorts.
     #[must_use]
     pub fn total(&self) -> usize {
         self.0.limit
     }
 
-    /// The bytes that are in use, without the first 256 KiB of each session.
+    /// The bytes of that which are in use, without the first 256 KiB of each session.
     #[must_use]
     pub fn used(&self) -> usize {
         *self.0.used.lock().unwrap_or_else(PoisonError::into_inner)
@@ -39,10 +43,11 @@ impl MemoryBudget {
     }
 }
 
-/// 256 MiB.
+/// 256 MiB, and beside them a reserve that all sorts of more than 64 MiB share. It holds 256 MiB of values.
 impl Default for MemoryBudget {
     fn default() -> Self {
-        Self::new(256 << 20)
+        let sort_reserve = Some(Arc::new(Pool::new(Level::LargeSorts, SORT_RESERVE_BYTES)));
+        Self(Arc::new(Pool { sort_reserve, ..Pool::new(Level::All, 256 << 20) }))
     }
 }
 
@@ -60,6 +65,7 @@ enum Level {
     Statement,
     Session,
     All,
+    LargeSorts,
 }
 
 #[derive(Debug)]
@@ -68,11 +74,20 @@ struct Pool {
     limit: usize,
     used: Mutex<usize>,
     parent: Option<Arc<Self>>,
+    sort_reserve: Option<Arc<Self>>,
 }
 
 impl Pool {
+    const fn new(level: Level, limit: usize) -> Self {
+        Self { level, limit, used: Mutex::new(0), parent: None, sort_reserve: None }
+    }
+
+    fn root(&self) -> &Self {
+        self.parent.as_deref().map_or(self, Self::root)
+    }
+
     fn part(self: &Arc<Self>, level: Level, limit: usize) -> Arc<Self> {
-        Arc::new(Self { level, limit, used: Mutex::new(0), parent: Some(Arc::clone(self)) })
+        Arc::new(Self { parent: Some(Arc::clone(self)), ..Self::new(level, limit) })
     }
 
     /// Replaces one share of what is used by another. A smaller one always fits.
@@ -106,6 +121,9 @@ impl Pool {
                 "Close the cursors, portals and prepared statements that are no longer needed.",
             ),
             Level::All => (SqlState::OUT_OF_MEMORY, "all connections together need", "Try again later."),
+            Level::LargeSorts => {
+                (SqlState::OUT_OF_MEMORY, "all large sorts together need", "Try again later.")
+            }
         };
         Error::new(state, format!("{subject} more than {} MiB of memory", self.limit >> 20))
             .with_hint(format!("{hint} On a node, the setting sql_memory_mib raises the limit."))
@@ -139,6 +157,19 @@ impl Reservation {
     /// As for [`resize`](Self::resize).
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
         self.resize(self.bytes.saturating_add(bytes))
+    }
+
+    /// [`grow`](Self::grow) for the rows of a sort. A large one leaves the memory of other statements alone.
+    pub(crate) fn grow_sort(&mut self, bytes: usize) -> Result<()> {
+        let size = self.bytes.saturating_add(bytes);
+        let pool = self.pool.as_ref().filter(|_| size > LARGE_SORT_BYTES);
+        let Some(reserve) = pool.and_then(|pool| pool.root().sort_reserve.as_ref()) else {
+            return self.resize(size);
+        };
+        let mut moved = Self { pool: Some(reserve.part(Level::Statement, reserve.limit)), bytes: 0 };
+        moved.resize(size)?;
+        *self = moved;
+        Ok(())
     }
 
     /// Gives back this many bytes, or all that it has.

@@ -33,7 +33,7 @@ impl Sorter {
 
     pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
         let row = project(&self.exprs, row)?;
-        self.memory.grow(size_of_row(&row))?;
+        self.memory.grow_sort(size_of_row(&row))?;
         self.rows.push(row);
         if self.rows.len() / 2 >= self.wanted {
             self.sort()?;

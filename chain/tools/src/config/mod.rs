@@ -75,6 +75,16 @@ pub enum LogFormat {
     Json,
 }
 
+/// How the JSON log names the source of the server's lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LogTargets {
+    /// By their modules in `tensor_server`.
+    Server,
+    /// By the modules of `tensor_node` that wrote them up to release 0.1.1.
+    Node,
+}
+
 /// What to do when a device fails in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnFallback {
@@ -109,6 +119,8 @@ pub struct Config {
     pub output: Format,
     /// Form of logs.
     pub log_format: LogFormat,
+    /// The targets of the JSON log.
+    pub log_targets: LogTargets,
     /// `-v` counts up, `-q` counts down.
     pub verbosity: i16,
 }
@@ -157,6 +169,11 @@ impl Config {
                 "text" => LogFormat::Text,
                 "json" => LogFormat::Json,
                 other => return Err(loaded.invalid("log_format", other, "text or json")),
+            },
+            log_targets: match raw.log_targets.as_str() {
+                "server" => LogTargets::Server,
+                "node" => LogTargets::Node,
+                other => return Err(loaded.invalid("log_targets", other, "server or node")),
             },
             verbosity: i16::from(args.verbose) - i16::from(args.quiet),
         })

@@ -88,3 +88,16 @@ async fn large_values_are_read_and_deleted_a_page_at_a_time() {
     let script = "SELECT count(*) FROM kv => 20 \n DELETE FROM kv RETURNING key => 54000 \n DELETE FROM kv => DELETE 20";
     within(&MemoryBudget::new(8 << 20), &first).check(script).await;
 }
+
+#[tokio::test]
+async fn large_sorts_share_a_reserve_beside_the_default_total() {
+    let (memory, mut client) = (MemoryBudget::default(), Client::new());
+    client.copy(Table::Kv, numbered(140)).await.unwrap();
+    let (sql, one_mib) = ("SELECT $1 FROM kv ORDER BY value", ["a".repeat(1 << 20).into()]);
+    let (mut first, mut second) = (within(&memory, &client), within(&memory, &client));
+    let held = first.session.run(sql, &one_mib).await.unwrap();
+    assert!(memory.used() < 8 << 20);
+    assert_eq!(second.ask(sql, &one_mib).await, "53200");
+    drop(held);
+    assert!(second.session.run(sql, &one_mib).await.is_ok());
+}
