@@ -14,8 +14,11 @@ import outputs
 from workspace import ROOT, Program, Workspace
 
 RELEASES = ["bc88793", "861618f", "3cb09fd"]
+TODAY = "today"
 TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
 BUILT, FOLDER = TARGET / "debug", TARGET / "released"
+# Today's tests of what one release broke and no test of the earlier ones covers: the program, and a filter of names.
+RESTORED = {"files": "released::", "layering": "the_embedded_ledger_needs_no_c_compiler"}
 
 
 def entries(release: str, kind: type) -> list[Any]:
@@ -56,20 +59,33 @@ def cargo(command: str, *arguments: str) -> bool:
 
 
 def compiles(programs: list[Program]) -> bool:
-    targets = [f"--test={program.target}" for program in programs if program.name not in ("outputs", "python")]
+    targets = [f"--test={p.target}" for p in programs if p.release != TODAY and p.name not in ("outputs", "python")]
     return not targets or cargo("check", "--keep-going", "--features=tensor-kernels/ndarray", *targets)
 
 
+def passes_today(target: str, names: str) -> bool:
+    """A filter that matches no test is a failure."""
+    command = ["cargo", "test", "--workspace", "--locked", f"--test={target}", "--", names]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    print(done.stdout, flush=True)
+    return done.returncode == 0 and re.search(r"ok\. [1-9]\d* passed", done.stdout) is not None
+
+
 def passes(program: Program, excluded: list[str]) -> bool:
+    if program.release == TODAY and program.name != "restored/python":
+        target = program.name.removeprefix("restored/")
+        return passes_today(target, RESTORED[target])
     if program.name == "api":
         return compiles([program])
     needed = ["--bin=tensor-bench"] if program.name.startswith("bench/") else []
-    needed += ["--bin=tensorchain"] if program.name.startswith(("node/", "outputs", "python")) else []
-    needed += ["--lib"] if program.name == "python" else []
+    needed += ["--bin=tensorchain"] if program.name.startswith(("node/", "outputs", "python", "restored/")) else []
+    needed += ["--lib"] if program.name.endswith("python") else []
     if needed and not cargo("build", "--test=empty", *needed):
         return False
     if program.name == "outputs":
         return outputs.check(program.files, BUILT / "tensorchain", excluded)
+    if program.name == "restored/python":
+        return call(".ci/python-package", BUILT, "tests/test_restored.py")
     if program.name == "python":
         tests = program.files[0].parent
         skips = [f"--deselect=tests/{test}" for test in excluded]
@@ -80,7 +96,7 @@ def passes(program: Program, excluded: list[str]) -> bool:
 def main() -> None:
     parser = argparse.ArgumentParser(prog=".ci/released", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="PROGRAM", help="such as api, outputs, python or node/http")
-    parser.add_argument("--release", choices=RELEASES, help="only this release")
+    parser.add_argument("--release", choices=[*RELEASES, TODAY], help="only the tests of this release")
     parser.add_argument("--compile-only", action="store_true", help="only check that the Rust programs compile")
     parser.add_argument("--list", action="store_true", help="only name the programs")
     options = parser.parse_args()
@@ -92,6 +108,7 @@ def main() -> None:
         for program in workspace.add(release, entries(release, list), entries(release, str))
     ]
     workspace.finish()
+    programs += [Program(TODAY, f"restored/{name}", []) for name in [*RESTORED, "python"]]
     excluded = exclusions(programs)
     programs = [p for p in programs if options.release in (None, p.release) and "" not in excluded[p.target]]
     known = sorted({program.name for program in programs})
