@@ -207,7 +207,7 @@ fn list<T>(
 
 fn open_rows(path: PathBuf) -> Result<(Index, Saved), Failure> {
     let stamp = stamp(&path)?;
-    Ok((Index::open(&path)?, Saved { path, stamp }))
+    Ok((Index::open_unwatched(&path)?, Saved { path, stamp }))
 }
 
 fn header_of(path: &Path) -> io::Result<Vec<u8>> {
