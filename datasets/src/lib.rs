@@ -16,10 +16,12 @@ pub mod generate;
 // For the program and the Python module only; no part of the stable API.
 #[doc(hidden)]
 pub mod matching;
+mod numbers;
 mod open;
 mod sha256;
 mod shingles;
 mod sources;
+mod stop_words;
 mod tfidf;
 mod words;
 
@@ -32,4 +34,5 @@ pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
 pub use sha256::{BadSha256, Sha256};
 pub use shingles::{ShingleOptions, shingles};
 pub use sources::{Client, Format, Name, Package, PackageFile, Source, SourcesError, UnknownName};
-pub use tfidf::{Terms, TextRows, tfidf};
+pub use stop_words::ENGLISH_STOP_WORDS;
+pub use tfidf::{TermOptions, Terms, TextRows, tfidf};

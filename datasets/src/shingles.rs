@@ -8,7 +8,8 @@ use tensor_kernels::{SparseBatch, Threads};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::files::check_memory;
-use crate::words::{for_each_word, split_unspaced, without_accents};
+use crate::numbers::for_each_number;
+use crate::words::{fold, for_each_word, split_unspaced, without_accents};
 
 /// The most that a sparse matrix can have.
 const COLUMNS: u32 = u32::MAX;
@@ -40,7 +41,8 @@ impl ShingleOptions {
 /// A row for each text, with a 1 in the column of each of its shingles: its runs of so many consecutive words.
 ///
 /// Words are those of [`Terms`](crate::Terms), except that each character of a script without spaces counts as one. A text
-/// with too few words is one shingle, and a text without any gives an empty row.
+/// with too few words is one shingle, and a text without any gives an empty row. A negative number is one more
+/// element, and with shingles of one word, so is a number of several parts.
 ///
 /// A column is the XXH3-64 hash of the words' own XXH3-64 hashes, in little-endian order, modulo 2³² − 1. So a row depends
 /// on neither the other texts nor the machine. Two shingles whose columns collide count as the same.
@@ -95,12 +97,27 @@ fn rows_of(mut texts: &[&str], options: &ShingleOptions) -> io::Result<SparseBat
 fn columns(text: &str, options: &ShingleOptions, hashes: &mut Vec<[u8; 8]>) -> Vec<u32> {
     let folded = (options.fold_accents && !text.is_ascii()).then(|| without_accents(text));
     hashes.clear();
-    for_each_word(folded.as_deref().unwrap_or(text), |word| {
+    let text = fold(folded.as_deref().unwrap_or(text));
+    for_each_word(&text, |word| {
         split_unspaced(word, |part| hashes.push(xxh3_64(part.as_bytes()).to_le_bytes()));
     });
     let shingles = hashes.windows(hashes.len().clamp(1, options.words.get()));
     let mut columns: Vec<u32> =
         shingles.map(|words| (xxh3_64(words.as_flattened()) % u64::from(COLUMNS)) as u32).collect();
+    // Longer shingles keep the order of a number's parts by themselves.
+    let is_unordered = options.words.get() == 1;
+    if is_unordered
+        || text
+            .split('-')
+            .skip(1)
+            .any(|rest| rest.trim_start_matches(['$', '.']).starts_with(char::is_numeric))
+    {
+        for_each_number(&text, false, |number| {
+            if is_unordered || number.starts_with("=-") {
+                columns.push((xxh3_64(number.as_bytes()) % u64::from(COLUMNS)) as u32);
+            }
+        });
+    }
     columns.sort_unstable();
     columns.dedup();
     columns
@@ -126,6 +143,13 @@ mod tests {
         assert_eq!(of("red fox", 5), of("Red fox.", 2));
         assert_ne!(of("red fox", 5), of("fox red", 5));
         assert_ne!(of("red fox", 5), of("redf ox", 5));
+    }
+
+    #[test]
+    fn numbers_keep_their_sign_and_order() {
+        assert_ne!(of("a balance of -100", 3), of("a balance of 100", 3));
+        assert_ne!(of("1.5 mg", 1), of("5.1 mg", 1));
+        assert_eq!(of("call 555-1234", 2), of("call 555 1234", 2));
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Turns texts into TF-IDF rows, whose cosine says how alike two texts are.
 
+use std::borrow::Cow;
 use std::io;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use tensor_kernels::{KernelError, SparseBatch};
 
 use crate::files::{Meter, check_memory};
-use crate::words::{for_each_item, for_each_word, without_accents};
+use crate::numbers::for_each_number;
+use crate::words::{fold, for_each_item, for_each_word, without_accents};
 
 /// What is counted in a text. A word is a run of letters and digits with their marks, case-folded and normalised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -19,6 +21,49 @@ pub enum Terms {
     Words,
     /// The items of a list of tags or ids, exactly as they are written. Each weighs 1, so a row is a set.
     Items,
+}
+
+/// How [`TextRows::with_options`] reads texts.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TermOptions {
+    /// What is counted.
+    pub terms: Terms,
+    /// Whether `é` counts as `e`.
+    pub fold_accents: bool,
+    /// Whether a number with a sign or with several parts is one more term, so that `1.5` differs from `5.1`.
+    pub whole_numbers: bool,
+    /// A text whose words are not counted, such as [`ENGLISH_STOP_WORDS`](crate::ENGLISH_STOP_WORDS).
+    pub stop_words: String,
+    /// Each row is made of one consecutive text for each weight, whose terms count so many times. From 0.001 to 1,000.
+    pub weights: Vec<f32>,
+}
+
+impl TermOptions {
+    /// The options of [`tfidf`].
+    #[must_use]
+    pub fn new(terms: Terms) -> Self {
+        Self {
+            terms,
+            fold_accents: false,
+            whole_numbers: true,
+            stop_words: String::new(),
+            weights: vec![1.0],
+        }
+    }
+
+    fn check_weights(&self, texts: usize) -> io::Result<()> {
+        let problem = match self.weights.iter().find(|weight| !(0.001..=1_000.0).contains(*weight)) {
+            Some(weight) => format!("got the weight {weight}, expected 0.001 to 1000"),
+            None if texts.checked_rem(self.weights.len()) == Some(0) => return Ok(()),
+            None => format!("got {} weights, expected one for each text of a row", self.weights.len()),
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidInput, problem))
+    }
+
+    fn prepare<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        if self.fold_accents && !text.is_ascii() { without_accents(text).into() } else { text.into() }
+    }
 }
 
 /// Three characters of 21 bits each, which are found faster than a string.
@@ -50,6 +95,8 @@ impl Trigram {
 /// `count × (1 + ln((1 + n) / (1 + df)))`, as in scikit-learn. Rows have unit length, except that a text without
 /// a word gives an empty row. Columns are numbered by first occurrence. The result is the same on every machine.
 ///
+/// A number with a sign or with several parts is one more term, so `1.5 mg` differs from `5.1 mg`.
+///
 /// ```
 /// use tensor_datasets::{Terms, tfidf};
 /// let rows = tfidf(&[&["Acme, Inc.", "Globex"], &["ACME INC"]], Terms::Trigrams)?;
@@ -60,10 +107,10 @@ impl Trigram {
 /// # Errors
 /// More rows or values than a [`SparseBatch`] holds.
 pub fn tfidf<T: AsRef<str>>(lists: &[&[T]], terms: Terms) -> Result<Vec<SparseBatch<'static>>, KernelError> {
-    let mut vocabulary = Vocabulary::default();
+    let (mut vocabulary, options) = (Vocabulary::default(), TermOptions::new(terms));
     let mut count = |texts: &&[T]| {
         let mut rows = Counts::default();
-        texts.iter().for_each(|text| vocabulary.count(text.as_ref(), terms, &mut rows));
+        texts.iter().for_each(|text| vocabulary.count(&[text.as_ref()], &options, &mut rows));
         rows
     };
     let counted = lists.iter().map(&mut count).collect();
@@ -83,14 +130,27 @@ pub struct TextRows {
 impl TextRows {
     /// As [`tfidf`], but refuses texts whose rows do not fit in memory. With `fold_accents`, `é` counts as `e`.
     pub fn new<T: AsRef<str>>(lists: &[&[T]], terms: Terms, fold_accents: bool) -> io::Result<Self> {
+        Self::with_options(lists, &TermOptions { fold_accents, ..TermOptions::new(terms) })
+    }
+
+    /// As [`new`](Self::new), with weights or stop words. Weights that do not fit give [`io::ErrorKind::InvalidInput`].
+    pub fn with_options<T: AsRef<str>>(lists: &[&[T]], options: &TermOptions) -> io::Result<Self> {
         let (mut vocabulary, mut counted, mut meter) = (Vocabulary::default(), Vec::new(), Meter::default());
+        for_each_word(&fold(&options.prepare(&options.stop_words)), |word| {
+            vocabulary.stop_words.insert(word.into());
+        });
+        let mut cells = Vec::new();
         for texts in lists {
+            options.check_weights(texts.len())?;
             let mut rows = Counts::default();
             check_memory(texts.len() as u64 * 8)?;
             rows.indptr.reserve_exact(texts.len());
-            for text in texts.iter().map(AsRef::as_ref) {
+            for row in texts.chunks(options.weights.len()) {
+                cells.clear();
+                cells.extend(row.iter().map(AsRef::as_ref));
                 // A byte gives about one term at most, and any term may be new.
-                let (most, known) = (text.len() + 1, vocabulary.columns.len());
+                let (most, known) =
+                    (cells.iter().map(|cell| cell.len() + 1).sum::<usize>(), vocabulary.columns.len());
                 if rows.indices.len() + most > rows.indices.capacity() {
                     check_memory(16 * (rows.indices.len() + most) as u64)?;
                     rows.indices.reserve(most);
@@ -100,14 +160,13 @@ impl TextRows {
                     check_memory(192 * (known + most.min(1 << 20)) as u64)?;
                     vocabulary.columns.reserve(most.min(1 << 20));
                 }
-                let folded = (fold_accents && !text.is_ascii()).then(|| without_accents(text));
-                vocabulary.count(folded.as_deref().unwrap_or(text), terms, &mut rows);
+                vocabulary.count(&cells, options, &mut rows);
                 meter.add(48 * (vocabulary.columns.len() - known))?;
             }
             counted.push(rows);
         }
         check_memory(24 * vocabulary.columns.len() as u64)?;
-        let rows = vocabulary.weigh(counted, terms).map_err(io::Error::other)?;
+        let rows = vocabulary.weigh(counted, options.terms).map_err(io::Error::other)?;
         let mut terms = vec![Box::default(); vocabulary.columns.len()];
         vocabulary.columns.into_iter().for_each(|(term, column)| terms[column as usize] = term);
         Ok(Self { rows, terms })
@@ -121,13 +180,14 @@ struct Vocabulary {
     trigrams: HashMap<Trigram, u32>,
     /// For each column, the number of texts that have it.
     frequencies: Vec<usize>,
-    /// The columns of the current text.
-    found: Vec<u32>,
+    stop_words: HashSet<Box<str>>,
+    /// The terms of the current row: their columns in the high half, and the bits of their weights in the low half.
+    found: Vec<u64>,
 }
 
 impl Vocabulary {
-    fn count(&mut self, text: &str, terms: Terms, rows: &mut Counts) {
-        let Self { columns, trigrams, frequencies, found } = self;
+    fn count(&mut self, cells: &[&str], options: &TermOptions, rows: &mut Counts) {
+        let Self { columns, trigrams, frequencies, stop_words, found } = self;
         let mut column = |term: &str| {
             columns.get(term).copied().unwrap_or_else(|| {
                 // Beyond this, `SparseBatch::new` refuses the column.
@@ -138,20 +198,33 @@ impl Vocabulary {
             })
         };
         found.clear();
-        match terms {
-            Terms::Items => for_each_item(text, |item| found.push(column(item))),
-            Terms::Words => for_each_word(text, |word| found.push(column(word))),
-            Terms::Trigrams => for_each_word(text, |word| {
-                Trigram::for_each(word, |key| {
-                    found.push(*trigrams.entry(key).or_insert_with(|| column(&key.text())))
-                });
-            }),
+        for (cell, weight) in cells.iter().zip(&options.weights) {
+            let mut add = |column: u32| found.push(u64::from(column) << 32 | u64::from(weight.to_bits()));
+            if options.terms == Terms::Items {
+                for_each_item(&options.prepare(cell), |item| add(column(item)));
+                continue;
+            }
+            let text = fold(&options.prepare(cell));
+            for_each_word(&text, |word| match options.terms {
+                _ if stop_words.contains(word) => {}
+                Terms::Words => add(column(word)),
+                _ => Trigram::for_each(word, |key| {
+                    add(*trigrams.entry(key).or_insert_with(|| column(&key.text())))
+                }),
+            });
+            if options.whole_numbers {
+                for_each_number(&text, options.terms == Terms::Trigrams, |number| add(column(number)));
+            }
         }
         found.sort_unstable();
-        for repeats in found.chunk_by(u32::eq) {
-            frequencies[repeats[0] as usize] += 1;
-            rows.indices.push(repeats[0]);
-            rows.values.push(if terms == Terms::Items { 1.0 } else { repeats.len() as f32 });
+        for repeats in found.chunk_by(|a, b| a >> 32 == b >> 32) {
+            let (column, weights) = (
+                (repeats[0] >> 32) as u32,
+                repeats.iter().map(|&term| f64::from(f32::from_bits(term as u32))),
+            );
+            frequencies[column as usize] += 1;
+            rows.indices.push(column);
+            rows.values.push(if options.terms == Terms::Items { 1.0 } else { weights.sum::<f64>() as f32 });
         }
         rows.indptr.push(rows.indices.len());
     }
@@ -223,6 +296,19 @@ mod tests {
         assert_eq!(rows[0].row(0), (&[0, 1][..], &expected[..]));
         assert!(rows[0].row(1).0.is_empty());
         assert_eq!((rows[1].dim(), rows[1].row(0)), (2, (&[1][..], &[1.0][..])));
+    }
+
+    #[test]
+    fn a_weight_repeats_its_cell_and_stop_words_do_not_count() {
+        let options = TermOptions {
+            weights: vec![2.0, 1.0],
+            stop_words: "THE, of".into(),
+            ..TermOptions::new(Terms::Words)
+        };
+        let weighted =
+            TextRows::with_options(&[&["the red fox", "fox of Oslo", "", "Oslo"]], &options).unwrap().rows;
+        let repeated = tfidf(&[&["red fox red fox fox Oslo", "Oslo"]], Terms::Words).unwrap();
+        (0..2).for_each(|row| assert_eq!(weighted[0].row(row), repeated[0].row(row)));
     }
 
     #[test]

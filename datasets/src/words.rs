@@ -5,13 +5,12 @@ use serde_json::value::RawValue;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// Calls `visit` with each word: case-folded and in Unicode's form NFKC.
+/// Calls `visit` with each word of a [folded](fold) text.
 ///
 /// A word is a run of letters and digits with their combining marks, and any `+` or `#` after a final letter, as in
 /// `C++`. Single letters with dots between them are one word.
 pub(crate) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
-    let text = fold(text);
-    let (mut rest, mut initials) = (&*text, String::new());
+    let (mut rest, mut initials) = (text, String::new());
     while let Some(start) = rest.find(char::is_alphanumeric) {
         let word;
         (word, rest) = split_word(&rest[start..]);
@@ -98,9 +97,11 @@ pub(crate) fn without_accents(text: &str) -> String {
     plain
 }
 
+/// The text case-folded and in Unicode's form NFKC.
+///
 /// Normalising is slow, and most long texts have only a few characters that need it. No ASCII character combines with
 /// what precedes it, so a text can be cut before any of them.
-fn fold(mut text: &str) -> String {
+pub(crate) fn fold(mut text: &str) -> String {
     let mut folded = String::with_capacity(text.len());
     while let Some(first) = first_non_ascii(text.as_bytes()) {
         let end = text.as_bytes()[first..]
@@ -137,7 +138,11 @@ fn normalised(text: &str) -> impl Iterator<Item = char> {
         |c: &char| !matches!(c, '\u{ad}' | '\u{200c}' | '\u{200d}' | '\u{2060}' | '\u{fe00}'..='\u{fe0f}');
     // NFKC spells out symbols, which would attach the "TM" of ™ to a word. Full-width ASCII is left to it.
     let is_kept = |c: char| c.is_ascii() || continues_word(c) || ('！'..='～').contains(&c);
-    let kept = text.chars().filter(is_drawn).map(move |c| if is_kept(c) { c } else { ' ' });
+    let kept = text.chars().filter(is_drawn).map(move |c| match c {
+        '−' => '-',
+        c if is_kept(c) => c,
+        _ => ' ',
+    });
     kept.nfkd().default_case_fold().nfkc()
 }
 
@@ -199,7 +204,7 @@ mod tests {
 
     fn words(text: &str) -> String {
         let mut found = Vec::new();
-        for_each_word(text, |word| found.push(word.to_owned()));
+        for_each_word(&fold(text), |word| found.push(word.to_owned()));
         found.join("|")
     }
 

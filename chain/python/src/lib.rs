@@ -21,7 +21,8 @@ mod search;
 
 use pyo3::prelude::*;
 
-#[pymodule]
+// No test runs on free-threaded Python, so the module does not claim to be safe there.
+#[pymodule(gil_used = true)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     ledger::register(module)?;
@@ -37,7 +38,10 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans::kmeans_labels, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::error_cells, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::one_to_one, module)?)?;
     module.add_function(wrap_pyfunction!(matching::shingles, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::text_gaps, module)?)?;
     module.add_function(wrap_pyfunction!(matching::tfidf, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;

@@ -4,15 +4,16 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 
-use numpy::{IntoPyArray, PyArray1};
+use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyMemoryError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
-use tensor_datasets::matching::{Block, Duplicates, Pair, RowMetric, RowsView, blocks};
-use tensor_datasets::{ShingleOptions, Terms, TextRows};
+use tensor_datasets::files::Gaps;
+use tensor_datasets::matching::{Block, Duplicates, Joiner, Links, Pair, RowMetric, RowsView, blocks};
+use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows};
 use tensor_kernels::{
     BitPairs, DensePairs, Kernels, Pairs, RunInfo, ScoredPair, Similarity, SparseBatch, SparseJoinOptions,
-    Threads, Threshold,
+    SparseMetric, Threads, Threshold,
 };
 
 use crate::engine::Engine;
@@ -25,16 +26,19 @@ const LABEL_CHARS: usize = 300;
 
 type Array<'py, T> = Bound<'py, PyArray1<T>>;
 type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
-/// The removed rows, the rows that are kept in their place, their scores, and the report.
-type Removed<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String);
+/// The removed rows, the rows that are kept in their place, their scores, the report, and a warning.
+type Removed<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Option<String>);
+/// Left rows, right rows and scores.
+type Linked<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
 
-/// The number of columns, and a matrix for each list of texts.
+/// The number of columns, and a matrix for each list of texts, which has one text for each weight in each row.
 #[pyfunction]
 pub(crate) fn tfidf<'py>(
     py: Python<'py>,
     lists: Vec<Vec<PyBackedStr>>,
     terms: &str,
     fold_accents: bool,
+    weights: Vec<f32>,
 ) -> Result<(usize, Vec<Csr<'py>>)> {
     let terms = match terms {
         "sets" => Terms::Items,
@@ -42,7 +46,13 @@ pub(crate) fn tfidf<'py>(
         _ => Terms::Trigrams,
     };
     let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
-    let found = py.detach(|| TextRows::new(&lists, terms, fold_accents)).map_err(too_large)?;
+    let mut options = TermOptions::new(terms);
+    (options.fold_accents, options.weights) = (fold_accents, weights);
+    let found =
+        py.detach(|| TextRows::with_options(&lists, &options)).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidInput => Error::value(format!("weights: {error}")),
+            _ => too_large(error),
+        })?;
     Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
 }
 
@@ -70,20 +80,56 @@ fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
     )
 }
 
-/// `wanted` is the metric, the threshold, and whether chains count. There is a report if there are `labels`, which may
-/// be empty.
+/// The rows that must be in no pair, and the warnings about them. Each row has `width` cells.
+#[pyfunction]
+pub(crate) fn text_gaps(cells: Vec<PyBackedStr>, width: NonZeroUsize) -> Result<(Vec<usize>, Vec<String>)> {
+    let mut gaps = Gaps::default();
+    for (row, cells) in cells.chunks(width.get()).enumerate() {
+        gaps.add_row(row, cells, false).map_err(too_large)?;
+    }
+    let warnings = gaps.warnings().collect();
+    Ok((gaps.unmatchable, warnings))
+}
+
+/// The cells that are errors of a spreadsheet.
+#[pyfunction]
+pub(crate) fn error_cells(cells: Vec<PyBackedStr>) -> Vec<usize> {
+    (0..cells.len()).filter(|&at| Gaps::is_error(&cells[at])).collect()
+}
+
+/// Those of the pairs that link two lists one to one. A higher score is better.
+#[pyfunction]
+pub(crate) fn one_to_one<'py>(
+    py: Python<'py>,
+    left: PyReadonlyArray1<'py, i64>,
+    right: PyReadonlyArray1<'py, i64>,
+    scores: PyReadonlyArray1<'py, f64>,
+) -> Result<Linked<'py>> {
+    let mut links = Links::default();
+    for ((&left, &right), &score) in left.as_slice()?.iter().zip(right.as_slice()?).zip(scores.as_slice()?) {
+        links.push((left as u32, right as u32, score)).map_err(too_large)?;
+    }
+    let links = py.detach(|| links.one_to_one(SparseMetric::Cosine.into()));
+    let (left, right, scores): (Vec<_>, Vec<_>, Vec<_>) =
+        links.into_iter().map(|(left, right, score)| (i64::from(left), i64::from(right), score)).collect();
+    Ok((left.into_pyarray(py), right.into_pyarray(py), scores.into_pyarray(py)))
+}
+
+/// `wanted` is the metric, the threshold, whether chains count, and whether the nearest kept rows are named. There is a
+/// report if there are `labels`, which may be empty. The numbers in `texts` are checked.
 #[pyfunction]
 pub(crate) fn duplicates<'py>(
     py: Python<'py>,
     engine: &Engine,
     rows: PyRows<'py>,
-    wanted: (String, String, bool),
+    wanted: (String, String, bool, bool),
     keys: Option<Vec<PyBackedStr>>,
     labels: Option<Vec<PyBackedStr>>,
+    texts: Option<Vec<PyBackedStr>>,
 ) -> Result<Removed<'py>> {
-    let (rows, (name, threshold, chains)) = (rows.borrow()?, wanted);
+    let (rows, (name, threshold, chains, nearest)) = (rows.borrow()?, wanted);
     let (metric, threshold) = (name.parse::<RowMetric>().map_err(Error::value)?, threshold.parse()?);
-    let (removed, kept, scores, page) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+    let (removed, kept, scores, page, warning) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let sparse = rows.is_sparse().then(|| rows.sparse()).transpose()?;
         let rows = match &sparse {
             Some(rows) => RowsView::Sparse(rows),
@@ -91,11 +137,16 @@ pub(crate) fn duplicates<'py>(
             None => RowsView::Dense(rows.dense()?),
         };
         let whole = || Block::whole(rows.rows(), 0).map(|block| vec![block]);
-        let (blocks, mut info) =
-            (keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?, None);
-        let found = Duplicates::find(rows, blocks, chains, too_large, |rows, pair| {
-            join(kernels, rows, &name, threshold, pair).map(|ran| info = Some(ran))
-        })?;
+        let blocks = keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;
+        let mut joiner = Join { kernels, metric: &name, threshold, info: None };
+        let mut found = Duplicates::new(rows.rows()).map_err(too_large)?;
+        for block in blocks {
+            found.add_block(&mut joiner, rows, &block.first, chains)?;
+            if nearest {
+                found.assign_nearest(&mut joiner, rows, &block.first, metric)?;
+            }
+        }
+        let warning = texts.as_deref().and_then(|texts| found.warning_of_numbers(texts));
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
         let scores: Vec<f64> = found.removed().map(|(row, _)| found.score(row, rows, metric)).collect();
@@ -105,43 +156,70 @@ pub(crate) fn duplicates<'py>(
             };
             found.report("Duplicates", rows, (metric, threshold), &|row| format!("row {row}{}", text(row)))
         };
-        Ok(((removed, kept, scores, labels.as_ref().map(report).unwrap_or_default()), info))
+        Ok(((removed, kept, scores, labels.as_ref().map(report).unwrap_or_default(), warning), joiner.info))
     })?;
-    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page))
+    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warning))
 }
 
-fn join(
-    kernels: &Kernels,
-    rows: RowsView<'_>,
-    metric: &str,
+struct Join<'a> {
+    kernels: &'a Kernels,
+    metric: &'a str,
     threshold: Threshold,
-    pair: &mut Pair<'_>,
-) -> Result<RunInfo> {
-    let sink = &mut |chunk: &[ScoredPair]| {
-        chunk.iter().for_each(|found| pair(found.left as usize, found.right as usize, found.score));
-        ControlFlow::Continue(())
-    };
-    Ok(match rows {
-        RowsView::Dense(rows) => {
-            kernels
-                .dense_join_into(
-                    DensePairs::of(rows),
+    /// What ran last.
+    info: Option<RunInfo>,
+}
+
+impl Joiner for Join<'_> {
+    type Error = Error;
+
+    fn pairs(&mut self, left: RowsView<'_>, right: Option<RowsView<'_>>, pair: &mut Pair<'_>) -> Result<()> {
+        let Self { kernels, metric, threshold, .. } = *self;
+        let sink = &mut |chunk: &[ScoredPair]| {
+            chunk.iter().for_each(|found| pair(found.left as usize, found.right as usize, found.score));
+            ControlFlow::Continue(())
+        };
+        let run = match left {
+            RowsView::Dense(rows) => {
+                let pairs = match right {
+                    Some(RowsView::Dense(others)) => DensePairs::between(rows, others)?,
+                    _ => DensePairs::of(rows),
+                };
+                kernels.dense_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?
+            }
+            RowsView::Bits(rows) => {
+                let pairs = match right {
+                    Some(RowsView::Bits(others)) => BitPairs::between(rows, others)?,
+                    _ => BitPairs::of(rows),
+                };
+                kernels.bit_join_into(
+                    pairs.skip_empty_rows(metric == "jaccard"),
                     metric.parse().map_err(Error::value)?,
                     threshold,
                     sink,
                 )?
-                .info
-        }
-        RowsView::Bits(rows) => {
-            let pairs = BitPairs::of(rows).skip_empty_rows(metric == "jaccard");
-            kernels.bit_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?.info
-        }
-        RowsView::Sparse(rows) => {
-            let similarity = if metric == "jaccard" { Similarity::Jaccard } else { Similarity::Cosine };
-            let options = SparseJoinOptions::new(similarity, threshold).skip_empty_rows(true);
-            kernels.sparse_join_into(&Pairs::of(rows), &options, sink)?.info
-        }
-    })
+            }
+            // No pair reaches such a threshold, and the kernel would refuse it.
+            RowsView::Sparse(_) if threshold.to_f64() > 1.0 => return Ok(()),
+            RowsView::Sparse(rows) => {
+                let pairs = match right {
+                    Some(RowsView::Sparse(others)) => Pairs::between(rows, others)?,
+                    _ => Pairs::of(rows),
+                };
+                let similarity = if metric == "jaccard" { Similarity::Jaccard } else { Similarity::Cosine };
+                kernels.sparse_join_into(
+                    &pairs,
+                    &SparseJoinOptions::new(similarity, threshold).skip_empty_rows(true),
+                    sink,
+                )?
+            }
+        };
+        self.info = Some(run.info);
+        Ok(())
+    }
+
+    fn too_large(&self, error: io::Error) -> Error {
+        too_large(error)
+    }
 }
 
 fn too_large(error: io::Error) -> Error {

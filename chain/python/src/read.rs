@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use numpy::PyArray1;
 use pyo3::prelude::*;
 use tensor_datasets::files::{
-    Dialect, FileError, LoadError, ReadOptions, Rows, TextOptions, load, load_texts,
+    Dialect, FileError, LoadError, PartOrder, ReadOptions, Rows, TextOptions, load, load_texts,
 };
 
 use crate::engine::abandonable;
@@ -18,8 +18,8 @@ type Contents<'py> =
     ((usize, usize), Bound<'py, PyAny>, Option<Structure<'py>>, Option<Vec<String>>, Vec<usize>, Vec<String>);
 /// Texts, ids and warnings.
 type Texts = (Vec<String>, Option<Vec<String>>, Vec<String>);
-/// The encoding, whether there are no quotes, and the sheet.
-type PyDialect = (Option<String>, bool, Option<String>);
+/// The encoding, whether there are no quotes, the sheet, the delimiter, and whether parts are in alphabetical order.
+type PyDialect = (Option<String>, bool, Option<String>, Option<String>, Option<bool>);
 
 /// Reads any format that `tensor-datasets` knows.
 #[pyfunction]
@@ -80,7 +80,10 @@ pub(crate) fn read_texts(
 
 fn as_dialect(given: PyDialect) -> Dialect {
     let mut dialect = Dialect::default();
-    (dialect.encoding, dialect.no_quotes, dialect.sheet) = given;
+    dialect.part_order = given
+        .4
+        .map(|is_alphabetical| if is_alphabetical { PartOrder::Alphabetical } else { PartOrder::Natural });
+    (dialect.encoding, dialect.no_quotes, dialect.sheet, dialect.delimiter, _) = given;
     dialect
 }
 
@@ -93,8 +96,18 @@ fn unreadable(error: LoadError) -> Error {
 
 /// The readers' messages name the command line's flags.
 fn as_arguments(message: &str) -> String {
-    let flags =
-        ["id-column", "columns", "column", "text", "skip-missing", "standardize", "encoding", "sheet"];
+    let flags = [
+        "id-column",
+        "columns",
+        "column",
+        "text",
+        "skip-missing",
+        "standardize",
+        "encoding",
+        "sheet",
+        "delimiter",
+        "part-order",
+    ];
     flags.iter().fold(message.replace("--no-quotes", "quotes=False"), |message, flag| {
         message.replace(&format!("--{flag}"), &format!("{}=", flag.replace('-', "_")))
     })

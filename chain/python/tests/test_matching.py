@@ -102,11 +102,11 @@ def test_coarse_rounding_is_reported_at_the_callers_line():
 
 
 def test_inputs_without_a_meaning_are_refused():
-    with pytest.raises(TypeError, match="no order"):
+    with pytest.warns(UserWarning, match="no order"):
         tc.Index(1).add([[3], [1]], ids={30, 10})
     with pytest.raises(TypeError, match="'day'"):
         tc.distances(pl.DataFrame({"x": [0.5], "day": [datetime.date(2020, 1, 1)]}))
-    with pytest.raises(ValueError, match="at most 1"):
+    with pytest.warns(UserWarning, match="at most 1"):
         tc.pairs([[1], [2]], threshold=80)
 
 
@@ -148,3 +148,39 @@ def test_shingles_compare_the_order_of_words():
         tc.dedupe(texts, 0.5, shingles=0)
     with pytest.raises(ValueError, match="leave out terms='sets'"):
         tc.match(texts, terms="sets", shingles=2)
+
+
+def test_one_to_one_takes_the_best_pairs_first_and_ties_by_row():
+    left, right = ["red fox cub", "red fox", "owl", "owl", "owl"], ["red fox", "cub", "owl", "owl"]
+    found = tc.match(left, right, threshold=0.1, one_to_one=True)
+    assert (found.left.tolist(), found.right.tolist()) == ([0, 1, 2, 3], [1, 0, 2, 3])
+
+
+def test_a_weight_counts_as_repeating_its_column():
+    table = pd.DataFrame({"name": ["Acme", "Acme", "Globex"], "city": ["Oslo", "Bergen", "Oslo"]})
+    weighted = tc.match(table, threshold=0.01, weights=[2, 1])
+    assert weighted.score.tolist() == tc.match(table[["name", "name", "city"]], threshold=0.01).score.tolist()
+    for weights in ([1], [1, 0], [1, float("nan")]):
+        with pytest.raises(ValueError, match="weights: got"):
+            tc.dedupe(table, 0.5, weights=weights)
+
+
+def test_missing_cells_and_errors_make_no_duplicates():
+    table = pd.DataFrame({"name": [None, None, "#REF!", "#REF!", "Acme", "Acme"], "city": ["Oslo"] * 4 + [None] * 2})
+    with pytest.warns(UserWarning, match="first: row"):
+        assert tc.dedupe(table, 0.9).removed.tolist() == [5]
+    with pytest.warns(UserWarning, match="match nothing"):
+        assert tc.dedupe(["N/A", "N/A", "#BEZUG!", "#BEZUG!"], 0.9).keep.all()
+    with pytest.warns(UserWarning, match="block: rows with an error"):
+        assert tc.dedupe(["Acme"] * 2, 0.9, block=["#REF!"] * 2).keep.all()
+
+
+def test_numbers_that_are_compared_as_words_get_a_warning():
+    with pytest.warns(UserWarning, match=r"\['x', 'y'\]|other numbers") as caught:
+        tc.dedupe(pd.DataFrame({"kind": ["a", "a"], "x": [1, 90], "y": [90, 1]}), 0.99)
+    assert len(caught) == 2
+
+
+def test_the_nearest_kept_row_is_named_on_request():
+    kept = [tc.dedupe([[0], [5], [4]], 4, metric="l2", nearest=nearest).kept.tolist() for nearest in (False, True)]
+    assert kept == [[0], [1]]

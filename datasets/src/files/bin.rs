@@ -1,6 +1,6 @@
 //! The formats of nearest-neighbour benchmarks, all little-endian.
 //!
-//! `.fbin`, `.ibin`, `.u8bin`: two u32, rows and components, then the numbers row by row.
+//! `.fbin`, `.ibin`, `.u8bin`, `.i8bin`, `.f16bin`: two u32, rows and components, then the numbers row by row.
 //! `.fvecs`, `.ivecs`, `.bvecs`: each row is a u32, its length, then its numbers.
 
 use std::fs::File;

@@ -2,10 +2,10 @@
 //!
 //! All tables share these rules. Where they leave more than one reading, the file is refused.
 
-use super::Context;
 use super::dense::squeeze;
 use super::error::Fault;
 use super::matrix::Labels;
+use super::{Arrays, Context};
 
 /// A list of at most this length, such as a bounding box, is not assumed to be the vector by its length alone.
 const SHORT_LIST: usize = 8;
@@ -37,12 +37,6 @@ impl Column {
     pub(super) const fn new(name: String, kind: Kind) -> Self {
         Self { name, kind, on_request: false, is_text: false }
     }
-}
-
-/// The columns that pandas' metadata marks as its index.
-pub(super) fn pandas_index(metadata: &serde_json::Value) -> Vec<String> {
-    let names = metadata["index_columns"].as_array().into_iter().flatten();
-    names.filter_map(|name| Some(name.as_str()?.to_owned())).collect()
 }
 
 /// The chosen columns, by position.
@@ -356,6 +350,7 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
         context.warnings.push(format!("array `{scales}` is not applied to the rows"));
     }
     context.source = Some(format!("array `{}`", names[chosen]));
+    context.arrays = Arrays::new(Some(names[chosen]), names.iter().copied());
     Ok(chosen)
 }
 

@@ -7,7 +7,7 @@ use super::matrix::{Labels, Matrix};
 use super::memory::Meter;
 use super::source::Source;
 use super::table::Part;
-use super::{Mode, ReadOptions, Scaling};
+use super::{Arrays, Mode, ReadOptions, Scaling};
 
 /// What a decoder is asked for, and what it reports beside the rows.
 #[derive(Debug)]
@@ -19,6 +19,7 @@ pub(super) struct Context<'a> {
     /// The rows of the parts so far.
     pub(super) matrix: Option<Matrix>,
     pub(super) parts: Vec<Part>,
+    pub(super) arrays: Arrays,
     /// The columns that the first part chose.
     pub(super) chosen: Vec<Column>,
     pub(super) element_type: String,
@@ -42,6 +43,7 @@ impl<'a> Context<'a> {
             has_parts: false,
             matrix: None,
             parts: Vec::new(),
+            arrays: Arrays::default(),
             chosen: Vec::new(),
             element_type: String::new(),
             source: None,

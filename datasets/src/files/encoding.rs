@@ -9,6 +9,17 @@ pub(super) type Visit<'a> = dyn FnMut(&mut [Field]) -> Result<(), Fault> + 'a;
 /// Says of each row in turn whether it is copied.
 pub(super) type Keep<'a> = dyn FnMut() -> bool + 'a;
 
+/// What cells are read for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Their texts and their types.
+    Typed,
+    /// Only their texts, so that the types of CSV need not be inferred.
+    Untyped,
+    /// So many texts to compare, and then ids.
+    Texts(usize),
+}
+
 #[derive(Debug, Clone)]
 pub(super) enum Encoding {
     Csv(text::Shape),

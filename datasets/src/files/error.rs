@@ -137,10 +137,10 @@ pub enum FileError {
 const fn expected_extensions() -> &'static str {
     if cfg!(feature = "parquet") {
         ".npy, .npz, .parquet, .csv, .tsv, .txt, .jsonl, .json, .xlsx, .arrow, .vec, .safetensors, .fvecs, .bvecs, \
-         .ivecs, .fbin, .ibin or .u8bin"
+         .ivecs, .hdf5, .f16bin, .i8bin, .fbin, .ibin or .u8bin"
     } else {
         ".npy, .npz, .csv, .tsv, .txt, .jsonl, .json, .xlsx, .arrow, .vec, .safetensors, .fvecs, .bvecs, .ivecs, \
-         .fbin, .ibin or .u8bin (.parquet takes a build with the feature `parquet`)"
+         .hdf5, .f16bin, .i8bin, .fbin, .ibin or .u8bin (.parquet takes a build with the feature `parquet`)"
     }
 }
 

@@ -3,12 +3,14 @@
 use std::io;
 use std::path::Path;
 
-use super::elements::Element;
+use super::elements::{Class, Element};
 use super::error::Fault;
 use super::matrix::Labels;
 use super::rounding::Number;
 use super::source::{Dialect, Source, extension};
-use super::{Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, npy, npz, parts, safetensors, text};
+use super::{
+    Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, hdf5, npy, npz, parts, safetensors, text,
+};
 
 #[derive(Clone, Copy)]
 enum Decoder {
@@ -32,6 +34,9 @@ impl Format {
             "fbin" => ("fbin", Array(|file, to| bin::read(file, Element::F32, to))),
             "ibin" => ("ibin", Array(|file, to| bin::read(file, Element::I32, to))),
             "u8bin" => ("u8bin", Array(|file, to| bin::read(file, Element::U8, to))),
+            "i8bin" => ("i8bin", Array(|file, to| bin::read(file, Element::little(Class::Int, 1), to))),
+            "f16bin" => ("f16bin", Array(|file, to| bin::read(file, Element::little(Class::Float, 2), to))),
+            "hdf5" | "h5" => ("hdf5", Array(hdf5::read)),
             "fvecs" => ("fvecs", Array(|file, to| bin::read_vecs(file, Element::F32, to))),
             "ivecs" => ("ivecs", Array(|file, to| bin::read_vecs(file, Element::I32, to))),
             "bvecs" => ("bvecs", Array(|file, to| bin::read_vecs(file, Element::U8, to))),
@@ -59,8 +64,14 @@ pub(super) fn for_each_part(
     warnings: &mut Vec<String>,
     take: &mut dyn FnMut(Source, bool) -> Result<usize, Fault>,
 ) -> Result<(), Fault> {
-    let Some(parts) = parts::list(path, warnings)? else {
-        return take(Source::new(path, dialect, warnings)?, false).map(drop);
+    let Some(parts) = parts::list(path, dialect.part_order, warnings)? else {
+        let source = Source::new(path, dialect, warnings)?;
+        // A cover sheet is a common reason for a missing column.
+        let other_sheets = source.sheet.as_ref().and_then(|sheet| sheet.note_on_others.clone());
+        return take(source, false).map(drop).map_err(|fault| match &other_sheets {
+            Some(note) => fault.remedy(note),
+            None => fault,
+        });
     };
     let mut rows = 0;
     for part in parts {
@@ -125,7 +136,10 @@ fn decode_file(source: Source, context: &mut Context<'_>) -> Result<(&'static st
         };
         return Err(Fault::from(FileError::UnknownFormat { got }).remedy(remedy));
     };
-    if matches!(format.name, "npy" | "fbin" | "ibin" | "u8bin" | "fvecs" | "ivecs" | "bvecs") {
+    if matches!(
+        format.name,
+        "npy" | "fbin" | "ibin" | "u8bin" | "i8bin" | "f16bin" | "fvecs" | "ivecs" | "bvecs"
+    ) {
         context.refuse_options(true)?;
     }
     let rows = match format.decode {
@@ -171,7 +185,8 @@ fn mismatch(source: &Source, format: &Format) -> io::Result<Option<String>> {
         "parquet" => "Parquet".to_owned(),
         name => format!(".{name}"),
     };
-    let magics: [(&[u8], &str, &str); 4] = [
+    let magics: [(&[u8], &str, &str); 5] = [
+        (b"\x89HDF", "hdf5", "HDF5: rename it to .hdf5"),
         (b"\x93NUMPY", "npy", "a single NumPy array: rename it to .npy"),
         (b"PK\x03\x04", "npz", "a zip archive: rename it to .npz, or to .xlsx if it is a workbook"),
         (b"PAR1", "parquet", "Parquet: rename it to .parquet"),

@@ -4,10 +4,11 @@ use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 
-use tensor_kernels::{AlignedBuf, DenseRows, MappedRows};
+use tensor_kernels::{AlignedBuf, DenseRows, DenseView, MappedRows};
 
 use super::error::Fault;
 use super::rounding::{Number, Rounding};
+use super::text::TOTAL;
 use super::{Context, FileError, Rows, Scaling, memory};
 
 /// Values in a block. A block this large is a mapping of its own, so dropping it returns its memory at once.
@@ -238,6 +239,15 @@ impl Matrix {
         let rows = self.take_rows()?;
         let Some(view) = rows.dense() else { return Ok(rows) };
         context.warnings.extend(self.rounding.warnings(view, |column| self.labels.of(column)));
+        // The reader of CSV has warned of a total with a label.
+        if matches!(self.labels, Labels::Columns(_))
+            && !context.warnings.iter().any(|warning| warning.contains(TOTAL))
+            && ends_in_sums(view)
+        {
+            let row =
+                context.skipped.iter().fold(self.rows - 1, |row, &skipped| row + usize::from(skipped <= row));
+            context.warnings.push(format!("row {row}, the last, {TOTAL}"));
+        }
         if let (Labels::Columns(names), true) = (&self.labels, context.options.columns.is_empty()) {
             let counts = |&column: &usize| {
                 let first = view.row(0)[column];
@@ -272,4 +282,15 @@ impl Matrix {
         values[count - self.tail.len()..].copy_from_slice(&self.tail);
         Ok(Rows::Dense(DenseRows::new(values, self.rows, self.dim)?))
     }
+}
+
+/// Whether the last row holds the sums of the others. With few rows, or with little to add, that may be chance.
+fn ends_in_sums(rows: DenseView<'_>) -> bool {
+    let Some(last) = rows.rows().checked_sub(1).filter(|&last| last >= 3) else { return false };
+    let above = |column: usize| rows.iter().take(last).map(move |row| f64::from(row[column]));
+    let total = |column: usize| f64::from(rows.row(last)[column]);
+    let is_sum = |column| (above(column).sum::<f64>() - total(column)).abs() <= 1e-6 * total(column).abs();
+    let adds_several =
+        |column| total(column) != 0.0 && above(column).filter(|&value| value != 0.0).count() >= 3;
+    (0..rows.dim()).all(is_sum) && (0..rows.dim()).any(adds_several)
 }

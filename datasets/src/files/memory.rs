@@ -107,10 +107,12 @@ fn available() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let path = |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1)).unwrap_or("");
     let (v2, v1) = (Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/memory"));
-    let v2 = Path::new(path("0::/")).ancestors().map(|group| room(&v2.join(group), "memory.max", "anon"));
+    let v2 = Path::new(path("0::/"))
+        .ancestors()
+        .map(|group| room(&v2.join(group), "memory.max", ["anon", "shmem"]));
     let v1 = Path::new(path(":memory:/"))
         .ancestors()
-        .map(|group| room(&v1.join(group), "memory.limit_in_bytes", "total_rss"));
+        .map(|group| room(&v1.join(group), "memory.limit_in_bytes", ["total_rss", "total_shmem"]));
     Some(v2.chain(v1).flatten().fold(system, u64::min))
 }
 
@@ -124,14 +126,28 @@ fn below_ulimit() -> Option<u64> {
     [("Max address space", "VmSize:"), ("Max data size", "VmData:")].iter().filter_map(room).min()
 }
 
-/// A cgroup's limit less its anonymous memory. The page cache does not count, because it is reclaimed.
-fn room(group: &Path, limit: &str, used: &str) -> Option<u64> {
+/// A cgroup's limit less its anonymous memory and its files on a tmpfs. The page cache does not count, because it is reclaimed.
+fn room(group: &Path, limit: &str, [anonymous, shared]: [&str; 2]) -> Option<u64> {
     let limit: u64 = fs::read_to_string(group.join(limit)).ok()?.trim().parse().ok()?;
-    Some(limit.saturating_sub(field(&fs::read_to_string(group.join("memory.stat")).ok()?, used)?))
+    let used = fs::read_to_string(group.join("memory.stat")).ok()?;
+    Some(limit.saturating_sub(field(&used, anonymous)?).saturating_sub(field(&used, shared).unwrap_or(0)))
 }
 
 fn field(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| {
         line.strip_prefix(name)?.strip_prefix([' ', '\t'])?.split_whitespace().next()?.parse().ok()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_on_a_tmpfs_count_against_a_cgroup() {
+        let group = tempfile::tempdir().unwrap();
+        fs::write(group.path().join("memory.max"), "1000\n").unwrap();
+        fs::write(group.path().join("memory.stat"), "anon 100\nfile 700\nshmem_thp 0\nshmem 300\n").unwrap();
+        assert_eq!(room(group.path(), "memory.max", ["anon", "shmem"]), Some(600));
+    }
 }

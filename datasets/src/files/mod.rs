@@ -5,9 +5,12 @@
 //! whatever length a header declares.) The exception is the `parquet` library, which trusts the lengths in a
 //! file: a crafted one can exhaust memory or the stack, which ends the process.
 
+mod arrays;
 mod arrow_file;
 mod bin;
 mod bits;
+mod changes;
+mod columnar;
 mod columns;
 mod context;
 mod dense;
@@ -16,8 +19,11 @@ mod encoding;
 mod error;
 mod field;
 mod format;
+mod gaps;
+mod hdf5;
 mod matrix;
 mod memory;
+mod non_finite;
 mod npy;
 mod npy_header;
 mod npz;
@@ -40,17 +46,20 @@ use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
+pub use arrays::Arrays;
 pub use bits::{BitLayout, BitRows};
 use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
 pub use field::Heading;
+pub use gaps::Gaps;
+use gaps::is_error_code;
 pub use memory::fits_in_memory;
 pub(crate) use memory::{Meter, check_io as check_memory};
 pub use npy::{copy_npy, write_npy};
 pub use npz::write_npz;
 pub use origin::Origin;
-pub use parts::files_of;
+pub use parts::{PartOrder, files_of};
 pub use scaling::Scaling;
 pub use source::Dialect;
 pub use table::{Cells, Table};
@@ -171,6 +180,9 @@ pub struct Loaded {
     pub scaling: Option<Scaling>,
     /// The whole table, with the skipped rows. `None` for a file of arrays.
     pub table: Option<Table>,
+    /// The names of the arrays, in a file that can hold several.
+    #[doc(hidden)]
+    pub arrays: Arrays,
 }
 
 /// The public call that a decoder works for.
@@ -236,6 +248,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         skipped,
         scaling,
         parts,
+        arrays,
         ..
     } = context;
     let (ids, values) =
@@ -254,6 +267,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         skipped,
         scaling,
         table,
+        arrays,
     })
 }
 

@@ -65,11 +65,21 @@ impl Header {
 
     /// Writes version 1.0, padded so that numbers begin at a multiple of 64 bytes.
     pub(super) fn write(writer: &mut impl Write, descr: &str, shape: &[u64]) -> std::io::Result<()> {
+        Self::write_in_order(writer, descr, shape, false)
+    }
+
+    pub(super) fn write_in_order(
+        writer: &mut impl Write,
+        descr: &str,
+        shape: &[u64],
+        fortran_order: bool,
+    ) -> std::io::Result<()> {
+        let order = if fortran_order { "True" } else { "False" };
         let lengths: Vec<_> = shape.iter().map(u64::to_string).collect();
         // A tuple of one needs its comma.
         let comma = if shape.len() == 1 { "," } else { "" };
         let shape = format!("({}{comma})", lengths.join(", "));
-        let dictionary = format!("{{'descr': '{descr}', 'fortran_order': False, 'shape': {shape}, }}");
+        let dictionary = format!("{{'descr': '{descr}', 'fortran_order': {order}, 'shape': {shape}, }}");
         let padding = (MAGIC.len() + 4 + dictionary.len() + 1).next_multiple_of(64) - MAGIC.len() - 4;
         writer.write_all(MAGIC)?;
         writer.write_all(&[1, 0])?;

@@ -12,15 +12,23 @@ use super::columns::{NamedArray, choose_array, read_row_arrays};
 use super::elements::Element;
 use super::error::{DAMAGED, Fault};
 use super::npy_header::Header;
-use super::{Context, FileError, Rows, memory, npy, npz_sparse};
+use super::{Arrays, Context, FileError, Rows, memory, npy, npz_sparse};
 
 /// Deflate packs at most this many bytes into one.
 const MAX_RATIO: u64 = 1_032;
+/// The arrays in which SciPy stores a matrix.
+const SPARSE_ARRAYS: [&str; 9] =
+    ["format", "shape", "data", "indices", "indptr", "row", "col", "coords", "_is_array"];
 
 pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault> {
     let mut archive = Archive::open(file)?;
     let rows = if archive.has("format") && archive.has("shape") && archive.has("data") {
         context.refuse_options(false)?;
+        let arrays = archive.arrays().unwrap_or_default();
+        context.arrays = Arrays::new(
+            None,
+            arrays.iter().map(|array| &*array.name).filter(|name| !SPARSE_ARRAYS.contains(name)),
+        );
         Rows::Sparse(npz_sparse::read(&mut archive, context)?)
     } else {
         let arrays = archive.arrays()?;
@@ -41,7 +49,7 @@ pub(super) struct Archive {
 }
 
 impl Archive {
-    fn open(file: File) -> Result<Self, Fault> {
+    pub(super) fn open(file: File) -> Result<Self, Fault> {
         let bytes = file.metadata()?.len();
         let zip = ZipArchive::new(BufReader::new(file));
         Ok(Self { zip: zip.map_err(|error| FileError::Zip { what: "the archive", error })?, bytes })
@@ -51,8 +59,13 @@ impl Archive {
         self.zip.index_for_name(&format!("{name}.npy")).is_some()
     }
 
+    /// `None` for an array with named fields.
+    pub(super) fn header(&mut self, name: &str) -> Option<Header> {
+        Header::read(&mut self.zip.by_name(&format!("{name}.npy")).ok()?).ok()
+    }
+
     /// Names and shapes of all arrays.
-    fn arrays(&mut self) -> Result<Vec<NamedArray>, Fault> {
+    pub(super) fn arrays(&mut self) -> Result<Vec<NamedArray>, Fault> {
         let mut arrays = Vec::new();
         for position in 0..self.zip.len() {
             let damaged = |error| FileError::Zip { what: "the archive", error };

@@ -20,22 +20,48 @@ const KINDS: [&[&str]; 7] = [
     &["json"],
 ];
 
-/// The files that a path names, in the order in which they are read: the path itself, unless it is a folder, or a
+/// The order in which the files of a folder or a pattern are read, which gives their rows their numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PartOrder {
+    /// `part-2` comes before `part-10`, as in Dask.
+    Natural,
+    /// `part-10` comes before `part-2`, as in pandas and PyArrow.
+    Alphabetical,
+}
+
+/// The files that a path names, in natural order: the path itself, unless it is a folder, or a
 /// pattern such as `part-*.csv`.
 #[must_use]
 pub fn files_of(path: &Path) -> Vec<PathBuf> {
-    list(path, &mut Vec::new()).ok().flatten().unwrap_or_else(|| vec![path.to_owned()])
+    list(path, None, &mut Vec::new()).ok().flatten().unwrap_or_else(|| vec![path.to_owned()])
 }
 
-/// The parts in natural order, where 2 comes before 10. `None` if the path names one file.
-pub(super) fn list(path: &Path, warnings: &mut Vec<String>) -> Result<Option<Vec<PathBuf>>, Fault> {
+/// The parts in order. `None` if the path names one file.
+pub(super) fn list(
+    path: &Path,
+    order: Option<PartOrder>,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Vec<PathBuf>>, Fault> {
     let pattern = path.to_str().filter(|text| text.contains(['*', '?', '[']) && !path.exists());
     let mut parts = match pattern.map(matches) {
         Some(parts) => parts?,
         None if path.is_dir() && path != Path::new("-") => in_folder(path, warnings)?,
         None => return Ok(None),
     };
-    parts.sort_by_cached_key(|part| (natural_key(part), part.clone()));
+    match order {
+        Some(PartOrder::Alphabetical) => parts.sort_by(|a, b| a.as_os_str().cmp(b.as_os_str())),
+        _ => parts.sort_by_cached_key(|part| (natural_key(part), part.clone())),
+    }
+    if order.is_none()
+        && let Some(pair) = parts.windows(2).find(|pair| pair[0].as_os_str() > pair[1].as_os_str())
+    {
+        let [first, second] = [0, 1].map(|at| pair[at].strip_prefix(path).unwrap_or(&pair[at]).display());
+        warnings.push(format!(
+            "{first} is read before {second}; --part-order alphabetical numbers the rows as pandas and earlier releases \
+             do, and --part-order natural keeps this order without a warning"
+        ));
+    }
     Ok(Some(parts))
 }
 

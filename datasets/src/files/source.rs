@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use encoding_rs::Encoding;
 
 use super::error::Fault;
-use super::{text, workbook};
+use super::workbook::{self, Sheet};
+use super::{PartOrder, text};
 
 /// What a file does not say about itself. By default the readers find it out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +24,11 @@ pub struct Dialect {
     pub no_quotes: bool,
     /// The sheet of a workbook (`--sheet`).
     pub sheet: Option<String>,
+    /// The character between the cells of CSV, or `tab` (`--delimiter`).
+    pub delimiter: Option<String>,
+    /// The order of the files of a folder or a pattern (`--part-order`). By default it is natural, with a warning where the
+    /// orders differ.
+    pub part_order: Option<PartOrder>,
 }
 
 /// One file.
@@ -38,6 +44,12 @@ pub(super) struct Source {
     pub(super) converted_from: Option<&'static str>,
     pub(super) encoding: Option<&'static Encoding>,
     pub(super) no_quotes: bool,
+    /// The delimiter that the user named.
+    pub(super) given_delimiter: Option<u8>,
+    /// The cells of a workbook. The copy has a record for each of their rows.
+    pub(super) sheet: Option<Arc<Sheet>>,
+    /// A struct of Parquet or Arrow is one column, and not a column for each field.
+    pub(super) keeps_nesting: bool,
 }
 
 impl Source {
@@ -46,6 +58,7 @@ impl Source {
         if let Some(label) = &dialect.encoding {
             source.encoding = Some(text::encoding(label)?);
         }
+        source.given_delimiter = dialect.delimiter.as_deref().map(delimiter).transpose()?;
         if source.is_standard_input() {
             source.copy = Some(standard_input()?);
             source.sniff()?.clone_into(&mut source.extension);
@@ -57,8 +70,9 @@ impl Source {
         match &*source.extension {
             "xlsx" | "xlsm" | "xls" if !source.is_compressed => {
                 let from = if source.extension == "xls" { "xls" } else { "xlsx" };
-                let sheet = dialect.sheet.as_deref();
-                source.convert(from, "csv", |out| workbook::write_csv(&source, sheet, out, warnings))
+                let sheet = workbook::read(&source, dialect.sheet.as_deref(), warnings)?;
+                let copy = source.convert(from, "csv", |out| sheet.write_csv(out))?;
+                Ok(Self { sheet: Some(Arc::new(sheet)), ..copy })
             }
             _ if dialect.sheet.is_some() => Err(Fault::usage("the file is no workbook; leave out --sheet")),
             "json" => source.convert("json", "jsonl", |out| text::write_json_lines(&source, out)),
@@ -78,6 +92,9 @@ impl Source {
             converted_from: None,
             encoding: None,
             no_quotes: false,
+            given_delimiter: None,
+            sheet: None,
+            keeps_nesting: false,
         }
     }
 
@@ -102,7 +119,10 @@ impl Source {
 
     /// The delimiter, where it need not be guessed.
     pub(super) fn delimiter(&self) -> Option<u8> {
-        self.converted_from.map(|_| b',').or((self.extension == "vec").then_some(b' '))
+        self.converted_from
+            .map(|_| b',')
+            .or(self.given_delimiter)
+            .or((self.extension == "vec").then_some(b' '))
     }
 
     fn is_standard_input(&self) -> bool {
@@ -114,6 +134,8 @@ impl Source {
         let start = self.start()?;
         Ok(if start.starts_with(b"\x93NUMPY") {
             "npy"
+        } else if start.starts_with(b"\x89HDF") {
+            "hdf5"
         } else if start.starts_with(b"PAR1") {
             "parquet"
         } else if start.starts_with(b"ARROW1") || start.starts_with(&[0xff; 4]) {
@@ -140,6 +162,16 @@ impl Source {
         drop(out);
         let (copy, converted_from) = (Some(Arc::new(copy)), Some(from));
         Ok(Self { copy, converted_from, extension: to.to_owned(), ..Self::named(&self.path) })
+    }
+}
+
+fn delimiter(name: &str) -> Result<u8, Fault> {
+    match name.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        &[byte] if !matches!(byte, b'"' | b'\r' | b'\n') => Ok(byte),
+        _ => Err(Fault::usage(format!(
+            "--delimiter: got {name:?}, expected `tab`, or one ASCII character other than a quote or a line break"
+        ))),
     }
 }
 

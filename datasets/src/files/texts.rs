@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use super::changes::Mark;
 use super::columns::{find, list};
-use super::encoding::Encoding;
+use super::encoding::{Encoding, Purpose};
 use super::error::Fault;
 use super::format::for_each_part;
-use super::memory::Meter;
+use super::gaps::Gaps;
+use super::memory::{self, Meter};
 use super::source::{Dialect, Source};
 use super::table::{Part, Table};
 use super::{LoadError, NO_ROWS, text};
@@ -14,8 +16,8 @@ use super::{LoadError, NO_ROWS, text};
 /// Stands between the cells of a text that has several columns. It is no part of a word.
 const SEPARATOR: &str = " | ";
 
-/// What programs write for a missing value. `NA` is also a name, so it stays.
-const PLACEHOLDERS: [&str; 8] = ["NA", "N/A", "#N/A", "NULL", "null", "NaN", "nan", "None"];
+/// What programs write for a missing value, but what can also be a name. [`Gaps`] knows the others.
+const PLACEHOLDERS: [&str; 2] = ["NA", "None"];
 
 /// Which columns [`load_texts`] reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -74,6 +76,33 @@ pub struct Texts {
     pub warnings: Vec<String>,
     /// The whole table.
     pub table: Option<Table>,
+    /// The rows with cells that are missing or unknown.
+    #[doc(hidden)]
+    pub gaps: Gaps,
+    /// The length of each cell, row by row, if a text has several.
+    cell_lengths: Vec<u32>,
+}
+
+impl Texts {
+    /// The number of columns that each text is made of.
+    #[must_use]
+    pub fn width(&self) -> usize {
+        (self.cell_lengths.len() / self.texts.len().max(1)).max(1)
+    }
+
+    /// The cells of all texts, row by row, for [`TermOptions::weights`](crate::TermOptions::weights).
+    pub fn cells(&self) -> impl Iterator<Item = &str> {
+        let width = self.width();
+        self.texts.iter().enumerate().flat_map(move |(row, text)| {
+            (row * width..).take(width).scan(&**text, |rest, at| {
+                let length = self.cell_lengths.get(at).map_or(rest.len(), |&length| length as usize);
+                let (cell, after) = rest.split_at_checked(length)?;
+                *rest =
+                    if cell.is_empty() { after } else { after.get(SEPARATOR.len()..).unwrap_or_default() };
+                Some(cell)
+            })
+        })
+    }
 }
 
 /// Reads a column of texts from any table with a header, for [`tfidf`](crate::tfidf()).
@@ -119,7 +148,7 @@ fn open(
     warnings: &mut Vec<String>,
 ) -> Result<(&'static str, Part), Fault> {
     let (format, encoding) = match &*source.extension.clone() {
-        "txt" if !options.names_a_column() => ("lines", Encoding::Lines),
+        "txt" if !options.names_a_column() && source.given_delimiter.is_none() => ("lines", Encoding::Lines),
         "csv" | "txt" => ("csv", Encoding::Csv(text::find_header(&mut source, b"|;\t,", options, warnings)?)),
         "tsv" | "tab" => ("tsv", Encoding::Csv(text::find_header(&mut source, b"\t", options, warnings)?)),
         "jsonl" | "ndjson" => ("jsonl", Encoding::JsonLines),
@@ -147,17 +176,30 @@ fn append(part: &Part, options: &TextOptions, meter: &mut Meter, found: &mut Tex
     }
     found.id_column = id.map(|id| names[id].clone());
     let wanted: Vec<usize> = columns.iter().copied().chain(id).collect();
-    let Texts { texts, ids, warnings, .. } = found;
-    part.scan(&names, &wanted, true, warnings, &mut |fields| {
-        let mut cells = fields.iter_mut().map(|field| match field.text.take().unwrap_or_default() {
+    let Texts { texts, ids, warnings, gaps, cell_lengths, .. } = found;
+    let mut cells = Vec::new();
+    part.scan(&names, &wanted, Purpose::Texts(columns.len()), warnings, &mut |fields| {
+        let mut is_unknown = false;
+        for field in &mut fields[..columns.len()] {
+            is_unknown |= field.is_unknown();
+            // pandas keeps a missing text as NaN.
+            field.text.take_if(|text| {
+                field.marks.has(Mark::Error) || (text == "NaN" && field.marks.has(Mark::NotFinite))
+            });
+        }
+        cells.extend(fields.iter_mut().map(|field| match field.text.take().unwrap_or_default() {
             text if is_plain && text.trim().len() < text.len() => text.trim().to_owned(),
             text => text,
-        });
-        let filled = cells.by_ref().take(columns.len()).filter(|cell| !cell.is_empty());
-        let text = filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default();
-        if let Some(id) = cells.next() {
+        }));
+        if let Some(id) = id.and_then(|_| cells.pop()) {
             meter.push(ids.get_or_insert_default(), id.len(), id)?;
         }
+        gaps.add_row(texts.len(), &cells, is_unknown)?;
+        if cells.len() > 1 {
+            cells.iter().try_for_each(|cell| memory::push(cell_lengths, cell.len() as u32))?;
+        }
+        let filled = cells.drain(..).filter(|cell| !cell.is_empty());
+        let text = filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default();
         meter.push(texts, text.len(), text)
     })
 }

@@ -3,20 +3,25 @@
 use std::io;
 
 use tensor_kernels::{SparseMetric, Threshold};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::histogram::Histogram;
+use super::joiner::Joiner;
 use super::metric::RowMetric;
 use super::page::{facts, page};
 use super::rows::{Block, RowsView};
 use crate::files::check_memory;
+use crate::numbers::have_other_numbers;
 
-/// Takes a pair of rows and its score.
-pub type Pair<'a> = dyn FnMut(usize, usize, f64) + 'a;
+/// So many rows are joined at once, however many pairs they have.
+const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
+/// With about so many pairs for each row, listing them costs more than preparing the rows for two joins.
+const CROWDED_PAIRS_PER_ROW: usize = if cfg!(test) { 1 } else { 32 };
 
 /// For each row, the row that is kept in its place.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Duplicates {
-    /// A row that is kept has its own number. With chains, this is a forest until [`find`](Self::find) ends.
+    /// A row that is kept has its own number. While a block is chained, this is a forest.
     kept: Vec<u32>,
     /// The score with the kept row; NaN where they were no pair.
     scores: Vec<f64>,
@@ -24,41 +29,98 @@ pub struct Duplicates {
 }
 
 impl Duplicates {
-    /// A row is a duplicate of the first kept row that it is paired with. With `chains`, it is a duplicate of the first
-    /// row that any chain of pairs leads to.
-    ///
-    /// `join` is called for each block of two or more rows. It must give all their pairs, with the lower row first, in
-    /// ascending order.
-    pub fn find<E>(
+    /// Starts with all rows kept.
+    pub fn new(rows: usize) -> io::Result<Self> {
+        check_memory(12 * rows as u64)?;
+        Ok(Self { kept: Block::whole(rows, 0)?.first, scores: vec![f64::NAN; rows], pairs: 0 })
+    }
+
+    /// Finds the duplicates among the ascending rows of a block. A row is a duplicate of the first kept row that it is
+    /// paired with. With `chains`, it is a duplicate of the first row that any chain of pairs leads to.
+    pub fn add_block<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
         rows: RowsView<'_>,
-        blocks: Vec<Block>,
+        block: &[u32],
         chains: bool,
-        too_large: impl Fn(io::Error) -> E,
-        mut join: impl FnMut(RowsView<'_>, &mut Pair<'_>) -> Result<(), E>,
-    ) -> Result<Self, E> {
-        check_memory(20 * rows.rows() as u64).map_err(&too_large)?;
-        let kept = Block::whole(rows.rows(), 0).map_err(&too_large)?.first;
-        let mut found = Self { kept, scores: vec![f64::NAN; rows.rows()], pairs: 0 };
-        // How many rows each stands for.
-        let mut weights = vec![1_u32; rows.rows()];
-        for Block { first: mut compared, .. } in blocks.into_iter().filter(|block| block.first.len() > 1) {
-            // Two of each, so that the kernel also decides whether equal rows are a pair: zero rows are none by cosine.
-            let copies = rows.set_copies_aside(&mut compared, 2).map_err(&too_large)?;
-            copies.iter().for_each(|&(_, second)| weights[second as usize] += 1);
-            let selected = rows.select(&compared).map_err(&too_large)?;
-            join(selected.as_ref().map_or(rows, Into::into), &mut |left, right, score| {
-                let (left, right) = (compared[left] as usize, compared[right] as usize);
-                let (of_left, of_right) = (u64::from(weights[left]), u64::from(weights[right]));
-                let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
-                found.pairs += of_left * of_right + if are_equal { of_right * (of_right - 1) / 2 } else { 0 };
-                if chains { found.link(left, right) } else { found.drop_later(left, right, score) }
-            })?;
-            if chains {
-                compared.iter().for_each(|&row| found.settle(row as usize));
-            }
-            found.follow(&copies);
+    ) -> Result<(), J::Error> {
+        let mut compared = block.to_vec();
+        // Two of each, so that the kernel also decides whether equal rows are a pair: zero rows are none by cosine.
+        let copies = rows.set_copies_aside(&mut compared, 2).map_err(|error| joiner.too_large(error))?;
+        if chains {
+            self.chain(joiner, rows, &compared, &copies)?
+        } else {
+            self.thin_out(joiner, rows, &compared)?
         }
-        Ok(found)
+        self.follow(&copies);
+        Ok(())
+    }
+
+    /// Drops the duplicates among rows that no earlier row has dropped.
+    ///
+    /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs abound, the
+    /// first half is thinned out first, and only what is left of it meets the second half.
+    fn thin_out<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        rows: RowsView<'_>,
+        some: &[u32],
+    ) -> Result<(), J::Error> {
+        if some.len() <= SMALL_BLOCK || !is_crowded(joiner, rows, some)? {
+            return joiner.pairs_among(rows, some, None, &mut |left, right, score| {
+                self.drop_later(left, right, score)
+            });
+        }
+        let (first, second) = some.split_at(some.len() / 2);
+        self.thin_out(joiner, rows, first)?;
+        let kept = self.kept_among(first);
+        joiner.pairs_among(rows, &kept, Some(second), &mut |left, right, score| {
+            self.drop_later(left, right, score)
+        })?;
+        self.thin_out(joiner, rows, &self.kept_among(second))
+    }
+
+    fn kept_among(&self, some: &[u32]) -> Vec<u32> {
+        some.iter().copied().filter(|&row| self.is_kept(row as usize)).collect()
+    }
+
+    /// Links all pairs and counts them, those of the `copies` included.
+    fn chain<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        rows: RowsView<'_>,
+        some: &[u32],
+        copies: &[(u32, u32)],
+    ) -> Result<(), J::Error> {
+        // How many rows each stands for, where that is more than itself.
+        let mut weights = foldhash::HashMap::<usize, u64>::default();
+        copies.iter().for_each(|&(_, second)| *weights.entry(second as usize).or_insert(1) += 1);
+        joiner.pairs_among(rows, some, None, &mut |left, right, _| {
+            let [of_left, of_right] = [left, right].map(|row| weights.get(&row).copied().unwrap_or(1));
+            let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
+            self.pairs += of_left * of_right + if are_equal { of_right * (of_right - 1) / 2 } else { 0 };
+            self.link(left, right);
+        })?;
+        some.iter().for_each(|&row| self.settle(row as usize));
+        Ok(())
+    }
+
+    /// Gives each duplicate in a finished block without chains the nearest of all kept rows, instead of the first. A tie
+    /// goes to the lower row.
+    pub fn assign_nearest<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        rows: RowsView<'_>,
+        block: &[u32],
+        metric: RowMetric,
+    ) -> Result<(), J::Error> {
+        let (kept, removed): (Vec<u32>, Vec<u32>) =
+            block.iter().partition(|&&row| self.is_kept(row as usize));
+        joiner.pairs_among(rows, &kept, Some(&removed), &mut |kept, row, score| {
+            if metric.nearest_first(score, self.scores[row]).is_lt() {
+                (self.kept[row], self.scores[row]) = (kept as u32, score);
+            }
+        })
     }
 
     /// The pairs of `left` come after all those that could drop it.
@@ -102,7 +164,7 @@ impl Duplicates {
         self.kept[row] as usize == row
     }
 
-    /// The number of pairs within the threshold.
+    /// With chains, the number of pairs within the threshold.
     #[must_use]
     pub const fn pairs(&self) -> u64 {
         self.pairs
@@ -120,6 +182,21 @@ impl Duplicates {
             known if !known.is_nan() => known,
             _ => score(rows, self.kept[row] as usize, row, metric),
         }
+    }
+
+    /// A warning if duplicates have other numbers in their texts than their kept rows. In a long name, a size or a dose
+    /// weighs too little to keep two products apart.
+    #[must_use]
+    pub fn warning_of_numbers(&self, texts: &[impl AsRef<str>]) -> Option<String> {
+        let text = |row: usize| texts[row].as_ref();
+        let mut differing = self.removed().filter(|&(row, kept)| have_other_numbers(text(row), text(kept)));
+        let (row, kept) = differing.next()?;
+        let [own, other] = [row, kept].map(|row| format!("{:.60}", text(row)));
+        Some(format!(
+            "some dropped rows have other numbers than the row that is kept ({} in all, first: row {row}, {own:?} for \
+             {other:?}); if those tell rows apart, block on the columns that hold them",
+            differing.count() + 1
+        ))
     }
 
     /// An HTML page with the scores of the duplicates and examples of them. `label` describes a row.
@@ -146,6 +223,19 @@ impl Duplicates {
         ]);
         page(title, &(facts + &histogram.to_html("duplicates", ["kept", "duplicate"], &|_, row| label(row))))
     }
+}
+
+/// Estimates from a sample whether the rows have many pairs. The answer decides only the time that they take.
+fn is_crowded<J: Joiner>(joiner: &mut J, rows: RowsView<'_>, some: &[u32]) -> Result<bool, J::Error> {
+    // One row from each stretch, at an offset that no period in the file follows.
+    let stretch = some.len().isqrt();
+    let pick = |rows: &[u32]| rows[(xxh3_64(&rows[0].to_le_bytes()) % rows.len() as u64) as usize];
+    let mut pairs = 0;
+    joiner.pairs_among(rows, &Vec::from_iter(some.chunks(stretch).map(pick)), None, &mut |_, _, _| {
+        pairs += 1
+    })?;
+    // Each pair of the sample stands for stretch² pairs, which is one for each row.
+    Ok(pairs >= CROWDED_PAIRS_PER_ROW)
 }
 
 /// Sums in f64 in ascending dimension, as the kernels' scores are.
@@ -181,7 +271,57 @@ mod tests {
     use tensor_kernels::DenseView;
 
     use super::*;
-    use crate::matching::blocks;
+    use crate::matching::{Pair, blocks};
+
+    /// Pairs rows whose inner product is at least `least`, and counts its comparisons.
+    struct Products {
+        least: f64,
+        comparisons: usize,
+    }
+
+    impl Joiner for Products {
+        type Error = io::Error;
+
+        fn pairs(
+            &mut self,
+            left: RowsView<'_>,
+            right: Option<RowsView<'_>>,
+            pair: &mut Pair<'_>,
+        ) -> io::Result<()> {
+            let others = right.unwrap_or(left);
+            for a in 0..left.rows() {
+                for b in right.map_or(a + 1, |_| 0)..others.rows() {
+                    let dot = left.entries(a).zip(others.entries(b)).map(|(x, y)| f64::from(x.1 * y.1)).sum();
+                    self.comparisons += 1;
+                    if dot >= self.least {
+                        pair(a, b, dot);
+                    }
+                }
+            }
+            Ok(())
+        }
+
+        fn too_large(&self, error: io::Error) -> io::Error {
+            error
+        }
+    }
+
+    #[test]
+    fn a_group_of_close_rows_takes_linear_work() {
+        let (block, values): (Vec<u32>, Vec<f32>) = (0..10_000).map(|row| (row, 1.0 + row as f32)).unzip();
+        let (mut found, mut joiner) =
+            (Duplicates::new(block.len()).unwrap(), Products { least: 1.0, comparisons: 0 });
+        found
+            .add_block(
+                &mut joiner,
+                RowsView::Dense(DenseView::new(&values, block.len(), 1).unwrap()),
+                &block,
+                false,
+            )
+            .unwrap();
+        assert!(found.removed().eq((1..block.len()).map(|row| (row, 0))));
+        assert!(joiner.comparisons < 3 * block.len(), "{}", joiner.comparisons);
+    }
 
     /// By the definition, without setting copies aside: the kept row of each, and the number of pairs.
     fn by_definition(
@@ -200,7 +340,7 @@ mod tests {
                 kept[b] = a;
             }
         }
-        (kept, pairs.len() as u64)
+        (kept, if chains { pairs.len() as u64 } else { 0 })
     }
 
     proptest! {
@@ -214,12 +354,11 @@ mod tests {
             let values: Vec<f32> = table.iter().flat_map(|(row, _)| row.map(f32::from)).collect();
             let keys: Vec<&String> = table.iter().map(|(_, key)| key).collect();
             let rows = RowsView::Dense(DenseView::new(&values, table.len(), 2).unwrap());
-            let found = Duplicates::find(rows, blocks(&keys, &[]).unwrap(), chains, |error| error, |some, pair| {
-                for (a, b) in (0..some.rows()).flat_map(|a| (a + 1..some.rows()).map(move |b| (a, b))) {
-                    Some(score(some, a, b, SparseMetric::Dot)).filter(|&dot| dot >= least.into()).inspect(|&dot| pair(a, b, dot));
-                }
-                Ok(())
-            }).unwrap();
+            let mut found = Duplicates::new(table.len()).unwrap();
+            let mut joiner = Products { least: least.into(), comparisons: 0 };
+            for block in blocks(&keys, &[]).unwrap() {
+                found.add_block(&mut joiner, rows, &block.first, chains).unwrap();
+            }
             let is_pair = |a: usize, b: usize| keys[a] == keys[b] && score(rows, a, b, SparseMetric::Dot) >= least.into();
             let kept: Vec<usize> = found.kept.iter().map(|&kept| kept as usize).collect();
             prop_assert_eq!((kept, found.pairs()), by_definition(is_pair, table.len(), chains));

@@ -1,5 +1,6 @@
 //! The metrics of all kinds of rows, for the scores and reports of duplicates.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -13,6 +14,19 @@ pub enum RowMetric {
     Vectors(SparseMetric),
     /// The number of bits that differ.
     Hamming,
+}
+
+impl RowMetric {
+    /// Orders scores, the nearest first.
+    #[must_use]
+    pub fn nearest_first(self, a: f64, b: f64) -> Ordering {
+        let ascending = a.partial_cmp(&b).unwrap_or(Ordering::Equal);
+        if matches!(self, Self::Hamming | Self::Vectors(SparseMetric::L2)) {
+            ascending
+        } else {
+            ascending.reverse()
+        }
+    }
 }
 
 impl From<SparseMetric> for RowMetric {

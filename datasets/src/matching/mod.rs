@@ -4,11 +4,15 @@
 
 mod duplicates;
 mod histogram;
+mod joiner;
+mod links;
 mod metric;
 pub mod page;
 mod rows;
 
-pub use duplicates::{Duplicates, Pair};
+pub use duplicates::Duplicates;
 pub use histogram::Histogram;
+pub use joiner::{Joiner, Pair};
+pub use links::{Link, Links};
 pub use metric::RowMetric;
 pub use rows::{Block, RowsView, blocks};

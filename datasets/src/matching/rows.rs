@@ -146,6 +146,12 @@ pub struct Block {
 }
 
 impl Block {
+    /// Leaves out some rows of each table, given in ascending order.
+    pub fn remove(&mut self, first: &[usize], second: &[usize]) {
+        self.first.retain(|&row| first.binary_search(&(row as usize)).is_err());
+        self.second.retain(|&row| second.binary_search(&(row as usize)).is_err());
+    }
+
     /// One block of all rows.
     pub fn whole(first: usize, second: usize) -> io::Result<Self> {
         check_memory(4 * (first + second) as u64)?;

@@ -7,6 +7,7 @@ mod binary;
 mod bits;
 #[cfg(feature = "parquet")]
 mod parquet;
+mod released;
 mod sparse;
 mod tables;
 mod text;

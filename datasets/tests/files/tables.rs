@@ -191,3 +191,59 @@ fn a_damaged_table_is_read_or_refused() {
         assert!(damaged.count() > 10, "{name}");
     }
 }
+
+#[test]
+fn old_line_ends_and_pythons_nan_are_read() {
+    let folder = Folder::new();
+    assert_eq!(
+        load_texts(&folder.write("a.txt", b"Ann\rBob\r"), &TextOptions::default()).unwrap().texts,
+        ["Ann", "Bob"]
+    );
+    let rows = [r#"{"x": [-Infinity], "name": "a \" NaN"}"#, r#"{"x": NaN, "name": NaN}"#];
+    for (name, content) in [("a.jsonl", rows.join("\r")), ("a.json", format!("[{}]", rows.join(",")))] {
+        assert_eq!(
+            texts(&folder.write(name, content.as_bytes()), "name", |_| ()),
+            ["a \" NaN", ""],
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn a_delimiter_can_be_named() {
+    let mut options = ReadOptions::default();
+    options.dialect.delimiter = Some("^".to_owned());
+    assert_eq!(dense_rows(&loaded("a.csv", "1,5^-2^0\n0,25^3^-0,5\n", &options).rows), DENSE);
+    options.dialect.delimiter = Some("::".to_owned());
+    assert!(load(&Folder::new().write("a.csv", b"1::2\n"), &options).unwrap_err().is_usage());
+}
+
+#[test]
+fn a_zstandard_stream_may_have_a_large_window() {
+    // A frame that declares a window of 2^28 bytes, with one stored block.
+    let frame = b"\x28\xb5\x2f\xfd\x00\x90\x21\x00\x00a\nb\n";
+    assert_eq!(texts(&Folder::new().write("a.csv.zst", frame), "a", |_| ()), ["b"]);
+}
+
+#[test]
+fn benchmark_files_of_int8_and_float16_are_read() {
+    for (name, values) in [("a.i8bin", &b"\x01\xfe"[..]), ("a.f16bin", b"\x00\x3c\x00\xc0")] {
+        let found =
+            load(&Folder::new().write(name, &[b"\x01\0\0\0\x02\0\0\0", values].concat()), &options(""));
+        assert_eq!(dense_rows(&found.unwrap().rows), [[1.0, -2.0]]);
+    }
+}
+
+#[test]
+fn rows_that_are_no_data_get_a_warning() {
+    for (content, expected) in [
+        ("size,6,9,14\nsmall,0.5,0.25,1\nlarge,1.5,2.5,3\n", "line 1 (\"size,6,9,14\") is read as a row"),
+        ("a,name\n1,x\n2,y\n3,Grand Total:\n", "line 4 looks like a total"),
+        ("name,a,b\nx,1,0.1\ny,2,0.2\nz,7,0.3\nall shops,10,0.6\n", "row 3, the last, looks like a total"),
+    ] {
+        let warnings = loaded("a.csv", content, &options("")).warnings;
+        assert!(warnings.concat().contains(expected), "{warnings:?}");
+    }
+    let (_, warnings) = as_json_lines(&Folder::new().write("a.csv", b"name,a\nx,1\nTotal,1\n,\n"), None);
+    assert!(warnings[0].contains("line 3 looks like a total"), "{warnings:?}");
+}

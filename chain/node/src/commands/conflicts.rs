@@ -34,7 +34,7 @@ pub struct ConflictsArgs {
     /// rule, the cosine and the Jaccard index.
     #[arg(long, conflicts_with = "sweep")]
     list: bool,
-    /// Write the whole list to this .csv, .tsv, .parquet or .jsonl file.
+    /// Write the whole list to this .csv, .tsv, .xlsx, .parquet or .jsonl file.
     #[arg(long, value_name = "FILE", requires = "list")]
     out: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Input options for FILE")]

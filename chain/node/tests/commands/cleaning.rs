@@ -209,3 +209,71 @@ fn import_warns_of_a_column_that_it_cannot_store() {
     dir.ok("put d --vector [[1,2]] --data-dir chain");
     dir.fails("put d --vector [[1,2],[3,4]] --data-dir chain", 2, "found 2 rows");
 }
+
+#[test]
+fn a_copy_keeps_its_byte_order_mark_and_its_named_delimiter() {
+    let dir = Workdir::new();
+    let kept = "\u{feff}name|n\nMüller, 1.5 mg|1\nMüller, 5.1 mg|2\n";
+    dir.write("a.csv", format!("{kept}MÜLLER 1.5 MG|3\n"));
+    dir.ok("dedupe a.csv --delimiter | --text name --threshold 1 --out b.csv");
+    assert_eq!(dir.read("b.csv"), kept);
+    let (_, warnings) = dir.ok("dedupe a.csv --text name --threshold 0.5 --out b.csv");
+    assert!(
+        warnings.contains("other numbers than the row that is kept (1 in all, first: row 1"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn the_nearest_kept_row_is_listed_beside_the_first() {
+    let dir = Workdir::new();
+    dir.write("a.csv", "x\n0\n4\n5\n2.5\n");
+    dir.ok("dedupe a.csv --metric l2 --threshold 4 --out b.csv --removed gone.csv --removed-nearest");
+    assert_eq!(dir.read("gone.csv"), "row,kept,score,nearest,nearest_score\n1,0,4.0,2,1.0\n3,0,2.5,0,2.5\n");
+}
+
+#[test]
+fn two_tables_are_linked_one_to_one_and_the_rest_is_written() {
+    let dir = Workdir::new();
+    dir.write("a.csv", "x,note\n2,p\n1,q\n9,r\n9,s\n");
+    dir.write("b.csv", "x\n1\n4\n9\n50\n");
+    dir.ok("pairs a.csv b.csv --metric l2 --threshold 3 --one-to-one --out l.csv --unmatched-left a2.csv --unmatched-right b2.csv");
+    assert_eq!(dir.read("l.csv"), "left,right,score\n0,1,2.0\n1,0,0.0\n2,2,0.0\n");
+    assert_eq!([dir.read("a2.csv"), dir.read("b2.csv")], ["x,note\n9,s\n", "x\n50\n"]);
+}
+
+#[test]
+fn a_city_alone_makes_no_duplicate_and_weights_shift_scores() {
+    let dir = Workdir::new();
+    dir.write("a.csv", "name,city\n,Oslo\n,Oslo\n#N/A,Rome\n#N/A,Rome\nA | B,\nA | B,Bergen\n");
+    let command = "dedupe a.csv --text name,city --threshold 0.9 --out b.csv";
+    let found = dir.json(command);
+    assert_eq!((&found["kept"], found["inputs"][0]["warnings"].as_array().unwrap().len()), (&json!(6), 3));
+    assert_eq!(column(&dir.json(&format!("{command} --text-weights 9,1")), "row"), json!([5]));
+    dir.fails(&format!("{command} --text-weights 1"), 2, "got 1 weight for 2 text columns");
+    dir.fails(&format!("{command} --text-weights 1,0"), 2, "got the weight 0");
+}
+
+#[test]
+fn kmeans_suggests_leaving_out_filler_words() {
+    let dir = Workdir::new();
+    dir.write("a.txt", "the the the cat\nthe the the dog\nof of of cat\nof of of dog\n");
+    assert!(dir.ok("kmeans a.txt -k 2 --text").1.contains("--stop-words"));
+    dir.write("words.txt", "The\nof\n");
+    for words in ["", " words.txt"] {
+        let names = dir.json(&format!("kmeans a.txt -k 2 --text --stop-words{words}"))["names"].clone();
+        assert!(names == json!(["cat", "dog"]) || names == json!(["dog", "cat"]), "{names}");
+    }
+}
+
+#[test]
+fn a_text_that_is_too_long_for_excel_is_refused() {
+    let dir = Workdir::new();
+    dir.write("a.csv", format!("name,body\nAnn,{}\n", "x".repeat(40_000)));
+    dir.fails(
+        "dedupe a.csv --text name --threshold 1 --out b.xlsx",
+        1,
+        "column `body`: a cell holds at most",
+    );
+    assert_eq!(dir.names(), ["a.csv"]);
+}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pathlib
+from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, NamedTuple
 
@@ -13,9 +14,9 @@ from numpy.typing import NDArray
 from . import _native
 from ._bits import as_bits, check_any_metric
 from ._engine import engine
-from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn_if_packed
+from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn, warn_if_packed
 from ._search import without_self
-from ._texts import Column, as_keys, as_texts, holds_texts, text_rows
+from ._texts import Column, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 
@@ -49,6 +50,8 @@ def match(
     *,
     threshold: float = 0.8,
     k: int | None = None,
+    one_to_one: bool = False,
+    weights: Sequence[float] | None = None,
     terms: str = "trigrams",
     shingles: int | None = None,
     fold_accents: bool = False,
@@ -59,11 +62,15 @@ def match(
     """The pairs of texts whose TF-IDF rows have a cosine of at least `threshold`. Case and punctuation are ignored.
 
     Args:
-        left: Texts, or a table whose cells are joined row by row. A missing or empty text matches nothing.
+        left: Texts, or a table whose cells are joined row by row. A missing or empty text matches nothing. Nor does
+            a row with an error such as ``#REF!``, or one without its first cell and half of its cells or more.
         right: Texts to match them with. By default `left` is matched with itself.
         threshold: From 0.0001 to 1.
         k: Only the best `k` matches of each left text, best first. By default all pairs, in ascending order, and
             within one list each pair once.
+        one_to_one: Links each text to at most one of the other list. The best pairs are taken first, and a tie goes
+            to the lower row. ``numpy.delete(numpy.arange(len(left)), found.left)`` gives the unmatched rows.
+        weights: How many times the terms of each column of a table count, in the order of its columns.
         terms: ``trigrams`` for names, ``words`` for longer texts, or ``sets`` for lists of tags or ids, which are
             compared by their Jaccard index.
         shingles: Instead of `terms`, compares the sets of all runs of so many words by their Jaccard index, such as 5
@@ -86,10 +93,15 @@ def match(
     limit, pool = _sparse_threshold(threshold, metric), engine(threads, "cpu")
     if (right_block is not None) != (right is not None and block is not None):
         raise ValueError("right_block: is needed with both right and block, and only then")
-    lists = {"left": as_texts("left", left, terms)}
+    if one_to_one and right is None:
+        raise ValueError("one_to_one: got True, which needs two lists; pass right")
+    lists = [as_texts("left", left, terms)]
     if right is not None:
-        lists["right"] = as_texts("right", right, terms)
-    sides = text_rows(pool, lists, terms, shingles, fold_accents)
+        right = right if weights is None else in_order_of(column_names(left), "right", right)
+        lists.append(as_texts("right", right, terms))
+    sides = text_rows(pool, lists, terms, shingles, fold_accents, weights)
+    if Decimal(limit) > 1:
+        return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
     if block is not None:
         right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
         named = zip(("block", "right_block"), (block, right_block), sides, strict=False)
@@ -103,7 +115,9 @@ def match(
         found = _native.search(pool, other, own, metric, k + (right is None), limit)
         offsets, ids, scores = without_self(found, k) if right is None else found
     lefts, rights = np.repeat(own_numbers, np.diff(offsets)), other_numbers[ids]
-    own_texts, other_texts = lists["left"], lists.get("right", lists["left"])
+    if one_to_one:
+        lefts, rights, scores = _native.one_to_one(lefts, rights, scores)
+    own_texts, other_texts = lists[0].joined, lists[-1].joined
     return Matches(
         lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
     )
@@ -116,6 +130,8 @@ def dedupe(
     metric: str | None = None,
     packed: bool = False,
     chains: bool = False,
+    nearest: bool = False,
+    weights: Sequence[float] | None = None,
     terms: str | None = None,
     shingles: int | None = None,
     fold_accents: bool = False,
@@ -133,7 +149,8 @@ def dedupe(
         metric: By default ``cosine``, or ``jaccard`` for sets and shingles. Texts and sparse rows take only these two.
         packed: As for `search`.
         chains: Keeps one row of each chain of neighbours, however far apart its ends are.
-        terms: As for `match`, and so are `shingles`, `fold_accents` and `block`.
+        nearest: Makes `kept` and `score` those of the nearest row that stays, instead of the first within `threshold`.
+        terms: As for `match`, and so are `weights`, `shingles`, `fold_accents` and `block`.
         labels: What the report shows of each row. By default its text.
         report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
 
@@ -144,12 +161,18 @@ def dedupe(
     """
     metric = check_any_metric(_default_metric(terms, shingles) if metric is None else metric, packed)
     texts, pool = None, engine(threads, device)
+    if nearest and chains:
+        raise ValueError("nearest: cannot be combined with chains")
     if terms is not None or shingles is not None or holds_texts(data):
         if packed:
             raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
+        if terms is None and shingles is None:
+            warn_of_numeric_columns("data", data)
         terms = "trigrams" if terms is None else terms
-        texts = as_texts("data", data, terms)
-        [rows] = text_rows(pool, {"data": texts}, terms, shingles, fold_accents)
+        table = as_texts("data", data, terms)
+        texts, [rows] = table.joined, text_rows(pool, [table], terms, shingles, fold_accents, weights)
+    elif weights is not None:
+        raise ValueError("weights: are for columns of texts, but data holds none")
     elif fold_accents:
         raise ValueError("fold_accents: got True, but data holds no texts")
     elif packed or metric == "hamming":
@@ -160,12 +183,16 @@ def dedupe(
         rows = rows.to_sparse() if metric == "jaccard" else rows
     limit = _sparse_threshold(threshold, metric) if rows.is_sparse else threshold_text(threshold, metric)
     keys = None if block is None else as_keys("block", block, rows.rows)
+    names = texts if terms != "sets" and shingles is None else None
     if labels is not None:
-        texts = as_texts("labels", labels, "words")
+        texts = as_texts("labels", labels, "words").joined
         if len(texts) != rows.rows:
             raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
     shown = None if report is None else texts or []
-    removed, kept, scores, page = _native.duplicates(pool, rows, (metric, limit, bool(chains)), keys, shown)
+    wanted = metric, limit, bool(chains), bool(nearest)
+    removed, kept, scores, page, note = _native.duplicates(pool, rows, wanted, keys, shown, names)
+    if note is not None:
+        warn(f"data: {note}")
     if report is not None:
         pathlib.Path(report).write_text(page, encoding="utf-8")
     keep = np.ones(rows.rows, bool)

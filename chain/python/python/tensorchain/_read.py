@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from . import _native
-from ._inputs import scipy_sparse
+from ._inputs import choice, scipy_sparse
 
 
 def read(
@@ -25,6 +25,8 @@ def read(
     encoding: str | None = None,
     quotes: bool = True,
     sheet: str | None = None,
+    delimiter: str | None = None,
+    part_order: str | None = None,
 ) -> Any:
     """Reads the vectors or the texts of a file in any format that the command line reads.
 
@@ -39,6 +41,9 @@ def read(
         encoding: The encoding of a text file, such as ``windows-1251``.
         quotes: False makes ``"`` an ordinary character in CSV and TSV.
         sheet: The sheet of an Excel file.
+        delimiter: The character between the cells of CSV. By default it is found from the content.
+        part_order: ``natural`` reads ``part-2`` before ``part-10``, and ``alphabetical`` after it. The default is
+            the natural order, with a warning where they differ.
 
     Returns:
         A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,
@@ -55,7 +60,9 @@ def read(
     """
     if isinstance(columns, str):
         raise TypeError(f"columns: got {columns!r}, expected a list of names; for a column of vectors use column=")
-    path, dialect = os.fspath(path), (encoding, not quotes, sheet)
+    orders = ("natural", "alphabetical")
+    is_alphabetical = None if part_order is None else choice("part_order", part_order, orders) == "alphabetical"
+    path, dialect = os.fspath(path), (encoding, not quotes, sheet, delimiter, is_alphabetical)
     rows: Any
     if text is not False:
         if column is not None or columns or skip_missing or standardize:

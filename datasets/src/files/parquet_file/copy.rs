@@ -14,11 +14,14 @@ use ::parquet::file::properties::WriterProperties;
 use ::parquet::file::reader::FileReader;
 use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 
-use super::{BATCH, open, row_group};
+use super::{check_size, open};
 use crate::files::encoding::Keep;
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
 use crate::files::write::parquet_io_error;
+
+/// About this many values are copied at a time.
+const BATCH: usize = 1 << 16;
 
 pub(in crate::files) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Result<(), Fault> {
     let written = |error| Fault::from(parquet_io_error(error));
@@ -35,7 +38,8 @@ pub(in crate::files) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: Fil
                 return Err(Fault::content("the parts have different columns; write another format"));
             }
             for group in 0..part.num_row_groups() {
-                let group = row_group(&part, group)?;
+                let group = part.get_row_group(group)?;
+                check_size(group.metadata())?;
                 let kept: Vec<bool> = (0..group.metadata().num_rows()).map(|_| keep()).collect();
                 if !kept.contains(&true) {
                     continue;

@@ -1,109 +1,118 @@
-//! What the leaf columns of a Parquet file hold, from its schema and from pandas' metadata.
+//! The names of a Parquet file's columns, and the Arrow types that they are decoded into.
 
-use ::parquet::basic::{ConvertedType, LogicalType, Repetition, Type};
-use ::parquet::file::reader::FileReader;
-use ::parquet::schema::types::ColumnDescriptor;
-use serde_json::Value;
+use std::collections::HashMap;
+use std::sync::Arc;
 
-use super::Reader;
-use crate::files::columns::{Column, Kind, pandas_index};
+use ::parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
+use ::parquet::arrow::parquet_to_arrow_schema;
+use ::parquet::basic::{ConvertedType, LogicalType, Repetition, Type as Physical};
+use ::parquet::errors::Result;
+use ::parquet::file::metadata::{FileMetaData, ParquetMetaData};
+use ::parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
+use arrow_schema::extension::EXTENSION_TYPE_NAME_KEY;
+use arrow_schema::{DataType, Field, FieldRef, Fields, Schema, TimeUnit};
 
-/// How the physical values of a column are to be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Meaning {
-    Float,
-    Signed,
-    Unsigned,
-    Decimal,
-    Time,
-    Text,
+use crate::files::columnar::{Leaf, Split, extension};
+
+/// The metadata for the library's Arrow reader. With its own choice of types, that would refuse text that is not UTF-8, drop
+/// the months of an interval, and overflow on INT96 timestamps after the year 2262.
+pub(super) fn for_arrow(stored: &ParquetMetaData) -> Result<ArrowReaderMetadata> {
+    let (schema, properties) =
+        (stored.file_metadata().schema_descr(), stored.file_metadata().key_value_metadata());
+    // Only the writer's Arrow schema tells a duration from an integer.
+    let declared = parquet_to_arrow_schema(schema, properties)
+        .map(|schema| Leaf::all(&schema, Split::All))
+        .unwrap_or_default();
+    let plain = Arc::new(SchemaDescriptor::new(with_plain_bytes(&schema.root_schema_ptr())?));
+    let mut position = 0;
+    let mut retype = |field: &Field| {
+        position += 1;
+        decoded_field(field, &schema.column(position - 1), declared.get(position - 1))
+    };
+    let fields: Fields = parquet_to_arrow_schema(&plain, None)?
+        .fields()
+        .iter()
+        .map(|field| map_leaves(field, &mut retype))
+        .collect();
+    let properties: HashMap<_, _> = properties
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| Some((entry.key.clone(), entry.value.clone()?)))
+        .collect();
+    let rows = stored.row_groups().iter().map(|group| group.num_rows()).fold(0, i64::saturating_add);
+    let file = FileMetaData::new(stored.file_metadata().version(), rows, None, None, plain, None);
+    ArrowReaderMetadata::try_new(
+        Arc::new(ParquetMetaData::new(file, stored.row_groups().to_vec())),
+        ArrowReaderOptions::new().with_schema(Arc::new(Schema::new_with_metadata(fields, properties))),
+    )
 }
 
-pub(super) fn meaning(column: &ColumnDescriptor) -> Meaning {
-    use ConvertedType as C;
-    match (column.logical_type_ref(), column.converted_type(), column.physical_type()) {
-        (Some(LogicalType::Float16), _, Type::FIXED_LEN_BYTE_ARRAY) | (_, _, Type::FLOAT | Type::DOUBLE) => {
-            Meaning::Float
+/// The same schema, with texts and intervals as mere bytes.
+fn with_plain_bytes(node: &TypePtr) -> Result<TypePtr> {
+    use ConvertedType::{INTERVAL, JSON, UTF8};
+    Ok(match &**node {
+        Type::GroupType { basic_info, fields } => {
+            let fields = fields.iter().map(with_plain_bytes).collect::<Result<_>>()?;
+            Arc::new(Type::GroupType { basic_info: basic_info.clone(), fields })
         }
-        (Some(LogicalType::Unknown), ..) => Meaning::Text,
-        (Some(LogicalType::Decimal(_)), ..) | (_, C::DECIMAL, _) => Meaning::Decimal,
-        (Some(LogicalType::Date | LogicalType::Time(_) | LogicalType::Timestamp(_)), ..)
-        | (_, C::DATE | C::TIME_MILLIS | C::TIME_MICROS | C::TIMESTAMP_MILLIS | C::TIMESTAMP_MICROS, _)
-        | (_, _, Type::INT96) => Meaning::Time,
-        (Some(LogicalType::Integer(integer)), ..) if !integer.is_signed => Meaning::Unsigned,
-        (_, C::UINT_8 | C::UINT_16 | C::UINT_32 | C::UINT_64, _) => Meaning::Unsigned,
-        (_, _, Type::BOOLEAN | Type::INT32 | Type::INT64) => Meaning::Signed,
-        _ => Meaning::Text,
-    }
+        Type::PrimitiveType { basic_info, physical_type, type_length, .. }
+            if matches!(basic_info.converted_type(), UTF8 | JSON | INTERVAL) =>
+        {
+            let plain = Type::primitive_type_builder(node.name(), *physical_type).with_length(*type_length);
+            Arc::new(plain.with_repetition(basic_info.repetition()).build()?)
+        }
+        Type::PrimitiveType { .. } => node.clone(),
+    })
 }
 
-/// NumPy's name for the type of a numeric column.
-pub(super) fn type_name(column: &ColumnDescriptor) -> String {
-    let bits = match (column.logical_type_ref(), column.physical_type()) {
-        (_, Type::BOOLEAN) => return "bool".to_owned(),
-        (Some(LogicalType::Integer(integer)), _) => integer.bit_width,
-        (_, Type::FIXED_LEN_BYTE_ARRAY) => 16,
-        (_, Type::INT32 | Type::FLOAT) => 32,
-        _ => 64,
+fn map_leaves(field: &Field, change: &mut impl FnMut(&Field) -> Field) -> FieldRef {
+    let data_type = match field.data_type() {
+        DataType::Struct(fields) => {
+            DataType::Struct(fields.iter().map(|field| map_leaves(field, change)).collect())
+        }
+        DataType::List(item) => DataType::List(map_leaves(item, change)),
+        DataType::Map(entries, is_sorted) => DataType::Map(map_leaves(entries, change), *is_sorted),
+        _ => return Arc::new(change(field)),
     };
-    match meaning(column) {
-        Meaning::Float => format!("float{bits}"),
-        Meaning::Unsigned => format!("uint{bits}"),
-        Meaning::Decimal => "decimal".to_owned(),
-        Meaning::Text => "text".to_owned(),
-        _ => format!("int{bits}"),
-    }
+    Arc::new(field.clone().with_data_type(data_type))
 }
 
-/// If the file holds nothing but columns of floats, the positions of all of them but a pandas index.
-pub(super) fn all_floats(file: &Reader, columns: &[Column]) -> Option<Vec<usize>> {
-    let leaves = file.metadata().file_metadata().schema_descr().columns();
-    let are_floats = leaves.iter().all(|leaf| meaning(leaf) == Meaning::Float && leaf.max_rep_level() == 0);
-    let is_index = |at: usize| columns[at].on_request && leaves[at].path().parts().len() == 1;
-    let positions: Vec<usize> = (0..columns.len()).filter(|&at| !is_index(at)).collect();
-    (are_floats && !positions.is_empty()).then_some(positions)
-}
-
-/// One entry for each leaf column. The length of lists is left at 0.
-pub(super) fn columns(file: &Reader) -> Vec<Column> {
-    let metadata = file.metadata().file_metadata();
-    let schema = metadata.schema_descr();
-    let pandas = pandas_metadata(file);
-    let entries = |key: &str| pandas[key].as_array().into_iter().flatten();
-    let index = pandas_index(&pandas);
-    // Durations and periods are stored as plain integers.
-    let is_time = |column: &&Value| {
-        column["numpy_type"]
-            .as_str()
-            .is_some_and(|name| name.starts_with("timedelta") || name.starts_with("period"))
+fn decoded_field(default: &Field, stored: &ColumnDescriptor, declared: Option<&Leaf>) -> Field {
+    let data_type = match (default.data_type(), declared.map(Leaf::value_type)) {
+        // Views share one copy of a long text that a dictionary repeats in every row.
+        (DataType::Binary, _) => DataType::BinaryView,
+        (DataType::Timestamp(..), _) if stored.physical_type() == Physical::INT96 => {
+            DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()))
+        }
+        (DataType::Int32 | DataType::Int64, Some(time)) if time.is_temporal() => time.clone(),
+        (other, _) => other.clone(),
     };
-    let times: Vec<&str> =
-        entries("columns").filter(is_time).filter_map(|column| column["field_name"].as_str()).collect();
+    let name = match (stored.logical_type_ref(), stored.converted_type()) {
+        (_, ConvertedType::UTF8 | ConvertedType::JSON | ConvertedType::ENUM) => Some(extension::TEXT),
+        (_, ConvertedType::INTERVAL) => Some(extension::INTERVAL),
+        (Some(LogicalType::Uuid), _) => Some(extension::UUID),
+        (None, _) if matches!(data_type, DataType::Timestamp(..)) => Some(extension::LEGACY_TIMESTAMP),
+        _ => declared.and_then(|leaf| leaf.field.extension_type_name()),
+    };
+    let metadata = HashMap::from_iter(name.map(|name| (EXTENSION_TYPE_NAME_KEY.to_owned(), name.to_owned())));
+    default.clone().with_data_type(data_type).with_metadata(metadata)
+}
 
-    let root =
-        |position: usize| (position < schema.num_columns()).then(|| schema.get_column_root_idx(position));
-    let column = |(position, leaf): (usize, &std::sync::Arc<ColumnDescriptor>)| {
-        // A field beside others in a struct is half of something else, such as the values of a sparse vector.
-        let in_struct =
-            root(position + 1) == root(position) || (position > 0 && root(position - 1) == root(position));
-        let name = if in_struct {
-            let path = leaf.path().string();
-            path.trim_end_matches(".list.element").trim_end_matches(".list.item").to_owned()
-        } else {
-            schema.get_column_root(position).name().to_owned()
+/// One entry for each stored column, named by its path in the file.
+pub(super) fn leaves(metadata: &ArrowReaderMetadata) -> Vec<Leaf> {
+    let mut leaves = Leaf::all(metadata.schema(), Split::All);
+    for (leaf, stored) in leaves.iter_mut().zip(metadata.parquet_schema().columns()) {
+        leaf.name = match leaf.has_siblings {
+            true => stored
+                .path()
+                .string()
+                .trim_end_matches(".list.element")
+                .trim_end_matches(".list.item")
+                .to_owned(),
+            false => metadata.schema().field(leaf.root).name().clone(),
         };
-        let meaning = if times.contains(&&*name) { Meaning::Time } else { meaning(leaf) };
-        let integer = matches!(meaning, Meaning::Signed | Meaning::Unsigned);
-        let kind = match (meaning, leaf.max_rep_level()) {
-            (Meaning::Time, _) => Kind::Other("dates"),
-            (Meaning::Text, _) => Kind::Other("text"),
-            (_, 0) => Kind::Number { integer },
-            (_, 1) => Kind::Vector { integer, len: 0 },
-            _ => Kind::Other("lists of lists"),
-        };
-        Column { on_request: in_struct || index.contains(&name), ..Column::new(name, kind) }
-    };
-    schema.columns().iter().enumerate().map(column).collect()
+    }
+    leaves
 }
 
 /// The names of the structs around a leaf, and its own. `None` within a map or a list of structs.
@@ -118,10 +127,4 @@ pub(super) fn path(leaf: &ColumnDescriptor) -> Option<Vec<String>> {
         _ => return None,
     };
     Some(path.to_vec())
-}
-
-pub(super) fn pandas_metadata(file: &Reader) -> Value {
-    let entries = file.metadata().file_metadata().key_value_metadata();
-    let pandas = entries.into_iter().flatten().find(|entry| entry.key == "pandas");
-    pandas.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok()).unwrap_or_default()
 }

@@ -2,6 +2,7 @@
 
 use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
+use crate::files::is_error_code;
 use crate::files::matrix::Matrix;
 use crate::files::rounding::Number;
 
@@ -81,6 +82,8 @@ pub(super) enum Cell {
     Empty,
     /// A word for a missing value, such as `NaN` or `N/A`.
     Missing,
+    /// An error of a spreadsheet. It is a missing value too, but says nothing about its column.
+    Error,
     Number {
         integer: bool,
     },
@@ -98,6 +101,8 @@ impl Cell {
             Self::Empty
         } else if is_missing(cell) {
             Self::Missing
+        } else if is_error_code(cell) {
+            Self::Error
         } else if Notation::POINT.parse(cell).or_else(|| Notation::COMMA.parse(cell)).is_some() {
             Self::Number { integer: is_integer(cell) }
         } else if let Some(inside) = inside(cell).or_else(|| cell.strip_prefix(['[', '{'])) {
@@ -125,7 +130,7 @@ pub(super) fn kind(cells: impl Iterator<Item = Cell>) -> Kind {
     let (mut integer, mut first_len) = (true, None);
     for cell in cells {
         match cell {
-            Cell::Empty => {}
+            Cell::Empty | Cell::Error => {}
             Cell::Missing => missing += 1,
             Cell::Text => texts += 1,
             Cell::Number { integer: whole } => (numbers, integer) = (numbers + 1, integer && whole),
@@ -199,7 +204,7 @@ pub(super) fn push_number(matrix: &mut Matrix, cell: &str, notation: Notation) -
 #[cold]
 fn not_a_number(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
     let remedy = match Cell::of(cell) {
-        Cell::Empty | Cell::Missing => return matrix.gap(),
+        Cell::Empty | Cell::Missing | Cell::Error => return matrix.gap(),
         Cell::Number { .. } => "use one decimal mark in the whole file, and no thousands separators",
         _ if cell == "..." => {
             "NumPy shortened the vector when it was saved: save array.tolist(), or use Parquet"
@@ -212,7 +217,7 @@ fn not_a_number(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
 /// Pushes the numbers of a trimmed cell such as `[1, 2, 3]`.
 pub(in crate::files) fn push_vector(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
     let Some(inside) = inside(cell) else {
-        if cell.is_empty() || is_missing(cell) {
+        if cell.is_empty() || is_missing(cell) || is_error_code(cell) {
             return matrix.gap();
         }
         let remedy = "write it as \"[1, 2, 3]\", in quotes in CSV";

@@ -52,7 +52,7 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
         has_comments: true,
         has_empty_rows: context.options.skip_missing,
     };
-    let (mut warnings, mut total, before) = (Vec::new(), None, matrix.position());
+    let (mut warnings, before) = (Vec::new(), matrix.position());
     let (mut recoded_ids, mut recoded_values) = (false, false);
     shape.for_each_row(&source, &mut warnings, |record, line| {
         let pushed = record.map_or(Ok(()), |record| push_row(record, &shape, &choice, notation, &mut matrix));
@@ -66,17 +66,17 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
             recoded_values |= matches!(value, Cow::Owned(_));
             context.push_value(value.into_owned().into_bytes())?;
         }
-        let is_total =
-            [&b"total"[..], b"sum"].iter().any(|word| cell(0).trim_ascii().eq_ignore_ascii_case(word));
-        total = is_total.then_some(line);
         Ok(())
     })?;
     let rows = matrix.position() - before;
-    warnings.extend(
-        total.map(|line| {
-            format!("line {line} looks like a total but is read as a row; if it is one, delete it")
-        }),
-    );
+    if let Some((id, sheet)) = choice.id.zip(source.sheet.as_ref())
+        && sheet.has_leading_zeros(id)
+    {
+        let name = &shape.names[id];
+        warnings.push(format!(
+            "column `{name}`: ids have the leading zeros of their number format, which release 0.1.2 dropped"
+        ));
+    }
     warnings.extend(recoded_ids.then(|| recoded("the ids", "are")));
     warnings.extend(recoded_values.then(|| recoded("the values", "are")));
     warnings.extend(

@@ -237,13 +237,17 @@ fn is_numeric_header(records: &[Record], warnings: &mut Vec<String>) -> bool {
         numbers.windows(2).all(|pair| integer(pair[0]).is_some_and(|n| integer(pair[1]) == Some(n + 1)));
     let are_years = numbers.iter().all(|&at| integer(at).is_some_and(|year| (1800..=2200).contains(&year)))
         && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]));
+    // Such as sizes or ages after the name of the first column.
+    let are_labels = first.cell(0) == Cell::Text
+        && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]))
+        && numbers.iter().any(|&at| below(at) == Kind::Number { integer: false });
     if is_header && !(has_name && counts) {
         warnings.push(format!(
             "line {line} ({text}) is read as the header; if it is a row, put a header above it"
         ));
     } else if !is_header
         && numbers.len() > 1
-        && (consecutive || are_years || (over_floats && body.len() >= 5))
+        && (consecutive || are_years || are_labels || only_floats || (over_floats && body.len() >= 5))
     {
         warnings.push(format!(
             "line {line} ({text}) is read as a row; if it is the header, give the columns names, or name a text cell of it with --id-column"

@@ -1,12 +1,13 @@
 //! Opens a text file as UTF-8, whether it is compressed, has a byte order mark, or has another encoding.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read, Write};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use flate2::bufread::MultiGzDecoder;
 
 use crate::files::error::Fault;
+use crate::files::memory;
 use crate::files::source::Source;
 
 const BUFFER: usize = 1 << 16;
@@ -33,16 +34,41 @@ pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault
     )
 }
 
-pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+fn decompressed(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
     let mut reader = buffered(source.open()?);
     match *reader.fill_buf()? {
         [0x1f, 0x8b, ..] => reader = buffered(MultiGzDecoder::new(reader)),
         // A frame, or one to skip, which `pzstd` writes first.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            reader = buffered(zstd::Decoder::with_buffer(reader)?);
+            let mut decoder = zstd::Decoder::with_buffer(reader)?;
+            // The library's own limit is 2^27 bytes, and `zstd --long=31` needs more.
+            let window_log = (28..=31).rev().find(|log| memory::fits_in_memory(1 << log));
+            window_log.map_or(Ok(()), |log| decoder.window_log_max(log))?;
+            reader = buffered(decoder);
         }
         _ => {}
     }
+    Ok(reader)
+}
+
+/// Begins a copy with the byte order mark of UTF-8 if the file has one of any encoding. Excel recognises UTF-8 by it.
+pub(in crate::files) fn copy_byte_order_mark(source: &Source, to: &mut impl Write) -> Result<(), Fault> {
+    if Encoding::for_bom(decompressed(source)?.fill_buf()?).is_some() {
+        to.write_all("\u{feff}".as_bytes())?;
+    }
+    Ok(())
+}
+
+/// The text, and the byte that ends its lines.
+pub(super) fn open_lines(source: &Source) -> Result<(Box<dyn BufRead>, u8), Fault> {
+    let mut inner = open(source)?;
+    let start = inner.fill_buf()?;
+    let line_end = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
+    Ok((inner, line_end))
+}
+
+pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+    let mut reader = decompressed(source)?;
     // The length of the mark, and the encoding unless it is UTF-8.
     let (mark, encoding) = match *reader.fill_buf()? {
         [0xef, 0xbb, 0xbf, ..] => (3, None),

@@ -8,6 +8,7 @@ use super::decode::open;
 use super::jsonl::{Key, fields};
 use crate::files::error::Fault;
 use crate::files::memory;
+use crate::files::non_finite::Masked;
 use crate::files::source::Source;
 
 /// The most memory that a byte of JSON takes once its items are listed: `0,` becomes a slice in a list that doubles.
@@ -39,13 +40,16 @@ pub(in crate::files) fn write_lines(source: &Source, out: &mut dyn Write) -> Res
         }
     }
     let text = str::from_utf8(&bytes).map_err(|_| Fault::content(super::NOT_UTF_8))?;
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>().peekable();
-    let Some(first) = values.next().transpose().map_err(invalid)? else { return Ok(()) };
+    let masked = Masked::new(text)?;
+    let values = serde_json::Deserializer::from_str(masked.valid()).into_iter::<&RawValue>();
+    let mut values =
+        values.map(|value| value.map(|value| masked.original(value.get())).map_err(invalid)).peekable();
+    let Some(first) = values.next().transpose()? else { return Ok(()) };
     if values.peek().is_none() {
-        return write_document(first.get(), out);
+        return write_document(first, out);
     }
-    write_row(first.get(), out)?;
-    values.try_for_each(|value| write_row(value.map_err(invalid)?.get(), out))
+    write_row(first, out)?;
+    values.try_for_each(|value| write_row(value?, out))
 }
 
 fn write_document(document: &str, out: &mut dyn Write) -> Result<(), Fault> {
@@ -60,10 +64,10 @@ fn write_document(document: &str, out: &mut dyn Write) -> Result<(), Fault> {
     }
     memory::check(document.matches(':').count() as u64 * 6 * BYTES_PER_BYTE)?;
     let members = fields(document)?;
-    let member = |name: &str| members.iter().find(|(Key(key), _)| key == name).map(|(_, value)| value.get());
+    let member = |name: &str| members.iter().find(|(Key(key), _)| key == name).map(|&(_, value)| value);
     let holds_rows =
         |value: &&str| value.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['[', '{']));
-    let mut tables = members.iter().map(|(_, value)| value.get()).filter(holds_rows);
+    let mut tables = members.iter().map(|&(_, value)| value).filter(holds_rows);
     match (member("columns"), member("data"), tables.next(), tables.next()) {
         // pandas' orient="split".
         (Some(names), Some(rows), ..) => {
@@ -81,7 +85,7 @@ fn write_document(document: &str, out: &mut dyn Write) -> Result<(), Fault> {
         }
         // An API's response, or pandas' orient="table".
         (_, _, Some(rows), None) => write_document(rows, out),
-        _ if !members.is_empty() && members.iter().all(|(_, value)| value.get().starts_with('{')) => {
+        _ if !members.is_empty() && members.iter().all(|(_, value)| value.starts_with('{')) => {
             write_columns(&members, out)
         }
         _ => write_row(document, out),
@@ -89,15 +93,15 @@ fn write_document(document: &str, out: &mut dyn Write) -> Result<(), Fault> {
 }
 
 /// pandas' default: for each column, an object from the rows' labels to its values.
-fn write_columns(members: &[(Key<'_>, &RawValue)], out: &mut dyn Write) -> Result<(), Fault> {
+fn write_columns(members: &[(Key<'_>, &str)], out: &mut dyn Write) -> Result<(), Fault> {
     let names: Vec<String> =
         members.iter().map(|(Key(name), _)| serde_json::json!(name).to_string()).collect();
-    let columns = members.iter().map(|(_, column)| fields(column.get())).collect::<Result<Vec<_>, _>>()?;
-    let has_same_labels = |column: &Vec<(Key<'_>, &RawValue)>| {
+    let columns = members.iter().map(|(_, column)| fields(column)).collect::<Result<Vec<_>, _>>()?;
+    let has_same_labels = |column: &Vec<(Key<'_>, &str)>| {
         column.iter().map(|(Key(label), _)| label).eq(columns[0].iter().map(|(Key(label), _)| label))
     };
     // With orient="index" the rows' labels are outside, and the file looks the same.
-    let counts = |keys: &[(Key<'_>, &RawValue)]| keys.iter().all(|(Key(key), _)| key.parse::<i64>().is_ok());
+    let counts = |keys: &[(Key<'_>, &str)]| keys.iter().all(|(Key(key), _)| key.parse::<i64>().is_ok());
     if !columns.iter().all(has_same_labels) || !counts(&columns[0]) {
         return Err(Fault::content(
             "cannot tell the rows from the columns in an object of objects; save an array of rows, as pandas \
@@ -105,20 +109,20 @@ fn write_columns(members: &[(Key<'_>, &RawValue)], out: &mut dyn Write) -> Resul
         ));
     }
     (0..columns[0].len()).try_for_each(|row| {
-        write_object(names.iter().zip(&columns).map(|(name, column)| (&**name, column[row].1.get())), out)
+        write_object(names.iter().zip(&columns).map(|(name, column)| (&**name, column[row].1)), out)
     })
 }
 
 fn items(array: &str) -> Result<Vec<&str>, Fault> {
-    let mut items = Vec::new();
-    let Some(mut rest) = array.strip_prefix('[') else {
+    let (mut items, masked) = (Vec::new(), Masked::new(array)?);
+    let Some(mut rest) = masked.valid().strip_prefix('[') else {
         return Err(Fault::content("expected an array of rows"));
     };
     // Item by item, so that memory is checked as the list grows.
     while !rest.trim_start().starts_with(']') {
         let mut parser = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
         let Some(item) = parser.next().transpose().map_err(invalid)? else { break };
-        memory::push(&mut items, item.get())?;
+        memory::push(&mut items, masked.original(item.get()))?;
         rest = rest[parser.byte_offset()..].trim_start().trim_start_matches(',');
     }
     Ok(items)
@@ -144,5 +148,5 @@ fn write_row(row: &str, out: &mut dyn Write) -> Result<(), Fault> {
 }
 
 fn invalid(error: serde_json::Error) -> Fault {
-    Fault::content(format!("invalid JSON ({error}); write a missing value as null, not NaN"))
+    Fault::content(format!("invalid JSON ({error})"))
 }

@@ -10,13 +10,14 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::cell::{Cell, Notation, kind, push_number, push_vector};
-use super::decode::open;
+use super::decode::open_lines;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
 use crate::files::encoding::{Encoding, Visit};
 use crate::files::error::Fault;
 use crate::files::field::Field;
 use crate::files::matrix::Labels;
+use crate::files::non_finite::{Masked, may_have_non_finite};
 use crate::files::source::Source;
 use crate::files::{Context, NO_ROWS, ReadOptions, memory};
 
@@ -68,11 +69,15 @@ fn read_objects(source: Source, context: &mut Context<'_>) -> Result<(), Fault> 
         let (components, mut others) =
             (&values[..choice.components.len()], values[choice.components.len()..].iter());
         for cell in components.iter().map(|value| unquoted(value).trim()) {
-            if choice.is_vector {
-                push_vector(&mut matrix, cell)?;
+            let pushed = if choice.is_vector {
+                push_vector(&mut matrix, cell)
             } else {
-                push_number(&mut matrix, cell, Notation::PLAIN)?;
-            }
+                push_number(&mut matrix, cell, Notation::PLAIN)
+            };
+            pushed.map_err(|fault| match may_have_non_finite(cell) {
+                true => fault.remedy("NaN and Infinity can only be in columns that are not compared"),
+                false => fault,
+            })?;
         }
         let mut next = || others.next().and_then(|value| Field::of_json(value).text).unwrap_or_default();
         choice.id.map_or(Ok(()), |_| context.push_id(next()))?;
@@ -140,9 +145,9 @@ fn each_member<'a>(
 ) -> Result<(), Fault> {
     for (Key(key), value) in fields(object)? {
         let key = if parent.is_empty() { key } else { format!("{parent}.{key}").into() };
-        take(&key, value.get(), !parent.is_empty())?;
-        if depth > 0 && value.get().starts_with('{') {
-            each_member(value.get(), &key, depth - 1, take)?;
+        take(&key, value, !parent.is_empty())?;
+        if depth > 0 && value.starts_with('{') {
+            each_member(value, &key, depth - 1, take)?;
         }
     }
     Ok(())
@@ -200,14 +205,14 @@ pub(super) fn each_raw_line(
     remedy: &str,
     mut take: impl FnMut(&[u8]) -> Result<bool, Fault>,
 ) -> Result<(), Fault> {
-    let (mut reader, mut bytes) = (open(source)?, Vec::new());
+    let ((mut reader, line_end), mut bytes) = (open_lines(source)?, Vec::new());
     for number in 1_u64.. {
         let mut next = || -> Result<bool, Fault> {
             bytes.clear();
             // In pieces, to check that memory holds the line and the lists that it is parsed into.
-            while reader.by_ref().take(1 << 20).read_until(b'\n', &mut bytes)? == 1 << 20
+            while reader.by_ref().take(1 << 20).read_until(line_end, &mut bytes)? == 1 << 20
                 && bytes.len() <= MAX_ROW_BYTES
-                && !bytes.ends_with(b"\n")
+                && !bytes.ends_with(&[line_end])
             {
                 memory::check(bytes.len() as u64 * 16)?;
             }
@@ -234,10 +239,20 @@ fn unquoted(value: &str) -> &str {
 #[derive(Deserialize)]
 pub(super) struct Key<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
 
-type Fields<'a> = Vec<(Key<'a>, &'a RawValue)>;
+type Fields<'a> = Vec<(Key<'a>, &'a str)>;
 
 /// The keys of an object in their order, with values that are checked but not converted.
 pub(super) fn fields(line: &str) -> Result<Fields<'_>, Fault> {
+    strict_fields(line).or_else(|_| {
+        let masked = Masked::new(line)?;
+        Ok(strict_fields(masked.valid())?
+            .into_iter()
+            .map(|(Key(key), value)| (Key(key.into_owned().into()), masked.original(value)))
+            .collect())
+    })
+}
+
+fn strict_fields(line: &str) -> Result<Fields<'_>, Fault> {
     struct InOrder;
     impl<'a> Visitor<'a> for InOrder {
         type Value = Fields<'a>;
@@ -247,19 +262,15 @@ pub(super) fn fields(line: &str) -> Result<Fields<'_>, Fault> {
         }
 
         fn visit_map<M: MapAccess<'a>>(self, mut map: M) -> Result<Self::Value, M::Error> {
-            std::iter::from_fn(|| map.next_entry().transpose()).collect()
+            let entries = std::iter::from_fn(|| map.next_entry::<_, &RawValue>().transpose());
+            entries.map(|entry| entry.map(|(key, value)| (key, value.get()))).collect()
         }
     }
     let mut parser = serde_json::Deserializer::from_str(line);
     let parsed = parser.deserialize_map(InOrder).and_then(|fields| parser.end().map(|()| fields));
     parsed.map_err(|error| {
-        let rest = line.get(error.column().saturating_sub(1)..).unwrap_or_default();
-        let (problem, remedy) = if rest.starts_with("NaN") || rest.starts_with("Infinity") {
-            ("NaN and Infinity are not finite numbers".to_owned(), "drop the row or fill in the value")
-        } else {
-            let text = error.to_string();
-            (format!("invalid JSON ({})", text.split(" at line ").next().unwrap_or_default()), ONE_A_LINE)
-        };
-        Fault::content(format!("character {}: {problem}; {remedy}", error.column()))
+        let text = error.to_string();
+        let problem = text.split(" at line ").next().unwrap_or_default();
+        Fault::content(format!("character {}: invalid JSON ({problem}); {ONE_A_LINE}", error.column()))
     })
 }

@@ -6,7 +6,7 @@ use csv::{ByteRecord, ReaderBuilder};
 
 use super::MAX_ROW_BYTES;
 use super::cell::Notation;
-use super::decode::{open, text};
+use super::decode::{open_lines, text};
 use crate::files::error::Fault;
 use crate::files::memory;
 use crate::files::source::Source;
@@ -15,6 +15,10 @@ use crate::files::source::Source;
 pub(super) struct Records {
     reader: csv::Reader<Lines>,
     pub(super) record: ByteRecord,
+    /// The record before it. At the end of the file, this is the last one.
+    pub(super) previous: ByteRecord,
+    /// The records are the rows of a sheet.
+    is_sheet: bool,
     /// Set where runs of spaces separate cells, as `numpy.savetxt` writes them.
     spare: Option<ByteRecord>,
     /// The rows of empty cells just before the current record, and the line of the first.
@@ -32,19 +36,22 @@ impl Records {
         Ok(Self {
             reader: builder.from_reader(lines),
             record: ByteRecord::new(),
+            previous: ByteRecord::new(),
+            is_sheet: source.sheet.is_some(),
             spare: (delimiter == b' ').then(ByteRecord::new),
             empty_rows: (0, 0),
             has_long_cells: false,
         })
     }
 
-    /// The line on which the current record ends, from 1.
+    /// The line on which the current record ends, or its row in a sheet, from 1.
     pub(super) fn line(&self) -> u64 {
-        self.reader.get_ref().line
+        if self.is_sheet { self.reader.position().record() } else { self.reader.get_ref().line }
     }
 
     pub(super) fn advance(&mut self) -> Result<bool, Fault> {
         self.empty_rows = (0, 0);
+        std::mem::swap(&mut self.previous, &mut self.record);
         loop {
             let start = self.line() + 1;
             self.reader.get_mut().row_bytes = 0;
@@ -83,20 +90,12 @@ impl Records {
                 return Ok(true);
             }
             // Delimiters alone, or `""` in a table of one column, unlike a line of spaces.
-            if self.record.len() > 1 || self.record.get(0).is_some_and(<[u8]>::is_empty) {
+            if self.is_sheet || self.record.len() > 1 || self.record.get(0).is_some_and(<[u8]>::is_empty) {
                 let (count, line) = self.empty_rows;
                 self.empty_rows = (count + 1, if count == 0 { self.line() } else { line });
             }
         }
     }
-}
-
-/// The text, and the byte that ends its lines.
-fn open_lines(source: &Source) -> Result<(Box<dyn BufRead>, u8), Fault> {
-    let mut inner = open(source)?;
-    let start = inner.fill_buf()?;
-    let line_end = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
-    Ok((inner, line_end))
 }
 
 /// The line of a `"` at the start of a cell that is an ordinary character, if the file has one.

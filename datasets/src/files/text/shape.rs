@@ -7,10 +7,13 @@ use csv::ByteRecord;
 use super::cell::Cell;
 use super::decode::{recoded, text};
 use super::records::{Records, stray_quote};
-use crate::files::encoding::Visit;
+use crate::files::encoding::{Purpose, Visit};
 use crate::files::error::Fault;
 use crate::files::field::{Field, Scalar};
 use crate::files::source::Source;
+
+/// Ends the warning about a last row that is no data.
+pub(in crate::files) const TOTAL: &str = "looks like a total but is read as a row; if it is one, delete it";
 
 #[derive(Debug, Clone)]
 pub(in crate::files) struct Shape {
@@ -57,22 +60,36 @@ impl Shape {
         for _ in 0..self.skip {
             records.advance()?;
         }
-        let (mut skipped, mut is_first) = (None, true);
+        let (mut skipped, mut last_line) = (None, None);
         while records.advance()? {
             match records.empty_rows {
                 (0, _) => {}
                 // Without a header, nothing says that the table has begun.
-                _ if is_first && !self.has_header => {}
-                (count, line) if self.has_empty_rows => (0..count).try_for_each(|_| take(None, line))?,
+                _ if last_line.is_none() && !self.has_header => {}
+                (count, line) if self.has_empty_rows => {
+                    (line..).take(count).try_for_each(|line| take(None, line))?
+                }
                 (count, line) => skipped.get_or_insert((0, line)).0 += count,
             }
-            is_first = false;
+            last_line = Some(records.line());
             let record = &records.record;
             let is_numeric = |cell: &[u8]| Cell::of(text(cell).trim()).is_numeric();
             if !(self.has_comments && record[0].starts_with(b"# ") && !record.iter().any(is_numeric)) {
                 take(Some(record), records.line())?;
             }
         }
+        // The last rows of a sheet may hold nothing but formulas without results.
+        if let Some(sheet) = &source.sheet {
+            let (count, line) = records.empty_rows;
+            match sheet.rows_to_last_formula(line.saturating_sub(1)).min(count) {
+                0 => {}
+                count if self.has_empty_rows => (line..).take(count).try_for_each(|line| take(None, line))?,
+                count => skipped.get_or_insert((0, line)).0 += count,
+            }
+        }
+        warnings.extend(
+            last_line.filter(|_| is_total(&records.previous)).map(|line| format!("line {line} {TOTAL}")),
+        );
         if let Some((count, line)) = skipped {
             warnings.push(format!(
                 "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not \
@@ -91,6 +108,19 @@ impl Shape {
         Ok(())
     }
 
+    /// The columns whose names have spaces around them in the file.
+    pub(in crate::files) fn padded_names(&self, source: &Source) -> Result<Vec<&str>, Fault> {
+        let (mut records, mut padded) = (Records::open(source, self.delimiter)?, Vec::new());
+        for _ in 0..self.skip {
+            records.advance()?;
+            let cells = self.names.iter().map(String::as_str).zip(records.record.iter().map(text));
+            padded.extend(
+                cells.filter(|(name, cell)| cell.trim() == *name && cell != name).map(|(name, _)| name),
+            );
+        }
+        Ok(padded)
+    }
+
     /// Whether a record has a cell beyond the last column.
     pub(super) fn is_too_wide(&self, record: &ByteRecord) -> bool {
         record.len() > self.names.len()
@@ -101,6 +131,7 @@ impl Shape {
         &self,
         source: &Source,
         wanted: &[usize],
+        purpose: Purpose,
         warnings: &mut Vec<String>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
@@ -115,21 +146,14 @@ impl Shape {
                 )));
             }
             fields.clear();
+            if let Some(sheet) = &source.sheet {
+                fields.extend(wanted.iter().map(|&at| sheet.cell(line - 1, at).cloned().unwrap_or_default()));
+                return visit(&mut fields);
+            }
             for &at in wanted {
                 let cell = text(record.and_then(|record| record.get(at)).unwrap_or_default());
                 is_recoded |= matches!(cell, Cow::Owned(_));
-                let is_text = match cell.split_once('.') {
-                    // A number of a sheet has no trailing zero, so this was a text such as the version `1.10`.
-                    Some((_, fraction)) if source.converted_from.is_some() => {
-                        fraction.ends_with('0') && cell.parse::<f64>().is_ok()
-                    }
-                    // Where semicolons are usual, `1.234` is a thousand times more.
-                    Some((whole, fraction)) if self.delimiter == b';' => {
-                        let whole = whole.trim_start_matches('-');
-                        fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with('0')
-                    }
-                    _ => false,
-                };
+                let is_text = !cell.is_empty() && (purpose != Purpose::Typed || self.may_have_thousands(&cell));
                 fields.push(if is_text { Field::new(Scalar::Text, cell) } else { Field::of_csv(cell.into_owned()) });
             }
             visit(&mut fields)
@@ -137,4 +161,23 @@ impl Shape {
         warnings.extend(is_recoded.then(|| recoded("the file", "is")));
         Ok(())
     }
+
+    /// Where semicolons are usual, `1.234` is a thousand times more.
+    fn may_have_thousands(&self, cell: &str) -> bool {
+        self.delimiter == b';'
+            && cell.trim_start_matches('-').split_once('.').is_some_and(|(whole, fraction)| {
+                fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with('0')
+            })
+    }
+}
+
+/// Whether the first text of a record is a label such as `Total` or `Grand total:`.
+fn is_total(record: &ByteRecord) -> bool {
+    let Some(label) = record.iter().map(text).find(|cell| Cell::of(cell.trim()) == Cell::Text) else {
+        return false;
+    };
+    let label = label.to_lowercase();
+    let label = label.trim_matches(|c: char| !c.is_alphanumeric()).trim_start_matches("grand ");
+    ["total", "totals", "subtotal", "sum", "totale", "totaal", "summe", "gesamt", "итого", "合計", "合计"]
+        .contains(&label)
 }

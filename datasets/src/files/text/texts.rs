@@ -7,7 +7,7 @@ use std::io::{BufWriter, Write};
 use super::cell::excerpt;
 use super::csv_file::sample;
 use super::csv_layout::{Record, has_row_names};
-use super::decode::{recoded, text};
+use super::decode::{copy_byte_order_mark, recoded, text};
 use super::jsonl::each_raw_line;
 use super::shape::{Shape, detect_quoting};
 use crate::files::encoding::{Keep, Visit};
@@ -46,6 +46,9 @@ pub(in crate::files) fn copy_lines(
     file: File,
 ) -> Result<(), Fault> {
     let mut file = BufWriter::new(file);
+    if !is_json {
+        copy_byte_order_mark(sources[0], &mut file)?;
+    }
     for source in sources {
         each_raw_line(source, ONE_A_LINE, |line| {
             let line = text(line);

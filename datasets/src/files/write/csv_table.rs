@@ -6,6 +6,7 @@ use std::io;
 
 use super::record::{Cell, Column, ColumnType};
 use crate::files::Heading;
+use crate::files::changes::Mark;
 
 pub(super) struct CsvTable {
     writer: csv::Writer<File>,
@@ -35,7 +36,12 @@ impl CsvTable {
         Ok(table)
     }
 
-    pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
+    pub(super) fn row(
+        &mut self,
+        cells: &[Cell<'_>],
+        headings: &[Heading],
+        fields: &[Option<&str>],
+    ) -> io::Result<()> {
         for cell in cells {
             // Unlike `Display`, `Debug` writes very large and very small floats with an exponent.
             match *cell {
@@ -45,7 +51,14 @@ impl CsvTable {
                 Cell::Vector(values) => values.iter().try_for_each(|x| self.field(format_args!("{x:?}")))?,
             }
         }
-        fields.iter().try_for_each(|field| self.text(field.unwrap_or_default()))?;
+        for (heading, text) in headings.iter().zip(fields) {
+            match text.unwrap_or_default() {
+                number @ ("-inf" | "-Infinity") if heading.marks.has(Mark::NotFinite) => {
+                    self.field(format_args!("{number}"))?
+                }
+                text => self.text(text)?,
+            }
+        }
         self.end_row()
     }
 

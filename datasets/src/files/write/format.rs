@@ -22,14 +22,16 @@ pub enum FileFormat {
     Lines,
     /// Arrow IPC. For copies of such a file only.
     Arrow,
+    /// An Excel workbook of one sheet.
+    Excel,
 }
 
 impl FileFormat {
     /// The formats that can hold a table.
-    pub const TABLES: &[Self] = &[Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines];
+    pub const TABLES: &[Self] = &[Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines, Self::Excel];
     /// The formats that can hold a matrix.
     pub const MATRICES: &[Self] =
-        &[Self::Npy, Self::Npz, Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines];
+        &[Self::Npy, Self::Npz, Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines, Self::Excel];
 
     /// The format that the extension of `path` names, in upper or lower case.
     #[must_use]
@@ -50,6 +52,7 @@ impl FileFormat {
             Self::Npz => "npz",
             Self::Lines => "txt",
             Self::Arrow => "arrow",
+            Self::Excel => "xlsx",
         }
     }
 }

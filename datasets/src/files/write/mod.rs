@@ -1,4 +1,4 @@
-//! Writers for results: tables as CSV, TSV, JSON Lines or Parquet, and matrices also as `.npy` or `.npz`.
+//! Writers for results: tables as CSV, TSV, JSON Lines, Parquet or Excel, and matrices also as `.npy` or `.npz`.
 //!
 //! Every writer streams, so its memory does not grow with the number of rows. The caller opens the file, and decides
 //! whether to replace it atomically.
@@ -16,6 +16,7 @@
 //! ```
 
 mod csv_table;
+mod excel_table;
 mod format;
 mod matrix;
 #[cfg(feature = "parquet")]
@@ -26,6 +27,7 @@ mod record;
 mod table;
 
 pub use csv_table::looks_like_formula;
+pub(super) use excel_table::fits_excel;
 pub use format::FileFormat;
 pub use matrix::{write_int8, write_matrix};
 #[cfg(feature = "parquet")]

@@ -12,7 +12,7 @@ use ::parquet::schema::types::{Type as Schema, TypePtr};
 
 use crate::files::field::{Field, Heading, Scalar, Type, items, parse_time};
 
-pub(super) fn schema(Heading { name, kind }: &Heading) -> Result<TypePtr, ParquetError> {
+pub(super) fn schema(Heading { name, kind, .. }: &Heading) -> Result<TypePtr, ParquetError> {
     let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));
     let (physical, logical) = match kind.scalar {
         Scalar::Boolean => (Physical::BOOLEAN, None),

@@ -5,11 +5,12 @@ use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Write};
 
 use super::csv_table::CsvTable;
+use super::excel_table::ExcelTable;
 use super::format::FileFormat;
 #[cfg(feature = "parquet")]
 use super::parquet_table::ParquetTable;
 use super::record::{Cell, Column, Record};
-use crate::files::Heading;
+use crate::files::field::{Field, Heading};
 
 /// A streaming table writer. The file is complete only after [`finish`](Self::finish).
 pub struct TableWriter {
@@ -20,6 +21,7 @@ pub struct TableWriter {
 
 enum Encoder {
     Csv(Box<CsvTable>),
+    Excel(Box<ExcelTable>),
     JsonLines(BufWriter<File>),
     #[cfg(feature = "parquet")]
     Parquet(Box<ParquetTable>),
@@ -44,6 +46,7 @@ impl TableWriter {
         let encoder = match format {
             FileFormat::Csv => Encoder::Csv(Box::new(CsvTable::new(file, b',', columns, headings)?)),
             FileFormat::Tsv => Encoder::Csv(Box::new(CsvTable::new(file, b'\t', columns, headings)?)),
+            FileFormat::Excel => Encoder::Excel(Box::new(ExcelTable::new(file, columns, headings)?)),
             FileFormat::JsonLines => Encoder::JsonLines(BufWriter::new(file)),
             #[cfg(feature = "parquet")]
             FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings)?)),
@@ -83,7 +86,8 @@ impl TableWriter {
             return Err(io::Error::new(ErrorKind::InvalidInput, "the cells do not match the columns"));
         }
         match &mut self.encoder {
-            Encoder::Csv(table) => table.row(cells, fields),
+            Encoder::Csv(table) => table.row(cells, &self.headings, fields),
+            Encoder::Excel(table) => table.row(cells, &self.headings, fields),
             Encoder::JsonLines(file) => {
                 serde_json::to_writer(
                     &mut *file,
@@ -96,6 +100,14 @@ impl TableWriter {
         }
     }
 
+    /// Appends a whole row of an input table.
+    pub(in crate::files) fn copy_row(&mut self, fields: &[Field]) -> io::Result<()> {
+        match &mut self.encoder {
+            Encoder::Excel(table) => table.copy_row(&self.headings, fields),
+            _ => self.row_with(&[], &fields.iter().map(|field| field.text.as_deref()).collect::<Vec<_>>()),
+        }
+    }
+
     /// Writes the buffered rows and the footer, if the format has one.
     ///
     /// # Errors
@@ -103,6 +115,7 @@ impl TableWriter {
     pub fn finish(self) -> io::Result<()> {
         match self.encoder {
             Encoder::Csv(mut table) => table.flush(),
+            Encoder::Excel(table) => table.finish(),
             Encoder::JsonLines(mut file) => file.flush(),
             #[cfg(feature = "parquet")]
             Encoder::Parquet(table) => table.finish(),

@@ -36,7 +36,7 @@ pub struct TrainArgs {
     /// Install the codebook in the chain.
     #[arg(long)]
     pub(super) install: bool,
-    /// Write the entries to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file.
+    /// Write the entries to this .npy, .npz, .csv, .tsv, .xlsx, .parquet or .jsonl file.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]

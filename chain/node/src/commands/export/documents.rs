@@ -32,7 +32,8 @@ pub(super) fn write(
     let text = |name| Column::new(name, ColumnType::Text);
     // One cell, so that `--column vector` reads every format.
     let is_csv = matches!(destination.format(), FileFormat::Csv | FileFormat::Tsv);
-    let vectors = if is_csv { text("vector") } else { Column::new("vector", ColumnType::Vector(dim)) };
+    let lacks_lists = is_csv || destination.format() == FileFormat::Excel;
+    let vectors = if lacks_lists { text("vector") } else { Column::new("vector", ColumnType::Vector(dim)) };
     let columns = [text("id"), text("text"), text("metadata"), vectors];
     let mut table = destination.write(|file| TableWriter::new(file, destination.format(), &columns))?;
     if !table.set_property(METRIC_PROPERTY, &metric.to_string()) && metric != Metric::Cosine {
@@ -53,7 +54,7 @@ pub(super) fn write(
                 u64::from([&id, &text].iter().any(|cell| looks_like_formula(cell) || cell.trim() != *cell));
             let (metadata, vector) =
                 (serde_json::Value::from(metadata).to_string(), vector.unwrap_or_default());
-            let listed = is_csv.then(|| format!("{vector:?}"));
+            let listed = lacks_lists.then(|| format!("{vector:?}"));
             let vector = listed.as_deref().map_or(Cell::Vector(&vector), Cell::Text);
             let row = [Cell::Text(&id), Cell::Text(&text), Cell::Text(&metadata), vector];
             table.row(&row).map_err(|error| destination.failure(error))?;

@@ -39,7 +39,7 @@ pub struct ExportArgs {
     /// What to export.
     #[arg(value_enum)]
     pub kind: ExportKind,
-    /// The file to write: .parquet, .csv, .tsv or .jsonl.
+    /// The file to write: .parquet, .csv, .tsv, .xlsx or .jsonl.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
     /// Export only keys that start with this.

@@ -17,6 +17,22 @@ pub(super) struct BlockArgs {
 }
 
 impl BlockArgs {
+    /// Like [`of`](Self::of), without the rows whose texts are too incomplete to be in a pair.
+    pub(super) fn for_pairs(
+        &self,
+        config: &Config,
+        first: &Input,
+        second: Option<(&Input, &[String])>,
+    ) -> Result<Vec<Block>, Failure> {
+        let (mut blocks, second) = (self.of(config, first, second)?, second.map(|(input, _)| input));
+        std::iter::once(first)
+            .chain(second)
+            .for_each(|input| input.add_warnings(config, input.text_gaps.warnings()));
+        let [own, other] = [first, second.unwrap_or(first)].map(|input| &input.text_gaps.unmatchable);
+        blocks.iter_mut().for_each(|block| block.remove(own, other));
+        Ok(blocks)
+    }
+
     /// The blocks of one file, or of two. The second comes with its own columns, if they differ.
     pub(super) fn of(
         &self,
@@ -28,11 +44,11 @@ impl BlockArgs {
             let whole = Block::whole(first.rows(), second.map_or(0, |(input, _)| input.rows()));
             return Ok(vec![whole.map_err(first.too_large())?]);
         }
-        let own = keys(first, "--block", &self.block)?;
+        let own = keys(config, first, 0, "--block", &self.block)?;
         let others = match second {
-            Some((input, [])) => keys(input, "--block", &self.block)?,
+            Some((input, [])) => keys(config, input, 1, "--block", &self.block)?,
             Some((input, columns)) if columns.len() == self.block.len() => {
-                keys(input, "--query-block", columns)?
+                keys(config, input, 1, "--query-block", columns)?
             }
             Some(_) => {
                 return Err(Failure::new(Exit::Usage, "--query-block needs as many columns as --block"));
@@ -52,8 +68,15 @@ impl BlockArgs {
     }
 }
 
-/// The key of each row. Spaces around a cell do not count, and a null equals an empty cell.
-fn keys(input: &Input, flag: &str, columns: &[String]) -> Result<Vec<String>, Failure> {
+/// The key of each row. Spaces around a cell do not count, and a null equals an empty cell. A row with an unknown
+/// cell gets a key of its own, which `side` tells from those of the other file.
+fn keys(
+    config: &Config,
+    input: &Input,
+    side: u8,
+    flag: &str,
+    columns: &[String],
+) -> Result<Vec<String>, Failure> {
     let no_table =
         || Failure::new(Exit::Usage, format!("{flag}: {} has no named columns", input.path.display()));
     let cells = input.table.as_ref().ok_or_else(no_table)?.read(flag, columns)?;
@@ -61,7 +84,20 @@ fn keys(input: &Input, flag: &str, columns: &[String]) -> Result<Vec<String>, Fa
         |row| cells.row(input.number(row)).iter().map(|cell| cell.as_deref().unwrap_or_default().trim());
     let bytes: usize = (0..input.rows()).flat_map(texts).map(|text| text.len() + 48).sum();
     input.check_memory(bytes as u64, "the blocks")?;
-    Ok((0..input.rows()).map(|row| texts(row).collect::<Vec<_>>().join("\0")).collect())
+    let unknown = cells.unknown_rows();
+    let warning = |first| {
+        format!(
+            "rows with an error or an uncomputed formula in {flag} match nothing ({} in all, first: row {first})",
+            unknown.len()
+        )
+    };
+    input.add_warnings(config, unknown.first().map(warning));
+    // No other key begins with a space.
+    let key = |row| match unknown.binary_search(&input.number(row)) {
+        Ok(_) => format!(" {side} {row}"),
+        Err(_) => texts(row).collect::<Vec<_>>().join("\0"),
+    };
+    Ok((0..input.rows()).map(key).collect())
 }
 
 /// Some rows of a file, in ascending order.

@@ -191,9 +191,13 @@ impl<'a> Comparison<'a> {
         Self { config, kernels, metric, threshold, corpus, queries, backends, blocks, began: Instant::now() }
     }
 
-    /// Shows the progress of a call, or counts its block.
+    pub(super) fn count_block(&self) {
+        self.blocks.iter().for_each(Progress::step);
+    }
+
+    /// Shows the progress of a call, unless blocks are counted.
     pub(super) fn progress(&self, start: impl FnOnce() -> Progress) -> Option<Progress> {
-        self.blocks.as_ref().inspect(|blocks| blocks.step()).is_none().then(start)
+        self.blocks.is_none().then(start)
     }
 
     pub(super) const fn shows_details(&self) -> bool {

@@ -23,7 +23,7 @@ use crate::progress::Progress;
 pub struct ConvertArgs {
     /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
-    /// Write the vectors as float32 to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    /// Write the vectors as float32 to this .npy, .npz, .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
     /// A sparse matrix stays sparse in .npz only.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,

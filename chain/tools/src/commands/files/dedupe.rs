@@ -1,18 +1,17 @@
 //! `dedupe`: the input without its near-duplicates, and the list of those.
 
 use std::fmt;
-use std::io::BufWriter;
 use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::copy_npy;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::matching::Duplicates;
 use tensor_kernels::Threshold;
 
 use super::blocks::BlockArgs;
 use super::comparison::{self, Comparison, MetricArg};
+use super::copy;
 use super::destination::Destination;
 use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
@@ -22,12 +21,14 @@ use crate::config::Config;
 use crate::device;
 use crate::exit::Failure;
 use crate::format::{counted, grouped};
-use crate::progress::Progress;
 
-const COLUMNS: [Column; 3] = [
+/// The last two are for `--removed-nearest`.
+const COLUMNS: [Column; 5] = [
     Column::new("row", ColumnType::Integer),
     Column::new("kept", ColumnType::Integer),
     Column::new("score", ColumnType::Float),
+    Column::new("nearest", ColumnType::Integer),
+    Column::new("nearest_score", ColumnType::Float),
 ];
 
 /// Arguments of `dedupe`.
@@ -44,13 +45,17 @@ pub struct DedupeArgs {
     /// Keep one row of each chain of neighbours, however far apart its ends are.
     #[arg(long)]
     chains: bool,
-    /// Write the rows that are kept to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout. A .npy, .npz,
+    /// Write the rows that are kept to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout. A .npy, .npz,
     /// .arrow or .txt can also keep its own format.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// List each dropped row, the row that was kept and their score in this .csv, .tsv, .parquet or .jsonl file.
+    /// List each dropped row, the row that was kept and their score in this .csv, .tsv, .xlsx, .parquet or .jsonl file.
     #[arg(long, value_name = "FILE")]
     removed: Option<PathBuf>,
+    /// Also list the nearest kept row of each dropped row, as the columns nearest and nearest_score. The column kept
+    /// names the first one within the threshold.
+    #[arg(long, conflicts_with = "chains")]
+    removed_nearest: bool,
     /// Write a page with a histogram of the scores and examples of dropped rows to this .html file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
@@ -88,29 +93,36 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     metric.check(threshold)?;
     let kernels = device::open(config)?;
     let loading = Loading::new(&args.input, &args.file, &args.block.block).with_sets(&args.sets, metric);
-    let (paths, formats) =
-        (loading.paths(), [FileFormat::MATRICES, &[FileFormat::Arrow, FileFormat::Lines]].concat());
-    let out = Destination::out(config, &args.out, &formats, &paths)?;
+    let paths = loading.paths();
+    let out = Destination::out(config, &args.out, &copy::formats(), &paths)?;
     let open = |path| Destination::open("--removed", path, FileFormat::TABLES, &paths);
     let removed = args.removed.as_deref().map(open).transpose()?;
     Destination::check_distinct(Some(&out), removed.as_ref())?;
     let report = args.report.as_deref().map(|path| Destination::report(path, &paths)).transpose()?;
     let (input, _) = loading.load(config)?;
-    // The other formats of arrays are written as float32, which --packed would refuse.
-    let of_arrays = if input.bit_rows().is_some() { &[FileFormat::Npy] } else { FileFormat::MATRICES };
-    out.check_format(&input.table.as_ref().map_or(of_arrays.to_vec(), |table| table.formats()))?;
+    copy::check_format(&input, &out)?;
 
-    let blocks = args.block.of(config, &input, None)?;
+    let blocks = args.block.for_pairs(config, &input, None)?;
     let mut comparison =
         Comparison::new(config, &kernels, (metric, Some(threshold)), (&input, None), blocks.len());
-    let found = comparison.duplicates(&input, blocks, threshold, args.chains)?;
+    let found = comparison.duplicates(&input, &blocks, threshold, args.chains)?;
+    let nearest = args
+        .removed_nearest
+        .then(|| comparison.nearest_kept(&input, &blocks, threshold, &found))
+        .transpose()?;
     let comparison = comparison.conclude();
+    if !args.input.reads_sets() && !input.has_shingles() {
+        input.add_warnings(config, input.texts().and_then(|texts| found.warning_of_numbers(texts)));
+    }
 
     let sides = [
         Side { column: 0, names: ["id", "text"], input: &input },
         Side { column: 1, names: ["kept_id", "kept_text"], input: &input },
+        Side { column: 3, names: ["nearest_id", "nearest_text"], input: &input },
     ];
-    let mut results = Results::new(config, removed, &COLUMNS, &sides, &[])?;
+    let (columns, sides) =
+        if args.removed_nearest { (&COLUMNS[..], &sides[..]) } else { (&COLUMNS[..3], &sides[..2]) };
+    let mut results = Results::new(config, removed, columns, sides, &[])?;
     results.flag = "removed";
     if let Some(report) = &report {
         write_report(report, &input, &found, metric, threshold)?;
@@ -119,15 +131,20 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
         results.leave_the_pipe();
     }
     let (rows, name) = (input.rows_in_file(), out.name());
-    let written = write_kept(config, args, &input, &found, &out);
+    let written = copy::write_without(config, &input, found.removed().map(|(row, _)| row), &out);
     // A reader that closes stdout ends the command with success, so the other files must still be completed.
     let reader_gone = match written {
         Err(failure) if failure.exit().code() != 0 => return Err(failure),
         other => other,
     };
     std::iter::once(out).chain(report).try_for_each(|file| results.commit_last(file))?;
-    for (row, kept) in found.removed() {
-        results.push(&[integer(row), integer(kept), Cell::Float(found.score(row, input.view(), metric))])?;
+    let nearest = nearest.as_ref().unwrap_or(&found);
+    for ((row, kept), (_, nearest_row)) in found.removed().zip(nearest.removed()) {
+        let score = |found: &Duplicates| Cell::Float(found.score(row, input.view(), metric));
+        results.push(
+            &[integer(row), integer(kept), score(&found), integer(nearest_row), score(nearest)]
+                [..columns.len()],
+        )?;
     }
     results.finish(
         config,
@@ -135,47 +152,6 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
         Summary { comparison, rows, kept: rows - found.removed().count(), out: name },
     )?;
     reader_gone
-}
-
-/// Copies from the file, so that values keep their type and precision. Incomplete rows were not compared, and stay.
-fn write_kept(
-    config: &Config,
-    args: &DedupeArgs,
-    input: &Input,
-    found: &Duplicates,
-    out: &Destination,
-) -> Result<(), Failure> {
-    let _progress = Progress::spinner(config, "writing");
-    input.check_memory(5 * input.rows_in_file() as u64, "the list of rows")?;
-    let mut stays = vec![true; input.rows_in_file()];
-    found.removed().for_each(|(row, _)| stays[input.number(row)] = false);
-    let stays = |row: usize| stays.get(row) == Some(&true);
-    if let Some(table) = &input.table {
-        table.omissions().iter().for_each(|warning| input.warn(config, warning));
-        return out.write(|file| table.copy(&stays, file, out.format()));
-    }
-    if out.format() == FileFormat::Npy && out.write(|file| copy_npy(&input.path, &stays, file))? {
-        return Ok(());
-    }
-    if input.rows() < input.rows_in_file() || args.input.vectors.options().standardize {
-        let reason =
-            "with --skip-missing or --standardize, an array can only be copied from one .npy to another";
-        return Err(input.failure(reason));
-    }
-    if let Some(rows) = input.bit_rows() {
-        if input.ids().is_some() {
-            input.warn(
-                config,
-                "the output format has no place for ids; --removed lists those that were dropped",
-            );
-        }
-        return out.write(|file| rows.write_npy(BufWriter::new(file), &stays));
-    }
-    if input.describe().element_type != "float32" {
-        input.warn(config, "the rows are written as float32");
-    }
-    let kept: Vec<u32> = (0..).take(input.rows()).filter(|&row| stays(row as usize)).collect();
-    super::convert::write_rows(config, input.subset(&kept)?.as_ref().unwrap_or(input), out)
 }
 
 pub(super) fn write_report(

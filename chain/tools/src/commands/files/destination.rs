@@ -123,7 +123,7 @@ impl Destination {
 
     /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
     pub fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
-        let open = |file: &Staged| File::options().write(true).open(file.temporary.path());
+        let open = |file: &Staged| File::options().read(true).write(true).open(file.temporary.path());
         self.file
             .as_ref()
             .map_or_else(output::file, open)

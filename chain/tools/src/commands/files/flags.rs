@@ -1,10 +1,11 @@
 //! The flags that say what to read from a data file. `loading` acts on them.
 
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use tensor_datasets::Terms;
-use tensor_datasets::files::{Dialect, ReadOptions};
+use tensor_datasets::files::{Dialect, PartOrder, ReadOptions};
 
 /// What a file does not say about itself.
 #[derive(Debug, Args)]
@@ -18,13 +19,29 @@ pub struct DialectArgs {
     /// The sheet of an Excel file [default: the first visible one].
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
+    /// The character between the cells of CSV, or `tab` [default: found from the content].
+    #[arg(long, value_name = "CHAR")]
+    delimiter: Option<String>,
+    /// The order of the files of a folder or a pattern. In natural order, 2 comes before 10 [default: natural].
+    #[arg(long, value_name = "ORDER")]
+    part_order: Option<PartOrderArg>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum PartOrderArg {
+    Natural,
+    Alphabetical,
 }
 
 impl DialectArgs {
     pub fn dialect(&self) -> Dialect {
         let mut dialect = Dialect::default();
         (dialect.encoding, dialect.sheet) = (self.encoding.clone(), self.sheet.clone());
-        dialect.no_quotes = self.no_quotes;
+        (dialect.no_quotes, dialect.delimiter) = (self.no_quotes, self.delimiter.clone());
+        dialect.part_order = self.part_order.map(|order| match order {
+            PartOrderArg::Natural => PartOrder::Natural,
+            PartOrderArg::Alphabetical => PartOrder::Alphabetical,
+        });
         dialect
     }
 }
@@ -103,12 +120,21 @@ pub(super) struct InputArgs {
     /// What --text compares [default: trigrams; words for kmeans].
     #[arg(long, requires = "text", conflicts_with = "sets")]
     terms: Option<TermsArg>,
+    /// How many times the terms of each --text column count, separated by commas [default: 1 for each].
+    #[arg(long, value_name = "WEIGHTS", value_delimiter = ',', requires = "text", conflicts_with = "sets")]
+    pub(super) text_weights: Vec<f32>,
+    /// Leave out filler words: those in this .txt file or, without FILE, English ones such as "the" and "of".
+    #[arg(long, value_name = "FILE", requires = "text", conflicts_with = "sets")]
+    pub(super) stop_words: Option<Option<PathBuf>>,
     /// Compare the lists of tags or ids in this column as sets, such as [1, 5] or "red;blue".
     #[arg(long, value_name = "COLUMN", group = "words")]
     sets: Option<Option<String>>,
     /// Ignore accents, so that Müller equals Muller.
     #[arg(long, requires = "words")]
     pub(super) fold_accents: bool,
+    /// Copy a nested column of Parquet or Arrow as one column of JSON, and not as a column for each field.
+    #[arg(long)]
+    pub(super) keep_nesting: bool,
 }
 
 impl InputArgs {
@@ -141,6 +167,7 @@ pub(super) struct SetArgs {
     /// With --text, compare the sets of all runs of N words instead, such as 5 for near-duplicate articles.
     #[arg(long, value_name = "N", value_parser = crate::format::positive, requires = "text")]
     #[arg(conflicts_with_all = ["terms", "sets", "packed", "column", "columns", "skip_missing", "standardize"])]
+    #[arg(conflicts_with_all = ["text_weights", "stop_words"])]
     pub(super) shingles: Option<NonZeroUsize>,
     /// Read each uint8 as eight bits, as numpy.packbits gives them. Needs --metric hamming or jaccard.
     #[arg(long, conflicts_with_all = ["words", "terms", "fold_accents", "standardize"])]
@@ -170,6 +197,9 @@ pub(super) struct SecondArgs {
     /// Its --encoding.
     #[arg(long, value_name = "NAME", requires = "second")]
     pub(super) query_encoding: Option<String>,
+    /// Its --delimiter.
+    #[arg(long, value_name = "CHAR", requires = "second")]
+    pub(super) query_delimiter: Option<String>,
     /// Its --sheet.
     #[arg(long, value_name = "NAME", requires = "second")]
     pub(super) query_sheet: Option<String>,
@@ -183,6 +213,7 @@ impl SecondArgs {
         }
         options.id_column = self.query_id_column.clone().or(options.id_column.take());
         options.dialect.encoding = self.query_encoding.clone().or(options.dialect.encoding.take());
+        options.dialect.delimiter = self.query_delimiter.clone().or(options.dialect.delimiter.take());
         options.dialect.sheet = self.query_sheet.clone().or(options.dialect.sheet.take());
     }
 }

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
 use tensor_datasets::files::{
-    BitRows, LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
+    Arrays, BitRows, Gaps, LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
 };
 use tensor_datasets::matching::RowsView;
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
@@ -40,7 +41,13 @@ pub struct Input {
     pub(super) scaling: Option<Scaling>,
     /// All columns of all rows, if the file is a table.
     pub(super) table: Option<Table>,
+    /// `--keep-nesting`.
+    pub(super) keeps_nesting: bool,
+    pub(super) arrays: Arrays,
+    pub(super) text_gaps: Gaps,
     description: Description,
+    /// Warnings that came after the reading.
+    later_warnings: Mutex<Vec<String>>,
 }
 
 /// What was read from a file, for the line on stderr and for `--output json`.
@@ -96,6 +103,24 @@ impl fmt::Display for Description {
 }
 
 impl Input {
+    fn new(path: &Path, rows: Rows, ids: Option<Vec<String>>, description: Description) -> Self {
+        Self {
+            path: path.to_owned(),
+            rows,
+            ids,
+            texts: None,
+            columns: Vec::new(),
+            gaps: Vec::new(),
+            scaling: None,
+            table: None,
+            keeps_nesting: false,
+            arrays: Arrays::default(),
+            text_gaps: Gaps::default(),
+            description,
+            later_warnings: Mutex::default(),
+        }
+    }
+
     /// Loads a file and says on stderr what it holds.
     pub fn load(config: &Config, path: &Path, options: &ReadOptions) -> Result<Self, Failure> {
         Ok(Self::from_vectors(config, path, read(config, path, options)?))
@@ -115,8 +140,9 @@ impl Input {
             warnings,
             ..Description::of(path, &rows)
         };
-        let (path, scaling, table) = (path.to_owned(), loaded.scaling, loaded.table);
-        Self { path, rows, ids, texts: None, columns, gaps, scaling, table, description }.announce(config)
+        let Loaded { scaling, table, arrays, .. } = loaded;
+        Self { columns, gaps, scaling, table, arrays, ..Self::new(path, rows, ids, description) }
+            .announce(config)
     }
 
     /// Texts with their `rows`, and what those hold.
@@ -127,13 +153,13 @@ impl Input {
         rows: SparseBatch<'static>,
         element_type: &str,
     ) -> Self {
-        let Texts { texts, ids, format, column, id_column, warnings, table, .. } = found;
+        let Texts { texts, ids, format, column, id_column, warnings, table, gaps: text_gaps, .. } = found;
         let (rows, element_type) = (Rows::Sparse(rows), element_type.to_owned());
         let source = column.map(|column| format!("column `{column}`"));
         let description =
             Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
-        let (path, texts, columns, gaps) = (path.to_owned(), Some(texts), Vec::new(), Vec::new());
-        Self { path, rows, ids, texts, columns, gaps, scaling: None, table, description }.announce(config)
+        Self { texts: Some(texts), table, text_gaps, ..Self::new(path, rows, ids, description) }
+            .announce(config)
     }
 
     /// Whether these are bytes that use their highest bit, which counts seldom do.
@@ -155,6 +181,12 @@ impl Input {
         notice::warning(config, format_args!("{}: {warning}", self.path.display()));
     }
 
+    /// Prints warnings, and adds them to those in `--output json`.
+    pub(super) fn add_warnings(&self, config: &Config, warnings: impl IntoIterator<Item = String>) {
+        let printed = warnings.into_iter().inspect(|warning| self.warn(config, warning));
+        self.later_warnings.lock().unwrap_or_else(PoisonError::into_inner).extend(printed);
+    }
+
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
         let mut zero_rows =
@@ -170,7 +202,16 @@ impl Input {
     }
 
     pub(super) fn describe(&self) -> Description {
-        self.description.clone()
+        let mut description = self.description.clone();
+        description
+            .warnings
+            .extend_from_slice(&self.later_warnings.lock().unwrap_or_else(PoisonError::into_inner));
+        description
+    }
+
+    /// The table, with the columns that a copy of its cells has.
+    pub(super) fn table_to_copy(&self) -> Option<Table> {
+        self.table.clone().map(|table| if self.keeps_nesting { table.with_nesting() } else { table })
     }
 
     pub fn rows(&self) -> usize {
@@ -204,18 +245,7 @@ impl Input {
         let Some(selected) = self.view().select(rows).map_err(self.too_large())? else { return Ok(None) };
         self.check_memory(self.ids().into_iter().flatten().map(|id| id.len() as u64 + 48).sum(), "the ids")?;
         let ids = self.ids().map(|ids| rows.iter().map(|&row| ids[row as usize].clone()).collect());
-        let (path, columns, gaps, description) = (self.path.clone(), Vec::new(), Vec::new(), self.describe());
-        Ok(Some(Self {
-            path,
-            rows: selected,
-            ids,
-            texts: None,
-            columns,
-            gaps,
-            scaling: None,
-            table: None,
-            description,
-        }))
+        Ok(Some(Self::new(&self.path, selected, ids, self.describe())))
     }
 
     /// A row as a report shows it: its number or id, and its text or its first values.

@@ -1,9 +1,10 @@
 //! The join behind `pairs` and `dedupe`: picks the kernel for dense rows, sparse rows or bits, or a search where none applies.
 
+use std::io;
 use std::ops::ControlFlow;
 
 use tensor_datasets::files::fits_in_memory;
-use tensor_datasets::matching::{Block, Duplicates, RowsView};
+use tensor_datasets::matching::{Block, Duplicates, Joiner, Pair, RowsView};
 use tensor_kernels::{
     BitPairs, Control, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinOptions, Threshold,
 };
@@ -108,16 +109,65 @@ impl Comparison<'_> {
     pub(super) fn duplicates(
         &mut self,
         input: &Input,
-        blocks: Vec<Block>,
+        blocks: &[Block],
         threshold: Threshold,
         chains: bool,
     ) -> Result<Duplicates, Failure> {
-        Duplicates::find(input.view(), blocks, chains, input.too_large(), |rows, pair| {
-            self.join(rows, None, threshold, &mut |left, right, score| {
-                pair(left, right, score);
-                Ok(())
-            })
+        let mut found = Duplicates::new(input.rows()).map_err(input.too_large())?;
+        for block in blocks {
+            self.count_block();
+            found.add_block(
+                &mut Within { comparison: self, input, threshold },
+                input.view(),
+                &block.first,
+                chains,
+            )?;
+        }
+        Ok(found)
+    }
+
+    /// The same duplicates, each with its nearest kept row.
+    pub(super) fn nearest_kept(
+        &mut self,
+        input: &Input,
+        blocks: &[Block],
+        threshold: Threshold,
+        found: &Duplicates,
+    ) -> Result<Duplicates, Failure> {
+        input.check_memory(20 * input.rows() as u64, "the nearest rows")?;
+        let (mut nearest, metric) = (found.clone(), self.metric.into());
+        let mut joiner = Within { comparison: self, input, threshold };
+        for block in blocks {
+            nearest.assign_nearest(&mut joiner, input.view(), &block.first, metric)?;
+        }
+        Ok(nearest)
+    }
+}
+
+/// Joins rows of one file.
+struct Within<'a, 'b> {
+    comparison: &'a mut Comparison<'b>,
+    input: &'a Input,
+    threshold: Threshold,
+}
+
+impl Joiner for Within<'_, '_> {
+    type Error = Failure;
+
+    fn pairs(
+        &mut self,
+        left: RowsView<'_>,
+        right: Option<RowsView<'_>>,
+        pair: &mut Pair<'_>,
+    ) -> Result<(), Failure> {
+        self.comparison.join(left, right, self.threshold, &mut |left, right, score| {
+            pair(left, right, score);
+            Ok(())
         })
+    }
+
+    fn too_large(&self, error: io::Error) -> Failure {
+        self.input.failure(error)
     }
 }
 

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use tensor_datasets::Terms;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::matching::RowsView;
+use tensor_datasets::{ENGLISH_STOP_WORDS, Terms};
 use tensor_kernels::{
     Codebook, Control, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansRows, Kernels, Metric,
 };
@@ -75,10 +75,10 @@ pub struct KMeansArgs {
     /// A file with one weight for each row.
     #[arg(long, value_name = "FILE")]
     weights: Option<PathBuf>,
-    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Write the centroids to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file.
+    /// Write the centroids to this .npy, .npz, .csv, .tsv, .xlsx, .parquet or .jsonl file.
     #[arg(long, value_name = "FILE", conflicts_with = "words")]
     centroids: Option<PathBuf>,
     /// Write a page with the sizes of the clusters, a projection and typical rows to this .html file.
@@ -209,8 +209,10 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let centroids = args.centroids.as_deref().map(open).transpose()?;
     Destination::check_distinct(out.as_ref(), centroids.as_ref())?;
     let report = args.report.as_deref().map(|path| Destination::report(path, &inputs)).transpose()?;
+    // Whole numbers tell rows apart, not topics, and would change the clusters of a seed.
     let (input, _) =
-        Loading { terms: Terms::Words, ..Loading::new(&args.input, &args.file, &[]) }.load(config)?;
+        Loading { terms: Terms::Words, whole_numbers: false, ..Loading::new(&args.input, &args.file, &[]) }
+            .load(config)?;
     let has_names = input.texts().is_some();
     let metric = args.metric.unwrap_or(if has_names { KMeansMetric::Cosine } else { KMeansMetric::L2 });
     let (columns, side) =
@@ -229,6 +231,9 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     assignments.iter().for_each(|&cluster| sizes[cluster as usize] += 1);
     let names =
         if has_names { centroids::names(codebook.view(), &sizes, &input.columns) } else { Vec::new() };
+    if args.input.stop_words.is_none() && !args.input.reads_sets() {
+        suggest_stop_words(config, &input, &names);
+    }
     if let Some(out) = centroids {
         centroids::write(&out, codebook.view(), &input)?;
         results.commit_last(out)?;
@@ -263,6 +268,18 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
         is_prediction: args.predict.is_some(),
     };
     results.finish(config, &[&input], summary)
+}
+
+fn suggest_stop_words(config: &Config, input: &Input, names: &[String]) {
+    let leads = names.iter().filter_map(|name| name.split(", ").next());
+    let mut fillers = leads.filter(|lead| ENGLISH_STOP_WORDS.split(' ').any(|word| word == *lead));
+    if let Some(first) = fillers.next() {
+        let clusters = counted(fillers.count() as u64 + 1, "cluster");
+        input.add_warnings(
+            config,
+            [format!("filler words such as {first:?} lead {clusters}; --stop-words leaves them out")],
+        );
+    }
 }
 
 fn train(

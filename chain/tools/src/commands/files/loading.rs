@@ -5,9 +5,10 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 
 use tensor_datasets::files::{
-    BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, load_texts,
+    BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, fits_in_memory,
+    load_texts,
 };
-use tensor_datasets::{ShingleOptions, Terms, TextRows, shingles};
+use tensor_datasets::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles};
 
 use super::comparison::MetricArg;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
@@ -18,8 +19,21 @@ use crate::format::{counted, grouped};
 use crate::progress::Progress;
 
 /// Extensions of files that hold arrays, not tables with named columns.
-const ARRAY_FILES: [&str; 9] =
-    ["npy", "npz", "safetensors", "fvecs", "ivecs", "bvecs", "fbin", "ibin", "u8bin"];
+const ARRAY_FILES: [&str; 13] = [
+    "npy",
+    "npz",
+    "safetensors",
+    "fvecs",
+    "ivecs",
+    "bvecs",
+    "fbin",
+    "ibin",
+    "u8bin",
+    "i8bin",
+    "f16bin",
+    "hdf5",
+    "h5",
+];
 
 /// What a command reads.
 pub(super) struct Loading<'a> {
@@ -30,13 +44,24 @@ pub(super) struct Loading<'a> {
     pub(super) block: &'a [String],
     /// The default of `--terms`.
     pub(super) terms: Terms,
+    /// See [`TermOptions::whole_numbers`].
+    pub(super) whole_numbers: bool,
     pub(super) shingles: Option<NonZeroUsize>,
     pub(super) bits: Option<BitLayout>,
 }
 
 impl<'a> Loading<'a> {
     pub(super) const fn new(args: &'a InputArgs, first: &'a Path, block: &'a [String]) -> Self {
-        Self { args, first, second: None, block, terms: Terms::Trigrams, shingles: None, bits: None }
+        Self {
+            args,
+            first,
+            second: None,
+            block,
+            terms: Terms::Trigrams,
+            whole_numbers: true,
+            shingles: None,
+            bits: None,
+        }
     }
 
     /// Unpacked rows are read as bits only for Hamming distances. By Jaccard any values count, also beside a sparse file.
@@ -60,9 +85,17 @@ impl<'a> Loading<'a> {
         if self.first == Path::new("-") && self.second.is_some_and(|(path, _)| path == self.first) {
             return Err(Failure::new(Exit::Usage, "only one of the two files can be standard input"));
         }
-        if let Some((column, terms)) = self.args.texts(self.terms) {
-            return self.load_texts(config, column, terms);
-        }
+        let (mut first, mut second) = match self.args.texts(self.terms) {
+            Some((column, terms)) => self.load_texts(config, column, terms)?,
+            None => self.load_vectors(config)?,
+        };
+        std::iter::once(&mut first)
+            .chain(&mut second)
+            .for_each(|input| input.keeps_nesting = self.args.keep_nesting);
+        Ok((first, second))
+    }
+
+    fn load_vectors(&self, config: &Config) -> Result<(Input, Option<Input>), Failure> {
         let mut options = self.options();
         // A numeric column of `--block` need not hold bits, and is known as such only after the first reading.
         let deferred = options.bits.take_if(|_| !self.block.is_empty());
@@ -167,15 +200,14 @@ impl<'a> Loading<'a> {
         if let Some((path, own)) = self.second {
             files.push((path, self.second_texts(path, own, options)?));
         }
-        let lists: Vec<&[String]> = files.iter().map(|(_, found)| found.texts.as_slice()).collect();
-        let failed = |error| Failure::new(Exit::Failed, format!("{}: {error}", self.first.display()));
         let (rows, names, element_type) = if let Some(words) = self.shingles {
             let mut options = ShingleOptions::new(words);
             (options.fold_accents, options.threads) = (self.args.fold_accents, config.threads);
-            let rows: io::Result<Vec<_>> = lists.iter().map(|texts| shingles(texts, &options)).collect();
-            (rows.map_err(failed)?, Vec::new(), SHINGLES)
+            let rows: io::Result<Vec<_>> =
+                files.iter().map(|(_, found)| shingles(&found.texts, &options)).collect();
+            (rows.map_err(|error| self.failure(&error))?, Vec::new(), SHINGLES)
         } else {
-            let found = TextRows::new(&lists, terms, self.args.fold_accents).map_err(failed)?;
+            let found = self.weigh_terms(&files, terms)?;
             let element_type = match terms {
                 Terms::Items => "sets",
                 Terms::Words => "TF-IDF of words",
@@ -190,6 +222,48 @@ impl<'a> Loading<'a> {
         Ok((inputs.remove(0), inputs.pop()))
     }
 
+    fn weigh_terms(&self, files: &[(&Path, Texts)], terms: Terms) -> Result<TextRows, Failure> {
+        let mut options = TermOptions::new(terms);
+        (options.fold_accents, options.whole_numbers) = (self.args.fold_accents, self.whole_numbers);
+        options.stop_words = match &self.args.stop_words {
+            None => String::new(),
+            Some(None) => ENGLISH_STOP_WORDS.to_owned(),
+            Some(Some(path)) => load_texts(path, &TextOptions::default())?.texts.join("\n"),
+        };
+        if self.args.text_weights.is_empty() {
+            let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
+            return TextRows::with_options(&lists, &options).map_err(|error| self.failure(&error));
+        }
+        options.weights.clone_from(&self.args.text_weights);
+        let mut cells = Vec::new();
+        for (path, found) in files {
+            if found.width() != options.weights.len() {
+                let (weights, columns) = (
+                    counted(options.weights.len() as u64, "weight"),
+                    counted(found.width() as u64, "text column"),
+                );
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("--text-weights: got {weights} for {columns} of {}", path.display()),
+                ));
+            }
+            if !fits_in_memory((3 * size_of::<&str>() * found.width() * found.texts.len()) as u64) {
+                return Err(self.failure(&io::ErrorKind::OutOfMemory.into()));
+            }
+            cells.push(Vec::from_iter(found.cells()));
+        }
+        TextRows::with_options(&Vec::from_iter(cells.iter().map(Vec::as_slice)), &options).map_err(|error| {
+            match error.kind() {
+                io::ErrorKind::InvalidInput => Failure::new(Exit::Usage, format!("--text-weights: {error}")),
+                _ => self.failure(&error),
+            }
+        })
+    }
+
+    fn failure(&self, error: &io::Error) -> Failure {
+        Failure::new(Exit::Failed, format!("{}: {error}", self.first.display()))
+    }
+
     /// The `options` of the first file apply to the second, unless it has its own or is a list of lines.
     fn second_texts(
         &self,
@@ -198,7 +272,7 @@ impl<'a> Loading<'a> {
         mut options: TextOptions,
     ) -> Result<Texts, Failure> {
         if extension(path) == "txt" && extension(self.first) != "txt" {
-            (options.column, options.id_column) = (None, None);
+            (options.column, options.id_column, options.dialect.delimiter) = (None, None, None);
         }
         options.dialect = second_dialect(options.dialect, path, own);
         options.column = own.query_text.clone().unwrap_or(options.column);
@@ -268,6 +342,7 @@ pub(super) fn read_same_columns(
 fn second_dialect(mut dialect: Dialect, path: &Path, own: &SecondArgs) -> Dialect {
     let inherited = dialect.sheet.filter(|_| extension(path).starts_with("xls"));
     dialect.sheet = own.query_sheet.clone().or(inherited);
+    dialect.delimiter = own.query_delimiter.clone().or(dialect.delimiter);
     dialect.encoding = own.query_encoding.clone().or(dialect.encoding);
     dialect
 }

@@ -10,6 +10,7 @@ mod centroids;
 mod cluster_report;
 mod comparison;
 mod convert;
+mod copy;
 mod dedupe;
 mod destination;
 pub mod flags;
@@ -50,11 +51,12 @@ pub enum FileCommand {
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
     ///
     /// The result has the columns left, right and score. Each pair appears once, sorted by left and then right. Memory
-    /// use does not depend on the number of pairs.
+    /// use does not depend on the number of pairs, except with --one-to-one.
     #[command(after_help = "Examples:
   tensorchain pairs embeddings.npy --threshold 0.95 --out pairs.parquet
   tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
-  tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7")]
+  tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7
+  tensorchain pairs shop.csv catalogue.csv --text name --threshold 0.3 --one-to-one --unmatched-left new.csv")]
     Pairs(pairs::PairsArgs),
     /// Write a file without its near-duplicates.
     ///
@@ -64,7 +66,7 @@ pub enum FileCommand {
   tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
   tensorchain dedupe articles.jsonl --text body --shingles 5 --threshold 0.8 --out unique.jsonl
   tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
-      --out clean.csv --report report.html")]
+      --out clean.xlsx --report report.html")]
     Dedupe(dedupe::DedupeArgs),
     /// Cluster the vectors in a file with k-means.
     ///

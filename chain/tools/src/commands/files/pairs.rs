@@ -7,20 +7,21 @@ use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::matching::page::{facts, page};
-use tensor_datasets::matching::{Duplicates, Histogram};
+use tensor_datasets::matching::{Block, Duplicates, Histogram, Links};
 use tensor_kernels::Threshold;
 
 use super::blocks::{BlockArgs, Subset};
 use super::comparison::{Comparison, MetricArg, Summary};
+use super::copy;
 use super::destination::Destination;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
-use crate::device;
 use crate::exit::Failure;
 use crate::format::{counted, grouped};
+use crate::{device, notice};
 
 const PAIR_COLUMNS: [Column; 3] = [
     Column::new("left", ColumnType::Integer),
@@ -48,7 +49,16 @@ pub struct PairsArgs {
     /// that are in no pair are left out.
     #[arg(long, conflicts_with = "second")]
     groups: bool,
-    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    /// Link each row to at most one row of the other file. The best pairs are taken first, and a tie goes to the lower row.
+    #[arg(long, requires = "second", conflicts_with = "groups")]
+    one_to_one: bool,
+    /// Write the rows of FILE that are in no pair, with all their columns, to this file.
+    #[arg(long, value_name = "FILE", requires = "second", conflicts_with = "groups")]
+    unmatched_left: Option<PathBuf>,
+    /// Write the rows of OTHER that are in no pair to this file.
+    #[arg(long, value_name = "FILE", requires = "second", conflicts_with = "groups")]
+    unmatched_right: Option<PathBuf>,
+    /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write a page with a histogram of the scores and example pairs to this .html file.
@@ -83,16 +93,25 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
         .map(|out| Destination::out(config, out, FileFormat::TABLES, &paths))
         .transpose()?;
     let report = args.report.as_deref().map(|path| Destination::report(path, &paths)).transpose()?;
+    let open = |flag, path: &Option<PathBuf>| {
+        path.as_deref().map(|path| Destination::open(flag, path, &copy::formats(), &paths)).transpose()
+    };
+    let unmatched =
+        [open("--unmatched-left", &args.unmatched_left)?, open("--unmatched-right", &args.unmatched_right)?];
+    for (a, b) in [(&out, &unmatched[0]), (&out, &unmatched[1]), (&unmatched[0], &unmatched[1])] {
+        Destination::check_distinct(a.as_ref(), b.as_ref())?;
+    }
     let (left, right) = loading.load(config)?;
     let (left, right) = (&left, right.as_ref());
-    let blocks = args.block.of(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
+    let blocks =
+        args.block.for_pairs(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
     let files = (right.unwrap_or(left), right.map(|_| left));
     let start = |blocks| Comparison::new(config, &kernels, (metric, Some(threshold)), files, blocks);
     if args.groups {
         let side = Side { column: 0, names: ["id", "text"], input: left };
         let mut results = Results::new(config, out, &GROUP_COLUMNS, &[side], &args.keep)?;
         let mut comparison = start(blocks.len());
-        let found = comparison.duplicates(left, blocks, threshold, true)?;
+        let found = comparison.duplicates(left, &blocks, threshold, true)?;
         let search = comparison.conclude();
         if let Some(report) = report {
             super::dedupe::write_report(&report, left, &found, metric, threshold)?;
@@ -108,28 +127,39 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
     ];
     let mut results = Results::new(config, out, &PAIR_COLUMNS, &sides, &args.keep)?;
     let mut histogram = report.as_ref().map(|_| Histogram::new(metric, threshold.to_f64()));
+    for (side, file) in sides.iter().zip(&unmatched) {
+        file.iter().try_for_each(|file| copy::check_format(side.input, file))?;
+    }
     let (mut comparison, mut pairs) = (start(blocks.len()), 0);
-    for block in blocks
-        .iter()
-        .filter(|block| if right.is_some() { !block.second.is_empty() } else { block.first.len() > 1 })
-    {
-        let (own, other) = (
-            Subset::new(left, &block.first)?,
-            right.map(|right| Subset::new(right, &block.second)).transpose()?,
-        );
-        comparison.join(
-            own.view(),
-            other.as_ref().map(Subset::view),
-            threshold,
-            &mut |left, right, score| {
-                let (left, right) = (own.row(left), other.as_ref().unwrap_or(&own).row(right));
-                histogram.iter_mut().for_each(|histogram| histogram.add(left, right, score));
-                pairs += 1;
-                results.push(&[integer(left), integer(right), Cell::Float(score)])
-            },
-        )?;
+    let mut is_matched = sides.map(|side| vec![false; side.input.rows()]);
+    let mut emit = |left: usize, right: usize, score| {
+        histogram.iter_mut().for_each(|histogram| histogram.add(left, right, score));
+        (is_matched[0][left], is_matched[1][right], pairs) = (true, true, pairs + 1);
+        results.push(&[integer(left), integer(right), Cell::Float(score)])
+    };
+    if args.one_to_one {
+        let mut links = Links::default();
+        for_each_pair(&mut comparison, (left, right), &blocks, threshold, &mut |a, b, score| {
+            let too_many =
+                |_| left.failure("--one-to-one: the pairs do not fit in memory; choose a stricter threshold");
+            links.push((a as u32, b as u32, score)).map_err(too_many)
+        })?;
+        links
+            .one_to_one(metric.into())
+            .into_iter()
+            .try_for_each(|(a, b, score)| emit(a as usize, b as usize, score))?;
+    } else {
+        for_each_pair(&mut comparison, (left, right), &blocks, threshold, &mut emit)?;
     }
     let summary = comparison.conclude();
+    for ((side, file), is_matched) in sides.iter().zip(unmatched).zip(is_matched) {
+        let Some(file) = file else { continue };
+        let matched = || (0..is_matched.len()).filter(|&row| is_matched[row]);
+        copy::write_without(config, side.input, matched(), &file)?;
+        let rows = counted((side.input.rows_in_file() - matched().count()) as u64, "unmatched row");
+        notice::info(config, format_args!("{}: {rows} in {}", side.input.path.display(), file.name()));
+        results.commit_last(file)?;
+    }
     let inputs: Vec<_> = std::iter::once(left).chain(right).collect();
     if let Some((report, histogram)) = report.zip(histogram) {
         let of_each =
@@ -146,6 +176,31 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
         results.commit_last(report)?;
     }
     results.finish(config, &inputs, summary)
+}
+
+/// Calls `visit` with the pairs of each block in turn.
+fn for_each_pair(
+    comparison: &mut Comparison<'_>,
+    (left, right): (&Input, Option<&Input>),
+    blocks: &[Block],
+    threshold: Threshold,
+    visit: &mut dyn FnMut(usize, usize, f64) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    for block in blocks {
+        comparison.count_block();
+        if block.first.is_empty() || right.map_or(block.first.len() == 1, |_| block.second.is_empty()) {
+            continue;
+        }
+        let own = Subset::new(left, &block.first)?;
+        let other = right.map(|right| Subset::new(right, &block.second)).transpose()?;
+        comparison.join(
+            own.view(),
+            other.as_ref().map(Subset::view),
+            threshold,
+            &mut |left, right, score| visit(own.row(left), other.as_ref().unwrap_or(&own).row(right), score),
+        )?;
+    }
+    Ok(())
 }
 
 #[derive(Serialize)]

@@ -66,7 +66,7 @@ impl Kept {
     fn read(keep: &[String], sides: &[Side<'_>], taken: &[Column]) -> Result<Self, Failure> {
         let (mut kept, mut unknown) = (Self::default(), keep.to_vec());
         for (at, side) in sides.iter().enumerate() {
-            let Some(table) = side.input.table.as_ref().filter(|_| !keep.is_empty()) else { continue };
+            let Some(table) = side.input.table_to_copy().filter(|_| !keep.is_empty()) else { continue };
             if at == 0 || !std::ptr::eq(side.input, sides[0].input) {
                 let names = table.names()?;
                 let is_all = keep == ["all"];
@@ -135,6 +135,13 @@ impl<'a> Results<'a> {
             }
         }
         let kept = Kept::read(keep, sides, &columns)?;
+        let format = out
+            .as_ref()
+            .map(Destination::format)
+            .or((config.output == Format::Json).then_some(FileFormat::JsonLines));
+        if let Some((format, side)) = format.zip(sides.first()) {
+            side.input.add_warnings(config, Heading::warnings(&kept.headings, format));
+        }
         let is_stdout_taken = out.as_ref().is_some_and(Destination::is_piped);
         let sink = match (out, config.output) {
             (Some(out), _) => {

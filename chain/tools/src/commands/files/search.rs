@@ -48,7 +48,7 @@ pub struct SearchArgs {
     /// How to compare rows [default: cosine, jaccard with --sets or --shingles, or that of the index].
     #[arg(long)]
     pub(super) metric: Option<MetricArg>,
-    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
     /// Add these columns of the input to the result, separated by commas, or `all`.
@@ -103,6 +103,7 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let mut comparison =
         Comparison::new(config, &kernels, (metric, threshold), (&corpus, queries), blocks.len());
     for block in blocks {
+        comparison.count_block();
         let asked = Subset::new(sides[0].input, if excludes_self { &block.first } else { &block.second })?;
         if asked.rows.is_empty() {
             continue;

@@ -18,6 +18,7 @@ use crate::notice;
 /// The commands on index files.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "one is parsed for each run")]
 pub enum IndexCommand {
     /// Build an index of the vectors in a file, for faster exact search and for search with a recall.
     ///

@@ -2,18 +2,22 @@
 //!
 //! It remembers how the file was read, so its rows have the same numbers as those.
 
-use std::fs::File;
-use std::io;
+mod copy;
+
 use std::path::{Path, PathBuf};
 
+use super::arrow_file::ArrowFile;
+use super::columnar;
 use super::columns::find;
-use super::encoding::{Encoding, Keep, Visit};
+use super::encoding::{Encoding, Purpose, Visit};
 use super::error::Fault;
 use super::field::{Field, Heading};
 use super::memory::Meter;
 use super::source::Source;
-use super::write::{FileFormat, TableWriter};
-use super::{LoadError, arrow_file, text};
+use super::write::FileFormat;
+use super::{LoadError, text};
+#[cfg(feature = "parquet")]
+use super::{columnar::Columnar, parquet_file::ParquetFile};
 
 /// One file of a table.
 #[derive(Debug, Clone)]
@@ -30,21 +34,17 @@ impl Part {
             Encoding::Lines => Ok(vec!["text".to_owned()]),
             Encoding::JsonLines => text::jsonl_names(&self.source, all),
             #[cfg(feature = "parquet")]
-            Encoding::Parquet => super::parquet_file::names(&self.source),
-            Encoding::Arrow => arrow_file::names(&self.source),
+            Encoding::Parquet => Ok(columnar::names(&ParquetFile::open(&self.source)?)),
+            Encoding::Arrow => Ok(columnar::names(&ArrowFile::open(&self.source)?)),
         }
     }
 
-    /// Reads the `wanted` ones of `names`. `as_ids` gives decimals and times the form that they have as ids.
+    /// Reads the `wanted` ones of `names`.
     pub(super) fn scan(
         &self,
         names: &[String],
         wanted: &[usize],
-        #[cfg_attr(
-            not(feature = "parquet"),
-            expect(unused_variables, reason = "only Parquet has two forms")
-        )]
-        as_ids: bool,
+        purpose: Purpose,
         warnings: &mut Vec<String>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
@@ -64,7 +64,7 @@ impl Part {
             wanted.iter().map(position).collect::<Result<Vec<_>, _>>()
         };
         match &self.encoding {
-            Encoding::Csv(shape) => shape.scan(&self.source, &positions()?, warnings, visit),
+            Encoding::Csv(shape) => shape.scan(&self.source, &positions()?, purpose, warnings, visit),
             Encoding::Lines => text::scan_lines(&self.source, wanted.len(), warnings, visit),
             Encoding::JsonLines => text::scan_jsonl(
                 &self.source,
@@ -72,8 +72,10 @@ impl Part {
                 visit,
             ),
             #[cfg(feature = "parquet")]
-            Encoding::Parquet => super::parquet_file::scan(&self.source, &positions()?, as_ids, visit),
-            Encoding::Arrow => arrow_file::scan(&self.source, &positions()?, visit),
+            Encoding::Parquet => positions()
+                .and_then(|own| columnar::scan(ParquetFile::open(&self.source)?, &own, purpose, visit)),
+            Encoding::Arrow => positions()
+                .and_then(|own| columnar::scan(ArrowFile::open(&self.source)?, &own, purpose, visit)),
         }
     }
 }
@@ -91,6 +93,7 @@ pub struct Table {
 pub struct Cells {
     headings: Vec<Heading>,
     values: Vec<Option<String>>,
+    unknown: Vec<usize>,
 }
 
 impl Cells {
@@ -98,6 +101,13 @@ impl Cells {
     #[must_use]
     pub fn headings(&self) -> &[Heading] {
         &self.headings
+    }
+
+    /// The rows with the error of a spreadsheet or with a formula that has no result, ascending.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unknown_rows(&self) -> &[usize] {
+        &self.unknown
     }
 
     /// The cells of a row as text; `None` for a null.
@@ -132,23 +142,40 @@ impl Table {
         let partitions = folders.filter_map(|folder| Some(folder.to_str()?.split_once('=')?.0));
         let warnings =
             partitions.map(|name| format!("`{name}` is only in the names of folders, and is not copied"));
-        #[cfg(feature = "parquet")]
-        let warnings = warnings.chain(
-            matches!(part.encoding, Encoding::Parquet).then(|| super::parquet_file::range_index(&part.source)).flatten().map(
-                |name| format!("the index `{name}` is stored as a range, and is not copied; save the table with index=True"),
-            ),
-        );
-        warnings.collect()
+        let range_index = match part.encoding {
+            #[cfg(feature = "parquet")]
+            Encoding::Parquet => {
+                ParquetFile::open(&part.source).ok().and_then(|file| columnar::range_index(&file))
+            }
+            Encoding::Arrow => {
+                ArrowFile::open(&part.source).ok().and_then(|file| columnar::range_index(&file))
+            }
+            _ => None,
+        };
+        let range_index = range_index.map(|name| {
+            format!(
+                "the index `{name}` is stored as a range, and is not copied; save the table with index=True"
+            )
+        });
+        warnings.chain(range_index).collect()
     }
 
-    /// What [`TableWriter::set_property`] has stored in its first file.
+    /// The same table, in which a struct, a map or a list of structs is one column of JSON. By default, Parquet and Arrow
+    /// have a column for each field.
+    #[must_use]
+    pub fn with_nesting(mut self) -> Self {
+        self.parts.iter_mut().for_each(|part| part.source.keeps_nesting = true);
+        self
+    }
+
+    /// What [`TableWriter::set_property`](super::write::TableWriter::set_property) has stored in its first file.
     #[doc(hidden)]
     #[must_use]
     #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "only Parquet has properties"))]
     pub fn property(&self, name: &str) -> Option<String> {
         #[cfg(feature = "parquet")]
         if let Some(Part { source, encoding: Encoding::Parquet }) = self.parts.first() {
-            return super::parquet_file::property(source, name);
+            return ParquetFile::open(source).ok()?.schema().metadata().get(name).cloned();
         }
         None
     }
@@ -164,7 +191,7 @@ impl Table {
     pub fn paths(&self) -> Result<Vec<Option<Vec<String>>>, LoadError> {
         #[cfg(feature = "parquet")]
         if let Part { source, encoding: Encoding::Parquet } = &self.parts[0] {
-            return super::parquet_file::paths(source).map_err(|fault| self.error(fault));
+            return ParquetFile::open(source).map(|file| file.paths()).map_err(|fault| self.error(fault));
         }
         Ok(self.names()?.into_iter().map(|name| Some(vec![name])).collect())
     }
@@ -180,102 +207,18 @@ impl Table {
             } else {
                 wanted.collect::<Result<_, _>>()?
             };
-            let (mut values, mut meter) = (Vec::new(), Meter::default());
-            let headings = self.scan(&names, &wanted, &mut |fields| {
+            let (mut values, mut unknown, mut meter) = (Vec::new(), Vec::new(), Meter::default());
+            let headings = self.scan(&names, &wanted, Purpose::Typed, &mut |fields| {
+                if fields.iter().any(Field::is_unknown) {
+                    meter.push(&mut unknown, 0, values.len() / fields.len())?;
+                }
                 fields.iter_mut().try_for_each(|field| {
                     meter.push(&mut values, field.text.as_ref().map_or(0, String::len), field.text.take())
                 })
             })?;
-            Ok(Cells { headings, values })
+            Ok(Cells { headings, values, unknown })
         };
         read().map_err(|fault| self.error(fault))
-    }
-
-    /// Writes the rows for which `keep` is true, with all columns.
-    ///
-    /// Within one format the values stay exactly as they are. Between formats each column gets the nearest type.
-    pub fn copy(&self, keep: &dyn Fn(usize) -> bool, file: File, format: FileFormat) -> io::Result<()> {
-        let mut row = 0;
-        let mut next = || {
-            row += 1;
-            row <= self.rows && keep(row - 1)
-        };
-        let copied = self.copy_rows(&mut next, file, format).and_then(|()| self.check_rows(row));
-        copied.map_err(|fault| fault.into_io_error(&self.path))
-    }
-
-    fn copy_rows(&self, keep: &mut Keep<'_>, file: File, format: FileFormat) -> Result<(), Fault> {
-        let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
-        let all_are = |is: fn(&Encoding) -> bool| self.parts.iter().all(|part| is(&part.encoding));
-        let is_delimited =
-            |part: &Part| part.source.converted_from.is_none() && matches!(part.encoding, Encoding::Csv(_));
-        match (format, &self.parts[0].encoding) {
-            #[cfg(feature = "parquet")]
-            (FileFormat::Parquet, _) if all_are(|part| matches!(part, Encoding::Parquet)) => {
-                super::parquet_file::copy(&sources, keep, file)
-            }
-            (FileFormat::Arrow, _) if all_are(|part| matches!(part, Encoding::Arrow)) => {
-                arrow_file::copy(&sources, keep, file)
-            }
-            (FileFormat::JsonLines, _) if all_are(|part| matches!(part, Encoding::JsonLines)) => {
-                text::copy_lines(&sources, true, keep, file)
-            }
-            (FileFormat::Lines, Encoding::Lines) => text::copy_lines(&sources, false, keep, file),
-            (FileFormat::Csv | FileFormat::Tsv, Encoding::Csv(shape))
-                if self.parts.iter().all(is_delimited) =>
-            {
-                let delimiter = match (format, shape.delimiter) {
-                    (FileFormat::Tsv, _) => b'\t',
-                    // Its numbers may have decimal commas.
-                    (_, b';') => b';',
-                    _ => b',',
-                };
-                self.copy_cells(shape.has_header, delimiter, keep, file)
-            }
-            _ => self.convert(keep, file, format),
-        }
-    }
-
-    fn copy_cells(
-        &self,
-        has_header: bool,
-        delimiter: u8,
-        keep: &mut Keep<'_>,
-        file: File,
-    ) -> Result<(), Fault> {
-        let (names, mut file) =
-            (self.all_names()?, csv::WriterBuilder::new().delimiter(delimiter).from_writer(file));
-        let mut write = |cells: &mut dyn Iterator<Item = &str>| {
-            file.write_record(cells).map_err(|error| match error.into_kind() {
-                csv::ErrorKind::Io(error) => error,
-                other => io::Error::other(format!("{other:?}")),
-            })
-        };
-        if has_header {
-            write(&mut names.iter().map(String::as_str))?;
-        }
-        self.scan(&names, &(0..names.len()).collect::<Vec<_>>(), &mut |fields| match keep() {
-            true => Ok(write(&mut fields.iter().map(|field| field.text.as_deref().unwrap_or_default()))?),
-            false => Ok(()),
-        })?;
-        Ok(file.flush()?)
-    }
-
-    /// A first pass finds the types.
-    fn convert(&self, keep: &mut Keep<'_>, file: File, format: FileFormat) -> Result<(), Fault> {
-        let names = self.all_names()?;
-        let all: Vec<usize> = (0..names.len()).collect();
-        let mut headings = self.scan(&names, &all, &mut |_| Ok(()))?;
-        Heading::make_distinct(&mut headings, &[]);
-        let mut table = TableWriter::with_headings(file, format, &[], &headings)?;
-        self.scan(&names, &all, &mut |fields| match keep() {
-            true => {
-                Ok(table
-                    .row_with(&[], &fields.iter().map(|field| field.text.as_deref()).collect::<Vec<_>>())?)
-            }
-            false => Ok(()),
-        })?;
-        Ok(table.finish()?)
     }
 
     fn all_names(&self) -> Result<Vec<String>, Fault> {
@@ -290,20 +233,25 @@ impl Table {
         Ok(names)
     }
 
-    /// Returns the columns with their types. The warnings were given when the table was first read.
-    fn scan(&self, names: &[String], wanted: &[usize], visit: &mut Visit<'_>) -> Result<Vec<Heading>, Fault> {
-        let heading = |&at: &usize| Heading { name: names[at].clone(), kind: Default::default() };
+    /// Returns the columns, with their types if that is the purpose. The warnings were given when the table was first read.
+    fn scan(
+        &self,
+        names: &[String],
+        wanted: &[usize],
+        purpose: Purpose,
+        visit: &mut Visit<'_>,
+    ) -> Result<Vec<Heading>, Fault> {
+        let heading = |&at: &usize| Heading::new(&names[at]);
         let (mut headings, mut rows) = (wanted.iter().map(heading).collect::<Vec<_>>(), 0);
         for part in &self.parts {
             let mut typed = |fields: &mut [Field]| {
-                headings
-                    .iter_mut()
-                    .zip(&*fields)
-                    .for_each(|(column, field)| column.kind = column.kind.join(field.kind));
+                if purpose == Purpose::Typed {
+                    headings.iter_mut().zip(&*fields).for_each(|(column, field)| column.observe(field));
+                }
                 rows += 1;
                 visit(fields)
             };
-            part.scan(names, wanted, false, &mut Vec::new(), &mut typed)
+            part.scan(names, wanted, purpose, &mut Vec::new(), &mut typed)
                 .map_err(|fault| fault.in_part(&part.source.path, &self.path, None))?;
         }
         self.check_rows(rows).map(|()| headings)

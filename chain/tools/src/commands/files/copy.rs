@@ -1,0 +1,90 @@
+//! Writes some rows of an input with all their columns, and warns of whatever the output does not hold as it was.
+
+use std::io::BufWriter;
+
+use tensor_datasets::files::copy_npy;
+use tensor_datasets::files::write::FileFormat;
+
+use super::destination::Destination;
+use super::input::Input;
+use crate::config::Config;
+use crate::exit::Failure;
+use crate::progress::Progress;
+
+/// The formats that some input can be copied to.
+pub(super) fn formats() -> Vec<FileFormat> {
+    [FileFormat::MATRICES, &[FileFormat::Arrow, FileFormat::Lines]].concat()
+}
+
+/// Refuses a format that this input cannot be copied to.
+pub(super) fn check_format(input: &Input, out: &Destination) -> Result<(), Failure> {
+    // The other formats of arrays are written as float32, which --packed would refuse.
+    let of_arrays = if input.bit_rows().is_some() { &[FileFormat::Npy] } else { FileFormat::MATRICES };
+    out.check_format(&input.table.as_ref().map_or(of_arrays.to_vec(), |table| table.formats()))
+}
+
+/// Copies from the file, so that values keep their type and precision. Incomplete rows were not compared, and stay.
+pub(super) fn write_without(
+    config: &Config,
+    input: &Input,
+    dropped: impl Iterator<Item = usize>,
+    out: &Destination,
+) -> Result<(), Failure> {
+    let progress = Progress::spinner(config, "writing");
+    input.check_memory(5 * input.rows_in_file() as u64, "the list of rows")?;
+    let mut stays = vec![true; input.rows_in_file()];
+    dropped.for_each(|row| stays[input.number(row)] = false);
+    let warnings = match input.table_to_copy() {
+        Some(table) => [
+            table.omissions(),
+            out.write(|file| table.copy_with_warnings(&|row| stays[row], file, out.format()))?,
+        ]
+        .concat(),
+        None => write_arrays(config, input, &stays, out)?,
+    };
+    drop(progress);
+    input.add_warnings(config, warnings);
+    Ok(())
+}
+
+fn write_arrays(
+    config: &Config,
+    input: &Input,
+    stays: &[bool],
+    out: &Destination,
+) -> Result<Vec<String>, Failure> {
+    let (keep, mut warnings, read) =
+        (|row: usize| stays.get(row) == Some(&true), Vec::new(), input.describe());
+    if out.format() == FileFormat::Npy && out.write(|file| copy_npy(&input.path, &keep, file))? {
+        return Ok(warnings);
+    }
+    if input.rows() < input.rows_in_file() || input.scaling.is_some() {
+        let reason =
+            "with --skip-missing or --standardize, an array can only be copied from one .npy to another";
+        return Err(input.failure(reason));
+    }
+    if let Some(rows) = input.bit_rows() {
+        let no_ids = "the output format has no place for ids; --removed lists those that were dropped";
+        warnings.extend(input.ids().map(|_| no_ids.to_owned()));
+        out.write(|file| rows.write_npy(BufWriter::new(file), &keep))?;
+    } else {
+        warnings
+            .extend((read.element_type != "float32").then(|| "the rows are written as float32".to_owned()));
+        let kept: Vec<u32> = (0..).take(input.rows()).filter(|&row| keep(row as usize)).collect();
+        super::convert::write_rows(config, input.subset(&kept)?.as_ref().unwrap_or(input), out)?;
+    }
+    let mut left_out: Vec<&str> = input.arrays.others.iter().map(String::as_str).collect();
+    if out.format() == FileFormat::Npz {
+        left_out = out.write(|file| input.arrays.append(&input.path, stays, file))?;
+        let renamed = input.arrays.vectors.iter().filter(|name| *name != "vectors");
+        warnings.extend(renamed.map(|name| format!("array `{name}` is written as `vectors`")));
+    }
+    let has_ids = out.format() != FileFormat::Npy;
+    warnings.extend(left_out.into_iter().map(|name| {
+        match has_ids && read.id_column.as_deref() == Some(name) {
+            true => format!("array `{name}` is written as the ids, which are text"),
+            false => format!("array `{name}` is not copied; only plain arrays are, from one .npz to another"),
+        }
+    }));
+    Ok(warnings)
+}

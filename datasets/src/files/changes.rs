@@ -1,0 +1,153 @@
+//! What a format cannot hold of a column. A copied cell comes out as it went in, or one of these warnings names its column.
+//!
+//! The readers mark each cell whose text and type do not say everything about it. A [`Heading`] collects the marks of its
+//! cells, and [`changes`] says what they mean in the format of the output.
+
+use std::ops::BitOrAssign;
+
+use super::field::{Field, Heading, Scalar};
+use super::write::{FileFormat, fits_excel, looks_like_formula};
+
+/// A fact about a cell that some format loses.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Mark {
+    /// It is text in its file, and its type is inferred from that.
+    Inferred,
+    /// Its file gives it another type than text.
+    Typed,
+    /// R's `NA`.
+    NotAvailable,
+    EmptyText,
+    LooksLikeFormula,
+    NotFinite,
+    /// An integer that f64 would round.
+    LongInteger,
+    /// A time of day, a duration, or a timestamp that is too fine or too far away for [`Scalar::Timestamp`].
+    OtherTime,
+    Zoned,
+    Bytes,
+    Uuid,
+    Map,
+    /// A list or an object.
+    Nested,
+    /// The stored form of a value whose meaning is not known here.
+    Stored,
+    Flattened,
+    Renamed,
+    BeyondExcel,
+    /// It comes with all that a workbook needs to show it again.
+    FromSheet,
+    FormulaResult,
+    /// A formula without a result.
+    Uncomputed,
+    /// Such a formula that depends on more than its own row.
+    Unmovable,
+    /// A formula whose result may be a placeholder.
+    Doubtful,
+    Error,
+    NumberFormat,
+    LeadingZeros,
+    /// A number of an `.xls` file, whose format the library does not give.
+    UnreadFormat,
+    Merged,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Marks(u32);
+
+impl Marks {
+    pub(super) const fn has(self, mark: Mark) -> bool {
+        self.0 >> mark as u32 & 1 == 1
+    }
+
+    pub(super) const fn add_if(&mut self, condition: bool, mark: Mark) {
+        self.0 |= (condition as u32) << mark as u32;
+    }
+}
+
+impl BitOrAssign for Marks {
+    fn bitor_assign(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+}
+
+impl Heading {
+    /// Widens the column's type to hold a cell, and collects its marks.
+    pub(super) fn observe(&mut self, Field { kind, text, marks, .. }: &Field) {
+        self.kind = self.kind.join(*kind);
+        self.marks |= *marks;
+        let Some(text) = text else { return };
+        let is_text = !kind.is_list && matches!(kind.scalar, Scalar::Null | Scalar::Text);
+        self.marks.add_if(!is_text && !marks.has(Mark::Inferred), Mark::Typed);
+        self.marks.add_if(text.is_empty(), Mark::EmptyText);
+        self.marks.add_if(looks_like_formula(text) && !marks.has(Mark::NotFinite), Mark::LooksLikeFormula);
+        self.marks
+            .add_if(!is_text && !marks.has(Mark::Nested) && !fits_excel(*kind, text), Mark::BeyondExcel);
+    }
+
+    /// Warnings that name the columns whose cells `format` does not hold as they are, and say what changes.
+    #[must_use]
+    pub fn warnings(headings: &[Self], format: FileFormat) -> Vec<String> {
+        warnings(headings, format, false)
+    }
+}
+
+/// With `keeps_sheet`, the cells of a workbook are written to another with their own types and formats.
+pub(super) fn warnings(headings: &[Heading], format: FileFormat, keeps_sheet: bool) -> Vec<String> {
+    let mut groups: Vec<(&str, Vec<String>)> = Vec::new();
+    for heading in headings {
+        for change in changes(heading, format, keeps_sheet && heading.marks.has(Mark::FromSheet)) {
+            let name = format!("`{}`", heading.name);
+            match groups.iter_mut().find(|(known, _)| *known == change) {
+                Some((_, names)) => names.push(name),
+                None => groups.push((change, vec![name])),
+            }
+        }
+    }
+    let warning = |change: &str, names: &[String]| {
+        format!("column{} {}: {change}", if names.len() > 1 { "s" } else { "" }, names.join(", "))
+    };
+    groups.iter().map(|(change, names)| warning(change, names)).collect()
+}
+
+#[rustfmt::skip] // a table
+fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Iterator<Item = &'static str> {
+    use Mark::*;
+    let (has, scalar) = (|mark| heading.marks.has(mark), heading.kind.scalar);
+    let csv = matches!(format, FileFormat::Csv | FileFormat::Tsv);
+    let [json, parquet, excel] = [FileFormat::JsonLines, FileFormat::Parquet, FileFormat::Excel].map(|own| own == format);
+    // Whether the output has types, and gives one to the whole column.
+    let typed = !csv && !keeps_sheet;
+    let is_text = !heading.kind.is_list && matches!(scalar, Scalar::Null | Scalar::Text);
+    [
+        (has(Renamed), "the name is taken by another column, so `_` is appended"),
+        (has(Flattened), "nested values are split into a column for each field; --keep-nesting keeps them whole"),
+        (has(Map), "maps are written as lists of keys and values"),
+        (has(Nested) && (csv || excel || (parquet && scalar == Scalar::Json)), "lists and objects are written as JSON text"),
+        (has(Typed) && typed && is_text, "the cells have several types, and all are written as text"),
+        (!has(Nested) && parquet && scalar == Scalar::Json, "decimals and long numbers are written as text, to keep every digit"),
+        (has(LongInteger) && parquet && scalar == Scalar::Double, "long integers among fractions are rounded to float64"),
+        (has(BeyondExcel) && excel && typed && !is_text, "numbers and times that Excel cannot hold exactly are written as text"),
+        (has(NotFinite) && (json || has(Nested)), "NaN and infinity are written as null"),
+        (has(NotAvailable) && typed && !is_text, "`NA` is written as a missing value"),
+        (has(EmptyText) && (csv || excel), "empty texts are written as empty cells, like missing values"),
+        (csv && (has(LooksLikeFormula) || looks_like_formula(&heading.name)),
+            "texts that a spreadsheet would run as formulas get a leading apostrophe; .xlsx keeps them as they are"),
+        (has(OtherTime) && typed || has(Typed) && json && scalar.is_time(), "dates, times or durations are written as text, in ISO 8601"),
+        (has(Zoned), "timestamps with a time zone are written in UTC"),
+        (has(Bytes), "bytes are written as text, in hexadecimal unless they are UTF-8"),
+        (has(Uuid) && parquet, "UUIDs are written as text"),
+        (has(Stored), "values of a special type are written as they are stored, without that type"),
+        (has(FormulaResult), "formulas are replaced by their saved results"),
+        (has(Uncomputed) && !keeps_sheet, "formulas without a saved result are written as missing values"),
+        (has(Unmovable) && keeps_sheet, "formulas without a saved result that may depend on other rows are written as text"),
+        (has(Error) && typed && !is_text, "error cells are written as missing values"),
+        (has(Error) && typed && is_text, "error cells are written as text"),
+        (has(NumberFormat) && !keeps_sheet, "numbers are written without their number format"),
+        (has(LeadingZeros) && typed, "numbers that are shown with leading zeros are written as text"),
+        (has(UnreadFormat), "number formats such as leading zeros are not read from .xls; save the file as .xlsx"),
+        (has(Merged), "a merged cell is repeated in each of its rows"),
+    ]
+    .into_iter()
+    .filter_map(|(applies, change)| applies.then_some(change))
+}

@@ -1,0 +1,174 @@
+//! Decodes Arrow batches into vectors, ids and cells. Arrow and Parquet files both come through here, so one table gives
+//! the same rows from either.
+
+mod ids;
+mod leaf;
+mod values;
+
+use arrow_array::{ArrayRef, RecordBatch};
+use arrow_schema::SchemaRef;
+
+pub(super) use self::leaf::{Leaf, Split};
+#[cfg(feature = "parquet")]
+pub(super) use self::values::extension;
+use super::columns::{Choice, Column, Kind};
+use super::encoding::{Purpose, Visit};
+use super::error::Fault;
+use super::matrix::Matrix;
+use super::memory::Meter;
+use super::{Context, text};
+
+/// Rows whose numeric columns are converted at a time.
+const STRIP: usize = 256;
+
+pub(super) type TakeBatch<'a> = dyn FnMut(&RecordBatch) -> Result<(), Fault> + 'a;
+
+/// An open file whose batches can be read once.
+pub(super) trait Columnar {
+    /// Whether values and texts are spelled as [ids](ids::id) are. Imports have stored both spellings.
+    const SPELLS_VALUES_AS_IDS: bool;
+
+    fn schema(&self) -> SchemaRef;
+
+    /// The columns as users name them.
+    fn leaves(&self) -> &[Leaf];
+
+    /// The first rows of a top-level column. Damage is reported only if the column is then read.
+    fn head(&mut self, root: usize) -> Option<ArrayRef>;
+
+    /// Calls `take` with batches of these top-level columns, which are ascending.
+    fn for_each_batch(self, roots: &[usize], take: &mut TakeBatch<'_>) -> Result<(), Fault>;
+}
+
+/// What each column holds.
+pub(super) fn columns(file: &mut impl Columnar) -> Vec<Column> {
+    let pandas = pandas_metadata(file);
+    let entries = |key: &str| pandas[key].as_array().into_iter().flatten();
+    // Some writers store durations and periods as plain integers.
+    let is_time = |name: &str| name.starts_with("timedelta") || name.starts_with("period");
+    let times: Vec<_> =
+        entries("columns").filter(|column| column["numpy_type"].as_str().is_some_and(is_time)).collect();
+    let leaves = file.leaves().to_vec();
+    let column = |leaf: &Leaf| {
+        let mut column = leaf.column(|| file.head(leaf.root));
+        column.on_request |= entries("index_columns").any(|name| *name == leaf.name);
+        if times.iter().any(|time| time["field_name"] == leaf.name) {
+            column.kind = Kind::Other("dates");
+        }
+        column
+    };
+    leaves.iter().map(column).collect()
+}
+
+fn pandas_metadata(file: &impl Columnar) -> serde_json::Value {
+    file.schema()
+        .metadata()
+        .get("pandas")
+        .and_then(|json| serde_json::from_str(json).ok())
+        .unwrap_or_default()
+}
+
+/// The name of the index that pandas stored as a range of numbers and not as a column, if it has one.
+pub(super) fn range_index(file: &impl Columnar) -> Option<String> {
+    pandas_metadata(file)["index_columns"][0]["name"].as_str().map(str::to_owned)
+}
+
+pub(super) fn names(file: &impl Columnar) -> Vec<String> {
+    file.leaves().iter().map(|leaf| leaf.name.clone()).collect()
+}
+
+/// Appends the chosen columns to the context's ids and values, and returns its rows with those of this file.
+pub(super) fn read<F: Columnar>(
+    file: F,
+    columns: &[Column],
+    choice: &Choice,
+    context: &mut Context<'_>,
+) -> Result<Matrix, Fault> {
+    context.set_element_types(choice.components.iter().map(|&at| file.leaves()[at].type_name()).collect());
+    let mut matrix = context.take_matrix(choice.labels(columns));
+    let wanted: Vec<usize> = choice.components.iter().copied().chain(choice.id).chain(choice.value).collect();
+    let mut numbers = vec![Vec::new(); choice.components.len()];
+    let mut checks_spelling = !F::SPELLS_VALUES_AS_IDS;
+    for_each_batch(file, &wanted, |arrays, rows| {
+        let (components, others) = arrays.split_at(choice.components.len());
+        let (id, value) = (choice.id.and(others.first()), choice.value.and(others.last()));
+        let (first, first_array) = components[0];
+        for row in 0..rows {
+            if columns[choice.components[0]].is_text {
+                text::push_vector(
+                    &mut matrix,
+                    first.field(first_array, row)?.text.unwrap_or_default().trim(),
+                )?;
+            } else if choice.is_vector {
+                first.list(first_array, row, &mut numbers[0]);
+                numbers[0].iter().try_for_each(|&number| matrix.push_or_gap(number))?;
+            } else {
+                if row % STRIP == 0 {
+                    for ((leaf, array), strip) in components.iter().zip(&mut numbers) {
+                        leaf.numbers(array, row..rows.min(row + STRIP), strip);
+                    }
+                }
+                numbers.iter().try_for_each(|strip| matrix.push_or_gap(strip[row % STRIP]))?;
+            }
+            matrix.end_row()?;
+            if let Some((leaf, array)) = id {
+                let id = leaf.id(array, row)?.text.unwrap_or_default();
+                if checks_spelling && let Some(cell) = leaf.field(array, row)?.text.filter(|cell| *cell != id)
+                {
+                    checks_spelling = false;
+                    context.warnings.push(format!(
+                        "column `{}`: ids are spelled as from Parquet, so {cell:?} is {id:?}; release 0.1.2 took the \
+                         former, and so does a column of strings",
+                        leaf.name
+                    ));
+                }
+                context.push_id(id)?;
+            }
+            if let Some((leaf, array)) = value {
+                context.push_value(leaf.bytes(array, row, F::SPELLS_VALUES_AS_IDS)?)?;
+            }
+        }
+        Ok(())
+    })?;
+    Ok(matrix)
+}
+
+/// Visits the `wanted` cells of each row.
+pub(super) fn scan<F: Columnar>(
+    file: F,
+    wanted: &[usize],
+    purpose: Purpose,
+    visit: &mut Visit<'_>,
+) -> Result<(), Fault> {
+    let is_id =
+        |at: usize| matches!(purpose, Purpose::Texts(texts) if at >= texts || F::SPELLS_VALUES_AS_IDS);
+    let mut fields = Vec::new();
+    for_each_batch(file, wanted, |arrays, rows| {
+        for row in 0..rows {
+            let mut meter = Meter::default();
+            fields.clear();
+            for (at, (leaf, array)) in arrays.iter().enumerate() {
+                let field = if is_id(at) { leaf.id(array, row) } else { leaf.field(array, row) }?;
+                meter.push(&mut fields, field.text.as_ref().map_or(0, String::len), field)?;
+            }
+            visit(&mut fields)?;
+        }
+        Ok(())
+    })
+}
+
+/// Calls `take` with the `wanted` leaves of each batch, each with its top-level column, and the number of rows.
+fn for_each_batch(
+    file: impl Columnar,
+    wanted: &[usize],
+    mut take: impl FnMut(&[(&Leaf, &ArrayRef)], usize) -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    let leaves: Vec<Leaf> = wanted.iter().map(|&at| file.leaves()[at].clone()).collect();
+    let mut roots: Vec<usize> = leaves.iter().map(|leaf| leaf.root).collect();
+    roots.sort_unstable();
+    roots.dedup();
+    file.for_each_batch(&roots, &mut |batch| {
+        let array = |leaf: &Leaf| batch.column(roots.partition_point(|&root| root < leaf.root));
+        take(&leaves.iter().map(|leaf| (leaf, array(leaf))).collect::<Vec<_>>(), batch.num_rows())
+    })
+}

@@ -1,0 +1,128 @@
+//! Copies some rows of a table, to its own format or to another.
+
+use std::fs::File;
+use std::io;
+
+use super::{Part, Table};
+use crate::files::encoding::{Encoding, Keep, Purpose};
+use crate::files::error::Fault;
+use crate::files::source::Source;
+use crate::files::write::{FileFormat, TableWriter};
+use crate::files::{Heading, arrow_file, changes, text};
+
+impl Table {
+    /// Writes the rows for which `keep` is true, with all columns.
+    ///
+    /// Within one format the values stay exactly as they are. Between formats each column gets the nearest type.
+    pub fn copy(&self, keep: &dyn Fn(usize) -> bool, file: File, format: FileFormat) -> io::Result<()> {
+        self.copy_with_warnings(keep, file, format).map(drop)
+    }
+
+    /// Like [`copy`](Self::copy), and returns warnings that name each column whose cells do not come out as they went in.
+    pub fn copy_with_warnings(
+        &self,
+        keep: &dyn Fn(usize) -> bool,
+        file: File,
+        format: FileFormat,
+    ) -> io::Result<Vec<String>> {
+        let (mut row, mut warnings) = (0, Vec::new());
+        let mut next = || {
+            row += 1;
+            row <= self.rows && keep(row - 1)
+        };
+        let copied =
+            self.copy_rows(&mut next, file, format, &mut warnings).and_then(|()| self.check_rows(row));
+        copied.map(|()| warnings).map_err(|fault| fault.into_io_error(&self.path))
+    }
+
+    fn copy_rows(
+        &self,
+        keep: &mut Keep<'_>,
+        file: File,
+        format: FileFormat,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Fault> {
+        if let Part { source, encoding: Encoding::Csv(shape) } = &self.parts[0]
+            && let names @ [_, ..] = &*shape.padded_names(source)?
+        {
+            warnings.push(format!(
+                "the spaces around the names of columns are removed: `{}`",
+                names.join("`, `")
+            ));
+        }
+        let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
+        let all_are = |is: fn(&Encoding) -> bool| self.parts.iter().all(|part| is(&part.encoding));
+        let is_delimited =
+            |part: &Part| part.source.converted_from.is_none() && matches!(part.encoding, Encoding::Csv(_));
+        match (format, &self.parts[0].encoding) {
+            #[cfg(feature = "parquet")]
+            (FileFormat::Parquet, _) if all_are(|part| matches!(part, Encoding::Parquet)) => {
+                crate::files::parquet_file::copy(&sources, keep, file)
+            }
+            (FileFormat::Arrow, _) if all_are(|part| matches!(part, Encoding::Arrow)) => {
+                arrow_file::copy(&sources, keep, file)
+            }
+            (FileFormat::JsonLines, _) if all_are(|part| matches!(part, Encoding::JsonLines)) => {
+                text::copy_lines(&sources, true, keep, file)
+            }
+            (FileFormat::Lines, Encoding::Lines) => text::copy_lines(&sources, false, keep, file),
+            (FileFormat::Csv | FileFormat::Tsv, Encoding::Csv(shape))
+                if self.parts.iter().all(is_delimited) =>
+            {
+                let delimiter = match (format, shape.delimiter) {
+                    (FileFormat::Tsv, _) => b'\t',
+                    // Its numbers may have decimal commas.
+                    (_, b';') => b';',
+                    _ => sources[0].given_delimiter.unwrap_or(b','),
+                };
+                self.copy_cells(shape.has_header, delimiter, keep, file)
+            }
+            _ => self.convert(keep, file, format).map(|changes| warnings.extend(changes)),
+        }
+    }
+
+    fn copy_cells(
+        &self,
+        has_header: bool,
+        delimiter: u8,
+        keep: &mut Keep<'_>,
+        mut file: File,
+    ) -> Result<(), Fault> {
+        text::copy_byte_order_mark(&self.parts[0].source, &mut file)?;
+        let (names, mut file) =
+            (self.all_names()?, csv::WriterBuilder::new().delimiter(delimiter).from_writer(file));
+        let mut write = |cells: &mut dyn Iterator<Item = &str>| {
+            file.write_record(cells).map_err(|error| match error.into_kind() {
+                csv::ErrorKind::Io(error) => error,
+                other => io::Error::other(format!("{other:?}")),
+            })
+        };
+        if has_header {
+            write(&mut names.iter().map(String::as_str))?;
+        }
+        self.scan(
+            &names,
+            &(0..names.len()).collect::<Vec<_>>(),
+            Purpose::Untyped,
+            &mut |fields| match keep() {
+                true => Ok(write(&mut fields.iter().map(|field| field.text.as_deref().unwrap_or_default()))?),
+                false => Ok(()),
+            },
+        )?;
+        Ok(file.flush()?)
+    }
+
+    /// A first pass finds the types. Returns the warnings.
+    fn convert(&self, keep: &mut Keep<'_>, file: File, format: FileFormat) -> Result<Vec<String>, Fault> {
+        let names = self.all_names()?;
+        let all: Vec<usize> = (0..names.len()).collect();
+        let mut headings = self.scan(&names, &all, Purpose::Typed, &mut |_| Ok(()))?;
+        Heading::make_distinct(&mut headings, &[]);
+        let mut table = TableWriter::with_headings(file, format, &[], &headings)?;
+        self.scan(&names, &all, Purpose::Untyped, &mut |fields| {
+            if keep() { Ok(table.copy_row(fields)?) } else { Ok(()) }
+        })?;
+        table.finish()?;
+        Ok(changes::warnings(&headings, format, format == FileFormat::Excel))
+    }
+}
