@@ -6,7 +6,6 @@ use std::path::Path;
 use super::elements::{Class, Element};
 use super::error::Fault;
 use super::matrix::Labels;
-use super::rounding::Number;
 use super::source::{Dialect, Source, extension};
 use super::{
     Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, hdf5, npy, npz, parts, safetensors, text,
@@ -165,7 +164,7 @@ fn append(rows: &Rows, context: &mut Context<'_>) -> Result<(), Fault> {
         .ok_or_else(|| Fault::content("a sparse matrix cannot be a part; stack the parts first"))?;
     let mut matrix = context.take_matrix(Labels::Positions);
     for row in rows.iter() {
-        row.iter().try_for_each(|&value| matrix.push(Number::Single(value)))?;
+        matrix.push_singles(row)?;
         matrix.end_row()?;
     }
     context.matrix = Some(matrix);

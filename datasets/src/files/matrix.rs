@@ -8,11 +8,12 @@ use tensor_kernels::{AlignedBuf, DenseRows, DenseView, MappedRows};
 
 use super::error::Fault;
 use super::rounding::{Number, Rounding};
-use super::text::TOTAL;
 use super::{Context, FileError, Rows, Scaling, memory};
 
 /// Values in a block. A block this large is a mapping of its own, so dropping it returns its memory at once.
 const BLOCK: usize = 1 << 20;
+/// Ends the warning about a last row that is no data.
+pub(super) const TOTAL: &str = "looks like a total but is read as a row; if it is one, delete it";
 
 /// What the components are called in messages.
 #[derive(Debug)]
@@ -85,7 +86,7 @@ impl Matrix {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn push(&mut self, number: Number) -> Result<(), Fault> {
         if self.wide.is_some() {
             return self.push_wide(number);
@@ -100,6 +101,18 @@ impl Matrix {
         self.tail.push(value);
         self.filled += 1;
         if self.tail.len() == BLOCK { self.seal_block() } else { Ok(()) }
+    }
+
+    /// Pushes values that need no rounding, at once where none needs attention.
+    pub(super) fn push_singles(&mut self, values: &[f32]) -> Result<(), Fault> {
+        // Without a branch, so that the loop is vectorised.
+        let are_finite = values.iter().fold(true, |all, value| all & value.is_finite());
+        if !are_finite || self.wide.is_some() || self.tail.len() + values.len() >= BLOCK {
+            return values.iter().try_for_each(|&value| self.push(Number::Single(value)));
+        }
+        self.tail.extend_from_slice(values);
+        self.filled += values.len();
+        Ok(())
     }
 
     #[inline(never)]

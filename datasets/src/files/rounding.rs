@@ -106,7 +106,7 @@ impl Rounding {
     }
 
     /// The nearest f32, or `None` if the number must be [refused](Number::refuse).
-    #[inline]
+    #[inline(always)]
     pub(super) fn round(&mut self, column: usize, number: Number) -> Option<f32> {
         let (rounded, error) = number.round();
         if self.mode == Mode::Load && column < Self::MAX_COLUMNS && !matches!(number, Number::Single(_)) {

@@ -70,7 +70,8 @@ impl Source {
         match &*source.extension {
             "xlsx" | "xlsm" | "xls" if !source.is_compressed => {
                 let from = if source.extension == "xls" { "xls" } else { "xlsx" };
-                let sheet = workbook::read(&source, dialect.sheet.as_deref(), warnings)?;
+                let sheet =
+                    workbook::read(&source.open()?, from == "xls", dialect.sheet.as_deref(), warnings)?;
                 let copy = source.convert(from, "csv", |out| sheet.write_csv(out))?;
                 Ok(Self { sheet: Some(Arc::new(sheet)), ..copy })
             }

@@ -3,6 +3,8 @@
 use std::ops::Range;
 
 use arrow_array::ArrayRef;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float32Type;
 use arrow_schema::{DataType, FieldRef, Schema};
 
 use super::ids::id;
@@ -11,6 +13,7 @@ use crate::files::changes::Mark;
 use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
 use crate::files::field::{Field, Scalar};
+use crate::files::matrix::Matrix;
 use crate::files::rounding::Number;
 use crate::files::text;
 
@@ -146,14 +149,24 @@ impl Leaf {
         Ok(field?.text.unwrap_or_default().into_bytes())
     }
 
-    /// Replaces `out` by the numbers of a row's list. A null list is empty.
-    pub(super) fn list(&self, root: &ArrayRef, row: usize, out: &mut Vec<Option<Number>>) {
-        out.clear();
-        if let Some(list) = self.value(root, row)
-            && let Some(items) = list.items()
-        {
-            self.push_numbers(&items, 0..items.len(), list.path, out);
+    /// Pushes the numbers of a row's list. A null list is empty.
+    pub(super) fn push_list(
+        &self,
+        root: &ArrayRef,
+        row: usize,
+        scratch: &mut Vec<Option<Number>>,
+        matrix: &mut Matrix,
+    ) -> Result<(), Fault> {
+        let Some((items, path)) = self.value(root, row).and_then(|list| Some((list.items()?, list.path)))
+        else {
+            return Ok(());
+        };
+        if let Some(singles) = items.as_primitive_opt::<Float32Type>().filter(|_| items.null_count() == 0) {
+            return matrix.push_singles(singles.values());
         }
+        scratch.clear();
+        self.push_numbers(&items, 0..items.len(), path, scratch);
+        scratch.iter().try_for_each(|&number| matrix.push_or_gap(number))
     }
 
     /// Replaces `out` by the numbers of some rows.

@@ -100,8 +100,7 @@ pub(super) fn read<F: Columnar>(
                     first.field(first_array, row)?.text.unwrap_or_default().trim(),
                 )?;
             } else if choice.is_vector {
-                first.list(first_array, row, &mut numbers[0]);
-                numbers[0].iter().try_for_each(|&number| matrix.push_or_gap(number))?;
+                first.push_list(first_array, row, &mut numbers[0], &mut matrix)?;
             } else {
                 if row % STRIP == 0 {
                     for ((leaf, array), strip) in components.iter().zip(&mut numbers) {

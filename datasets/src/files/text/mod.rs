@@ -18,7 +18,7 @@ pub(super) use csv_file::{read as read_csv, read_tsv};
 pub(super) use decode::{copy_byte_order_mark, encoding};
 pub(super) use json::{is_json, write_lines as write_json_lines};
 pub(super) use jsonl::{names as jsonl_names, read as read_jsonl, scan as scan_jsonl};
-pub(super) use shape::{Shape, TOTAL};
+pub(super) use shape::Shape;
 pub(super) use texts::{copy_lines, find_header, scan_lines};
 
 /// The sample ends after this many rows or bytes.

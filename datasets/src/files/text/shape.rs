@@ -10,10 +10,8 @@ use super::records::{Records, stray_quote};
 use crate::files::encoding::{Purpose, Visit};
 use crate::files::error::Fault;
 use crate::files::field::{Field, Scalar};
+use crate::files::matrix::TOTAL;
 use crate::files::source::Source;
-
-/// Ends the warning about a last row that is no data.
-pub(in crate::files) const TOTAL: &str = "looks like a total but is read as a row; if it is one, delete it";
 
 #[derive(Debug, Clone)]
 pub(in crate::files) struct Shape {

@@ -6,7 +6,8 @@ mod formula;
 mod sheet;
 
 use std::fmt::Display;
-use std::io::{BufReader, Read};
+use std::fs::File;
+use std::io::{BufReader, Read, Seek};
 
 use calamine::{Reader, SheetType, SheetVisible, Xls, Xlsx};
 
@@ -15,23 +16,23 @@ use super::changes::Mark;
 use super::columns::{find, list};
 use super::error::{Fault, without_panic};
 use super::memory;
-use super::source::Source;
 
 pub(super) fn read(
-    source: &Source,
+    file: &File,
+    is_xls: bool,
     wanted: Option<&str>,
     warnings: &mut Vec<String>,
 ) -> Result<Sheet, Fault> {
-    let read = if source.extension == "xls" { read_xls } else { read_xlsx };
-    let sheet = without_panic(|| read(source, wanted))?;
+    let read = if is_xls { read_xls } else { read_xlsx };
+    let sheet = without_panic(|| read(file, wanted))?;
     warnings.extend(sheet.warnings());
     Ok(sheet)
 }
 
-fn read_xls(source: &Source, wanted: Option<&str>) -> Result<Sheet, Fault> {
+fn read_xls(file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
     // The library holds all sheets in memory.
-    memory::check(source.open()?.metadata()?.len() * 12)?;
-    let mut book = Xls::new(BufReader::new(source.open()?)).map_err(unreadable)?;
+    memory::check(file.metadata()?.len() * 12)?;
+    let mut book = Xls::new(BufReader::new(file)).map_err(unreadable)?;
     let (name, others) = choose(book.sheets_metadata(), wanted)?;
     let (mut sheet, values) = (sheet::Builder::default(), book.worksheet_range(&name).map_err(unreadable)?);
     let (top, left) = values.start().unwrap_or_default();
@@ -57,9 +58,10 @@ fn read_xls(source: &Source, wanted: Option<&str>) -> Result<Sheet, Fault> {
     sheet.finish(&book.merge_cells_by_sheet_name(&name).map_err(unreadable)?, false, others)
 }
 
-fn read_xlsx(source: &Source, wanted: Option<&str>) -> Result<Sheet, Fault> {
-    let asks_to_compute = inspect(source)?;
-    let mut book = Xlsx::new(BufReader::new(source.open()?)).map_err(unreadable)?;
+fn read_xlsx(mut file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
+    let asks_to_compute = inspect(file)?;
+    file.rewind()?;
+    let mut book = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
     let ((name, others), is_1904) = (choose(book.sheets_metadata(), wanted)?, book.has_1904_epoch());
     // The library gives a cell with its style or with its formula, so the styles take a pass of their own.
     let (mut reader, mut styled) = (book.worksheet_cells_reader(&name).map_err(unreadable)?, Vec::new());
@@ -88,8 +90,8 @@ fn read_xlsx(source: &Source, wanted: Option<&str>) -> Result<Sheet, Fault> {
 
 /// Checks that the shared texts fit in memory, and returns whether the workbook asks to be computed when it is opened.
 /// Libraries that cannot compute formulas ask for that. Damage is left for the reader to report.
-fn inspect(source: &Source) -> Result<bool, Fault> {
-    let Ok(mut archive) = zip::ZipArchive::new(BufReader::new(source.open()?)) else { return Ok(false) };
+fn inspect(file: &File) -> Result<bool, Fault> {
+    let Ok(mut archive) = zip::ZipArchive::new(BufReader::new(file)) else { return Ok(false) };
     memory::check(archive.by_name("xl/sharedStrings.xml").map_or(0, |texts| texts.size().saturating_mul(3)))?;
     let mut xml = String::new();
     let is_read = archive
