@@ -306,6 +306,7 @@ fn the_sparse_version_2_file_opens_and_is_what_save_writes() {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "a skipped check says so")]
 fn overwriting_a_file_leaves_a_loaded_index_alone_and_is_an_error_of_a_mapped_one() {
     type Change = fn(&mut Vec<u8>);
     const DIM: usize = 128;
