@@ -320,9 +320,13 @@ mod tests {
     #[test]
     fn the_defaults_are_those_of_the_libraries() {
         let raw = Raw::default();
-        let ours =
-            (failure_detector(&raw).unwrap(), transactions(&raw).unwrap(), sql::checked(&raw, true).unwrap());
+        let ours = (
+            failure_detector(&raw).unwrap(),
+            transactions(&raw).unwrap(),
+            sql::checked(&raw, false).unwrap(),
+        );
         let theirs = (members::Config::default(), DriverConfig::default(), SqlConfig::default());
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
+        assert_eq!(raw.sql_memory_mib << 20, theirs.2.limits.memory.total());
     }
 }
