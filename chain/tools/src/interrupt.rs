@@ -1,9 +1,12 @@
 //! Handles Ctrl-C: removes unfinished temporary files and exits.
 
+use std::ffi::OsString;
 use std::fs;
-use std::io::{IsTerminal, Write};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -20,16 +23,9 @@ pub struct InTheMaking(PathBuf);
 
 impl InTheMaking {
     pub fn new(path: &Path) -> Self {
-        paths().push(path.to_owned());
-        Self(path.to_owned())
-    }
-
-    /// Creates a file and registers its path in one step, so that Ctrl-C cannot come between the two.
-    pub fn create<T, E>(create: impl FnOnce() -> Result<(T, PathBuf), E>) -> Result<(T, Self), E> {
-        let mut paths = paths();
-        let (file, path) = create()?;
-        paths.push(path.clone());
-        Ok((file, Self(path)))
+        let (own, listed) = (path.to_owned(), path.to_owned());
+        paths().push(listed);
+        Self(own)
     }
 
     pub fn path(&self) -> &Path {
@@ -40,6 +36,38 @@ impl InTheMaking {
 impl Drop for InTheMaking {
     fn drop(&mut self) {
         paths().retain(|path| *path != self.0);
+    }
+}
+
+/// A hidden file or folder that is removed when this is dropped, on Ctrl-C, and when memory runs out.
+#[derive(Debug)]
+pub(crate) struct Temporary(InTheMaking);
+
+impl Temporary {
+    /// Calls `create` with a new path beside `target`. That is registered first, since any allocation may end the program.
+    pub(crate) fn beside<T>(
+        target: &Path,
+        create: impl FnOnce(&Path) -> io::Result<T>,
+    ) -> io::Result<(T, Self)> {
+        let mut name = OsString::from(".");
+        name.push(target.file_name().unwrap_or_default());
+        name.push(format!(".tmp.{:016x}", RandomState::new().hash_one(std::process::id())));
+        let registered = InTheMaking::new(&target.with_file_name(name));
+        // A thread that has cleaned up keeps this lock, so nothing is created after it.
+        let lock = paths();
+        let created = create(registered.path());
+        drop(lock);
+        Ok((created?, Self(registered)))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.0.path()
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(self.path()).or_else(|_| fs::remove_dir_all(self.path()));
     }
 }
 
@@ -69,11 +97,14 @@ pub fn end() -> ! {
 }
 
 /// What [`end`] does before it exits, for a thread that has no memory and may hold one of this module's locks.
-pub(crate) fn clean_up_without_waiting() {
+pub(crate) fn clean_up_without_memory() {
     if let Ok(report) = REPORT.try_lock() {
         print(report.as_deref());
     }
-    if let Ok(paths) = IN_THE_MAKING.try_lock() {
+    // Another thread soon releases the lock, but this one never would.
+    let attempt =
+        |_| IN_THE_MAKING.try_lock().inspect_err(|_| std::thread::sleep(Duration::from_millis(20))).ok();
+    if let Some(paths) = (0..ATTEMPTS).find_map(attempt) {
         for path in paths.iter() {
             #[cfg(target_os = "linux")]
             let _ = remove_files_in(path);
@@ -81,6 +112,7 @@ pub(crate) fn clean_up_without_waiting() {
                 remove(path);
             }
         }
+        std::mem::forget(paths);
     }
 }
 
@@ -107,7 +139,7 @@ fn remove(path: &Path) {
 fn print(report: Option<&str>) {
     if let Some(line) = report {
         // A progress bar may be on the current line.
-        let start = if std::io::stderr().is_terminal() { "\n" } else { "" };
-        let _ = writeln!(std::io::stderr(), "{start}{line}");
+        let start = if io::stderr().is_terminal() { "\n" } else { "" };
+        let _ = writeln!(io::stderr(), "{start}{line}");
     }
 }

@@ -52,7 +52,7 @@ fn end(cause: Arguments<'_>) -> ! {
             stderr,
             "{program}: out of memory: {cause}; raise the limit of `ulimit`, or split the file"
         );
-        interrupt::clean_up_without_waiting();
+        interrupt::clean_up_without_memory();
         std::mem::forget(stderr);
     }
     allocator::exit_at_once(Exit::Failed.code())

@@ -5,13 +5,13 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::AtomicWriter;
+use tensor_chain::atomic_io::{AtomicIoError, sync_dir};
 use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::FileFormat;
 
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure, OutputError};
-use crate::interrupt::InTheMaking;
+use crate::interrupt::Temporary;
 use crate::{home, output};
 
 /// Where a result goes.
@@ -28,8 +28,16 @@ pub struct Destination {
 struct Staged {
     /// The absolute path without symbolic links: a link stays, and the file that it points to is replaced.
     target: PathBuf,
-    writer: AtomicWriter,
-    temporary: InTheMaking,
+    file: File,
+    temporary: Temporary,
+}
+
+impl Staged {
+    fn commit(self) -> Result<(), AtomicIoError> {
+        self.file.sync_all().map_err(AtomicIoError::Fsync)?;
+        fs::rename(self.temporary.path(), &self.target)?;
+        self.target.parent().map_or(Ok(()), sync_dir)
+    }
 }
 
 impl Destination {
@@ -80,17 +88,14 @@ impl Destination {
         let target = checked_target(flag, path, inputs)?;
         let existing = fs::metadata(&target).ok();
         let failed = |error| Failure::of_file(path, &error);
-        let create = || {
-            let mut writer = AtomicWriter::new(&target)?;
-            writer.settle().map(Path::to_owned).map(|temporary| (writer, temporary))
-        };
-        let (writer, temporary) = InTheMaking::create(create).map_err(failed)?;
+        let (file, temporary) = Temporary::beside(&target, |path| File::create_new(path))
+            .map_err(|error| failed(error.into()))?;
         if let Some(existing) = existing {
             // A private file stays private.
             fs::set_permissions(temporary.path(), existing.permissions())
                 .map_err(|error| failed(error.into()))?;
         }
-        Ok(Self { flag, path: path.to_owned(), format, file: Some(Staged { target, writer, temporary }) })
+        Ok(Self { flag, path: path.to_owned(), format, file: Some(Staged { target, file, temporary }) })
     }
 
     pub const fn format(&self) -> FileFormat {
@@ -151,7 +156,7 @@ impl Destination {
     pub fn commit(self) -> Result<String, Failure> {
         let name = self.name();
         if let Some(file) = self.file {
-            file.writer.commit().map_err(|error| Failure::of_file(&self.path, &error))?;
+            file.commit().map_err(|error| Failure::of_file(&self.path, &error))?;
         }
         Ok(name)
     }

@@ -19,7 +19,7 @@ use super::is_index;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::grouped;
-use crate::interrupt::InTheMaking;
+use crate::interrupt::Temporary;
 use crate::progress::Progress;
 use crate::{device, output};
 
@@ -88,12 +88,8 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let kernels = device::open(config)?.with_control(&control);
     // On the disk of the result, which has room for the rows.
     let parent = target.parent().unwrap_or(&target);
-    let create = || {
-        let folder = tempfile::Builder::new().prefix(".index.tmp.").tempdir_in(parent)?;
-        let path = folder.path().to_owned();
-        Ok((folder, path))
-    };
-    let (folder, _in_the_making) = InTheMaking::create(create).map_err(failed)?;
+    let ((), folder) =
+        Temporary::beside(&parent.join("index"), |path| fs::create_dir(path)).map_err(failed)?;
 
     let mut options = args.columns.options();
     (options.spill, options.skip_missing) = (Some(folder.path().to_owned()), args.skip_missing);
