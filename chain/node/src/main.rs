@@ -20,6 +20,7 @@ const PROGRAM: &str = "tensorchain";
 static ALLOCATOR: Watched<Jemalloc> = Watched(Jemalloc);
 
 fn main() -> ExitCode {
+    memory_limit::share_one_arena();
     let cli = match Program::try_parse() {
         Ok(cli) => cli,
         Err(mut answer) => {

@@ -46,6 +46,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    memory_limit::share_one_arena();
     let matches = Program::command().mut_subcommands(rename_in_examples).get_matches();
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     exit::report(PROGRAM, run(program))

@@ -5,8 +5,10 @@
 use std::cell::Cell;
 use std::fmt::Arguments;
 use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::OnceLock;
-use std::{fs, panic};
+use std::{env, fs, panic};
 
 use tensor_datasets::files::fits_in_memory;
 use tensor_kernels::allocator;
@@ -19,13 +21,34 @@ const STACK_BYTES: u64 = 2 << 20;
 
 static PROGRAM: OnceLock<&str> = OnceLock::new();
 
+fn is_limited(resource: &str) -> bool {
+    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
+    limits.split_once(resource).is_some_and(|(_, rest)| !rest.trim_start().starts_with("unlimited"))
+}
+
+/// Under `ulimit -v`, starts the program again with one arena in glibc's allocator. Call it first.
+///
+/// By default each new thread reserves 64 MiB of addresses, and glibc aborts if a starting thread finds no page left.
+pub fn share_one_arena() {
+    const SETTING: &str = "MALLOC_ARENA_MAX";
+    if env::var_os(SETTING).is_none()
+        && is_limited("Max address space")
+        && let Ok(program) = env::current_exe()
+    {
+        let mut arguments = env::args_os();
+        // If this fails, the program goes on as it is.
+        let _ = Command::new(program)
+            .arg0(arguments.next().unwrap_or_default())
+            .args(arguments)
+            .env(SETTING, "1")
+            .exec();
+    }
+}
+
 /// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after logging has
 /// started, which may replace the panic hook.
 pub fn install(program: &'static str) {
-    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    let is_set =
-        |name| limits.split_once(name).is_some_and(|(_, rest)| !rest.trim_start().starts_with("unlimited"));
-    if !is_set("Max address space") && !is_set("Max data size") {
+    if !is_limited("Max address space") && !is_limited("Max data size") {
         return;
     }
     PROGRAM.get_or_init(|| program);
