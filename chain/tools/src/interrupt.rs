@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -102,9 +102,13 @@ pub(crate) fn clean_up_without_memory() {
         print(report.as_deref());
     }
     // Another thread soon releases the lock, but this one never would.
-    let attempt =
-        |_| IN_THE_MAKING.try_lock().inspect_err(|_| std::thread::sleep(Duration::from_millis(20))).ok();
-    if let Some(paths) = (0..ATTEMPTS).find_map(attempt) {
+    let deadline = Instant::now() + Duration::from_secs(2);
+    let mut locked = IN_THE_MAKING.try_lock();
+    while locked.is_err() && Instant::now() < deadline {
+        std::thread::yield_now();
+        locked = IN_THE_MAKING.try_lock();
+    }
+    if let Ok(paths) = locked {
         for path in paths.iter() {
             #[cfg(target_os = "linux")]
             let _ = remove_files_in(path);
