@@ -19,16 +19,18 @@
 //! | [`kmeans`], [`kmeans_seeding`], [`all_pairs`] | rows [by four](tile) | rows [by tile](tile) |
 //! | [`search`] | rows by four, and a [`search::Job`] | rows by tile with heads, and a [`search::Pass`] |
 //!
-//! [`nearest`], [`int8`], [`sparse_join`] and [`pair_sums`] have one form each, which is in [`COALESCED_SHADERS`].
+//! The other kernels have one form each, which is in [`COALESCED_SHADERS`].
 #![forbid(unsafe_code)]
 
 pub mod all_pairs;
 pub mod conflict_matrix;
+pub mod dense_join;
 pub mod int8;
 pub mod kmeans;
 pub mod kmeans_seeding;
 pub mod nearest;
 pub mod pair_sums;
+pub mod ranked_search;
 pub mod search;
 pub mod sparse_join;
 pub mod tile;
@@ -93,7 +95,7 @@ pub const SHADERS: &[&Shader] = &[
     &all_pairs::SHADER,
 ];
 
-/// The shaders that `tensor-kernels` runs. Their layouts let neighbouring invocations read neighbouring memory.
+/// The shaders whose layouts let neighbouring invocations read neighbouring memory.
 pub const COALESCED_SHADERS: &[&Shader] = &[
     &conflict_matrix::COALESCED,
     &search::COALESCED,
@@ -104,6 +106,8 @@ pub const COALESCED_SHADERS: &[&Shader] = &[
     &int8::SHADER,
     &sparse_join::SHADER,
     &pair_sums::SHADER,
+    &ranked_search::SHADER,
+    &dense_join::SHADER,
 ];
 
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.

@@ -76,7 +76,16 @@ pub const FOUND_HEAD: usize = 2;
 /// The shader for rows stored [by four](tile). Its uniform is a [`Job`].
 pub const SHADER: Shader = Shader {
     name: "search",
-    source: compose!("bytes", "rows", "rows_by_four", "tile", "sum", "search_job", "search"),
+    source: compose!(
+        "bytes",
+        "rows",
+        "rows_by_four",
+        "tile",
+        "sum",
+        "search_job",
+        "search_unranked",
+        "search"
+    ),
     entries: &[SCAN, CHOOSE, LIST],
     bindings: &bindings(Binding::uniform::<Job>("job")),
 };
@@ -85,7 +94,16 @@ pub const SHADER: Shader = Shader {
 /// counting the rows of a query once they exceed the capacity.
 pub const COALESCED: Shader = Shader {
     name: "search_coalesced",
-    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "search_pass", "search"),
+    source: compose!(
+        "bytes",
+        "rows",
+        "rows_by_tile",
+        "tile",
+        "sum",
+        "search_pass",
+        "search_unranked",
+        "search"
+    ),
     bindings: &bindings(Binding::uniform::<Pass>("job")),
     ..SHADER
 };

@@ -91,12 +91,14 @@ fn conflict_matrix(
 
     let row = first_row + local.y;
     let column = first_column + local.x;
-    let sums = sums_of(row, column);
     let columns = vec4(column, column + STEP, column + 2u * STEP, column + 3u * STEP);
-    var mask = row_of_pairs(local.y, columns, sums[0], first_row);
-    mask |= row_of_pairs(local.y + STEP, columns, sums[1], first_row) << 4u;
-    mask |= row_of_pairs(local.y + 2u * STEP, columns, sums[2], first_row) << 8u;
-    mask |= row_of_pairs(local.y + 3u * STEP, columns, sums[3], first_row) << 12u;
+    var mask = 0u;
+    for (var lane = local.y; lane < SIDE; lane += 2u * STEP) {
+        let sums = sums_of(first_row + lane, column);
+        let first = row_of_pairs(lane, columns, sums[0], first_row);
+        let second = row_of_pairs(lane + STEP, columns, sums[1], first_row);
+        mask |= (first | (second << 4u)) << (lane / STEP * 4u);
+    }
 
     // One place in the list for the whole workgroup, one in that for each invocation.
     let before = atomicAdd(&found, countOneBits(mask));

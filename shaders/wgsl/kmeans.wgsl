@@ -49,8 +49,8 @@ fn assign(
             sums[1] += bitcast<vec4<u32>>(products[j]) * centroid.weights[1];
         }
     }
-    left_words[index] = least;
-    right_words[index] = ids;
+    left_words[local.y][local.x] = least;
+    right_words[local.y][local.x] = ids;
     var own = vec2(0u);
     for (var i = 0u; i < 4u; i++) {
         own += vec2(sums[0][i], sums[1][i]) * weights_of(rows[row + i]);
@@ -66,9 +66,9 @@ fn assign(
     }
     var best = 0xffffffffu;
     var id = 0u;
-    for (var i = index / 4u * FOURS; i < (index / 4u + 1u) * FOURS; i++) {
-        let distance = left_words[i][index % 4u];
-        let other = right_words[i][index % 4u];
+    for (var i = 0u; i < FOURS; i++) {
+        let distance = left_words[index / 4u][i][index % 4u];
+        let other = right_words[index / 4u][i][index % 4u];
         if distance < best || (distance == best && other < id) {
             best = distance;
             id = other;

@@ -53,8 +53,8 @@ const TRIALS = 16u;
 const SPAN_TILES = 4u;
 const SPAN_ROWS = 256u;
 
-var<workgroup> row_words: array<vec4<u32>, 256>;
-var<workgroup> trial_words: array<u32, 256>;
+var<workgroup> row_words: array<array<vec4<u32>, FOURS>, DEPTH>;
+var<workgroup> trial_words: array<array<u32, TRIALS>, DEPTH>;
 var<workgroup> partial: array<vec4<u32>, 256>;
 var<workgroup> found: u32;
 
@@ -143,13 +143,13 @@ fn take(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
     let is_here = span < (job.tiles + SPAN_TILES - 1u) / SPAN_TILES;
     let first = select(0u, span * SPAN_ROWS, is_here);
     // The first round finds a row by its number.
-    trial_words[index] = min(settled(first + index), select(0xffffffffu, 1u, state.round == 0u));
+    trial_words[index / TRIALS][index % TRIALS] = min(settled(first + index), select(0xffffffffu, 1u, state.round == 0u));
     workgroupBarrier();
     if index == 0u {
         var rest = place.yz;
         var at = 0u;
-        while at < SPAN_ROWS - 1u && !below(rest, vec2(trial_words[at], 0u)) {
-            rest = minus(rest, vec2(trial_words[at], 0u));
+        while at < SPAN_ROWS - 1u && !below(rest, vec2(trial_words[at / TRIALS][at % TRIALS], 0u)) {
+            rest = minus(rest, vec2(trial_words[at / TRIALS][at % TRIALS], 0u));
             at++;
         }
         found = first + at;
@@ -176,17 +176,18 @@ fn measure(
     @builtin(local_invocation_index) index: u32,
 ) {
     let square = bitcast<i32>(state.places[local.x].w);
+    let to = load_to(local.xy);
     var sum = vec4(0u);
     for (var tile = group.x * SPAN_TILES; tile < min((group.x + 1u) * SPAN_TILES, job.tiles); tile++) {
         var products = vec4(0i);
         for (var first = 0u; first < job.words; first += DEPTH) {
             workgroupBarrier();
-            row_words[load_to(local.xy)] = left_rows[load_from(tile * FOURS, first, job.words, local.xy)];
-            trial_words[index] = state.words[first * TRIALS + index];
+            row_words[to.y][to.x] = left_rows[load_from(tile * FOURS, first, job.words, local.xy)];
+            trial_words[local.y][local.x] = state.words[first * TRIALS + index];
             workgroupBarrier();
             for (var word = 0u; word < DEPTH; word++) {
                 products =
-                    meet_four(products, row_words[word * FOURS + local.y], trial_words[word * TRIALS + local.x]);
+                    meet_four(products, row_words[word][local.y], trial_words[word][local.x]);
             }
         }
         let row = tile * SIDE + local.y * 4u;

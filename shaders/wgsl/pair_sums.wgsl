@@ -14,11 +14,11 @@ fn write_row(row: u32, column: u32, four: Sums) {
 
 @compute @workgroup_size(8, 8)
 fn pair_sums(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_id) local: vec3<u32>) {
-    let row = group.y * SIDE + local.y;
     let column = group.x * SIDE + local.x;
-    let sums = sums_of(row, column);
-    write_row(row, column, sums[0]);
-    write_row(row + STEP, column, sums[1]);
-    write_row(row + 2u * STEP, column, sums[2]);
-    write_row(row + 3u * STEP, column, sums[3]);
+    for (var lane = local.y; lane < SIDE; lane += 2u * STEP) {
+        let row = group.y * SIDE + lane;
+        let sums = sums_of(row, column);
+        write_row(row, column, sums[0]);
+        write_row(row + STEP, column, sums[1]);
+    }
 }

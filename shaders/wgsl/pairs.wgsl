@@ -3,7 +3,8 @@
 // A code is 256 * high + low with both in -128..=127, so a dot product of codes is
 // 2^16 * high.high + 2^8 * (high.low + low.high) + low.low, three sums of products of signed bytes.
 //
-// Each invocation has 4 x 4 pairs in registers, 8 rows and 8 columns apart; a workgroup 32 x 32.
+// A workgroup has 32 x 32 pairs, and an invocation 4 x 4, which are 8 rows and 8 columns apart. It takes two left rows at a
+// time, because the sums of all four would spill registers.
 //
 // A layout declares INTERLEAVED, the number of rows whose chunks alternate in memory.
 
@@ -69,61 +70,44 @@ fn chunk_of(first: u32, row: u32, rows: u32) -> u32 {
     return at / INTERLEAVED * INTERLEAVED * job.row_chunks + at % INTERLEAVED;
 }
 
-// The sums of an invocation whose first pair is this one, by left row.
-fn sums_of(row: u32, column: u32) -> array<Sums, 4> {
+// The sums of the 2 x 4 pairs that begin with this one, by left row.
+fn sums_of(row: u32, column: u32) -> array<Sums, 2> {
     let l0 = chunk_of(job.left_first, row, job.left_rows);
     let l1 = chunk_of(job.left_first, row + STEP, job.left_rows);
-    let l2 = chunk_of(job.left_first, row + 2u * STEP, job.left_rows);
-    let l3 = chunk_of(job.left_first, row + 3u * STEP, job.left_rows);
     let r0 = chunk_of(job.right_first, column, job.right_rows);
     let r1 = chunk_of(job.right_first, column + STEP, job.right_rows);
     let r2 = chunk_of(job.right_first, column + 2u * STEP, job.right_rows);
     let r3 = chunk_of(job.right_first, column + 3u * STEP, job.right_rows);
 
-    var high0 = vec4(0i); var high1 = vec4(0i); var high2 = vec4(0i); var high3 = vec4(0i);
-    var middle0 = vec4(0i); var middle1 = vec4(0i); var middle2 = vec4(0i); var middle3 = vec4(0i);
-    var low0 = vec4(0i); var low1 = vec4(0i); var low2 = vec4(0i); var low3 = vec4(0i);
+    var high0 = vec4(0i); var high1 = vec4(0i);
+    var middle0 = vec4(0i); var middle1 = vec4(0i);
+    var low0 = vec4(0i); var low1 = vec4(0i);
     for (var chunk = 0u; chunk < job.code_chunks; chunk++) {
         let c = chunk * INTERLEAVED;
         let rh = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         let lh0 = left_codes[l0 + c];
         let lh1 = left_codes[l1 + c];
-        let lh2 = left_codes[l2 + c];
-        let lh3 = left_codes[l3 + c];
         high0 += dots(lh0, rh);
         high1 += dots(lh1, rh);
-        high2 += dots(lh2, rh);
-        high3 += dots(lh3, rh);
         if (job.planes == 2u) {
             let b = job.code_chunks * INTERLEAVED + c;
             let rl = array(right_codes[r0 + b], right_codes[r1 + b], right_codes[r2 + b], right_codes[r3 + b]);
             let ll0 = left_codes[l0 + b];
             let ll1 = left_codes[l1 + b];
-            let ll2 = left_codes[l2 + b];
-            let ll3 = left_codes[l3 + b];
             middle0 += dots(lh0, rl) + dots(ll0, rh);
             middle1 += dots(lh1, rl) + dots(ll1, rh);
-            middle2 += dots(lh2, rl) + dots(ll2, rh);
-            middle3 += dots(lh3, rl) + dots(ll3, rh);
             low0 += dots(ll0, rl);
             low1 += dots(ll1, rl);
-            low2 += dots(ll2, rl);
-            low3 += dots(ll3, rl);
         }
     }
-    var common0 = vec4(0u); var common1 = vec4(0u); var common2 = vec4(0u); var common3 = vec4(0u);
+    var common0 = vec4(0u); var common1 = vec4(0u);
     let bits = job.code_chunks * job.planes;
     for (var chunk = 0u; chunk < job.bit_chunks; chunk++) {
         let c = (bits + chunk) * INTERLEAVED;
         let rb = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         common0 += commons(left_codes[l0 + c], rb);
         common1 += commons(left_codes[l1 + c], rb);
-        common2 += commons(left_codes[l2 + c], rb);
-        common3 += commons(left_codes[l3 + c], rb);
     }
 
-    return array(
-        Sums(high0, middle0, low0, common0), Sums(high1, middle1, low1, common1),
-        Sums(high2, middle2, low2, common2), Sums(high3, middle3, low3, common3),
-    );
+    return array(Sums(high0, middle0, low0, common0), Sums(high1, middle1, low1, common1));
 }

@@ -10,7 +10,7 @@ fn load_from(four: u32, word: u32, words: u32, local: vec2<u32>) -> u32 {
     return word_at(four + local.y, word + local.x, words);
 }
 
-// Where it stores that vector in workgroup memory, which is by word and then by four.
-fn load_to(local: vec2<u32>) -> u32 {
-    return local.x * FOURS + local.y;
+// Where it stores that vector in workgroup memory: the four (x) and the word (y).
+fn load_to(local: vec2<u32>) -> vec2<u32> {
+    return local.yx;
 }

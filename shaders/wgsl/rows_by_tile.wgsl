@@ -6,9 +6,9 @@ fn word_at(four: u32, word: u32, words: u32) -> u32 {
 
 // Sixteen words of a tile are 256 consecutive vectors: the loads are coalesced, and the stores have no bank conflicts.
 fn load_from(four: u32, word: u32, words: u32, local: vec2<u32>) -> u32 {
-    return word_at(four, word, words) + load_to(local);
+    return word_at(four, word, words) + local.y * FOURS + local.x;
 }
 
-fn load_to(local: vec2<u32>) -> u32 {
-    return local.y * FOURS + local.x;
+fn load_to(local: vec2<u32>) -> vec2<u32> {
+    return local;
 }

@@ -6,6 +6,7 @@
 // have such a row are read a second time, and no matrix of keys is kept.
 //
 // `search_job.wgsl` or `search_pass.wgsl` declares the uniform's type, and functions for what differs between the two.
+// `search_unranked.wgsl` or `ranked_search.wgsl` says whether tails have scales of their own, and whether keys are returned.
 
 struct Query {
     // The floor: given, or chosen by `choose`.
@@ -56,11 +57,11 @@ fn joined(tails: vec4<i32>, heads: HeadProducts) -> vec4<i32> {
 }
 
 fn left_head(four: u32, direction: u32) -> vec4<u32> {
-    return left_rows[left_heads() + word_at(four, direction, directions())];
+    return left_rows[left_heads() + word_at(four, direction, directions() + SCALE_WORDS)];
 }
 
 fn right_head(four: u32, direction: u32) -> vec4<u32> {
-    return right_rows[right_heads() + word_at(four, direction, directions())];
+    return right_rows[right_heads() + word_at(four, direction, directions() + SCALE_WORDS)];
 }
 
 fn is_allowed(row: u32) -> bool {
@@ -73,6 +74,57 @@ fn known(row: u32) -> u32 {
     return bitcast<u32>(rows[row].value) + select(0u, allowed[row / 32u], row % 32u == 0u);
 }
 
+// What an invocation has found for four queries: their greatest keys, and their shares of the two checksums.
+struct Scanned {
+    greatest: vec4<i32>,
+    sums: array<vec4<u32>, 2>,
+}
+
+// Adds four rows, given the products of their tails with those of the queries.
+fn add_rows(before: Scanned, products: array<vec4<i32>, 4>, query_four: u32, row_four: u32) -> Scanned {
+    var heads = array<HeadProducts, 4>();
+    for (var direction = 0u; direction < directions(); direction++) {
+        let left = left_head(query_four, direction);
+        let right = right_head(row_four, direction);
+        heads[0] = meet_heads(heads[0], left, right.x);
+        heads[1] = meet_heads(heads[1], left, right.y);
+        heads[2] = meet_heads(heads[2], left, right.z);
+        heads[3] = meet_heads(heads[3], left, right.w);
+    }
+    let of_queries = left_scales(query_four);
+    let of_rows = right_scales(row_four);
+    var scanned = before;
+    for (var j = 0u; j < 4u; j++) {
+        let row = row_four * 4u + j;
+        if is_allowed(row) {
+            let tails = scaled(products[j], of_queries, vec4(of_rows[j]));
+            scanned.greatest = max(scanned.greatest, joined(tails, heads[j]) - vec4(rows[row].value >> job.shift));
+        }
+        var summed = bitcast<vec4<u32>>(products[j]) + bitcast<vec4<u32>>(heads[j].whole)
+            + bitcast<vec4<u32>>(heads[j].mixed);
+        // Once: weights are odd, and times an even number of them the highest bit would count for nothing.
+        summed.x += select(0u, known(row) + of_rows[j], query_four == 0u);
+        summed += select(vec4(0u), of_queries, job.first_strip == 0u && row == 0u);
+        scanned.sums[0] += summed * rows[row].weights[0];
+        scanned.sums[1] += summed * rows[row].weights[1];
+    }
+    return scanned;
+}
+
+// Adds the workgroup's share to the checksums. All invocations must call it; it is also a workgroup barrier.
+fn add_checksums(scanned: Scanned, query_four: u32, index: u32) {
+    var own = vec2(0u);
+    for (var i = 0u; i < 4u; i++) {
+        let weights = queries[query_four * 4u + i].weights;
+        own += vec2(scanned.sums[0][i] * weights[0], scanned.sums[1][i] * weights[1]);
+    }
+    let checksums = workgroup_sum(own, index);
+    if index == 0u {
+        atomicAdd(&found[0], checksums.x);
+        atomicAdd(&found[1], checksums.y);
+    }
+}
+
 // One strip (x) and 64 queries (y).
 @compute @workgroup_size(16, 16)
 fn scan(
@@ -80,51 +132,21 @@ fn scan(
     @builtin(local_invocation_id) local: vec3<u32>,
     @builtin(local_invocation_index) index: u32,
 ) {
-    var greatest = vec4(NONE);
-    var sums = array<vec4<u32>, 2>();
+    let query_four = group.y * FOURS + local.y;
+    var scanned = Scanned(vec4(NONE), array<vec4<u32>, 2>());
     for (var i = 0u; i < job.strip_tiles; i++) {
         let first = (group.x * job.strip_tiles + i) * FOURS;
-        let products = tile(group.y * FOURS, first, job.words, local.xy);
-        var heads = array<HeadProducts, 4>();
-        for (var direction = 0u; direction < directions(); direction++) {
-            let left = left_head(group.y * FOURS + local.y, direction);
-            let right = right_head(first + local.x, direction);
-            heads[0] = meet_heads(heads[0], left, right.x);
-            heads[1] = meet_heads(heads[1], left, right.y);
-            heads[2] = meet_heads(heads[2], left, right.z);
-            heads[3] = meet_heads(heads[3], left, right.w);
-        }
-        for (var j = 0u; j < 4u; j++) {
-            let row = (first + local.x) * 4u + j;
-            if is_allowed(row) {
-                greatest = max(greatest, joined(products[j], heads[j]) - vec4(rows[row].value >> job.shift));
-            }
-            var summed = bitcast<vec4<u32>>(products[j]) + bitcast<vec4<u32>>(heads[j].whole)
-                + bitcast<vec4<u32>>(heads[j].mixed);
-            // Once: weights are odd, and times an even number of them the highest bit would count for nothing.
-            summed.x += select(0u, known(row), group.y == 0u && local.y == 0u);
-            sums[0] += summed * rows[row].weights[0];
-            sums[1] += summed * rows[row].weights[1];
-        }
+        scanned = add_rows(scanned, tile(group.y * FOURS, first, job.words, local.xy), query_four, first + local.x);
     }
-    left_words[index] = bitcast<vec4<u32>>(greatest);
-    var own = vec2(0u);
-    for (var i = 0u; i < 4u; i++) {
-        let weights = queries[group.y * SIDE + local.y * 4u + i].weights;
-        own += vec2(sums[0][i] * weights[0], sums[1][i] * weights[1]);
-    }
-    let checksums = workgroup_sum(own, index);
-    if index == 0u {
-        atomicAdd(&found[0], checksums.x);
-        atomicAdd(&found[1], checksums.y);
-    }
+    left_words[local.y][local.x] = bitcast<vec4<u32>>(scanned.greatest);
+    add_checksums(scanned, query_four, index);
     // One invocation a query: component index % 4 of the sixteen that share its four.
     if index >= SIDE {
         return;
     }
     var strip = NONE;
-    for (var i = index / 4u * FOURS; i < (index / 4u + 1u) * FOURS; i++) {
-        strip = max(strip, bitcast<i32>(left_words[i][index % 4u]));
+    for (var i = 0u; i < FOURS; i++) {
+        strip = max(strip, bitcast<i32>(left_words[index / 4u][i][index % 4u]));
     }
     strips[(group.y * SIDE + index) * job.strips + job.first_strip + group.x] = strip;
 }
@@ -182,13 +204,15 @@ fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
         for (var direction = 0u; direction < directions(); direction++) {
             heads = meet_heads(heads, right_head(four, direction), left_head(query / 4u, direction)[query % 4u]);
         }
-        let keys = joined(products, heads);
+        let keys = joined(scaled(products, vec4(left_scales(query / 4u)[query % 4u]), right_scales(four)), heads);
         for (var j = 0u; j < 4u; j++) {
             let row = four * 4u + j;
-            if is_allowed(row) && keys[j] - (rows[row].value >> job.shift) >= least {
+            let key = keys[j] - (rows[row].value >> job.shift);
+            if is_allowed(row) && key >= least {
                 let place = atomicAdd(&found[2u + query], 1u);
                 if place < job.capacity {
                     atomicStore(&found[2u + job.queries + query * job.capacity + place], job.first_row + row + 1u);
+                    write_key(query, place, job.first_row + row + 1u, key);
                 }
             }
         }
