@@ -67,7 +67,7 @@ pub const OPERATIONS: &[Operation] = &[
         shapes: "rows × dim dense f32, f16, bf16 or i8, a threshold → a stream of pairs and scores",
         cost: "O(pairs · dim), or less with a tight threshold",
         agreement: Agreement::Exact,
-        backends: BOTH,
+        backends: ALL,
     },
     Operation {
         name: "all_pairs_scores",

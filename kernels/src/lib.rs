@@ -75,6 +75,8 @@ pub mod allocator {
     pub use crate::platform::allocator::{Watched, exit_at_once, on_failure};
 }
 
+#[doc(hidden)]
+pub use accelerator::host::{HostCosts, HostTimes};
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
 pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
 pub use api::Kernels;

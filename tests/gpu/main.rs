@@ -6,8 +6,10 @@
 mod agreement;
 mod all_pairs;
 mod check_regions;
+mod dense_join;
 mod faults;
 mod golden;
+mod index;
 mod int8;
 mod kmeans;
 mod large;

@@ -1,24 +1,25 @@
 //! Searches on the device: the oracle's neighbours, whatever the shapes, strips and parts of the corpus.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use proptest::prelude::*;
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    ByteView, Decimal, DenseView, Fallback, HalfKind, Kernels, Metric, Neighbor, RowMask, SearchOptions,
-    SearchRows, Wanted,
+    ByteView, Control, Decimal, DenseView, Fallback, HalfKind, KernelError, Kernels, Metric, Neighbor,
+    RowMask, SearchOptions, SearchRows, Wanted,
 };
 
-use crate::rows::{bytes, scattered};
+use crate::rows::{bytes, floats, scattered, view};
 use crate::{by_gpu, kernels, open, options, shared};
 
-const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
+pub const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
 /// Beside the sides of tiles and strips.
 const ROWS: [usize; 8] = [1, 2, 63, 64, 65, 255, 257, 700];
 const DIMS: [usize; 8] = [1, 3, 4, 63, 64, 65, 130, 384];
 
 /// Values in −1..1, every fifth row nearly like the one before it, one row of zeros and one far larger than the others.
-fn values(rows: usize, dim: usize, seed: u32) -> Vec<f32> {
+pub fn values(rows: usize, dim: usize, seed: u32) -> Vec<f32> {
     let mut draw = scattered(seed);
     let mut values: Vec<f32> = Vec::new();
     for row in 0..rows {
@@ -156,16 +157,69 @@ fn long_strips() {
 #[test]
 fn more_rows_than_a_list_has_room_for_are_left_to_the_cpu_query_by_query() {
     let Some(gpu) = shared() else { return };
-    // 5,000 rows are the same; the second query is far from them.
-    let mut data = vec![1.0f32; 5_000 * 4];
-    data.extend([0.0, 0.0, 0.0, -9.0, 0.0, 0.0, 0.0, -8.0]);
-    let corpus = DenseView::new(&data, 5_002, 4).unwrap();
-    let queries = [1.0, 1.0, 1.0, 1.0, 0.0, 0.0, 0.0, -1.0];
-    let queries = DenseView::new(&queries, 2, 4).unwrap();
-    let found =
-        check(&kernels(gpu), corpus.into(), queries.into(), &SearchOptions::new(Metric::Dot, Wanted::Top(2)));
-    let rows: Vec<Vec<u32>> = found.iter().map(|found| found.iter().map(|near| near.row).collect()).collect();
-    assert_eq!(rows, [[0, 1], [5_000, 5_001]]);
+    // So many rows are the same, which fit the list of a second attempt or not. The second query is far from them.
+    for same in [5_000, 9_000] {
+        let mut data = vec![1.0f32; same as usize * 4];
+        data.extend([0.0, 0.0, 0.0, -9.0, 0.0, 0.0, 0.0, -8.0]);
+        let (queries, options) = (
+            view(&[1.0, 1.0, 1.0, 1.0, 0.0, 0.0, 0.0, -1.0], 4),
+            SearchOptions::new(Metric::Dot, Wanted::Top(2)),
+        );
+        let found = check(&kernels(Arc::clone(&gpu)), view(&data, 4).into(), queries.into(), &options);
+        let rows: Vec<Vec<u32>> =
+            found.iter().map(|found| found.iter().map(|near| near.row).collect()).collect();
+        assert_eq!(rows, [[0, 1], [same, same + 1]]);
+    }
+}
+
+#[test]
+fn both_scans_take_any_number_of_queries() {
+    let Some(gpu) = shared() else { return };
+    let (gpu, data, mask) = (kernels(gpu), floats(1_100 * 70, 1), RowMask::from_fn(1_100, |row| row % 3 > 0));
+    for (queries, metric) in [1, 4, 5, 8, 9, 65].into_iter().zip(METRICS.into_iter().cycle()) {
+        let options = SearchOptions::new(metric, Wanted::Top(3)).only(&mask);
+        check(&gpu, view(&data, 70).into(), view(&data[..queries * 70], 70).into(), &options);
+    }
+}
+
+#[test]
+fn a_corpus_that_exceeds_the_memory_is_searched_in_pieces() {
+    let Some(gpu) = open(Options { memory_bytes: 2 << 20, ..options() }) else { return };
+    // Each row has a copy in another piece, and the mask leaves the first piece empty.
+    let (gpu, data, mask) = (
+        kernels(Arc::new(gpu)),
+        floats(8_000 * 12, 2).repeat(2),
+        RowMask::from_fn(16_000, |row| row > 3_000),
+    );
+    let (corpus, queries) = (view(&data, 12), view(&data[..64 * 12], 12));
+    let within = SearchOptions::new(Metric::Cosine, Wanted::Within(Decimal::from_ten_thousandths(8_000)));
+    for options in [
+        SearchOptions::new(Metric::Dot, Wanted::Top(3)),
+        SearchOptions::new(Metric::L2, Wanted::Top(5)).only(&mask),
+        within,
+    ] {
+        check(&gpu, corpus.into(), queries.into(), &options);
+    }
+    let few = gpu.search_corpus(&gpu.corpus(corpus).value, view(&data[..12], 12), &within).unwrap();
+    assert_eq!(few.info.fallback, Some(Fallback::OutOfMemory));
+}
+
+#[test]
+fn the_neighbours_of_every_row_are_found_unless_the_call_is_cancelled() {
+    let (control, readings) = (Control::new(), Arc::new(AtomicUsize::new(1)));
+    let (cancel, count) = (control.clone(), Arc::clone(&readings));
+    let tamper = move |_: &mut Vec<Vec<u32>>| {
+        if count.fetch_add(1, Relaxed) == 0 {
+            cancel.cancel();
+        }
+    };
+    let Some(gpu) = open(Options { tamper: Some(Arc::new(tamper)), ..options() }) else { return };
+    let (gpu, data) = (kernels(Arc::new(gpu)).with_control(&control), values(1_000, 10, 3));
+    let search =
+        |kernels: &Kernels| kernels.search(view(&data, 10), view(&data, 10), Metric::Cosine, Wanted::Top(4));
+    assert_eq!(by_gpu(search(&gpu).unwrap()), search(&Kernels::scalar().unwrap()).unwrap().value);
+    readings.store(0, Relaxed);
+    assert_eq!((search(&gpu).err(), readings.load(Relaxed)), (Some(KernelError::Cancelled), 1));
 }
 
 #[test]

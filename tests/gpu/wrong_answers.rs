@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    BackendKind, Codebook, ConsensusCodebook, Decimal, DenseView, Fallback, Int8Mode, KMeansCodesOptions,
-    KMeansOptions, Kernels, Metric, Pairs, Point, RecentEntries, RowMask, Run, SearchOptions, Similarity,
-    SparseBatch, SparseJoinOptions, Wanted,
+    BackendKind, Codebook, ConsensusCodebook, Decimal, DensePairs, DenseView, Fallback, Int8Mode,
+    KMeansCodesOptions, KMeansOptions, Kernels, Metric, Pairs, Point, RecentEntries, RowMask, Run,
+    SearchOptions, Similarity, SparseBatch, SparseJoinOptions, Wanted,
 };
 
 use crate::check_regions::{book_and_vectors, regions};
@@ -81,6 +81,30 @@ fn searches_among_some_rows() {
         // The first row of the first list becomes the last one, which is odd.
         &[|readings| readings[0].iter_mut().skip(7).take(1).for_each(|word| *word = 300)],
         &SearchOptions::new(Metric::Dot, Wanted::Top(4)).only(&even),
+    );
+}
+
+#[test]
+fn keys_of_few_queries_and_of_all_neighbours() {
+    // The second half has a checksum for each query, and then the keys.
+    const FIRST_KEY: &[Spoil] = &[|readings| {
+        let half = (readings[0].len() - 2) / 2;
+        readings[0][2 + half + half / 513] ^= 1;
+    }];
+    check_searches(FIRST_KEY, &SearchOptions::new(Metric::L2, Wanted::Top(4)));
+    let data = floats(200 * 9, 1);
+    check(FIRST_KEY, |kernels| {
+        kernels.search(view(&data, 9), view(&data, 9), Metric::Cosine, Wanted::Top(2)).unwrap()
+    });
+}
+
+#[test]
+fn dense_joins() {
+    let (data, threshold) = (floats(70 * 9, 1), "0.7".parse().unwrap());
+    check(
+        // A checksum, and the first pair replaced by another that exists.
+        &[|readings| readings[0][1] ^= 1 << 31, |readings| readings[0][3..5].copy_from_slice(&[1, 70])],
+        |kernels| kernels.dense_join(DensePairs::of(view(&data, 9)), Metric::Cosine, threshold).unwrap(),
     );
 }
 

@@ -1,9 +1,9 @@
-//! What an accelerator's join of sparse rows returns, and how wide its rows are there.
+//! What an accelerator's join returns, and how wide sparse rows are there.
 
 use crate::run::Fallback;
 use crate::types::{Pairs, ScoredPair};
 
-/// The result of [`Accelerator::sparse_join`](super::Accelerator::sparse_join), computed on demand. Each item is the
+/// The result of a join on an [`Accelerator`](super::Accelerator), computed on demand. Each item is the
 /// number of left rows done so far, and the pairs of the rows that it adds, ascending. Do not continue after an error.
 pub type JoinChunks<'a> = Box<dyn Iterator<Item = Result<(usize, Vec<ScoredPair>), Fallback>> + Send + 'a>;
 

@@ -1,5 +1,6 @@
 //! The trait for a device beside the CPU, and the selector that chooses between the two.
 
+pub(crate) mod host;
 mod join;
 pub(crate) mod selector;
 mod task;
@@ -7,6 +8,7 @@ mod task;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use self::host::HostCosts;
 pub use self::join::JoinChunks;
 pub(crate) use self::join::{FOLDED_COLUMNS, is_folded};
 pub use self::task::Task;
@@ -16,8 +18,9 @@ use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
-    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
+    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
+    Threshold, Thresholds,
 };
 
 /// A device that computes some operations with the same bytes as every [`Backend`](crate::Backend), or reports why it
@@ -50,6 +53,12 @@ pub trait Accelerator: Send + Sync + Debug {
     /// # Errors
     /// [`Fallback::Absent`] if there is no device; [`name`](Self::name) then gives the reason.
     fn open(&self) -> Result<Opened, Fallback>;
+
+    /// What its calls cost the host. Does not open the device.
+    #[doc(hidden)]
+    fn host_costs(&self) -> HostCosts {
+        HostCosts::default()
+    }
 
     /// As [`Kernels::conflict_matrices`](crate::Kernels::conflict_matrices).
     ///
@@ -173,6 +182,20 @@ pub trait Accelerator: Send + Sync + Debug {
         skip_empty_rows: bool,
     ) -> Result<JoinChunks<'a>, Fallback> {
         let _ = (pairs, similarity, at_least, skip_empty_rows);
+        Err(Fallback::NoVersion)
+    }
+
+    /// The pairs of [`Kernels::dense_join`](crate::Kernels::dense_join) in chunks.
+    ///
+    /// # Errors
+    /// As [`sparse_join`](Self::sparse_join).
+    fn dense_join<'a>(
+        &'a self,
+        pairs: DensePairs<'a>,
+        metric: Metric,
+        threshold: Threshold,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        let _ = (pairs, metric, threshold);
         Err(Fallback::NoVersion)
     }
 

@@ -1,7 +1,9 @@
 //! Operations of an accelerator that [`Request`](super::Request) does not list.
 
 use crate::shared::check_regions::{Point, Region};
-use crate::types::{Codebook, ConsensusCodebook, Decimal, DeltaBatch, DenseView, Pairs, Similarity};
+use crate::types::{
+    Codebook, ConsensusCodebook, Decimal, DeltaBatch, DensePairs, DenseView, Pairs, Similarity,
+};
 
 /// An operation that an accelerator may implement, with its inputs. Unlike [`Request`](super::Request), this list can
 /// grow.
@@ -51,6 +53,8 @@ pub enum Task<'a> {
         /// Bytes of rows that the device has kept.
         bytes_on_device: usize,
     },
+    /// [`Accelerator::dense_join`](super::Accelerator::dense_join).
+    DenseJoin(DensePairs<'a>),
 }
 
 impl Task<'_> {
@@ -62,6 +66,7 @@ impl Task<'_> {
             Self::Quantize(..) | Self::QuantizeDeltas(..) => "quantize",
             Self::KMeans { .. } => "kmeans",
             Self::SparseJoin(..) => "sparse_join",
+            Self::DenseJoin(_) => "dense_join",
             Self::CheckRegions { .. } => "check_regions",
             Self::ConflictWindow { .. } => "conflict_matrix",
         }

@@ -1,9 +1,12 @@
 //! Joins of dense rows, and the matrix of all their scores.
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
 use super::Kernels;
+use super::join_stream::JoinStream;
+use crate::accelerator::{Accelerator, Task};
 use crate::run::Run;
 use crate::shared::score_matrix::Score;
 use crate::types::{DensePairs, KernelError, Metric, ScoredPair, SearchRows, Threshold};
@@ -17,8 +20,8 @@ impl Kernels {
     ///
     /// Agreement: exact, with the scores of [`search_within`](Self::search_within). Cost: O(pairs · dim) at worst. A
     /// tight threshold is several times faster, because a few principal directions then rule out most pairs.
-    /// Distances and cosines in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree). Runs on
-    /// the CPU, and holds at most about two bytes for each component and 200 for each row besides the result.
+    /// Distances and cosines in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree), always on the
+    /// CPU. It holds at most about two bytes for each component and 200 for each row besides the result.
     ///
     /// ```
     /// use tensor_kernels::{DensePairs, DenseView, Kernels, Metric};
@@ -58,10 +61,27 @@ impl Kernels {
         threshold: Threshold,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let (start, pairs) = (Instant::now(), pairs.for_metric(metric));
-        let flow =
-            self.watched(|watch| self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, watch))??;
-        Ok(self.ran(flow, start))
+        let (pairs, sink, stream) = (pairs.for_metric(metric), RefCell::new(sink), JoinStream::default());
+        let give = |chunk: &[ScoredPair]| {
+            if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(chunk) }
+        };
+        self.watched(|watch| {
+            let on_device = |accelerator: &dyn Accelerator| {
+                watch.begin(pairs.count());
+                let start = || accelerator.dense_join(pairs, metric, threshold);
+                stream.run(self, start, |row| pairs.before(row), |chunk| give(&chunk)).map(Ok)
+            };
+            let on_cpu = || {
+                let start = Instant::now();
+                let sink = &mut |chunk: &[ScoredPair]| give(&chunk[stream.repeated(chunk)..]);
+                self.ran(self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, watch), start)
+            };
+            match self.dense_join_uses_tree(pairs, metric) {
+                true => on_cpu(),
+                false => self.run_task_here(&Task::DenseJoin(pairs), on_device, on_cpu),
+            }
+        })?
+        .transpose()
     }
 
     /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance or cosine, in up to four

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::Kernels;
 use crate::accelerator::Accelerator;
-use crate::accelerator::selector::{Decision, Selector, Work};
+use crate::accelerator::selector::{Decision, HostWork, Selector, Work};
 use crate::run::{BackendKind, Fallback, Run, RunInfo};
 
 /// How often an accelerator was thought of for an operation, by what came of it.
@@ -46,13 +46,14 @@ impl Accelerated {
         &self,
         kernels: &Kernels,
         (operation, work): (&'static str, Result<Option<Work>, Fallback>),
+        host: &HostWork,
         on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback>,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         let start = Instant::now();
         let accelerator = &*self.accelerator;
         let Decision { who, choice } = match (work, &self.selector) {
-            (Ok(Some(work)), Some(selector)) => selector.decide(kernels.both(accelerator), &work),
+            (Ok(Some(work)), Some(selector)) => selector.decide(kernels.both(accelerator), &work, host),
             (Ok(None), Some(_)) => Decision { who: Err(Fallback::Slower), choice: None },
             (accepted, _) => Decision { who: accepted.map(drop), choice: None },
         };
@@ -77,16 +78,15 @@ impl Accelerated {
             }
         };
         // The time of a cancelled call says nothing about its work.
-        if !kernels.watch.is_cancelled() {
-            self.learn(work, fallback.is_none(), took);
+        if let (Ok(Some(work)), Some(selector), false) = (work, &self.selector, kernels.watch.is_cancelled())
+        {
+            selector.learn(
+                &selector.with_host(kernels.both(accelerator), &work, host),
+                fallback.is_none(),
+                took,
+            );
         }
         run.info = RunInfo { fallback, choice, elapsed: start.elapsed(), ..run.info };
         run
-    }
-
-    fn learn(&self, work: Result<Option<Work>, Fallback>, on_gpu: bool, took: Duration) {
-        if let (Ok(Some(work)), Some(selector)) = (work, &self.selector) {
-            selector.learn(&work, on_gpu, took);
-        }
     }
 }

@@ -11,6 +11,8 @@ mod dense_join;
 mod dispatch;
 mod formats;
 mod isa_setting;
+mod ivf;
+mod join_stream;
 mod kmeans;
 mod pairs;
 mod search;
@@ -24,10 +26,11 @@ mod sparse_search;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use self::dispatch::Accelerated;
-use crate::accelerator::selector::{Both, Selector, Work};
+use crate::accelerator::host::{self, HostTimes};
+use crate::accelerator::selector::{Both, HostWork, Selector, Work};
 use crate::accelerator::{Accelerator, Request, Task};
 use crate::backend::{Backend, Engine};
 use crate::platform::cpu_level::CpuLevel;
@@ -128,7 +131,7 @@ impl Kernels {
     /// [`KernelError::Cancelled`] soon after it is cancelled. An output buffer then holds unspecified values.
     ///
     /// Calls that return no `Result` run to their end. So does work that an accelerator has started, except
-    /// `quantize`, `sparse_join` and k-means on f32 rows.
+    /// searches, joins, `quantize` and k-means on f32 rows.
     #[must_use]
     pub fn with_control(&self, control: &Control) -> Self {
         Self { watch: Watch::of(control), ..self.clone() }
@@ -173,6 +176,17 @@ impl Kernels {
         self.accelerated.as_ref().map(Accelerated::asked).unwrap_or_default()
     }
 
+    /// Makes a call on a worker thread, and reports where that thread spent the time that `clock` counts. With one
+    /// thread, that is all of the host's work.
+    #[doc(hidden)]
+    pub fn profile_host<T: Send>(
+        &self,
+        clock: fn() -> Duration,
+        call: impl FnOnce() -> T + Send,
+    ) -> (T, HostTimes) {
+        self.install(|| host::profile(clock, call))
+    }
+
     /// Which kind of backend this runs on the CPU.
     #[must_use]
     pub fn kind(&self) -> BackendKind {
@@ -207,7 +221,7 @@ impl Kernels {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };
         let work = accelerated.accelerator.accepts(request).map(|()| Some(Work::of(request)));
         let on_device = |accelerator: &dyn Accelerator| self.install(|| on_device(accelerator));
-        accelerated.run(self, (request.operation(), work), on_device, on_cpu)
+        accelerated.run(self, (request.operation(), work), &HostWork::of(request), on_device, on_cpu)
     }
 
     /// The same for a task.
@@ -229,7 +243,7 @@ impl Kernels {
     ) -> Run<T> {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };
         let work = accelerated.accelerator.accepts_task(task).map(|()| Work::of_task(task));
-        accelerated.run(self, (task.operation(), work), on_device, on_cpu)
+        accelerated.run(self, (task.operation(), work), &HostWork::of_task(task), on_device, on_cpu)
     }
 
     /// Both sides, to be measured.

@@ -228,7 +228,8 @@ impl Kernels {
 
     /// For a dense search by a caller that may be outside the pool.
     pub(crate) fn context(&self) -> Context<'_> {
-        Context { pool: Some(&self.pool), ..self.engine.context(&self.watch) }
+        let offload = self.accelerated.is_some().then_some(self as _);
+        Context { pool: Some(&self.pool), offload, ..self.engine.context(&self.watch) }
     }
 
     fn may_accelerate(&self) -> bool {
@@ -282,7 +283,10 @@ impl Kernels {
         let search = |queries: SearchRows<'_>| {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),
-                |accelerator| accelerator.search(corpus, queries, options),
+                |accelerator| {
+                    let _loan = self.watch.lend();
+                    accelerator.search(corpus, queries, options)
+                },
                 || on_cpu(queries),
             )
         };

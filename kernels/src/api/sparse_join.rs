@@ -1,10 +1,11 @@
 //! Joins of sparse rows with a threshold.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
 use super::Kernels;
+use super::join_stream::JoinStream;
 use crate::accelerator::{Accelerator, Task};
 use crate::exact::{ConflictInput, Cutoff};
 use crate::run::Run;
@@ -73,26 +74,17 @@ impl Kernels {
                 cutoff.correct_scores(pairs, &mut chunk);
                 if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(&chunk) }
             };
-            // If a device fails halfway, the CPU starts again and leaves out the rows that the sink already has.
-            let rows_done = Cell::new(0);
+            let stream = JoinStream::default();
             let on_device = |accelerator: &dyn Accelerator| {
-                let skip = options.skip_empty_rows;
-                let mut chunks =
-                    self.install(|| accelerator.sparse_join(pairs, similarity, at_least, skip))?;
                 watch.begin(pairs.count());
-                while let Some((end, chunk)) = self.install(|| chunks.next()).transpose()? {
-                    watch.advance(pairs.before(end) - pairs.before(rows_done.replace(end)));
-                    if give(chunk).is_break() {
-                        return Ok(ControlFlow::Break(()));
-                    }
-                }
-                Ok(ControlFlow::Continue(()))
+                let start = || accelerator.sparse_join(pairs, similarity, at_least, options.skip_empty_rows);
+                stream.run(self, start, |row| pairs.before(row), give)
             };
             let on_cpu = || {
                 let start = Instant::now();
                 let flow =
                     self.engine.sparse_join(&self.pool, pairs, options, at_least, watch, &|mut chunk| {
-                        chunk.drain(..chunk.partition_point(|pair| (pair.left as usize) < rows_done.get()));
+                        chunk.drain(..stream.repeated(&chunk));
                         give(chunk)
                     });
                 self.ran(flow, start)

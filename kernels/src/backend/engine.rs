@@ -68,6 +68,7 @@ impl Engine {
             level: if simd.is_some() { level } else { level.min(CpuLevel::Portable) },
             simd,
             pool: None,
+            offload: None,
             watch,
         }
     }

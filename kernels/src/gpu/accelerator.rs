@@ -3,21 +3,24 @@
 use super::accepts::{accepts, accepts_task};
 use super::adapters::Adapter;
 use super::device::Gpu;
+use super::host_costs::host_costs;
+use super::level::host_level;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, first_use, int8, kmeans, link, nearest,
-    quantize, search, sparse_join,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, first_use, int8, kmeans, link,
+    nearest, quantize, search, sparse_join,
 };
+use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
-use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
-    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds, Watch,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
+    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
+    Threshold, Thresholds, Watch,
 };
 
 impl Accelerator for Gpu {
@@ -38,6 +41,10 @@ impl Accelerator for Gpu {
         let Adapter { name, driver, .. } = self.adapter();
         let kernels = format!("{:016x}", tensor_shaders::fingerprint());
         Ok(Opened { adapter: name.clone(), driver: driver.clone(), kernels, link })
+    }
+
+    fn host_costs(&self) -> HostCosts {
+        host_costs(self.options().memory_bytes)
     }
 
     fn conflict_matrices(
@@ -65,11 +72,12 @@ impl Accelerator for Gpu {
         queries: SearchRows<'_>,
         options: &SearchOptions<'_>,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
+        let watch = Watch::claim();
         search::is_for_gpu(self.options().least_pairs, corpus, queries, options.wanted)?;
         let level = level()?;
         self.answer(|gpu| {
             gpu.first_use().search.pass(|| first_use::search(gpu, level))?;
-            search::search(gpu, level, corpus, queries, options)
+            search::search(gpu, level, corpus, queries, options, &watch)
         })
     }
 
@@ -154,15 +162,33 @@ impl Accelerator for Gpu {
         skip_empty_rows: bool,
     ) -> Result<JoinChunks<'a>, Fallback> {
         sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
+        let watch = Watch::claim();
         let mut join = self.answer(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
             sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
         })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk()).transpose())))
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&watch)).transpose())))
+    }
+
+    fn dense_join<'a>(
+        &'a self,
+        pairs: DensePairs<'a>,
+        metric: Metric,
+        threshold: Threshold,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        let watch = Watch::claim();
+        self.accepts_task(&Task::DenseJoin(pairs))?;
+        let level = level()?;
+        let mut join = self.answer(|gpu| {
+            gpu.first_use().dense_pairs.pass(|| first_use::dense_pairs(gpu, level))?;
+            dense_join::Join::new(self, level, pairs.for_metric(metric), metric, threshold)
+        })?;
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&watch)).transpose())))
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
         let searches = check_regions::for_gpu(checks)?;
+        level()?;
         self.answer(|gpu| {
             first_use::pair_lists(gpu, Similarity::Cosine)?;
             check_regions::candidates(gpu, &searches, checks.len())
@@ -172,5 +198,5 @@ impl Accelerator for Gpu {
 
 /// What the CPU decides with; a machine without vector units has none.
 fn level() -> Result<Level, Fallback> {
-    Level::open(CpuLevel::best()).ok_or(Fallback::NoVersion)
+    host_level().ok_or(Fallback::NoVersion)
 }

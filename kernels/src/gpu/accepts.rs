@@ -1,6 +1,6 @@
 //! Decides from shapes alone, without opening the device, which requests it supports.
 
-use super::{conflict_matrix, cosine_classes, int8, kmeans, nearest, search, sparse_join};
+use super::{conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, search, sparse_join};
 use crate::accelerator::{Request, Task};
 use crate::run::Fallback;
 
@@ -37,6 +37,7 @@ pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fall
         Task::SparseJoin(pairs, similarity, at_least) => {
             sparse_join::is_for_gpu(least_pairs, &pairs, similarity, at_least)
         }
+        Task::DenseJoin(pairs) => dense_join::is_for_gpu(least_pairs, pairs),
         Task::CheckRegions { checks, .. } if checks.iter().any(|(_, region)| region.codebook().is_some()) => {
             Ok(())
         }

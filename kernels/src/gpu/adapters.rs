@@ -1,6 +1,7 @@
 //! Lists this machine's adapters in a stable order.
 
-use std::fmt;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::{fmt, process};
 
 use super::device::OpenError;
 
@@ -84,8 +85,17 @@ pub fn adapters() -> Result<Vec<Adapter>, OpenError> {
     Ok(found(&instance())?.into_iter().map(|(described, _)| described).collect())
 }
 
+/// The process that first loaded the drivers, or 0.
+static LOADED_BY: AtomicU32 = AtomicU32::new(0);
+
+/// Whether this process was forked from one that had loaded the drivers. Their threads are then gone.
+pub(super) fn are_drivers_inherited() -> bool {
+    ![0, process::id()].contains(&LOADED_BY.load(Relaxed))
+}
+
 /// Without the validation layers of the graphics interface: wgpu has checks of its own.
 pub(super) fn instance() -> wgpu::Instance {
+    let _ = LOADED_BY.compare_exchange(0, process::id(), Relaxed, Relaxed);
     let mut descriptor = wgpu::InstanceDescriptor::new_without_display_handle();
     descriptor.backends = wgpu::Backends::PRIMARY;
     descriptor.flags = wgpu::InstanceFlags::empty();

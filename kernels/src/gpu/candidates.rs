@@ -13,6 +13,7 @@ use super::fault::Fault;
 use super::memory::Lease;
 use super::regions::{self, Proposal, Region};
 use super::resident_rows::{ResidentRows, Strip};
+use crate::accelerator::host::Phase;
 use crate::types::Decimal;
 
 /// Which pairs are asked for.
@@ -41,7 +42,10 @@ pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<V
         (0..).zip(&uploads).flat_map(|(number, upload)| Region::all(number, upload)).collect();
     // The CPU computes its checksums during the first submission.
     let checksums = OnceCell::new();
-    let expected = || checksums.get_or_init(|| uploads.iter().map(Upload::expected).collect::<Vec<_>>());
+    let expected = || {
+        checksums
+            .get_or_init(|| Phase::Checksums.run(|| uploads.iter().map(Upload::expected).collect::<Vec<_>>()))
+    };
     while !regions.is_empty() {
         let portion = regions.split_off(regions.len() - regions::at_once(gpu, &uploads, &regions));
         let proposals = regions::ask(gpu, &uploads, &portion, || _ = expected())?;
@@ -92,15 +96,12 @@ pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &PairQuery<'_>
     let squared = rows.squared_norm(row);
     if squared == 0 {
         // A zero row is orthogonal to all: 0 < 2³²−1 times anything but 0, and 0 < 1.
-        return Row { reach: u32::MAX, root: u32::MAX, positions: 1, weights: [0; 2] };
+        return Row { reach: u32::MAX, root: root(0), positions: 1, weights: [0; 2] };
     }
     let t = u128::from(question.orthogonal.ten_thousandths().unsigned_abs());
     // The squared norm is below 2^43, so reach and root are below 2^29 and 2^28.
     #[expect(clippy::cast_possible_truncation, reason = "below 2^29 and 2^28")]
-    let (reach, root) = (
-        (((u128::from(squared) * t * t) << 14) / 100_000_000).isqrt() as u32,
-        (squared << 12).isqrt() as u32,
-    );
+    let (reach, root) = ((((u128::from(squared) * t * t) << 14) / 100_000_000).isqrt() as u32, root(squared));
     // At most 10⁴ · 2¹³. Without a threshold no pair reaches 0 shared positions out of 2.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2¹³ positions")]
     let positions =
@@ -108,8 +109,13 @@ pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &PairQuery<'_>
     Row { reach, root, positions, weights: [0; 2] }
 }
 
+/// [`Row::root`] of a row with this squared norm.
+pub(super) const fn root(squared: u64) -> u32 {
+    if squared == 0 { u32::MAX } else { (squared << 12).isqrt() as u32 }
+}
+
 /// The kernel's test of a pair. Whatever the sums are, as long as |dot| < 2⁵¹, nothing overflows.
-#[inline]
+#[inline(always)]
 pub(super) fn is_orthogonal(
     (dot, shared): (i64, u32),
     left: &Row,

@@ -8,11 +8,11 @@ use tensor_shaders::sparse_join::MOST_COLUMNS;
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::pair_lists::{Chunk, PairLists};
+use super::pair_lists::{Chunk, PairLists, Rule};
 use super::unit_rows::{self, LEAST_COSINE};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region, entry_cone};
-use crate::types::{ConsensusCodebook, Decimal, Similarity};
+use crate::types::{ConsensusCodebook, Decimal, Watch};
 
 /// Most entries that are proposed for one point. A filter that leaves more saves little.
 const MOST_CANDIDATES: usize = 256;
@@ -55,8 +55,8 @@ pub(super) fn candidates(gpu: &Gpu, searches: &[Search<'_>], checks: usize) -> R
             vector.iter_mut().zip(book.codes_of(id)).for_each(|(x, &code)| *x = f64::from(code));
             LEAST_COSINE
         })?;
-        let mut lists = PairLists::new(gpu, Similarity::Cosine, LEAST_COSINE, left, Some(right));
-        while let Some(Chunk { pairs, .. }) = lists.next_chunk()? {
+        let mut lists = PairLists::new(gpu, Rule::Cosine, left, Some(right));
+        while let Some(Chunk { pairs, .. }) = lists.next_chunk(Watch::NONE)? {
             for of_point in pairs.chunk_by(|a, b| a.0 == b.0) {
                 let (check, ..) = points[of_point[0].0 as usize];
                 candidates[check] = of_point.iter().take(MOST_CANDIDATES).map(|&(_, id)| id).collect();

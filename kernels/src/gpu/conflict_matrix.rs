@@ -65,7 +65,11 @@ fn judged(
     candidates: &[(u32, u32)],
     thresholds: &Thresholds,
 ) -> ConflictList {
-    let classifier = ExactClassifier::new(job, thresholds);
+    let classifier = if 2 * candidates.len() < job.left.rows() + job.right.rows() {
+        ExactClassifier::without_norms(job, thresholds)
+    } else {
+        ExactClassifier::new(job, thresholds)
+    };
     let pairs = candidates
         .par_iter()
         .map(|&(i, j)| (i as usize, j as usize))

@@ -14,6 +14,7 @@ use super::memory::Memory;
 use super::passed::FirstUse;
 use super::pipelines::Pipelines;
 use super::{known_answers, rate};
+use crate::accelerator::host::Phase;
 use crate::run::Fallback;
 
 /// A GPU that has passed its self-tests. Share one among all threads.
@@ -296,6 +297,11 @@ impl Gpu {
         self.most_bytes().min(MOST) as usize
     }
 
+    /// Bytes of a buffer that is needed only for a submission. Several of them fit beside all that may be kept.
+    pub(super) fn passing_bytes(&self) -> usize {
+        usize::try_from(self.memory_bytes() / 16).unwrap_or(usize::MAX).min(self.part_bytes())
+    }
+
     /// Products of 16 bytes that one submission may make.
     pub(super) fn work(&self) -> u64 {
         self.options.work.unwrap_or_else(|| rate::work(self.rate))
@@ -309,6 +315,10 @@ impl Gpu {
 
     /// Does something with the device and turns what wgpu objects to into a fault.
     pub(super) fn checked<T>(&self, work: impl FnOnce(&wgpu::Device) -> T) -> Result<T, Fault> {
+        Phase::Driver.run(|| self.in_error_scopes(work))
+    }
+
+    fn in_error_scopes<T>(&self, work: impl FnOnce(&wgpu::Device) -> T) -> Result<T, Fault> {
         let scope = |filter| self.device.push_error_scope(filter);
         let memory = scope(wgpu::ErrorFilter::OutOfMemory);
         let internal = scope(wgpu::ErrorFilter::Internal);
@@ -339,15 +349,11 @@ impl Gpu {
         }
     }
 
-    pub(super) fn tampered(&self, mut readings: Vec<Vec<u32>>) -> Vec<Vec<u32>> {
-        if let Some(tamper) = &self.options.tamper {
-            tamper(&mut readings);
-        }
-        readings
-    }
-
     /// An answer of the device, unless it is out of use; the first final fault takes it out.
     pub(super) fn answer<T>(&self, compute: impl FnOnce(&Self) -> Result<T, Fault>) -> Result<T, Fallback> {
+        if self.memory.is_inherited() {
+            return Err(Fallback::Absent);
+        }
         if self.fault.get().is_some() {
             return Err(Fallback::Quarantined);
         }

@@ -4,14 +4,14 @@
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::{all_pairs, int8, kmeans, quantize, search};
+use super::{all_pairs, dense_join, int8, kmeans, quantize, search};
 use crate::corpus::Corpus;
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Codebook, Decimal, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs, SearchOptions,
-    SearchRows, Similarity, SparseBatch, Wanted, Watch,
+    ByteView, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs,
+    SearchOptions, SearchRows, Similarity, SparseBatch, Wanted, Watch,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
@@ -34,12 +34,16 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
         // The largest shape is there for its sums, which only bytes reach.
         for view in [view, floats].into_iter().take(if dim < 1_000 { 2 } else { 1 }) {
+            let (corpus, few) = (Corpus::unpacked(view), view.gather(0..rows.min(5)));
             for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
                 for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
                     let options = SearchOptions::new(metric, wanted);
-                    let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
-                    if found != scalar::search::search(view, view, (&options).into(), Watch::NONE).0 {
-                        return Ok(false);
+                    // Few queries have a scan of their own.
+                    for queries in [view, view.view_of(&few).into()] {
+                        let found = search::search(gpu, level, &corpus, queries, &options, Watch::NONE)?;
+                        if found != scalar::search::search(view, queries, (&options).into(), Watch::NONE).0 {
+                            return Ok(false);
+                        }
                     }
                 }
             }
@@ -143,6 +147,27 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
             if found
                 != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least, Watch::NONE)
             {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Joins rows of several lengths by every metric.
+pub(super) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
+    for (rows, dim) in [(7, 1), (65, 67), (12, 1_100)] {
+        let value = |(at, code): (usize, i8)| f32::from(code) * [1e-3, 4e-4, 2e-3][at / dim % 3];
+        let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
+        let pairs = DensePairs::of(DenseView::new(&values, rows, dim).map_err(refused)?);
+        for (metric, threshold) in [(Metric::Dot, -100), (Metric::Cosine, 2_000), (Metric::L2, 8_000)] {
+            let threshold = Decimal::from_ten_thousandths(threshold).into();
+            let mut join = dense_join::Join::new(gpu, level, pairs, metric, threshold)?;
+            let mut found = Vec::new();
+            while let Some((_, chunk)) = join.next_chunk(Watch::NONE)? {
+                found.extend(chunk);
+            }
+            if found != scalar::dense_join::pairs_of(pairs, 0..rows, metric, threshold, Watch::NONE) {
                 return Ok(false);
             }
         }

@@ -4,8 +4,10 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use super::accepts::{accepts, accepts_task};
-use super::adapters::{AdapterKind, adapters};
+use super::adapters::{AdapterKind, adapters, are_drivers_inherited};
 use super::device::{Gpu, OpenError, Options};
+use super::host_costs::host_costs;
+use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
@@ -13,8 +15,9 @@ use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
-    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
+    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
+    Threshold, Thresholds,
 };
 
 /// Name of the environment variable that, set to `1`, lets [`LazyGpu`] open an adapter that computes on the CPU.
@@ -40,6 +43,11 @@ impl LazyGpu {
     }
 
     fn find(&self) -> Result<Gpu, OpenError> {
+        if are_drivers_inherited() {
+            return Err(OpenError::NoAdapter {
+                reason: "the process was forked after it had loaded the drivers".to_owned(),
+            });
+        }
         let adapters = adapters()?;
         let may_be_used = self.allow_software || adapters.iter().any(|one| one.kind != AdapterKind::Software);
         // The most promising comes first.
@@ -79,6 +87,10 @@ impl Accelerator for LazyGpu {
             drop(self.gpu.set(gpu));
         }
         self.gpu()?.open()
+    }
+
+    fn host_costs(&self) -> HostCosts {
+        host_costs(self.options.memory_bytes)
     }
 
     fn conflict_matrices(
@@ -153,6 +165,15 @@ impl Accelerator for LazyGpu {
         skip_empty_rows: bool,
     ) -> Result<JoinChunks<'a>, Fallback> {
         self.gpu()?.sparse_join(pairs, similarity, at_least, skip_empty_rows)
+    }
+
+    fn dense_join<'a>(
+        &'a self,
+        pairs: DensePairs<'a>,
+        metric: Metric,
+        threshold: Threshold,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        self.gpu()?.dense_join(pairs, metric, threshold)
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {

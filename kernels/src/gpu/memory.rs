@@ -1,21 +1,42 @@
 //! A pool of device buffers with a memory limit.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{mem, process};
 
 use super::device::Gpu;
 use super::fault::Fault;
+use crate::accelerator::host::Phase;
 
 /// The least size of a buffer; sizes are powers of two, so that few of them serve all.
 const LEAST_BYTES: u64 = 256;
 /// Bytes that are sent off at once: until then the driver holds them a second time.
-const MANY_BYTES: usize = 16 << 20;
+const MANY_BYTES: usize = 512 << 10;
 /// The limit is not lowered below this when the driver runs out of memory.
 const LEAST_LIMIT: u64 = 64 << 20;
 
 /// Buffers that nobody uses at the moment, and how many bytes all buffers take.
 #[derive(Debug)]
-pub(super) struct Memory(Arc<Mutex<State>>);
+pub(super) struct Memory(Arc<Pool>);
+
+#[derive(Debug)]
+struct Pool {
+    /// The process that opened the device.
+    process: u32,
+    state: Mutex<State>,
+}
+
+impl Pool {
+    /// The state, for giving something back. A forked child must not touch its parent's device, nor a lock that another
+    /// thread may have held at the fork. There the pool is leaked instead, so that its buffers are never destroyed.
+    fn lock_or_leak(self: &Arc<Self>) -> Option<MutexGuard<'_, State>> {
+        if self.process == process::id() {
+            return Some(lock(self));
+        }
+        mem::forget(Arc::clone(self));
+        None
+    }
+}
 
 #[derive(Debug)]
 struct State {
@@ -42,26 +63,25 @@ impl State {
 #[derive(Debug)]
 pub(super) struct Lease {
     buffer: wgpu::Buffer,
-    state: Arc<Mutex<State>>,
+    state: Arc<Pool>,
 }
 
 /// A share of the memory, in bytes, for buffers that outlive an operation.
 #[derive(Debug)]
 pub(super) struct Kept {
     bytes: u64,
-    state: Arc<Mutex<State>>,
+    state: Arc<Pool>,
 }
 
 impl Memory {
     pub(super) fn new(allowed: u64) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            free: Vec::new(),
-            bytes: 0,
-            allowed,
-            kept: 0,
-            has_shrunk: false,
-            failures: 0,
-        })))
+        let state = State { free: Vec::new(), bytes: 0, allowed, kept: 0, has_shrunk: false, failures: 0 };
+        Self(Arc::new(Pool { process: process::id(), state: Mutex::new(state) }))
+    }
+
+    /// Whether the device belongs to a process from which this one was forked.
+    pub(super) fn is_inherited(&self) -> bool {
+        self.0.process != process::id()
     }
 
     /// Leave to keep buffers of so many bytes. All that is kept takes half of what is allowed at most, so that the
@@ -95,7 +115,7 @@ impl Memory {
     /// `false`, and does nothing, the second time.
     pub(super) fn shrink(&self) -> bool {
         let mut state = lock(&self.0);
-        if std::mem::replace(&mut state.has_shrunk, true) {
+        if mem::replace(&mut state.has_shrunk, true) {
             return false;
         }
         state.allowed = state.allowed.min(state.bytes.max(LEAST_LIMIT));
@@ -159,13 +179,24 @@ impl Memory {
     /// A buffer with these words in it, read by kernels.
     pub(super) fn upload(&self, gpu: &Gpu, bytes: &[u8], usage: wgpu::BufferUsages) -> Result<Lease, Fault> {
         let lease = self.lease(gpu, bytes.len() as u64, usage | wgpu::BufferUsages::COPY_DST)?;
+        lease.write(gpu, 0, bytes)?;
+        Ok(lease)
+    }
+}
+
+impl Lease {
+    /// Copies bytes into the buffer, from the byte `at` on.
+    pub(super) fn write(&self, gpu: &Gpu, at: usize, bytes: &[u8]) -> Result<(), Fault> {
         gpu.checked_queue(|queue| {
-            queue.write_buffer(&lease, 0, bytes);
+            let size = wgpu::BufferSize::new(bytes.len() as u64);
+            // If wgpu gives no staging memory, it reports an error.
+            if let Some(mut staging) = size.and_then(|size| queue.write_buffer_with(self, at as u64, size)) {
+                Phase::Copying.run(|| staging.copy_from_slice(bytes));
+            }
             if bytes.len() >= MANY_BYTES {
                 queue.submit([]);
             }
-        })?;
-        Ok(lease)
+        })
     }
 }
 
@@ -179,13 +210,18 @@ impl Deref for Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        lock(&self.state).free.push(self.buffer.clone());
+        match self.state.lock_or_leak() {
+            Some(mut state) => state.free.push(self.buffer.clone()),
+            None => mem::forget(self.buffer.clone()),
+        }
     }
 }
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        lock(&self.state).kept -= self.bytes;
+        if let Some(mut state) = self.state.lock_or_leak() {
+            state.kept -= self.bytes;
+        }
     }
 }
 
@@ -194,6 +230,6 @@ pub(super) const fn buffer_size(bytes: u64) -> u64 {
     if bytes < LEAST_BYTES { LEAST_BYTES } else { bytes.next_power_of_two() }
 }
 
-fn lock(state: &Mutex<State>) -> std::sync::MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(pool: &Pool) -> MutexGuard<'_, State> {
+    pool.state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -18,8 +18,11 @@ use self::coded::{Coded, Frame};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::{Lease, buffer_size};
+use super::staged::Staged;
 use super::submit::Dispatch;
-use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, add, multiply, weighted};
+use crate::accelerator::host::Phase;
+use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::types::Metric;
 
@@ -61,7 +64,7 @@ pub(super) struct Entries {
 
 /// Consecutive rows on the device: one submission's work.
 pub(super) struct Part {
-    codes: Lease,
+    codes: Staged,
     rows: Vec<Coded>,
     /// Also of the rows that pad the last tile.
     weights: Vec<[u32; 2]>,
@@ -80,14 +83,14 @@ impl Shortlist {
 
 impl<'a> Filter<'a> {
     /// A filter for vectors that lie around `typical`.
-    pub(super) fn new(gpu: &'a Gpu, metric: Metric, typical: Source<'_>) -> Self {
+    pub(super) fn new(gpu: &'a Gpu, level: Level, metric: Metric, typical: Source<'_>) -> Self {
         let row_bytes = WORD_BYTES * TileRows::words_of_bytes(typical.dim());
-        Self { gpu, frame: Frame::new(metric, typical), row_bytes }
+        Self { gpu, frame: Phase::Coding.run(|| Frame::new(level, metric, typical)), row_bytes }
     }
 
     /// Cuts so many rows into parts that may each meet so many entries.
     pub(super) fn parts(&self, rows: usize, entries: usize) -> impl Iterator<Item = Range<usize>> + use<> {
-        let by_bytes = self.gpu.part_bytes().min(MOST_PART_BYTES) / (SIDE * self.row_bytes);
+        let by_bytes = self.gpu.passing_bytes().min(MOST_PART_BYTES) / (SIDE * self.row_bytes);
         let step =
             by_bytes.min(self.gpu.most_tiles(entries.next_multiple_of(SIDE), self.row_bytes)).max(1) * SIDE;
         (0..rows).step_by(step).map(move |first| first..rows.min(first + step))
@@ -101,7 +104,7 @@ impl<'a> Filter<'a> {
         if wanted > allowed {
             return Err(Fault::OverCap { wanted, allowed });
         }
-        let (coded, worst) = self.frame.entries(entries);
+        let (coded, worst) = Phase::Coding.run(|| self.frame.entries(entries));
         let job = Job { words: coded.words() as u32, entries: count as u32 };
         Ok(Entries {
             job: self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?,
@@ -119,7 +122,7 @@ impl<'a> Filter<'a> {
         let (coded, rows) = self.frame.rows(rows, range);
         let weights = coded.infos.iter().map(|info| info.weights).collect();
         Ok(Part {
-            codes: self.upload(bytemuck::cast_slice(&coded.fours))?,
+            codes: Staged::new(self.gpu, bytemuck::cast_slice(&coded.fours))?,
             rows,
             weights,
             sums: coded.sums(),
@@ -128,6 +131,10 @@ impl<'a> Filter<'a> {
 
     /// The candidates of each row of a part.
     pub(super) fn shortlists(&self, part: &Part, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
+        Phase::Checksums.run(|| self.checked_lists(part, entries))
+    }
+
+    fn checked_lists(&self, part: &Part, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
         let terms_of = |(row, &weights): (usize, &[u32; 2])| {
             let terms = part.rows.get(row).map(|&row| self.frame.terms(row, entries.worst));
             Terms { weights, ..terms.unwrap_or_default() }
@@ -141,7 +148,7 @@ impl<'a> Filter<'a> {
             (words.into_iter().chain(list.ids).fold(0, u32::wrapping_add), terms.weights)
         }));
         let row_weights = part.weights.iter().copied().fold([0; 2], add);
-        let of_offsets = [0, 1].map(|k| row_weights[k].wrapping_mul(entries.offsets[k]));
+        let of_offsets = multiply(row_weights, entries.offsets);
         if found != add(part.sums.checksums(&entries.sums), add(of_rows, of_offsets)) {
             return Err(Fault::Mismatch("the checksums of nearest entries"));
         }
@@ -163,28 +170,24 @@ impl<'a> Filter<'a> {
     /// The device's list for each of `terms`.
     fn submit(&self, part: &Part, entries: &Entries, terms: &[Terms]) -> Result<Vec<List>, Fault> {
         let gpu = self.gpu;
+        let codes = part.codes.buffer(gpu)?;
         let rows = self.upload(bytemuck::cast_slice(terms))?;
         let words = terms.len() * size_of::<List>() / WORD_BYTES;
         let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC;
         let found = gpu.memory().lease(gpu, (words * WORD_BYTES) as u64, usage)?;
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, &SHADER, SHORTLIST)?,
-            bindings: &[&entries.job, &part.codes, &entries.codes, &rows, &entries.infos, &found],
+            bindings: &[&entries.job, &codes, &entries.codes, &rows, &entries.infos, &found],
             // At most 2^13: a tile has 2^12 bytes or more.
             workgroups: ((terms.len() / SIDE) as u32, 1),
             cleared: &[],
         };
-        match &gpu.submit(&[dispatch], &[(&found, 0, words)])?[..] {
-            [lists] if lists.len() == words => Ok(bytemuck::pod_collect_to_vec(lists)),
-            _ => Err(Fault::Mismatch("a truncated readback")),
-        }
+        let read =
+            |readings: &[&[u32]], ()| Ok(Phase::Copying.run(|| bytemuck::cast_slice(readings[0]).to_vec()));
+        gpu.submit_and_read(&[(dispatch, 0)], &[(&found, 0, words)], || (), read)
     }
 
     fn upload(&self, bytes: &[u8]) -> Result<Lease, Fault> {
         self.gpu.memory().upload(self.gpu, bytes, BufferUsages::STORAGE)
     }
-}
-
-const fn add(a: [u32; 2], b: [u32; 2]) -> [u32; 2] {
-    [a[0].wrapping_add(b[0]), a[1].wrapping_add(b[1])]
 }

@@ -1,7 +1,7 @@
 //! Runs `all_pairs.wgsl` over two sets of rows and returns the pairs that it lists, a chunk of left rows at a time.
 //!
 //! Rows are kept in strips, and each submission compares tiles of two strips. A list that overflows is never cut
-//! short: its region is halved. The checksums of a cosine join cover its list as well as its products.
+//! short: its region is halved. The checksums of a join of bytes cover its list as well as its products.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -13,26 +13,27 @@ use wgpu::BufferUsages;
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::memory::Lease;
+use super::staged::Staged;
 use super::submit::Dispatch;
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
-use crate::types::{Decimal, Similarity};
+use crate::accelerator::host::Phase;
+use crate::types::{Decimal, Watch};
 
 /// Most tiles of a strip.
 const STRIP_TILES: usize = 64;
-/// Pairs that a list has room for, no fewer than a tile has.
-const ROOM: usize = 1 << 16;
+/// Pairs that a list has room for, no fewer than a tile has. With its head, the list fits a buffer of 512 KiB.
+const ROOM: usize = (1 << 16) - FOUND_HEAD;
 const _: () = assert!(ROOM >= SIDE * SIDE);
 /// A chunk with more pairs than these is split, down to one tile of left rows.
 const CHUNK_PAIRS: usize = 1 << 22;
 
-/// Some consecutive rows in the device's memory.
+/// Some consecutive rows in the device's layout.
 pub(super) struct Strip {
     first: usize,
     rows: TileRows,
     sums: WeightedSums,
-    words: Lease,
-    infos: Lease,
+    words: Staged,
+    infos: Staged,
 }
 
 /// Uploads `rows` rows of `words` words each, which `pack` lays out strip by strip.
@@ -44,12 +45,12 @@ pub(super) fn strips(
 ) -> Result<Vec<Strip>, Fault> {
     // As many tiles on each side as one submission may have products for.
     let fits = |&tiles: &usize| tiles <= gpu.most_tiles(tiles * SIDE, WORD_BYTES * words);
-    let most = (1..=STRIP_TILES).rev().find(fits).unwrap_or(1) * SIDE;
+    let by_memory = gpu.passing_bytes() / (SIDE * WORD_BYTES * words);
+    let most = (1..=STRIP_TILES.min(by_memory)).rev().find(fits).unwrap_or(1) * SIDE;
     let strip = |first: usize| {
         let rows = pack(first..rows.min(first + most));
-        let upload = |bytes: &[u8]| gpu.memory().upload(gpu, bytes, BufferUsages::STORAGE);
-        let words = upload(bytemuck::cast_slice(&rows.fours))?;
-        let infos = upload(bytemuck::cast_slice(&rows.infos))?;
+        let words = Staged::new(gpu, bytemuck::cast_slice(&rows.fours))?;
+        let infos = Staged::new(gpu, bytemuck::cast_slice(&rows.infos))?;
         Ok(Strip { first, sums: rows.sums(), rows, words, infos })
     };
     (0..rows).step_by(most).map(strip).collect()
@@ -76,11 +77,21 @@ pub(super) struct Chunk {
     pub(super) pairs: Vec<(u32, u32)>,
 }
 
+/// Which pairs are listed.
+#[derive(Clone, Copy)]
+pub(super) enum Rule {
+    /// Rows of bits that reach this index.
+    Jaccard(Decimal),
+    /// Rounded unit vectors that may reach the left row's threshold.
+    Cosine,
+    /// Dense rows whose product may reach the sum of their needs.
+    Dense,
+}
+
 /// A comparison in progress.
 pub(super) struct PairLists<'a> {
     gpu: &'a Gpu,
-    similarity: Similarity,
-    at_least: Decimal,
+    rule: Rule,
     left: Vec<Strip>,
     /// `None` for the pairs i < j of the left rows.
     right: Option<Vec<Strip>>,
@@ -89,22 +100,15 @@ pub(super) struct PairLists<'a> {
 }
 
 impl<'a> PairLists<'a> {
-    /// `at_least` is for the Jaccard index. For the cosine, each left row has its own threshold.
-    pub(super) fn new(
-        gpu: &'a Gpu,
-        similarity: Similarity,
-        at_least: Decimal,
-        left: Vec<Strip>,
-        right: Option<Vec<Strip>>,
-    ) -> Self {
+    pub(super) fn new(gpu: &'a Gpu, rule: Rule, left: Vec<Strip>, right: Option<Vec<Strip>>) -> Self {
         let pending = left.iter().map(Strip::tiles).enumerate().rev().collect();
-        Self { gpu, similarity, at_least, left, right, pending }
+        Self { gpu, rule, left, right, pending }
     }
 
-    /// The next chunk, or `None` after the last left row.
-    pub(super) fn next_chunk(&mut self) -> Result<Option<Chunk>, Fault> {
+    /// The next chunk, or `None` after the last left row. It lacks pairs if the call is cancelled.
+    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<Chunk>, Fault> {
         while let Some((strip, tiles)) = self.pending.pop() {
-            let Some(mut pairs) = self.pairs_of(strip, &tiles)? else {
+            let Some(mut pairs) = self.pairs_of(strip, &tiles, watch)? else {
                 self.pending.extend(halves(&tiles).into_iter().rev().map(|tiles| (strip, tiles)));
                 continue;
             };
@@ -119,11 +123,16 @@ impl<'a> PairLists<'a> {
     }
 
     /// The pairs of some tiles of a left strip, or `None` if they are too many for one chunk.
-    fn pairs_of(&self, strip: usize, tiles: &Range<usize>) -> Result<Option<Vec<(u32, u32)>>, Fault> {
+    fn pairs_of(
+        &self,
+        strip: usize,
+        tiles: &Range<usize>,
+        watch: &Watch,
+    ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
         let (left, mut found) = (&self.left[strip], Vec::new());
         for right in self.right.as_deref().unwrap_or(&self.left[strip..]) {
             let mut regions = vec![Region { left: tiles.clone(), right: right.tiles() }];
-            while let Some(region) = regions.pop() {
+            while let Some(region) = regions.pop().filter(|_| !watch.is_cancelled()) {
                 match self.list(left, right, &region)? {
                     Some(listed) => found.extend(listed),
                     None => regions.extend(region.halves()),
@@ -139,12 +148,19 @@ impl<'a> PairLists<'a> {
     /// The pairs of one region, or `None` if there are more than a list has room for.
     fn list(&self, left: &Strip, right: &Strip, region: &Region) -> Result<Option<Vec<(u32, u32)>>, Fault> {
         let (gpu, is_triangle) = (self.gpu, std::ptr::eq(left, right));
-        // Tiles and rows of a strip are few, and the threshold is positive.
+        let (shader, at_least) = match self.rule {
+            Rule::Jaccard(at_least) => {
+                (&tensor_shaders::all_pairs::COALESCED, at_least.ten_thousandths().unsigned_abs())
+            }
+            Rule::Cosine => (&tensor_shaders::sparse_join::SHADER, 0),
+            Rule::Dense => (&tensor_shaders::dense_join::SHADER, 0),
+        };
+        // Tiles and rows of a strip are few.
         let job = Job {
             words: left.rows.words() as u32,
             left_count: left.rows.rows() as u32,
             right_count: right.rows.rows() as u32,
-            at_least: self.at_least.ten_thousandths().unsigned_abs(),
+            at_least,
             is_triangle: u32::from(is_triangle),
             first_left: region.left.start as u32,
             first_right: region.right.start as u32,
@@ -154,20 +170,30 @@ impl<'a> PairLists<'a> {
         let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let found = gpu.memory().lease(gpu, (WORD_BYTES * words) as u64, usage)?;
         let job = gpu.memory().upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
-        let shader = match self.similarity {
-            Similarity::Cosine => &tensor_shaders::sparse_join::SHADER,
-            Similarity::Jaccard => &tensor_shaders::all_pairs::COALESCED,
-        };
+        let [left_words, right_words, left_infos, right_infos] =
+            [&left.words, &right.words, &left.infos, &right.infos].map(|staged| staged.buffer(gpu));
+        let rows = [left_words?, right_words?, left_infos?, right_infos?];
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, shader, PAIRS)?,
-            bindings: &[&job, &left.words, &right.words, &left.infos, &right.infos, &found],
+            bindings: &[&job, &rows[0], &rows[1], &rows[2], &rows[3], &found],
             workgroups: (region.right.len() as u32, region.left.len() as u32),
             cleared: &[(&found, words)],
         };
         let checksums = || left.sums_of(&region.left).checksums(&right.sums_of(&region.right));
-        let (readings, mut checksums) = gpu.submit_while(&[dispatch], &[(&found, 0, words)], checksums)?;
-        let found = readings.first().filter(|found| found.len() == words);
-        let (head, room) = found.ok_or(Fault::Mismatch("a truncated readback"))?.split_at(FOUND_HEAD);
+        let read = |readings: &[&[u32]], checksums| self.checked(left, right, region, readings[0], checksums);
+        gpu.submit_and_read(&[(dispatch, 0)], &[(&found, 0, words)], || Phase::Checksums.run(checksums), read)
+    }
+
+    /// What [`list`](Self::list) makes of the device's words, given the checksums of the products.
+    fn checked(
+        &self,
+        left: &Strip,
+        right: &Strip,
+        region: &Region,
+        found: &[u32],
+        mut checksums: [u32; 2],
+    ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
+        let ((head, room), is_triangle) = (found.split_at(FOUND_HEAD), std::ptr::eq(left, right));
         let count = head[2] as usize;
         if count > region.left.len() * region.right.len() * SIDE * SIDE {
             return Err(Fault::Mismatch("more pairs than exist"));
@@ -185,7 +211,7 @@ impl<'a> PairLists<'a> {
         };
         let pairs: Option<Vec<_>> = listed.iter().map(place).collect();
         let pairs = pairs.ok_or(Fault::Mismatch("a pair out of range"))?;
-        if self.similarity == Similarity::Cosine {
+        if !matches!(self.rule, Rule::Jaccard(_)) {
             for &(i, j) in &pairs {
                 let weights = left.rows.infos[i].weights.into_iter().zip(right.rows.infos[j].weights);
                 for (sum, (a, b)) in checksums.iter_mut().zip(weights) {

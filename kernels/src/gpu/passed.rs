@@ -13,6 +13,7 @@ pub(super) struct FirstUse {
     pub(super) int8: Once,
     pub(super) jaccard_pairs: Once,
     pub(super) cosine_pairs: Once,
+    pub(super) dense_pairs: Once,
 }
 
 /// Whether one operation has passed.

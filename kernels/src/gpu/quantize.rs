@@ -8,6 +8,7 @@ use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::search::{Context, Job};
 use crate::simd;
+use crate::simd::search::listed::Listed;
 use crate::types::{
     Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted,
     Watch,
@@ -21,7 +22,7 @@ pub(super) fn quantize(
     rows: DenseView<'_>,
     watch: &Watch,
 ) -> Result<Vec<Option<Neighbor>>, Fault> {
-    let filter = Filter::new(gpu, book.metric(), Source::Dense(book.view()));
+    let filter = Filter::new(gpu, level, book.metric(), Source::Dense(book.view()));
     let entries = filter.entries(Source::Dense(book.view()))?;
     let mut candidates = Vec::with_capacity(rows.rows());
     watch.begin(rows.rows() as u64);
@@ -30,14 +31,21 @@ pub(super) fn quantize(
             return Ok(Vec::new());
         }
         let lists = filter.shortlists(&filter.part(Source::Dense(rows), range)?, &entries)?;
-        candidates.extend(lists.iter().map(|list| list.ids().map(<[u32]>::to_vec)));
+        candidates.extend(lists.iter().map(|list| {
+            let ids = list.ids().unwrap_or_default();
+            Listed { rows: ids.iter().map(|&id| (id, f32::INFINITY)).collect(), likely: ids.len() }
+        }));
         watch.advance(lists.len() as u64);
     }
     let (corpus, options) =
         (Corpus::unpacked(book.view()), SearchOptions::new(book.metric(), Wanted::Top(1)));
     let found = Job::new(Context::of(level), corpus.source(), rows.into(), (&options).into())
-        .complete(level, &candidates);
-    let found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();
+        .among(level, &candidates);
+    let mut found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();
+    let unlisted: Vec<usize> = (0..rows.rows()).filter(|&row| found[row].is_none()).collect();
+    for (&row, nearest) in unlisted.iter().zip(on_cpu(level, book, rows, &unlisted)) {
+        found[row] = nearest;
+    }
     let sample = Secret::sample(rows.rows());
     let expected = on_cpu(level, book, rows, &sample);
     if sample.iter().map(|&row| found[row]).eq(expected) {
@@ -54,6 +62,9 @@ pub(super) fn on_cpu(
     rows: DenseView<'_>,
     some: &[usize],
 ) -> Vec<Option<Neighbor>> {
+    if some.is_empty() {
+        return Vec::new();
+    }
     let rows = SearchRows::from(rows);
     simd::quantize::quantize(level, book, rows.view_of(&rows.gather(some.iter().copied())), Watch::NONE)
 }
@@ -69,7 +80,7 @@ pub(super) fn quantize_deltas(
     deltas: &DeltaBatch,
     metric: Metric,
 ) -> Result<Vec<Option<Neighbor>>, Fault> {
-    let filter = Filter::new(gpu, metric, Source::Codes(book));
+    let filter = Filter::new(gpu, level, metric, Source::Codes(book));
     let entries = filter.entries(Source::Codes(book))?;
     let found = simd::quantize::quantize_deltas(level, book, deltas, metric);
     let is_listed = |(list, nearest): (&Shortlist, &Option<Neighbor>)| {

@@ -14,6 +14,7 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::{Kept, Lease};
 use super::verifier::Verifier;
+use crate::accelerator::host::Phase;
 
 /// Rows of a strip.
 pub(super) const STRIP_ROWS: usize = 1 << 13;
@@ -60,7 +61,7 @@ impl ResidentRows {
         let strip_rows = (fitting / SIDE * SIDE).clamp(SIDE, STRIP_ROWS);
         let strip = |first: usize| {
             let rows_of_strip = first..(first + strip_rows).min(rows.rows());
-            let codes = layout.pack(rows, rows_of_strip.clone());
+            let codes = Phase::Coding.run(|| layout.pack(rows, rows_of_strip.clone()));
             let codes = gpu.memory().upload(gpu, &codes, BufferUsages::STORAGE)?;
             Ok(Strip { rows: rows_of_strip, codes })
         };

@@ -9,13 +9,14 @@ use tensor_shaders::sparse_join::MOST_COLUMNS;
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::pair_lists::{Chunk, PairLists, Strip, strips};
+use super::level::host_level;
+use super::pair_lists::{Chunk, PairLists, Rule, Strip, strips};
 use super::tile_rows::TileRows;
 use super::unit_rows::{self, LEAST_COSINE};
 use crate::accelerator::{FOLDED_COLUMNS, is_folded};
 use crate::run::Fallback;
 use crate::scalar::sparse_join::scored;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
+use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch, Watch};
 
 /// Whether the device supports a join, and it has enough pairs.
 pub(super) fn is_for_gpu(
@@ -26,7 +27,7 @@ pub(super) fn is_for_gpu(
 ) -> Result<(), Fallback> {
     let (dim, by_cosine) = (pairs.left().dim() as usize, similarity == Similarity::Cosine);
     let least = if by_cosine { LEAST_COSINE.ten_thousandths() } else { 1 };
-    if !(least..=10_000).contains(&at_least.ten_thousandths()) {
+    if !(least..=10_000).contains(&at_least.ten_thousandths()) || by_cosine && host_level().is_none() {
         Err(Fallback::NoVersion)
     } else if dim > MOST_COLUMNS && !(by_cosine && is_folded(pairs)) {
         Err(Fallback::TooWide)
@@ -59,13 +60,14 @@ impl<'a> Join<'a> {
         };
         let left = upload(pairs.left())?;
         let right = (!pairs.is_triangle()).then(|| upload(pairs.right())).transpose()?;
-        let lists = PairLists::new(gpu, similarity, at_least, left, right);
+        let rule = if similarity == Similarity::Cosine { Rule::Cosine } else { Rule::Jaccard(at_least) };
+        let lists = PairLists::new(gpu, rule, left, right);
         Ok(Self { lists, pairs: *pairs, similarity, at_least })
     }
 
     /// The number of left rows done, and the pairs of those that no earlier call covered.
-    pub(super) fn next_chunk(&mut self) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
-        let Some(Chunk { end, pairs: listed }) = self.lists.next_chunk()? else { return Ok(None) };
+    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
+        let Some(Chunk { end, pairs: listed }) = self.lists.next_chunk(watch)? else { return Ok(None) };
         let Self { pairs, similarity, at_least, .. } = *self;
         let decide = |&(i, j): &(u32, u32)| scored(&pairs, i as usize, j as usize, similarity, at_least);
         let found: Vec<_> = listed.par_iter().filter_map(decide).collect();

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
+use crate::accelerator::host::Phase;
 
 /// A kernel with its buffers.
 #[derive(Clone, Copy)]
@@ -40,7 +41,7 @@ impl Gpu {
         reads: &[Reading<'_>],
         meanwhile: impl FnOnce() -> T,
     ) -> Result<(Vec<Vec<u32>>, T), Fault> {
-        self.submit_batches(&[dispatches], reads, meanwhile)
+        self.submit_batches(&[dispatches], reads, meanwhile, copied)
     }
 
     /// The same for dispatches with their work, in as many submissions as [`work`](Self::work) requires.
@@ -50,10 +51,21 @@ impl Gpu {
         reads: &[Reading<'_>],
         meanwhile: impl FnOnce() -> T,
     ) -> Result<(Vec<Vec<u32>>, T), Fault> {
+        self.submit_and_read(steps, reads, meanwhile, copied)
+    }
+
+    /// The same without a copy: `read` gets each reading where the driver has mapped it, and what `meanwhile` returned.
+    pub(super) fn submit_and_read<T, R>(
+        &self,
+        steps: &[(Dispatch<'_>, u64)],
+        reads: &[Reading<'_>],
+        meanwhile: impl FnOnce() -> T,
+        read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
+    ) -> Result<R, Fault> {
         let dispatches: Vec<_> = steps.iter().map(|&(dispatch, _)| dispatch).collect();
         let batches = batches(steps.iter().map(|&(_, work)| work), self.work());
         let batches: Vec<_> = batches.into_iter().map(|batch| &dispatches[batch]).collect();
-        self.submit_batches(&batches, reads, meanwhile)
+        self.submit_batches(&batches, reads, meanwhile, read)
     }
 
     /// Runs dispatches, reads nothing, and returns how long that took.
@@ -65,12 +77,13 @@ impl Gpu {
 
     /// One submission for each of at least one batch. Two are in flight, so that the device never waits for the host,
     /// and no more, so that other threads' submissions do not time out behind them.
-    fn submit_batches<T>(
+    fn submit_batches<T, R>(
         &self,
         batches: &[&[Dispatch<'_>]],
         reads: &[Reading<'_>],
         meanwhile: impl FnOnce() -> T,
-    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
+        read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
+    ) -> Result<R, Fault> {
         self.still_there()?;
         let words: usize = reads.iter().map(|&(_, _, words)| words).sum();
         let usage = wgpu::BufferUsages::MAP_READ | wgpu::BufferUsages::COPY_DST;
@@ -82,14 +95,33 @@ impl Gpu {
         for next in 1..batches.len() {
             self.wait(std::mem::replace(&mut in_flight, start(next)?))?;
         }
-        let all = self.read(&staging, words, in_flight)?;
-        let mut rest = &all[..];
-        let split = |&(_, _, words): &Reading<'_>| {
-            let (own, behind) = rest.split_at(words);
-            rest = behind;
-            own.to_vec()
-        };
-        Ok((self.tampered(reads.iter().map(split).collect()), value))
+        let view = Phase::Driver.run(|| self.map(&staging, words, in_flight))?;
+        let result = Phase::Checksums.run(|| self.split(&view, reads, |readings| read(readings, value)));
+        Phase::Driver.run(|| {
+            drop(view);
+            staging.unmap();
+        });
+        result
+    }
+
+    /// Divides mapped bytes into the readings. Each one that reaches `read` has the length that was asked for.
+    fn split<R>(
+        &self,
+        mapped: &[u8],
+        reads: &[Reading<'_>],
+        read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
+    ) -> Result<R, Fault> {
+        let lengths = || reads.iter().map(|&(.., words)| words);
+        let mut rest: &[u32] = bytemuck::try_cast_slice(mapped).unwrap_or_default();
+        let mut tampered: Vec<Vec<u32>>;
+        let mut readings: Vec<_> = lengths().map_while(|words| rest.split_off(..words)).collect();
+        if let Some(tamper) = &self.options().tamper {
+            tampered = readings.into_iter().map(<[u32]>::to_vec).collect();
+            tamper(&mut tampered);
+            readings = tampered.iter().map(Vec::as_slice).collect();
+        }
+        let is_whole = readings.iter().map(|reading| reading.len()).eq(lengths());
+        if is_whole { read(&readings) } else { Err(Fault::Mismatch("a truncated readback")) }
     }
 
     /// Submits dispatches, and copies of what is to be read into a staging buffer.
@@ -133,7 +165,12 @@ impl Gpu {
         }
     }
 
-    fn read(&self, staging: &Lease, words: usize, copied: wgpu::SubmissionIndex) -> Result<Vec<u32>, Fault> {
+    fn map(
+        &self,
+        staging: &Lease,
+        words: usize,
+        copied: wgpu::SubmissionIndex,
+    ) -> Result<wgpu::BufferView, Fault> {
         let timeout = self.timeout();
         let began = Instant::now();
         let (done, mapped) = mpsc::channel();
@@ -155,12 +192,12 @@ impl Gpu {
             }
             Err(_) => return Err(self.timed_out(timeout)),
         }
-        let view = slice.get_mapped_range().map_err(|error| Fault::Refused(error.to_string()))?;
-        let values = bytemuck::pod_collect_to_vec(&view);
-        drop(view);
-        staging.unmap();
-        Ok(values)
+        slice.get_mapped_range().map_err(|error| Fault::Refused(error.to_string()))
     }
+}
+
+fn copied<T>(readings: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault> {
+    Ok((Phase::Copying.run(|| readings.iter().map(|reading| reading.to_vec()).collect()), value))
 }
 
 /// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.

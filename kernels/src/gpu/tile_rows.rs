@@ -19,7 +19,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use rayon::prelude::*;
-use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE, word_at};
+use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE};
+
+use super::level::host_level;
+use crate::accelerator::host::Phase;
+use crate::platform::bit_count::set_bits;
+use crate::platform::isa::{Level, compiled_for};
+use crate::simd::coding::row_coder::RowCoder;
 
 /// Bytes and bits of a word.
 pub(super) const WORD_BYTES: usize = 4;
@@ -58,6 +64,38 @@ impl WeightedSums {
         self
     }
 
+    /// Adds a tile of bytes. Each word of its rows lies side by side, so the loop over the rows is vectorised.
+    fn add_bytes(&mut self, words: &[[u32; SIDE]], weights: &[[u32; SIDE]; 2]) {
+        let [first, second] = self.0.each_mut().map(|sums| sums.as_chunks_mut::<WORD_BYTES>().0);
+        compiled_for(
+            host_level(),
+            #[inline(always)]
+            || {
+                for ((words, first), second) in words.iter().zip(first).zip(second) {
+                    let mut sums = [*first, *second];
+                    for row in 0..SIDE {
+                        for (byte, shift) in [24, 16, 8, 0].into_iter().enumerate() {
+                            let code = ((words[row] << shift).cast_signed() >> 24).cast_unsigned();
+                            sums[0][byte] = sums[0][byte].wrapping_add(code.wrapping_mul(weights[0][row]));
+                            sums[1][byte] = sums[1][byte].wrapping_add(code.wrapping_mul(weights[1][row]));
+                        }
+                    }
+                    [*first, *second] = sums;
+                }
+            },
+        );
+    }
+
+    fn add_bits(&mut self, words: &[[u32; SIDE]], weights: &[[u32; SIDE]; 2]) {
+        for (sums, weights) in self.0.iter_mut().zip(weights) {
+            for (sums, words) in sums.chunks_exact_mut(WORD_BITS).zip(words) {
+                for (&word, &weight) in words.iter().zip(weights) {
+                    set_bits(word).for_each(|bit| sums[bit] = sums[bit].wrapping_add(weight));
+                }
+            }
+        }
+    }
+
     /// The checksums of all pairs of one of the rows and this one, of signed bytes, which has no weights of its own.
     pub(super) fn checksums_with(&self, row: &[i8]) -> [u32; 2] {
         std::array::from_fn(|k| {
@@ -74,6 +112,16 @@ impl WeightedSums {
             products.fold(0, u32::wrapping_add)
         })
     }
+}
+
+/// The sums of two pairs of checksums.
+pub(super) const fn add(a: [u32; 2], b: [u32; 2]) -> [u32; 2] {
+    [a[0].wrapping_add(b[0]), a[1].wrapping_add(b[1])]
+}
+
+/// Their products.
+pub(super) const fn multiply(a: [u32; 2], b: [u32; 2]) -> [u32; 2] {
+    [a[0].wrapping_mul(b[0]), a[1].wrapping_mul(b[1])]
 }
 
 /// Σ weight · number, for each of the two weights.
@@ -93,56 +141,76 @@ impl TileRows {
         fill: impl Fn(usize, &mut [i8]) -> i32 + Sync,
     ) -> Self {
         let words = Self::words_of_bytes(dim);
-        let row_words = |row, words: &mut [u32]| {
-            let bytes: &mut [i8] = bytemuck::cast_slice_mut(words);
-            let value = fill(row, &mut bytes[..dim]);
-            // The first byte is the lowest of its word, as kernels see it.
-            words.iter_mut().for_each(|word| *word = u32::from_le(*word));
-            value
+        let fill = |(): &mut (), row, words: &mut [u32]| {
+            words.fill(0);
+            (fill(row, &mut bytemuck::cast_slice_mut(words)[..dim]), ())
         };
-        Self::pack((rows, words, Element::Byte), multiple, row_words)
+        Self::pack((rows, words, Element::Byte), multiple, || (), fill).0
+    }
+
+    /// The same for rows that are rounded. `code` writes a row with its padding, and returns its value and what else the
+    /// caller needs to know of it.
+    pub(super) fn coded<'a, T: Clone + Default + Send>(
+        level: Level,
+        rows: usize,
+        dim: usize,
+        multiple: usize,
+        code: impl Fn(&mut RowCoder<'a>, usize, &mut [i8]) -> (i32, T) + Sync,
+    ) -> (Self, Vec<T>) {
+        let fill = |coder: &mut RowCoder<'a>, row, words: &mut [u32]| {
+            code(coder, row, bytemuck::cast_slice_mut(words))
+        };
+        Self::pack(
+            (rows, Self::words_of_bytes(dim), Element::Byte),
+            multiple,
+            || RowCoder::new(level, dim),
+            fill,
+        )
     }
 
     /// Rows of `dim` bits. The value of a row is how many are set: `fill` gives their positions, below `dim`.
     pub(super) fn bits<'a>(rows: usize, dim: usize, fill: impl Fn(usize) -> &'a [u32] + Sync) -> Self {
         let words = Self::words_of_bits(dim);
-        let row_words = |row, words: &mut [u32]| {
+        let row_words = |(): &mut (), row, words: &mut [u32]| {
+            words.fill(0);
             let positions = fill(row);
             for &position in positions {
                 words[position as usize / WORD_BITS] |= 1 << (position % 32);
             }
             // At most `dim`, which the callers keep to 2^16.
-            (positions.len() as u32).cast_signed()
+            ((positions.len() as u32).cast_signed(), ())
         };
-        Self::pack((rows, words, Element::Bit), 1, row_words)
+        Self::pack((rows, words, Element::Bit), 1, || (), row_words).0
     }
 
-    fn pack(
+    fn pack<S, T: Clone + Default + Send>(
         (rows, words, element): (usize, usize, Element),
         multiple: usize,
-        fill: impl Fn(usize, &mut [u32]) -> i32 + Sync,
-    ) -> Self {
-        let padded = rows.next_multiple_of(multiple * SIDE);
-        let secret = Secret::new();
-        let mut fours = vec![[0; FOUR]; padded / FOUR * words];
-        let mut infos = vec![Row::default(); padded];
-        // A tile at a time.
-        let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos.par_chunks_mut(SIDE)).enumerate();
-        tiles.for_each(|(tile, (fours, infos))| {
-            let mut row_words = vec![0; words];
-            for (slot, info) in infos.iter_mut().enumerate() {
-                let row = tile * SIDE + slot;
-                info.weights = secret.weights(row);
-                if row < rows {
-                    row_words.fill(0);
-                    info.value = fill(row, &mut row_words);
-                    for (at, &word) in row_words.iter().enumerate() {
-                        fours[word_at(slot, at, words)][slot % FOUR] = word;
+        scratch: impl Fn() -> S + Sync,
+        fill: impl Fn(&mut S, usize, &mut [u32]) -> (i32, T) + Sync,
+    ) -> (Self, Vec<T>) {
+        Phase::Coding.run(|| {
+            let (padded, secret) = (rows.next_multiple_of(multiple * SIDE), Secret::new());
+            let (mut fours, mut known) = (vec![[0; FOUR]; padded / FOUR * words], vec![T::default(); rows]);
+            let mut infos: Vec<_> =
+                (0..padded).map(|row| Row { value: 0, weights: secret.weights(row) }).collect();
+            let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos.par_chunks_mut(SIDE));
+            tiles.zip(known.par_chunks_mut(SIDE)).enumerate().for_each_init(
+                || (scratch(), vec![0; FOUR * words]),
+                |(scratch, by_row), (tile, ((fours, infos), known))| {
+                    for (four, known) in known.chunks_mut(FOUR).enumerate() {
+                        by_row[known.len() * words..].fill(0);
+                        for ((slot, known), out) in
+                            (four * FOUR..).zip(known).zip(by_row.chunks_exact_mut(words))
+                        {
+                            (infos[slot].value, *known) = fill(scratch, tile * SIDE + slot, out);
+                        }
+                        element.interleave(by_row, fours, four);
                     }
-                }
-            }
-        });
-        Self { words, rows, element, fours, infos }
+                },
+            );
+            (Self { words, rows, element, fours, infos }, known)
+        })
     }
 
     /// The weighted sums of all rows.
@@ -155,18 +223,16 @@ impl TileRows {
         let positions = self.words * self.element.per_word();
         let nothing = || WeightedSums(std::array::from_fn(|_| vec![0; positions]));
         let sums = tiles.into_par_iter().fold(nothing, |mut sums, tile| {
-            for row in tile * SIDE..(tile + 1) * SIDE {
-                let words = (0..self.words).map(|at| &self.fours[word_at(row, at, self.words)]);
-                for (k, weight) in self.infos[row].weights.into_iter().enumerate() {
-                    let sums = sums.0[k].chunks_exact_mut(self.element.per_word());
-                    for (sums, four) in sums.zip(words.clone()) {
-                        self.element.add(four[row % FOUR], weight, sums);
-                    }
-                }
+            let words = &self.fours.as_flattened().as_chunks().0[tile * self.words..][..self.words];
+            let infos = &self.infos[tile * SIDE..][..SIDE];
+            let weights = [0, 1].map(|k| std::array::from_fn(|row| infos[row].weights[k]));
+            match self.element {
+                Element::Byte => sums.add_bytes(words, &weights),
+                Element::Bit => sums.add_bits(words, &weights),
             }
             sums
         });
-        sums.reduce(WeightedSums::default, |sums, other| sums.add(&other))
+        Phase::Checksums.run(|| sums.reduce(WeightedSums::default, |sums, other| sums.add(&other)))
     }
 
     /// Words of a row of `dim` bytes.
@@ -203,23 +269,14 @@ impl Element {
         }
     }
 
-    /// Adds the elements of a word, times a weight, each to its own sum.
-    fn add(self, word: u32, weight: u32, sums: &mut [u32]) {
-        match self {
-            Self::Byte => {
-                for (sum, byte) in sums.iter_mut().zip(word.to_le_bytes()) {
-                    let byte = i32::from(byte.cast_signed()).cast_unsigned();
-                    *sum = sum.wrapping_add(weight.wrapping_mul(byte));
-                }
-            }
-            Self::Bit => {
-                let mut rest = word;
-                while rest != 0 {
-                    let sum = &mut sums[rest.trailing_zeros() as usize];
-                    *sum = sum.wrapping_add(weight);
-                    rest &= rest - 1;
-                }
-            }
+    /// Writes four consecutive rows to their place in a tile.
+    fn interleave(self, rows: &[u32], tile: &mut [[u32; FOUR]], four: usize) {
+        let words = rows.len() / FOUR;
+        let [a, b, c, d] = [0, 1, 2, 3].map(|row| &rows[row * words..][..words]);
+        for (at, out) in (0..words).zip(tile.as_chunks_mut::<{ SIDE / FOUR }>().0) {
+            let words = [a[at], b[at], c[at], d[at]];
+            // The first byte is the lowest of its word, as kernels see it.
+            out[four] = if matches!(self, Self::Byte) { words.map(u32::from_le) } else { words };
         }
     }
 }

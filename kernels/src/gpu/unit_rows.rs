@@ -4,8 +4,10 @@ use tensor_shaders::sparse_join::{MOST_SCALE, row_value};
 
 use super::device::Gpu;
 use super::fault::Fault;
+use super::level::host_level;
 use super::pair_lists::{Strip, strips};
 use super::tile_rows::TileRows;
+use crate::simd::coding::row_coder::{Extent, MAX_CODE, RowCoder};
 use crate::types::Decimal;
 
 /// The least threshold for which the filter is used. Rounding widens a threshold by up to about this much, so below it
@@ -23,31 +25,27 @@ pub(super) fn upload(
     columns: usize,
     fill: impl Fn(usize, &mut [f64]) -> Decimal + Sync,
 ) -> Result<Vec<Strip>, Fault> {
+    // Callers offer the device no work without one.
+    let level = host_level().ok_or_else(|| Fault::Refused("the CPU has no vector units".to_owned()))?;
     strips(gpu, rows, TileRows::words_of_bytes(columns), |rows| {
-        TileRows::bytes(rows.len(), columns, 1, |row, codes| {
-            let mut vector = vec![0.0; columns];
-            let at_least = fill(rows.start + row, &mut vector);
-            round(&vector, at_least, codes)
-        })
+        let code = |coder: &mut RowCoder<'_>, row, codes: &mut [i8]| {
+            let at_least = fill(rows.start + row, coder.load_zeros());
+            (round(coder, at_least, codes), ())
+        };
+        TileRows::coded(level, rows.len(), columns, 1, code).0
     })
 }
 
-/// Writes the codes of a vector's direction over zeros, and returns the row's value.
-fn round(vector: &[f64], at_least: Decimal, codes: &mut [i8]) -> i32 {
-    let norm = vector.iter().map(|x| x * x).sum::<f64>().sqrt();
-    if norm == 0.0 {
+/// Writes the codes of a vector's direction, and returns the row's value.
+fn round(coder: &mut RowCoder<'_>, at_least: Decimal, codes: &mut [i8]) -> i32 {
+    let Extent { length, peak } = coder.measure();
+    if length == 0.0 {
+        codes.fill(0);
         // It has no direction and reaches no threshold. This value leaves out nearly all of its pairs.
         return row_value(MOST_SCALE, 0, 10_000);
     }
-    let peak = vector.iter().fold(0.0, |peak: f64, x| peak.max(x.abs()));
-    let scale = ((127.0 * norm / peak) as u32).min(MOST_SCALE);
-    let (factor, mut squared_error) = (f64::from(scale) / norm, 0.0);
-    for (code, x) in codes.iter_mut().zip(vector) {
-        let exact = x * factor;
-        *code = (exact + 0.5f64.copysign(exact)) as i8;
-        let error = exact - f64::from(*code);
-        squared_error += error * error;
-    }
-    let error = (squared_error.sqrt() + FLOAT_ERROR).ceil() as u32;
+    let scale = ((MAX_CODE * length / peak) as u32).min(MOST_SCALE);
+    let step = length / f64::from(scale);
+    let error = (coder.round(step, codes) / step + FLOAT_ERROR).ceil() as u32;
     row_value(scale, error, at_least.ten_thousandths().unsigned_abs())
 }

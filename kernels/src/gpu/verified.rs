@@ -9,17 +9,18 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 use tensor_shaders::conflict_matrix::{Job, Row, SIDE};
-use tensor_shaders::pair_sums::{SHADER, SHARED_BITS, SUMS};
+use tensor_shaders::pair_sums::{SHADER, SUMS};
 use wgpu::BufferUsages;
 
-use super::candidates::{PairQuery, decisive, is_orthogonal, structural_factor};
-use super::coded_rows::{CodedRows, Layout};
+use super::candidates::{PairQuery, decisive};
+use super::coded_rows::Layout;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
 use super::resident_rows::{ResidentRows, Strip};
 use super::submit::Dispatch;
-use super::verifier::Verifier;
+use super::verifier::{Answer, Verifier};
+use crate::accelerator::host::Phase;
 
 /// Most pairs of a submission: 32 MiB of sums.
 const MOST_PAIRS: usize = 1 << 22;
@@ -41,19 +42,12 @@ pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<V
         });
         let portion;
         (portion, rest) = rest.split_at(fitting.count().max(1));
-        for (region, words) in portion.iter().zip(ask(gpu, &sides, portion)?) {
-            sides[region.question].take(region, &words, &mut answers[region.question][region.left.clone()]);
-        }
+        ask(gpu, &sides, portion, |region, words| {
+            sides[region.question].take(region, words, &mut answers[region.question][region.left.clone()]);
+        })?;
     }
-    sides.iter().zip(answers).map(|(sides, answers)| sides.checked(answers)).collect()
-}
-
-/// What the sums of a left row have given so far.
-#[derive(Clone, Default)]
-struct Answer {
-    /// Ascending.
-    partners: Vec<u32>,
-    weight: i128,
+    Phase::Checksums
+        .run(|| sides.iter().zip(answers).map(|(sides, answers)| sides.checked(answers)).collect())
 }
 
 /// The pairs of one dispatch. Rows are counted in their whole batches.
@@ -70,12 +64,12 @@ impl Region<'_> {
     }
 }
 
-/// A question with its rows on the device, and the terms of the filter, which stay here.
+/// A question with its rows on the device, and the left rows' terms in the filter, which stay here.
 struct Sides<'a> {
     question: &'a PairQuery<'a>,
     left: Arc<ResidentRows>,
     right: Arc<ResidentRows>,
-    terms: [Vec<Row>; 2],
+    terms: Vec<Row>,
 }
 
 impl<'a> Sides<'a> {
@@ -83,8 +77,8 @@ impl<'a> Sides<'a> {
         let left = ResidentRows::of(gpu, question.left)?;
         let right =
             if question.triangle { Arc::clone(&left) } else { ResidentRows::of(gpu, question.right)? };
-        let terms = |rows: CodedRows<'_>| (0..rows.rows()).map(|row| decisive(rows, row, question)).collect();
-        Ok(Self { question, left, right, terms: [question.left, question.right].map(terms) })
+        let terms = (0..question.left.rows()).map(|row| decisive(question.left, row, question)).collect();
+        Ok(Self { question, left, right, terms })
     }
 
     fn verifier(&self) -> &Verifier {
@@ -135,21 +129,12 @@ impl<'a> Sides<'a> {
 
     /// Weighs and filters the sums of a region.
     fn take(&self, region: &Region<'_>, words: &[u32], answers: &mut [Answer]) {
-        let (verifier, factor) = (self.verifier(), structural_factor(self.question));
-        let (first, width) = (region.right.start, region.right.len());
-        let rows = words.as_chunks::<2>().0.par_chunks(width).zip(answers).zip(region.left.clone());
-        rows.with_min_len(TASK_PAIRS.div_ceil(width)).for_each(|((words, answer), i)| {
-            let numbers =
-                words.iter().map(|&[low, high]| i64::from(high.cast_signed()) << 32 | i64::from(low));
-            answer.weight = answer.weight.wrapping_add(verifier.weigh(first, numbers.clone()));
-            let (left, rights) = (&self.terms[0][i], &self.terms[1][first..]);
-            let skipped = if self.question.triangle { (i + 1).saturating_sub(first) } else { 0 };
-            for ((j, number), right) in (first..).zip(numbers).zip(rights).skip(skipped) {
-                let sums = (number >> SHARED_BITS, number as u32 % (1 << SHARED_BITS));
-                if !is_orthogonal(sums, left, right, factor) {
-                    answer.partners.push(j as u32);
-                }
-            }
+        let structural = self.question.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs());
+        let (verifier, width) = (self.verifier(), region.right.len());
+        let rows =
+            words.as_chunks::<2>().0.par_chunks(width).zip(answers).zip(&self.terms[region.left.clone()]);
+        rows.with_min_len(TASK_PAIRS.div_ceil(width)).for_each(|((sums, answer), left)| {
+            verifier.take(left, structural, region.right.start, sums, answer);
         });
     }
 
@@ -162,12 +147,18 @@ impl<'a> Sides<'a> {
         Ok((0..)
             .zip(answers)
             .flat_map(|(i, answer)| answer.partners.into_iter().map(move |j| (i, j)))
+            .filter(|(i, j)| !self.question.triangle || i < j)
             .collect())
     }
 }
 
-/// The sums of some regions, from one submission: two words for each pair.
-fn ask(gpu: &Gpu, sides: &[Sides<'_>], regions: &[Region<'_>]) -> Result<Vec<Vec<u32>>, Fault> {
+/// Hands the sums of some regions to `take`, from one submission: two words for each pair.
+fn ask(
+    gpu: &Gpu,
+    sides: &[Sides<'_>],
+    regions: &[Region<'_>],
+    mut take: impl FnMut(&Region<'_>, &[u32]),
+) -> Result<(), Fault> {
     let pipeline = &gpu.pipelines().get(gpu, &SHADER, SUMS)?;
     let buffers = regions.iter().map(|region| sides[region.question].buffers(gpu, region));
     let buffers = buffers.collect::<Result<Vec<_>, _>>()?;
@@ -183,11 +174,20 @@ fn ask(gpu: &Gpu, sides: &[Sides<'_>], regions: &[Region<'_>]) -> Result<Vec<Vec
         workgroups: (groups(&region.right), groups(&region.left)),
         cleared: &[],
     };
-    let dispatches: Vec<_> =
-        regions.iter().zip(bindings.iter().map(|four| &four[..])).map(dispatch).collect();
-    let readings = gpu.submit(&dispatches, &reads)?;
-    let is_whole = readings.iter().map(Vec::len).eq(reads.iter().map(|&(.., words)| words));
-    if is_whole { Ok(readings) } else { Err(Fault::Mismatch("a truncated readback")) }
+    let dispatches: Vec<_> = regions
+        .iter()
+        .zip(bindings.iter().map(|four| &four[..]))
+        .map(|region| (dispatch(region), 0))
+        .collect();
+    gpu.submit_and_read(
+        &dispatches,
+        &reads,
+        || (),
+        |readings, ()| {
+            regions.iter().zip(readings).for_each(|(region, words)| take(region, words));
+            Ok(())
+        },
+    )
 }
 
 #[cfg(test)]

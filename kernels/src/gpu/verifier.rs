@@ -8,17 +8,38 @@
 //! pass. The weights can serve many calls, because the first failure disables the device.
 
 use rand_chacha::rand_core::Rng;
+use tensor_shaders::conflict_matrix::Row;
 use tensor_shaders::pair_sums::SHARED_BITS;
 
+use super::candidates::{is_orthogonal, root};
 use super::checksum::draws;
 use super::coded_rows::CodedRows;
+use super::level::host_level;
+use crate::platform::isa::compiled_for;
+use crate::platform::vectors::prefetch;
 
-/// The weights of some right rows, and their weighted sums.
+/// Pairs that are weighed and compared together, while their sums are in the first-level cache.
+const BLOCK: usize = 64;
+/// Prefetch distance, in bytes.
+const AHEAD: usize = 2_048;
+
+/// What the sums of a left row have given so far.
+#[derive(Clone, Default)]
+pub(super) struct Answer {
+    /// The right rows that may not be orthogonal to it, ascending.
+    pub(super) partners: Vec<u32>,
+    pub(super) weight: i128,
+}
+
+/// The weights of some right rows, their weighted sums, and their terms in the filter.
 #[derive(Debug)]
 pub(super) struct Verifier {
     weights: Vec<i64>,
     /// By position: Σ r(j)·bₚ, and Σ r(j) of the rows that have it.
     sums: Vec<(i128, i128)>,
+    /// [`Row::root`], and the number of positions.
+    roots: Vec<u32>,
+    positions: Vec<u32>,
 }
 
 impl Verifier {
@@ -34,7 +55,9 @@ impl Verifier {
                 *present += i128::from(weight);
             }
         }
-        Self { weights, sums }
+        let roots = (0..right.rows()).map(|row| root(right.squared_norm(row))).collect();
+        let positions = (0..right.rows()).map(|row| right.positions(row) as u32).collect();
+        Self { weights, sums, roots, positions }
     }
 
     /// What the numbers of a left row with all right rows must weigh.
@@ -46,9 +69,64 @@ impl Verifier {
         })
     }
 
-    /// What these numbers, with the right rows from `first` on, do weigh.
-    pub(super) fn weigh(&self, first: usize, numbers: impl Iterator<Item = i64>) -> i128 {
-        let terms = numbers.zip(&self.weights[first..]).map(|(w, &r)| i128::from(w) * i128::from(r));
-        terms.fold(0, i128::wrapping_add)
+    /// Weighs and filters the numbers of a left row with the right rows from `first` on. The `structural` threshold is in
+    /// ten-thousandths.
+    pub(super) fn take(
+        &self,
+        left: &Row,
+        structural: u32,
+        first: usize,
+        sums: &[[u32; 2]],
+        answer: &mut Answer,
+    ) {
+        compiled_for(
+            host_level(),
+            #[inline(always)]
+            || {
+                for (first, sums) in (first..).step_by(BLOCK).zip(sums.chunks(BLOCK)) {
+                    (0..BLOCK / 8).for_each(|line| prefetch(sums, AHEAD + 64 * line));
+                    answer.weight = answer.weight.wrapping_add(weigh(sums, &self.weights[first..]));
+                    let (roots, positions) =
+                        (&self.roots[first..][..sums.len()], &self.positions[first..][..sums.len()]);
+                    // Nearly all pairs are orthogonal, so a loop without a branch counts them first.
+                    let mut orthogonal = 0;
+                    for at in 0..sums.len() {
+                        orthogonal +=
+                            usize::from(passes(sums[at], left, roots[at], positions[at], structural));
+                    }
+                    if orthogonal < sums.len() {
+                        let others = (0..sums.len())
+                            .filter(|&at| !passes(sums[at], left, roots[at], positions[at], structural));
+                        answer.partners.extend(others.map(|at| (first + at) as u32));
+                    }
+                }
+            },
+        );
     }
+}
+
+#[inline(always)]
+fn number(words: [u32; 2]) -> i64 {
+    let number: i64 = bytemuck::cast(words);
+    if cfg!(target_endian = "little") { number } else { number.rotate_left(32) }
+}
+
+/// A full 64-bit product is one scalar instruction, which vector units lack.
+#[inline(always)]
+fn weigh(sums: &[[u32; 2]], weights: &[i64]) -> i128 {
+    let terms =
+        sums.iter().zip(weights).map(|(&words, &weight)| i128::from(number(words)) * i128::from(weight));
+    terms.fold(0, i128::wrapping_add)
+}
+
+/// Whether a pair is surely orthogonal, given the terms of its right row.
+#[inline(always)]
+fn passes(words: [u32; 2], left: &Row, root: u32, positions: u32, structural: u32) -> bool {
+    let (number, right) = (number(words), Row { root, positions: structural * positions, ..Row::default() });
+    is_orthogonal(
+        (number >> SHARED_BITS, number as u32 % (1 << SHARED_BITS)),
+        left,
+        &right,
+        10_000 + structural,
+    )
 }

@@ -88,8 +88,8 @@ fn save_codes(
     lists: &Lists,
 ) -> Result<(), IndexError> {
     files.check()?;
-    let run = kernels.run_watched(|engine, watch| {
-        let (context, source) = (engine.context(watch), rows.corpus().source());
+    let run = kernels.run_watched(|_, _| {
+        let (context, source) = (kernels.context(), rows.corpus().source());
         let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(()) };
         save(&codes_file::path_of(path), &|file| {
             codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)?;

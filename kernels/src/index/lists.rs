@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use super::calibration::{Calibration, Measured};
 use super::{Index, TrainOptions};
 use crate::api::Kernels;
-use crate::backend::Engine;
 use crate::kmeans::KMeansFitOptions;
 use crate::search::Context;
 use crate::search::ivf::Centroids;
@@ -59,14 +58,14 @@ impl Lists {
         let sample: Vec<&[f32]> = sample.filter_map(|&id| index.get(id)).collect();
         let TrainOptions { metric, seed, .. } = *options;
         let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(count) };
-        let train = |engine: &Engine, watch: &_| {
+        let train = || {
             let (context, copy) =
-                (engine.context(watch), |at: usize, out: &mut [f32]| out.copy_from_slice(sample[at]));
+                (kernels.context(), |at: usize, out: &mut [f32]| out.copy_from_slice(sample[at]));
             let centroids = Centroids::train(context, sample.len(), index.dim(), copy, means)?;
             let ranks = ranks(context, index, &centroids, &queries)?;
             Ok(Self::new(centroids, ranks, if queries.is_empty() { 0 } else { max_k }, has_copies))
         };
-        kernels.run_watched(train)?.value
+        kernels.run_watched(|_, _| train())?.value
     }
 
     pub(super) fn len(&self) -> usize {

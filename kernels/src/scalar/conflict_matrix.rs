@@ -64,12 +64,20 @@ impl<'a, B: ExactRows> ExactClassifier<'a, B> {
         Self { job, thresholds, left_norms: norms(job.left), right_norms: norms(job.right) }
     }
 
+    /// For fewer pairs than rows: it computes the norms of each pair when it gets there.
+    #[cfg(feature = "gpu")]
+    pub(crate) const fn without_norms(job: &'a Comparison<'a, B>, thresholds: &'a Thresholds) -> Self {
+        Self { job, thresholds, left_norms: Vec::new(), right_norms: Vec::new() }
+    }
+
     /// The pair of left row i and right row j, unless it is orthogonal.
     pub(crate) fn verdict(&self, i: usize, j: usize) -> Option<ConflictPair> {
         let (job, left, right) = (self.job, self.job.left, self.job.right);
         let shared = intersect(left.row_indices(i), right.row_indices(j)).count() as u64;
         let dot = left.dot(i, right, j);
-        let pair = left.pair((i, self.left_norms[i]), right, (j, self.right_norms[j]), dot);
+        let left_norm = self.left_norms.get(i).copied().unwrap_or_else(|| left.norm(i));
+        let right_norm = self.right_norms.get(j).copied().unwrap_or_else(|| right.norm(j));
+        let pair = left.pair((i, left_norm), right, (j, right_norm), dot);
         let counts = (left.row_len(i), right.row_len(j), shared);
         let (class, rule) = classify(counts, &pair, || job.key_relation(i, j), self.thresholds);
         #[expect(clippy::cast_possible_truncation, reason = "batches have at most u32::MAX rows")]

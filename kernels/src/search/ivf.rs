@@ -5,7 +5,7 @@
 use std::sync::{Arc, OnceLock};
 
 use super::{Cache, Context, Job, Source, costs};
-use crate::kmeans::{DensePoints, KMeansFitOptions, KMeansInit, fit, random_rows};
+use crate::kmeans::{DensePoints, KMeans, KMeansFitOptions, KMeansInit, fit, random_rows};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
@@ -30,6 +30,31 @@ pub(crate) struct Centroids {
 
 /// Given a weight for each list and a positive total, the fewest of a query's nearest lists that weigh so much, or all.
 pub(crate) type NearestLists<'a> = dyn Fn(&[u32], usize) -> Vec<u32> + 'a;
+
+/// Offers the two long steps of building lists to an accelerator. The results are those of the CPU.
+pub(crate) trait Offload: Sync {
+    /// As [`fit_on_cpu`].
+    fn fit(
+        &self,
+        sample: &mut [f32],
+        dim: usize,
+        options: &KMeansFitOptions<'_>,
+    ) -> Result<KMeans, KernelError>;
+
+    /// The nearest centroid of each row.
+    fn labels(&self, book: &Codebook, rows: DenseView<'_>, on_cpu: &dyn Fn() -> Vec<u32>) -> Vec<u32>;
+}
+
+/// k-means on a sample, which it may overwrite. For the cosine, no row is zero.
+pub(crate) fn fit_on_cpu(
+    context: Context<'_>,
+    sample: &mut [f32],
+    dim: usize,
+    options: &KMeansFitOptions<'_>,
+) -> Result<KMeans, KernelError> {
+    let points = DensePoints::in_place(sample, dim, options.metric);
+    fit(&*kmeans::points(context.level, points, context.watch), dim, options, &[])
+}
 
 impl Centroids {
     /// `book` is not empty.
@@ -142,11 +167,12 @@ impl Centroids {
         if len == 0 {
             return Codebook::new(options.metric, 1, dim, vec![1.0; dim]).map(Self::new);
         }
-        let points = DensePoints::in_place(&mut sample[..len], dim, options.metric);
         let options = KMeansFitOptions { init: KMeansInit::Random, ..options };
-        Ok(Self::new(
-            fit(&*kmeans::points(context.level, points, context.watch), dim, &options, &[])?.codebook,
-        ))
+        let trained = match context.offload {
+            Some(offload) => offload.fit(&mut sample[..len], dim, &options),
+            None => fit_on_cpu(context, &mut sample[..len], dim, &options),
+        };
+        Ok(Self::new(trained?.codebook))
     }
 
     /// About √rows centroids that are good enough to order the rows.
@@ -178,16 +204,15 @@ impl Centroids {
             values.clear();
             (first..count.min(first + batch)).for_each(|row| rows(row, &mut values));
             let view = SearchRows::from(self.book.view()).view_of(&values);
-            match context.simd {
-                Some(level) => lists.extend(nearest::labels(
-                    level,
-                    self.book.metric(),
-                    self.book.view(),
-                    view,
-                    Watch::NONE,
-                )),
-                None => lists.extend(self.nearest(context, view.into(), 1).into_iter().flatten()),
-            }
+            let on_cpu = || match context.simd {
+                Some(level) => {
+                    nearest::labels(level, self.book.metric(), self.book.view(), view, Watch::NONE)
+                }
+                None => self.nearest(context, view.into(), 1).concat(),
+            };
+            lists.extend(
+                context.offload.map_or_else(on_cpu, |offload| offload.labels(&self.book, view, &on_cpu)),
+            );
             context.watch.advance(view.rows() as u64);
         }
         Ok(lists)

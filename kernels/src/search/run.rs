@@ -17,6 +17,8 @@ use crate::simd::bands::{Banded, Members, Probe, Profile};
 use crate::simd::search::Search;
 use crate::simd::search::float::portable;
 use crate::simd::search::int8::{PackedRows, WithinLists};
+#[cfg(feature = "gpu")]
+use crate::simd::search::listed::Listed;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
     Answers, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats, Watch,
@@ -266,16 +268,13 @@ impl<'a> Job<'a> {
         all
     }
 
-    /// The answers, given for some queries all rows that may be wanted. The others are searched for here.
+    /// The answers, given for each query all rows that may be wanted.
     #[cfg(feature = "gpu")]
-    pub(crate) fn complete(&self, level: Level, candidates: &[Option<Vec<u32>>]) -> Vec<Vec<Neighbor>> {
-        let search = self.search(level, rayon::current_num_threads());
-        let mut nearest = search.among(self.queries, &|query| candidates[query].clone().unwrap_or_default());
-        let open = || (0..candidates.len()).filter(|&query| candidates[query].is_none());
-        let values = self.queries.gather(open());
-        let found = Job { queries: self.queries.view_of(&values).into(), ..*self }.run_unforced();
-        open().zip(found.nearest).for_each(|(query, found)| nearest[query] = found);
-        nearest
+    pub(crate) fn among(&self, level: Level, lists: &[Listed]) -> Vec<Vec<Neighbor>> {
+        let packed = self.source.cache.packed().clone();
+        let mut search = self.search(level, rayon::current_num_threads());
+        search.squares = packed.as_ref().map_or(&[], |packed| &packed.squares);
+        search.among(self.queries, lists)
     }
 }
 

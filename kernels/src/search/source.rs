@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rayon::ThreadPool;
 
+use super::ivf::Offload;
 use super::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use super::plan::{Shape, plan};
 use super::{Cache, Preparation, costs};
@@ -23,6 +24,8 @@ pub(crate) struct Context<'a> {
     pub(crate) simd: Option<Level>,
     /// `None` for the pool that the caller is in.
     pub(crate) pool: Option<&'a ThreadPool>,
+    /// Present if there is an accelerator.
+    pub(crate) offload: Option<&'a dyn Offload>,
     pub(crate) watch: &'a Watch,
 }
 
@@ -30,7 +33,7 @@ impl Context<'_> {
     /// For a caller that is in its pool, and is not to be cancelled.
     #[cfg(any(test, feature = "gpu"))]
     pub(crate) const fn of(level: Level) -> Self {
-        Self { level: level.cpu_level(), simd: Some(level), pool: None, watch: Watch::NONE }
+        Self { level: level.cpu_level(), simd: Some(level), pool: None, offload: None, watch: Watch::NONE }
     }
 
     /// Runs work of about so many nanoseconds, which is told how many threads it has. Short work gets only the caller's.

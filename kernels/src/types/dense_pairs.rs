@@ -41,6 +41,17 @@ impl<'a> DensePairs<'a> {
         if self.triangle { left * left.saturating_sub(1) / 2 } else { left * right }
     }
 
+    /// The number of pairs whose left row is below this one.
+    pub(crate) const fn before(&self, left: usize) -> u64 {
+        let (left, right) = (left as u64, self.right.rows() as u64);
+        left * right - if self.triangle { left * (left + 1) / 2 } else { 0 }
+    }
+
+    /// The rows of both sides, or of one if they are the same.
+    pub(crate) const fn distinct_rows(&self) -> usize {
+        self.left.rows() + if self.triangle { 0 } else { self.right.rows() }
+    }
+
     /// The first right row that is paired with a left row.
     pub(crate) const fn first_partner(&self, left: usize) -> usize {
         if self.triangle { left + 1 } else { 0 }

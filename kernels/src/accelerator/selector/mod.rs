@@ -9,10 +9,12 @@
 //! | file | what it holds |
 //! |---|---|
 //! | `work.rs` | how much there is to do, from the shape of a request |
+//! | `host_work.rs` | how much of it stays on the CPU |
 //! | `calibration.rs` | the figures, and the choice that follows from them |
 //! | `measure.rs` | how figures are made |
 
 mod calibration;
+mod host_work;
 mod measure;
 #[cfg(test)]
 mod tests;
@@ -24,6 +26,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use calibration::{Calibration, Key, Line, Rates};
+pub(crate) use host_work::HostWork;
 pub(crate) use measure::Both;
 pub use work::Work;
 
@@ -36,6 +39,9 @@ use crate::run::{Choice, Class, Fallback};
 const OPENING: Duration = Duration::from_millis(250);
 /// CPU time in one class for which it is worth measuring: about what compiling and measuring take.
 const MEASURING: Duration = Duration::from_millis(100);
+
+/// Units of work that one thread does in a second at best. It tells that a call is long before anything is measured.
+const FASTEST_RATE: f64 = 2e11;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -169,10 +175,25 @@ impl Selector {
         Ok(())
     }
 
+    /// The work with the measured time of the host's share, in the accelerator's units. However fast the device is, it is
+    /// then not chosen if that share takes as long as the CPU alone.
+    pub(crate) fn with_host(&self, both: Both<'_>, work: &Work, host: &HostWork) -> Work {
+        let rate = self
+            .state()
+            .figures
+            .as_ref()
+            .and_then(|figures| Some(figures.classes.get(&work.class)?.gpu.rate));
+        let Some(rate) = rate else { return *work };
+        let seconds = host.seconds(&both.accelerator.host_costs()) / both.pool.current_num_threads() as f64;
+        Work { gpu: work.gpu + seconds * rate, ..*work }
+    }
+
     /// Whether the accelerator is to be asked.
-    pub(crate) fn decide(&self, both: Both<'_>, work: &Work) -> Decision {
+    pub(crate) fn decide(&self, both: Both<'_>, work: &Work, host: &HostWork) -> Decision {
+        self.state().foresee(work, both.pool.current_num_threads());
         loop {
-            let step = self.state().step(work);
+            let work = self.with_host(both, work, host);
+            let step = self.state().step(&work);
             match step {
                 Step::Decided(decision) => return decision,
                 Step::Open => self.open(both),
@@ -278,6 +299,16 @@ impl State {
         if let Some(part) = difference {
             self.remark = Some(format!("the cached calibration is for another {part}"));
             self.figures = None;
+        }
+    }
+
+    /// Counts a long call in advance if its class has no figures, because it may be the only call of the program.
+    fn foresee(&mut self, work: &Work, threads: usize) {
+        let least = crate::accelerator::seconds(work.cpu / FASTEST_RATE / threads as f64);
+        if least >= OPENING
+            && self.figures.as_ref().is_none_or(|figures| !figures.classes.contains_key(&work.class))
+        {
+            *self.missed.entry(work.class).or_default() += OPENING;
         }
     }
 

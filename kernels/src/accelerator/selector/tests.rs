@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::*;
+use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, Link, Opened, Request};
 use crate::api::Kernels;
 use crate::backend::{Backend, Engine, ScalarBackend};
@@ -36,6 +37,10 @@ impl Accelerator for Toy {
         if self.is_there { Ok(Opened { adapter, driver, kernels, link }) } else { Err(Fallback::Absent) }
     }
 
+    fn host_costs(&self) -> HostCosts {
+        HostCosts { coding_s: 1e-6, ..HostCosts::default() }
+    }
+
     fn cosine_conflicts(&self, rows: CosineRows<'_>, at: &Thresholds) -> Result<ConflictList, Fallback> {
         Ok(ScalarBackend.cosine_conflicts(rows, at))
     }
@@ -61,11 +66,11 @@ fn a_device_is_opened_and_measured_once_the_cpu_has_spent_as_much() {
         Selector::new("this CPU", None).on_figures(move |figures| keep.lock().unwrap().push(figures.clone()));
     beside(true, |both, toy| {
         for _ in 0..3 {
-            assert_eq!(selector.decide(both, &work), not_asked(Fallback::NotReady));
+            assert_eq!(selector.decide(both, &work, &HostWork::default()), not_asked(Fallback::NotReady));
             assert_eq!((toy.opened.load(Relaxed), selector.figures()), (0, None));
             selector.learn(&work, false, OPENING / 3 + Duration::from_millis(1));
         }
-        let decision = selector.decide(both, &work);
+        let decision = selector.decide(both, &work, &HostWork::default());
         let choice = decision.choice.unwrap();
         assert_eq!(decision.who, if choice.on_gpu { Ok(()) } else { Err(Fallback::Slower) });
         assert_eq!(toy.opened.load(Relaxed), 1);
@@ -79,7 +84,7 @@ fn a_device_is_opened_and_measured_once_the_cpu_has_spent_as_much() {
         let other = Work::example(Class::KMeans, 1_000, 384);
         selector.learn(&other, false, MEASURING);
         for _ in 0..2 {
-            assert_eq!(selector.decide(both, &other), not_asked(Fallback::NoVersion));
+            assert_eq!(selector.decide(both, &other, &HostWork::default()), not_asked(Fallback::NoVersion));
         }
         // What is learnt later is handed on in the end.
         let expected = choice.cpu;
@@ -99,7 +104,7 @@ fn where_there_is_no_device_nobody_looks_twice() {
     beside(false, |both, toy| {
         selector.learn(&work, false, OPENING);
         for _ in 0..3 {
-            assert_eq!(selector.decide(both, &work), not_asked(Fallback::Absent));
+            assert_eq!(selector.decide(both, &work, &HostWork::default()), not_asked(Fallback::Absent));
         }
         assert_eq!(selector.measure_all(both), Err(Fallback::Absent));
         assert_eq!(toy.opened.load(Relaxed), 1);
@@ -133,14 +138,14 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
     // 0.19 s against 0.02 s, and half a second until the device is ready.
     let selector = Selector::new("a CPU", Some(figures.clone()));
     beside(true, |both, toy| {
-        let decision = selector.decide(both, &work);
+        let decision = selector.decide(both, &work, &HostWork::default());
         assert_eq!((decision.who, toy.opened.load(Relaxed)), (Err(Fallback::Slower), 0));
         assert_eq!(decision.choice.unwrap().cold, Duration::from_millis(500));
         // After three such runs the device would have been worth it. It is another one, so it is measured.
         for _ in 0..3 {
             selector.learn(&work, false, decision.choice.unwrap().cpu);
         }
-        assert!(selector.decide(both, &work).choice.is_some());
+        assert!(selector.decide(both, &work, &HostWork::default()).choice.is_some());
         assert_eq!(toy.opened.load(Relaxed), 1);
         assert!(selector.remark().unwrap().contains("adapter"));
         assert_ne!(selector.figures().unwrap().classes, figures.classes);
@@ -153,7 +158,7 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
     (figures.open_s, figures.classes.get_mut(&Class::CosineBytes).unwrap().compile_s) = (0.0, 0.0);
     let selector = Selector::new("a CPU", Some(figures.clone()));
     beside(true, |both, toy| {
-        assert_eq!(selector.decide(both, &work).who, Ok(()));
+        assert_eq!(selector.decide(both, &work, &HostWork::default()).who, Ok(()));
         assert_eq!((toy.opened.load(Relaxed), selector.remark()), (1, None));
         assert_eq!(selector.figures().unwrap().classes, figures.classes);
         // Whoever wants to know now does not get what another process saw.
@@ -163,5 +168,31 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
         assert_ne!(measured, figures.classes[&Class::CosineBytes]);
         selector.measure_all(both).unwrap();
         assert_eq!(rates(), measured);
+    });
+}
+
+#[test]
+fn no_device_is_fast_enough_if_the_host_takes_as_long_as_the_cpu_alone() {
+    let mut figures = calibration::tests::sample();
+    figures.classes.values_mut().for_each(|rates| rates.gpu.rate = 1e30);
+    // 19.2 s on the CPU, against 3.8 s or 38 s of coding.
+    let work = Work::example(Class::CosineBytes, 10_000, 384);
+    for (coded_rows, opened) in [(10_000, 1), (100_000, 0)] {
+        beside(true, |both, toy| {
+            Selector::new("a CPU", Some(figures.clone())).decide(
+                both,
+                &work,
+                &HostWork::coding(coded_rows, 384),
+            );
+            assert_eq!(toy.opened.load(Relaxed), opened);
+        });
+    }
+}
+
+#[test]
+fn one_long_call_is_enough_to_open_and_measure_a_device() {
+    let work = Work::example(Class::CosineBytes, 100_000, 384);
+    beside(true, |both, _| {
+        assert!(Selector::new("", None).decide(both, &work, &HostWork::default()).choice.is_some())
     });
 }

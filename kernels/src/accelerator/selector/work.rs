@@ -4,22 +4,20 @@ use crate::accelerator::{FOLDED_COLUMNS, Request, Task, is_folded};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::Class;
 use crate::shared::check_regions::{Point, Region};
-use crate::types::{CosineRows, Pairs, Similarity};
+use crate::types::{CosineRows, DensePairs, Pairs, Similarity};
 
 /// Rounds of k-means until it has settled, where more are allowed.
-const ROUNDS: usize = 10;
+pub(super) const ROUNDS: usize = 10;
 /// From so many queries on a search is bound by arithmetic rather than by reading the corpus.
 const MANY_QUERIES: usize = 8;
 /// Pairs of sparse rows that the CPU passes over in the time of one product.
 const PASSED_OVER: f64 = 16.0;
-/// Products that take as long as coding one value for the nearest-entry filter: an estimate.
-const CODING: f64 = 64.0;
-/// Bytes sent and read for each row whenever that filter runs, apart from its codes.
+/// Bytes sent and read for each row whenever the nearest-entry filter runs, apart from its codes.
 const FILTER_BYTES: (f64, f64) = (20.0, 64.0);
-/// The 8 bytes of a verified pair, and as much again for the time that checking them takes: an estimate.
-const VERIFIED_BYTES: f64 = 16.0;
-/// The share of a window's columns that the CPU reads before its bound rules a pair out: an estimate.
-const WINDOW_COLUMNS: f64 = 0.25;
+/// Bytes of the sums of a verified pair.
+const VERIFIED_BYTES: f64 = 8.0;
+/// The share of the columns that the CPU reads before it rules out a pair of a window or a dense join: an estimate.
+const BOUNDED_COLUMNS: f64 = 0.25;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -82,6 +80,7 @@ impl Work {
             Task::Int8Quantize(_) | Task::QuantizeDeltas(..) => None,
             Task::Quantize(book, rows) => Some(Self::nearest(rows.rows(), book.len(), rows.dim(), 1)),
             Task::SparseJoin(pairs, similarity, _) => Some(Self::sparse_join(&pairs, similarity)),
+            Task::DenseJoin(pairs) => Some(Self::dense_join(pairs)),
             Task::CheckRegions { checks, hits, misses } => {
                 Self::codebook_checks(checks, (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0))
             }
@@ -149,7 +148,7 @@ impl Work {
     fn conflict_window(pairs: usize, rows: usize, dim: usize) -> Self {
         let (products, down) = (pairs as f64 * dim as f64, pairs as f64 * VERIFIED_BYTES);
         let sent = Self::cosines(Class::CosineDeltas, rows, dim);
-        Self { cpu: products * WINDOW_COLUMNS, gpu: products, down, ..sent }
+        Self { cpu: products * BOUNDED_COLUMNS, gpu: products, down, ..sent }
     }
 
     fn cosines(class: Class, rows: usize, dim: usize) -> Self {
@@ -166,8 +165,23 @@ impl Work {
         // Few queries take as long as reading the corpus does.
         let products = if class == Class::SearchFew { rows * dim } else { rows * queries * dim };
         let up = dim * (queries + if is_kept { 0.0 } else { rows });
-        // Lists of 512 rows a query.
-        Self { class, cpu: products, gpu: products, round_trips: 2.0, up, down: queries * 4.0 * 512.0 }
+        // Lists of 512 rows and keys for each query.
+        Self { class, cpu: products, gpu: products, round_trips: 2.0, up, down: queries * 8.0 * 512.0 }
+    }
+
+    /// A submission compares 4,096 rows with 4,096, and reads a list of half a MiB.
+    fn dense_join(pairs: DensePairs<'_>) -> Self {
+        let (count, dim) = (pairs.count() as f64, pairs.left.dim() as f64);
+        let round_trips = (count / f64::from(1 << 24)).ceil();
+        let (up, down) = (pairs.distinct_rows() as f64 * dim, round_trips * f64::from(1 << 19));
+        Self {
+            class: Class::SearchMany,
+            cpu: count * dim * BOUNDED_COLUMNS,
+            gpu: count * dim,
+            round_trips,
+            up,
+            down,
+        }
     }
 
     fn kmeans(rows: usize, k: usize, dim: usize, max_iterations: usize) -> Self {
@@ -191,7 +205,7 @@ impl Work {
         Self {
             class: Class::KMeans,
             cpu: products,
-            gpu: products + CODING * coded,
+            gpu: products,
             round_trips: rounds,
             up: coded + FILTER_BYTES.0 * rows * rounds,
             down: FILTER_BYTES.1 * rows * rounds,
@@ -232,7 +246,7 @@ impl Work {
 
     /// The cosine filter runs the tiles of the Jaccard index on rows of one byte for each column.
     fn directions(cpu: f64, pairs: f64, rows: f64, columns: f64) -> Self {
-        let (gpu, up) = ((pairs + CODING * rows) * columns, rows * columns);
+        let (gpu, up) = (pairs * columns, rows * columns);
         Self { class: Class::AllPairs, cpu, gpu, round_trips: 1.0, up, down: 8.0 * rows }
     }
 

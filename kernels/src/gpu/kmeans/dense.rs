@@ -32,7 +32,7 @@ pub(in crate::gpu) fn kmeans(
     };
     let (dim, source) = (points.dim(), Source::Dense(points.view()));
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
-    let filter = Filter::new(gpu, Metric::L2, source);
+    let filter = Filter::new(gpu, level, Metric::L2, source);
     let k = options.k.min(points.rows()).max(given.len() / dim);
     let ranges = filter.parts(points.rows(), k).take_while(|_| !watch.is_cancelled());
     let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;

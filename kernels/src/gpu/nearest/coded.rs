@@ -23,10 +23,10 @@ use rayon::prelude::*;
 use tensor_shaders::nearest::{MOST_OFFSET, Terms};
 
 use super::super::tile_rows::TileRows;
+use crate::platform::isa::Level;
+use crate::simd::coding::row_coder::RowCoder;
 use crate::types::{ConsensusCodebook, DeltaBatch, DenseView, Metric};
 
-/// The greatest magnitude of a code.
-const MOST_CODE: f64 = 127.0;
 /// Rows from which the centre is taken, at least.
 const SAMPLE: usize = 256;
 
@@ -38,7 +38,7 @@ pub(in crate::gpu) enum Source<'a> {
     Codes(&'a ConsensusCodebook),
 }
 
-impl Source<'_> {
+impl<'a> Source<'a> {
     pub(super) fn rows(self) -> usize {
         match self {
             Self::Dense(rows) => rows.rows(),
@@ -55,13 +55,13 @@ impl Source<'_> {
         }
     }
 
-    fn read(self, row: usize, out: &mut [f64]) {
+    fn load(self, row: usize, coder: &mut RowCoder<'a>) {
         match self {
-            Self::Dense(rows) => out.iter_mut().zip(rows.row(row)).for_each(|(out, &x)| *out = x.into()),
+            Self::Dense(rows) => coder.load(rows.into(), row),
             Self::Deltas(deltas) => {
                 let (unit, (positions, codes)) =
                     (libm::ldexp(1.0, deltas.exponents()[row].into()), deltas.row(row));
-                out.fill(0.0);
+                let out = coder.load_zeros();
                 positions
                     .iter()
                     .zip(codes)
@@ -69,7 +69,11 @@ impl Source<'_> {
             }
             Self::Codes(book) => {
                 let unit = libm::ldexp(1.0, book.exponent().into());
-                out.iter_mut().zip(book.codes_of(row)).for_each(|(out, &code)| *out = f64::from(code) * unit);
+                coder
+                    .load_zeros()
+                    .iter_mut()
+                    .zip(book.codes_of(row))
+                    .for_each(|(out, &code)| *out = f64::from(code) * unit);
             }
         }
     }
@@ -78,84 +82,79 @@ impl Source<'_> {
 /// What the bound needs of a coded row, or the greatest of each over all entries.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Coded {
-    /// The value of code 127: 127s or 127t.
-    greatest: f64,
-    /// ‖q‖ of a row, ‖p + r‖ of an entry.
+    /// s or t.
+    step: f64,
+    /// At least ‖q‖ of a row; ‖p + r‖ of an entry.
     norm: f64,
-    /// ‖e‖ or ‖r‖.
+    /// At least ‖e‖ or ‖r‖.
     rest: f64,
 }
 
 /// The metric and the centre.
 pub(super) struct Frame {
+    level: Level,
     metric: Metric,
     centre: Vec<f64>,
 }
 
 impl Frame {
     /// For the distance, the centre is the mean of a sample of `typical`.
-    pub(super) fn new(metric: Metric, typical: Source<'_>) -> Self {
+    pub(super) fn new(level: Level, metric: Metric, typical: Source<'_>) -> Self {
         let mut centre = vec![0.0; typical.dim()];
         if metric == Metric::L2 {
             let sample = (0..typical.rows()).step_by((typical.rows() / SAMPLE).max(1));
-            let (count, mut values) = (sample.len().max(1) as f64, centre.clone());
+            let (count, mut coder) = (sample.len().max(1) as f64, RowCoder::new(level, typical.dim()));
             for row in sample {
-                typical.read(row, &mut values);
-                centre.iter_mut().zip(&values).for_each(|(sum, x)| *sum += x / count);
+                typical.load(row, &mut coder);
+                centre.iter_mut().zip(coder.values()).for_each(|(sum, x)| *sum += x / count);
             }
             // Rounded to f32, so that no square of a difference underflows.
             centre.iter_mut().for_each(|mean| *mean = (*mean as f32).clamp(f32::MIN, f32::MAX).into());
         }
-        Self { metric, centre }
+        Self { level, metric, centre }
     }
 
     /// Some rows, each under its own scale.
     pub(super) fn rows(&self, rows: Source<'_>, range: Range<usize>) -> (TileRows, Vec<Coded>) {
-        let (codes, coded) = self.encode(range.len(), &|row, values, codes| {
-            self.centred(rows, range.start + row, values);
-            let greatest = greatest(values);
-            let rest = round(values, greatest, codes);
-            let square: i32 = codes.iter().map(|&code| i32::from(code).pow(2)).sum();
-            Coded { greatest, norm: f64::from(square).sqrt(), rest }
-        });
-        (self.tiled(&codes, &|_| 0), coded)
+        TileRows::coded(self.level, range.len(), rows.dim(), 1, |coder, row, codes| {
+            self.load(rows, range.start + row, coder);
+            let extent = coder.measure();
+            let step = extent.step();
+            let lost = coder.round(step, codes);
+            (0, Coded { step, norm: in_steps(extent.length + lost, step), rest: in_steps(lost, step) })
+        })
     }
 
     /// All entries under one scale, each with its offset as its value, and their worst case.
-    pub(super) fn entries(&self, entries: Source<'_>) -> (TileRows, Coded) {
-        let read = |id: usize, values: &mut [f64]| {
-            self.centred(entries, id, values);
-            let length = if self.metric == Metric::Cosine { norm(values) } else { 0.0 };
-            if length > 0.0 {
-                values.iter_mut().for_each(|x| *x /= length);
-            }
+    pub(super) fn entries<'a>(&self, entries: Source<'a>) -> (TileRows, Coded) {
+        // The size of an entry, and the factor that turns it into a.
+        let load = |coder: &mut RowCoder<'a>, id: usize| {
+            self.load(entries, id, coder);
+            let extent = coder.measure();
+            let is_scaled = self.metric == Metric::Cosine && extent.length > 0.0;
+            (extent, if is_scaled { extent.length.recip() } else { 1.0 })
         };
-        let of_entry = |values: &mut Vec<f64>, id: usize| {
-            read(id, values);
-            greatest(values)
-        };
-        let of_each = (0..entries.rows()).into_par_iter().map_with(self.centre.clone(), of_entry);
+        let sizes =
+            (0..entries.rows()).into_par_iter().map_init(|| RowCoder::new(self.level, entries.dim()), load);
+        let step = sizes.map(|(extent, factor)| extent.step() * factor).reduce(|| 0.0, f64::max);
         // Any scale suits entries that are all zero.
-        let greatest =
-            Some(of_each.reduce(|| 0.0, f64::max)).filter(|&greatest| greatest > 0.0).unwrap_or(1.0);
-        let (codes, coded) = self.encode(entries.rows(), &|id, values, codes| {
-            read(id, values);
-            let norm = norm(values) * (MOST_CODE / greatest);
-            Coded { greatest, norm, rest: round(values, greatest, codes) }
-        });
+        let step = if step > 0.0 { step } else { 1.0 };
+        let (tiles, coded) =
+            TileRows::coded(self.level, entries.rows(), entries.dim(), 1, |coder, id, codes| {
+                let (extent, factor) = load(coder, id);
+                let own_step = step / factor;
+                let (norm, rest) = (extent.length / own_step, coder.round(own_step, codes) / own_step);
+                // Half of 2^16 squares of 127 is below 2^29.
+                (MOST_OFFSET - (norm * norm / 2.0).round() as i32, Coded { step, norm, rest })
+            });
         let worst = |of: fn(&Coded) -> f64| coded.iter().map(of).fold(0.0, f64::max);
-        let worst = Coded { greatest, norm: worst(|entry| entry.norm), rest: worst(|entry| entry.rest) };
-        // Half of 2^16 squares of 127 is below 2^29.
-        (
-            self.tiled(&codes, &|id| MOST_OFFSET - (coded[id].norm * coded[id].norm / 2.0).round() as i32),
-            worst,
-        )
+        (tiles, Coded { step, norm: worst(|entry| entry.norm), rest: worst(|entry| entry.rest) })
     }
 
     /// The factors and the reach of a row, without weights.
     pub(super) fn terms(&self, row: Coded, entries: Coded) -> Terms {
-        let (by_product, by_offset) = match (self.metric, row.greatest.max(entries.greatest)) {
-            (Metric::L2, larger) => (row.greatest / larger, entries.greatest / larger),
+        let (by_product, by_offset) = match (self.metric, row.step.max(entries.step)) {
+            (Metric::L2, larger) => (row.step / larger, entries.step / larger),
             (Metric::Dot | Metric::Cosine, _) => (1.0, 0.0),
         };
         let of_codes = row.norm * entries.rest + row.rest * entries.norm;
@@ -166,53 +165,15 @@ impl Frame {
         Terms { by_product, by_offset, reach: (2.0 * error).ceil() as u32, weights: [0; 2] }
     }
 
-    fn centred(&self, source: Source<'_>, row: usize, values: &mut [f64]) {
-        source.read(row, values);
-        values.iter_mut().zip(&self.centre).for_each(|(x, centre)| *x -= centre);
-    }
-
-    /// The row-major codes that `encode` writes for so many rows, and what it returns for each.
-    fn encode(&self, rows: usize, encode: &Encode<'_>) -> (Vec<i8>, Vec<Coded>) {
-        let mut codes = vec![0; rows * self.centre.len()];
-        let each = codes.par_chunks_mut(self.centre.len()).enumerate();
-        let coded =
-            each.map_with(self.centre.clone(), |values, (row, codes)| encode(row, values, codes)).collect();
-        (codes, coded)
-    }
-
-    fn tiled(&self, codes: &[i8], value: &(dyn Fn(usize) -> i32 + Sync)) -> TileRows {
-        let dim = self.centre.len();
-        TileRows::bytes(codes.len() / dim, dim, 1, |row, out| {
-            out.copy_from_slice(&codes[row * dim..][..dim]);
-            value(row)
-        })
+    fn load<'a>(&self, source: Source<'a>, row: usize, coder: &mut RowCoder<'a>) {
+        source.load(row, coder);
+        if self.metric == Metric::L2 {
+            coder.subtract(&self.centre);
+        }
     }
 }
 
-/// Given a row's number and scratch for its values, writes its codes.
-type Encode<'a> = dyn Fn(usize, &mut [f64], &mut [i8]) -> Coded + Sync + 'a;
-
-/// Writes the nearest codes where `greatest` is code 127. Leaves in `values` what they miss, and returns its norm.
-fn round(values: &mut [f64], greatest: f64, codes: &mut [i8]) -> f64 {
-    let factor = if greatest > 0.0 { MOST_CODE / greatest } else { 0.0 };
-    for (value, code) in values.iter_mut().zip(codes) {
-        let scaled = *value * factor;
-        *code = (scaled + 0.5f64.copysign(scaled)) as i8;
-        *value = scaled - f64::from(*code);
-    }
-    norm(values)
-}
-
-fn greatest(values: &[f64]) -> f64 {
-    // Magnitudes order as their bits do; integers compare faster.
-    f64::from_bits(values.iter().fold(0, |greatest, x| greatest.max(x.abs().to_bits())))
-}
-
-fn norm(values: &[f64]) -> f64 {
-    // Eight partial sums, so that no addition waits for the one before it.
-    let mut sums = [0.0; 8];
-    for values in values.chunks(sums.len()) {
-        sums.iter_mut().zip(values).for_each(|(sum, x)| *sum += x * x);
-    }
-    sums.iter().sum::<f64>().sqrt()
+/// A zero row has no step.
+fn in_steps(length: f64, step: f64) -> f64 {
+    if step > 0.0 { length / step } else { 0.0 }
 }

@@ -1,170 +1,148 @@
-//! Rows and queries in integers under one scale each, and how far that can put a key wrong.
+//! Rows and queries in integers, and how far that can put a key wrong.
 //!
-//! Vectors are split as on the CPU (`simd/search/frame.rs`): into a *head* along the corpus' few dominant directions,
-//! and a *tail*. Only tails become signed bytes, so a common mean or a few large columns do not coarsen the codes. What
-//! is coded of a row x, scaled to length 1 for the cosine, is r = x − c, where c is the centre of the heads. A query q
-//! orders rows by a *key*:
+//! Vectors are [split](crate::simd::coding::heads) as on the CPU: into a *head* along the corpus' few dominant
+//! directions, and a *tail*. Only tails become signed bytes, so a common mean or a few large columns do not coarsen the
+//! codes. For the cosine, all vectors are scaled to length 1. What is coded of a row x is r = x − c, where c is the
+//! centre of the heads. A query q orders rows by a *key*. With the query's *base* added, that is the key of the CPU's
+//! reranking: the dot product, the cosine less 1, or minus half the squared distance.
 //!
-//! | | s | key |
-//! |---|---|---|
-//! | dot product, and cosine without directions | q | s·r |
-//! | distance, and otherwise cosine, of unit vectors | q − c | s·r − ‖r‖²/2 |
+//! | | s | key | base |
+//! |---|---|---|---|
+//! | dot product; cosine without directions | q | s·r | s·c; −1 |
+//! | distance, and otherwise cosine | q − c | s·r − ‖r‖²/2 | −‖s‖²/2 |
 //!
-//! In the second form a zero row has cosine 0 if 1 is added to its ‖r‖².
+//! In the second form a zero vector has cosine 0 if 1 is added to its squared length.
+//!
+//! Each tail is rounded with a step of its own, so rows are read only once. The unit of keys is chosen afterwards.
 //!
 //! # The bound
-//! Let a and b be the inverse scales of corpus and query, so that a·b is the unit of keys. They keep a‖r‖ and b‖s‖ within
-//! about 2¹⁵, and so keys within 32 bits. An integer key is off by at most the sum E of these:
+//! Rows are multiplied by a and the query by b, so a key counts a·b times. They keep a‖r‖ and b‖s‖ within about 2¹⁵, and
+//! so keys within 32 bits, and they make no step greater than 1. An integer key is off by at most the sum E of these:
 //!
-//! * **Tails.** If the scaled tails are f + g for the row and d + e for the query, with codes f and d, their product is
-//!   off by d·g + e·(f + g), at most ‖d‖ρ + ‖e‖ν. Here ρ is the greatest ‖g‖ of the corpus and ν its greatest ‖f + g‖.
-//!   These are f64 sums of at most 2¹⁶ terms, which a factor 1 + 2⁻²⁰ covers.
+//! * **Tails.** Let the scaled tails be f + g for the row and d + e for the query, where f and d are the codes times
+//!   their steps in fixed point. The product is off by d·g + e·(f + g), at most ‖d‖‖g‖ + ‖e‖ν, where ν is the greatest
+//!   ‖f + g‖. These are f64 sums of at most 2¹⁶ terms, which a factor 1 + 2⁻²⁰ covers. The shader rounds down twice.
 //! * **Heads.** Eight coordinates are each rounded by 2⁻¹⁵, which gives 2√8 for both sides. The shader leaves out the
 //!   products of the fractions, 8/4, and rounds down once: less than 9 in all.
 //! * **Offset.** In the second form b = a / 2ᵏ. The shader takes off ⌊o / 2ᵏ⌋, where o is the integer nearest to
 //!   a²‖r‖²/2. That is within 2 of a·b‖r‖²/2, with the rounding of the scaling.
 //! * **Split.** With R the greatest ‖r‖, N = R + ‖s‖ and δ the relative error of a split, r and s are each off by at
 //!   most ε = 2δ(‖c‖ + N). That moves −‖s − r‖²/2 by at most 2ε(N + ε). In the first form s is off by δ‖s‖ only, and
-//!   s·r + s·c by at most 8δ(‖c‖ + R)‖s‖.
+//!   s·r + s·c by at most 8δ(‖c‖ + R)‖s‖. A quarter more covers the rounding of the base.
 //!
 //! Of k rows whose integer keys reach some floor, the true keys reach floor − E. A row whose integer key is below
 //! floor − 2E has a lower true key than these, and is not among the k nearest. Likewise a row whose integer key is below
 //! the integer under a threshold, less E, has a true key below the threshold.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use rayon::prelude::*;
-use tensor_shaders::search::{FRACTION, Query};
+use tensor_shaders::search::Query;
 
-use super::side::{Head, Side};
-use crate::simd::coding::splitter::{Split, Splitter};
-use crate::types::{DenseView, Metric, SearchRows, Wanted};
+use super::side::{Heads, Vector, Vectors};
+use crate::gpu::tile_rows::TileRows;
+use crate::platform::isa::Level;
+use crate::simd::coding::heads::{Head, HeadFrame, squared_length};
+use crate::simd::coding::selection::RowSelection;
+use crate::types::{Metric, SearchRows, Wanted};
 
-/// The greatest magnitude of a code. Bytes that are coded as themselves may also be −128.
-const MOST_CODE: f64 = 127.0;
-/// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
-const MOST_LENGTH: f64 = 32_768.0;
 /// What the product of two heads can be off by.
 const HEAD_ERROR: f64 = 9.0;
+/// The same for the roundings of the product of the tails, and of the offset.
+const ROUNDING_ERROR: f64 = 4.0;
 /// Covers the roundings of f64 sums.
 const SLACK: f64 = 1.0 + 1.0 / (1 << 20) as f64;
-/// Queries are coded at a scale of at most 2^this times the corpus'.
+/// The greatest k. With it, offsets play no part, since they are below 2³¹.
 const MOST_SHIFT: u32 = 31;
-/// The offset plays no part: it is below 2^this.
-const NO_OFFSET: u32 = 31;
 
-/// How the rows of a corpus are coded.
+/// How the rows of a corpus and its queries are split and centred.
 #[derive(Debug)]
 pub(super) struct Coding {
-    splitter: Splitter,
+    level: Level,
+    frame: HeadFrame,
     is_normalised: bool,
-    /// a: codes of a unit.
-    inverse: f64,
+    centre: Head,
 }
 
-/// What is known of coded rows: the ρ, ν and R of the bound.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Worst {
-    rest: f64,
+/// What the bound needs to know of the coded rows.
+#[derive(Debug)]
+pub(super) struct RowBounds {
+    /// a.
+    pub(super) factor: f64,
+    /// ‖g‖ of each row, and the greatest of them.
+    pub(super) rests: Vec<f32>,
+    rest: f32,
+    /// ν.
     tail: f64,
+    /// R.
     radius: f64,
 }
 
-impl Worst {
-    pub(super) fn join(self, other: Self) -> Self {
-        Self {
-            rest: self.rest.max(other.rest),
-            tail: self.tail.max(other.tail),
-            radius: self.radius.max(other.radius),
+impl RowBounds {
+    pub(super) fn of(rows: &Vectors) -> Self {
+        let (mut step, mut square, mut tail) = (0f64, 0f64, 0f64);
+        for row in rows.iter() {
+            (step, square, tail) = (step.max(row.step), square.max(row.square), tail.max(row.tail));
         }
+        let factor = finite_or_one(Vector { step, square, ..Vector::default() }.greatest_factor());
+        let rests: Vec<f32> = rows.iter().map(|row| (row.scaled_rest(factor) as f32).next_up()).collect();
+        let rest = rests.iter().copied().fold(0.0, f32::max);
+        Self { factor, rests, rest, tail: tail * factor, radius: square.sqrt() }
     }
-}
-
-/// A row's r or a query's s, with its squared length.
-struct Vector {
-    split: Split,
-    square: f64,
-}
-
-impl Vector {
-    fn new(mut split: Split, centre: Option<&[f64; Splitter::MAX_DIRECTIONS]>) -> Self {
-        for (coordinate, centre) in split.head.iter_mut().zip(centre.into_iter().flatten()) {
-            *coordinate -= centre;
-        }
-        Self { square: square(&split.head) + square(&split.tail), split }
-    }
-
-    /// The greatest inverse scale at which it fits; infinite for zero.
-    fn fit(&self) -> f64 {
-        let greatest = self.split.tail.iter().fold(0f64, |greatest, x| greatest.max(x.abs()));
-        (MOST_CODE / greatest).min(MOST_LENGTH / self.square.sqrt())
-    }
-
-    /// Writes the codes nearest to its scaled tail.
-    fn encode(&self, inverse: f64, codes: &mut [i8]) -> Encoded {
-        let (mut rest, mut tail, mut own) = (0.0, 0.0, 0.0);
-        for (&x, code) in self.split.tail.iter().zip(codes) {
-            let y = x * inverse;
-            // Saturates: whatever the code, what it leaves out is measured.
-            *code = y.round_ties_even() as i8;
-            rest += (y - f64::from(*code)).powi(2);
-            tail += y * y;
-            own += f64::from(*code).powi(2);
-        }
-        let head = self.split.head.map(|x| (x * inverse * f64::from(1 << FRACTION)).round_ties_even() as i32);
-        Encoded { head, rest: rest.sqrt(), tail: tail.sqrt(), codes: own.sqrt() }
-    }
-}
-
-/// A coded head, and the lengths of what the codes leave out, of the scaled tail, and of the codes.
-struct Encoded {
-    head: Head,
-    rest: f64,
-    tail: f64,
-    codes: f64,
 }
 
 impl Coding {
-    /// Whether rows are coded the same for both metrics.
+    pub(super) fn new(level: Level, rows: SearchRows<'_>, range: Range<usize>, metric: Metric) -> Self {
+        let frame = HeadFrame::find(level, rows, RowSelection::all(rows.rows()).part(range));
+        Self { level, is_normalised: Self::is_normalised(metric), centre: *frame.centre(metric), frame }
+    }
+
+    /// Metrics for which this is the same share their coded rows.
     pub(super) fn is_normalised(metric: Metric) -> bool {
         metric == Metric::Cosine
     }
 
-    /// The scale at which every row just fits.
-    pub(super) fn of(splitter: Splitter, rows: SearchRows<'_>, is_normalised: bool) -> Self {
-        let coding = Self { splitter, is_normalised, inverse: 1.0 };
-        if rows.are_integers() && !is_normalised {
-            return coding;
-        }
-        let fit = |room: &mut Vec<f32>, row: usize| coding.row(rows.row(row, room)).fit();
-        let fits = (0..rows.rows()).into_par_iter().map_init(|| vec![0.0; rows.dim()], fit);
-        Self { inverse: finite_or_one(fits.reduce(|| f64::INFINITY, f64::min)), ..coding }
-    }
-
     pub(super) const fn directions(&self) -> usize {
-        self.splitter.directions()
+        self.frame.len()
     }
 
-    /// The rows of `range`, filled up to a multiple of so many tiles. The value of a row is its offset.
-    pub(super) fn code(&self, rows: SearchRows<'_>, range: Range<usize>, multiple: usize) -> (Side, Worst) {
-        let greatest = [const { AtomicU64::new(0) }; 3];
-        let coded = Side::new((range.len(), rows.dim(), self.directions()), multiple, |row, codes| {
-            let row = self.row(rows.row(range.start + row, &mut rows.scratch()));
-            let coded = row.encode(self.inverse, codes);
-            for (greatest, value) in greatest.iter().zip([coded.rest, coded.tail, row.square.sqrt()]) {
-                // The bits of numbers that are not negative are ordered as they are.
-                greatest.fetch_max(value.to_bits(), Relaxed);
-            }
-            // At most 2²⁹.
-            (coded.head, (row.square * self.inverse * self.inverse / 2.0).round_ties_even() as i32)
-        });
-        let [rest, tail, radius] = greatest.map(|bits| f64::from_bits(bits.into_inner()));
-        (coded, Worst { rest, tail, radius })
+    /// The tails of some rows, filled up to a multiple of so many tiles, and what else is known of each.
+    pub(super) fn rows(
+        &self,
+        rows: SearchRows<'_>,
+        range: Range<usize>,
+        multiple: usize,
+    ) -> (TileRows, Vec<Vector>) {
+        self.code(rows, RowSelection::all(rows.rows()).part(range), multiple, &self.centre)
     }
 
-    fn centre(&self) -> &[f64; Splitter::MAX_DIRECTIONS] {
-        self.splitter.centre(self.is_normalised)
+    fn code(
+        &self,
+        rows: SearchRows<'_>,
+        selection: RowSelection<'_>,
+        multiple: usize,
+        centre: &Head,
+    ) -> (TileRows, Vec<Vector>) {
+        let are_codes = rows.are_integers() && self.directions() == 0;
+        TileRows::coded(self.level, selection.len(), rows.dim(), multiple, |coder, at, codes| {
+            coder.load(rows, selection.row(at));
+            let (head, extent) = coder.split(&self.frame);
+            let step = if are_codes { 1.0 } else { extent.step() };
+            let rest = coder.round(step, codes);
+            // The split is linear, so normalising its results saves a pass over the row.
+            let by = if self.is_normalised { extent.inverse_length(&head) } else { 1.0 };
+            let (head, tail) = (std::array::from_fn(|k| head[k] * by - centre[k]), extent.length * by);
+            let of_zero = if by == 0.0 && self.directions() > 0 { 1.0 } else { 0.0 };
+            (
+                0,
+                Vector {
+                    head,
+                    square: squared_length(&head) + tail * tail + of_zero,
+                    tail,
+                    step: step * by,
+                    rest: rest * by,
+                },
+            )
+        })
     }
 
     /// Whether keys have the second form.
@@ -172,131 +150,125 @@ impl Coding {
         matches!(metric, Metric::L2) || self.is_normalised && self.directions() > 0
     }
 
-    fn row(&self, values: &[f32]) -> Vector {
-        let mut row = Vector::new(self.splitter.split(values, self.is_normalised), Some(self.centre()));
-        if self.is_normalised && self.directions() > 0 && values.iter().all(|&x| x == 0.0) {
-            row.square += 1.0;
-        }
-        row
-    }
-
-    fn query(&self, values: &[f32], metric: Metric) -> Vector {
-        let has_offset = self.has_offset(metric);
-        Vector::new(
-            self.splitter.split(values, self.is_normalised && has_offset),
-            has_offset.then(|| self.centre()),
-        )
-    }
-
-    /// E for a query that is coded at this inverse scale.
-    fn error(&self, worst: Worst, metric: Metric, (query, coded): (&Vector, &Encoded), inverse: f64) -> f64 {
+    /// The bound of a query that is multiplied by `factor`.
+    fn bound(&self, rows: &RowBounds, metric: Metric, query: &Vector, factor: f64) -> KeyBound {
         let (delta, centre, length) =
-            (self.splitter.delta(), square(self.centre()).sqrt(), query.square.sqrt());
-        let split = if self.has_offset(metric) {
-            let epsilon = 2.0 * delta * (centre + worst.radius + length);
-            2.0 * epsilon * (worst.radius + length + epsilon)
+            (self.frame.delta(), squared_length(&self.centre).sqrt(), query.square.sqrt());
+        let (base, split) = if self.has_offset(metric) {
+            let epsilon = 2.0 * delta * (centre + rows.radius + length);
+            (-query.square / 2.0, 2.5 * epsilon * (rows.radius + length + epsilon))
         } else {
-            8.0 * delta * (centre + worst.radius) * length
+            let along_centre = query.head.iter().zip(&self.centre).map(|(x, centre)| x * centre).sum();
+            (
+                if self.is_normalised { -1.0 } else { along_centre },
+                10.0 * delta * (centre + rows.radius) * length,
+            )
         };
+        let (unit, rest) = ((rows.factor * factor).recip(), query.scaled_rest(factor));
         let heads = if self.directions() > 0 { HEAD_ERROR } else { 0.0 };
-        (coded.codes * worst.rest + coded.rest * worst.tail + split * self.inverse * inverse) * SLACK
-            + heads
-            + 2.0
+        let fixed = (rest * rows.tail + split / unit) * SLACK + heads + ROUNDING_ERROR;
+        KeyBound { unit, base, by_rest: (query.tail * factor + rest) * SLACK, fixed }
+    }
+}
+
+/// What the integer keys of one query say of the true ones.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct KeyBound {
+    /// 1 / (a·b).
+    unit: f64,
+    base: f64,
+    /// E = `by_rest` · ‖g‖ + `fixed`.
+    by_rest: f64,
+    fixed: f64,
+}
+
+impl KeyBound {
+    /// That of a query which is too long for every shift.
+    const UNBOUNDED: Self = Self { unit: 1.0, base: 0.0, by_rest: 0.0, fixed: f64::INFINITY };
+
+    fn error(&self, rest: f32) -> f64 {
+        self.by_rest * f64::from(rest) + self.fixed
     }
 
-    /// A key that no row as near as the threshold stays below.
-    ///
-    /// f64 sums of at most 2¹⁶ terms and the few operations here are off by less than 2⁻³⁰ of the magnitudes involved.
-    fn least_key(&self, metric: Metric, threshold: f64, query: &Vector) -> f64 {
-        let within = |squared: f64| ((query.square - squared) / 2.0, (query.square + squared.abs()) / 2.0);
-        let (key, magnitude) = match metric {
-            Metric::Dot => {
-                let terms = query.split.head.iter().zip(self.centre()).map(|(x, centre)| x * centre);
-                (threshold - terms.clone().sum::<f64>(), threshold.abs() + terms.map(f64::abs).sum::<f64>())
-            }
-            // The last term covers the rounding of the threshold, which the difference may magnify.
-            Metric::Cosine if self.has_offset(metric) => within(2.0 - 2.0 * threshold + 4.0 * f64::EPSILON),
-            Metric::Cosine => (threshold * query.square.sqrt(), threshold.abs() * query.square.sqrt()),
-            Metric::L2 => within(threshold * threshold),
-        };
-        key - magnitude / f64::from(1 << 30)
+    /// At least the true key, with its base, of a row that has this integer key and this ‖g‖.
+    #[inline]
+    pub(super) fn upper(&self, key: i32, rest: f32) -> f32 {
+        (((f64::from(key) + self.error(rest)) * self.unit + self.base) as f32).next_up()
     }
+
+    /// The floor and the reach. The casts saturate, which lets more rows through, or none if the floor is above all keys.
+    fn limits(&self, rows: &RowBounds, metric: Metric, wanted: Wanted) -> (i32, u32) {
+        let error = self.error(rows.rest);
+        match wanted {
+            Wanted::Top(_) => (0, (2.0 * error).ceil() as u32),
+            Wanted::Within(near) => {
+                let floor = (least_key(metric, near.to_f64()) - self.base) / self.unit;
+                ((floor.floor() - 1.0) as i32, error.ceil() as u32)
+            }
+        }
+    }
+}
+
+/// At most the key, with its base, of a rounded score. f64 sums of at most 2¹⁶ terms are off by less than 2⁻³⁴.
+pub(super) fn least_key(metric: Metric, score: f64) -> f64 {
+    let (key, magnitude) = match metric {
+        Metric::Dot => (score, score.abs()),
+        Metric::Cosine => (score - 1.0, score.abs() + 1.0),
+        Metric::L2 => (-score * score / 2.0, score * score),
+    };
+    key - magnitude / (1u64 << 34) as f64
 }
 
 /// Queries that are asked together.
 pub(super) struct CodedQueries {
-    pub(super) side: Side,
-    /// One for every row of `side`, those that fill up included.
+    pub(super) tails: TileRows,
+    pub(super) heads: Heads,
+    /// One for every row of `tails`, those that fill up included.
     pub(super) queries: Vec<Query>,
-    /// What offsets are shifted by.
+    pub(super) bounds: Vec<KeyBound>,
+    /// k.
     pub(super) shift: u32,
 }
 
 impl CodedQueries {
-    /// Codes the rows of `asked`; `is_bytes` says that they are bytes.
+    /// Codes the queries with the numbers `asked`.
     pub(super) fn new(
-        (corpus, worst): (&Coding, Worst),
-        asked: DenseView<'_>,
-        is_bytes: bool,
+        coding: &Coding,
+        rows: &RowBounds,
+        all: SearchRows<'_>,
+        asked: &[u32],
         metric: Metric,
         wanted: Wanted,
     ) -> Self {
-        let vectors: Vec<_> =
-            (0..asked.rows()).into_par_iter().map(|row| corpus.query(asked.row(row), metric)).collect();
-        let (shift, inverses) = scales(corpus, &vectors, is_bytes, metric);
-        // A query that no shift makes fit is left zero, and its reach lets every row through.
-        let fits = |row: usize| vectors[row].square.sqrt() * inverses[row] <= MOST_LENGTH * SLACK * SLACK;
-        let side = Side::new((asked.rows(), asked.dim(), corpus.directions()), 1, |row, codes| {
-            (if fits(row) { vectors[row].encode(inverses[row], codes).head } else { Head::default() }, 0)
-        });
-        let mut codes = vec![0; asked.dim()];
-        let queries = side.tails.infos.iter().enumerate().map(|(row, info)| {
-            let (floor, reach) = match vectors.get(row) {
-                None => (i32::MAX, 0),
-                Some(_) if !fits(row) => (0, u32::MAX),
-                Some(query) => {
-                    let coded = query.encode(inverses[row], &mut codes);
-                    let error = corpus.error(worst, metric, (query, &coded), inverses[row]);
-                    // Saturating casts: a reach beyond its range lets every row through, and so does a floor above all
-                    // keys with such a reach; without one it lets none through, as it should.
-                    match wanted {
-                        Wanted::Top(_) => (0, (2.0 * error).ceil() as u32),
-                        Wanted::Within(near) => {
-                            let key = corpus.least_key(metric, near.to_f64(), query);
-                            ((key * corpus.inverse * inverses[row]).floor() as i32, error.ceil() as u32)
-                        }
-                    }
-                }
-            };
+        let has_offset = coding.has_offset(metric);
+        let centre = if has_offset { coding.centre } else { Head::default() };
+        let (tails, vectors) = coding.code(all, RowSelection::Listed(asked), 1, &centre);
+        let shifted = |shift: u32| rows.factor / f64::from(1u32 << shift);
+        let fits = |vector: &Vector, factor: f64| factor <= vector.greatest_factor() * SLACK;
+        let all_fit = |&shift: &u32| has_offset && vectors.iter().all(|vector| fits(vector, shifted(shift)));
+        let shift = (0..MOST_SHIFT).find(all_fit).unwrap_or(MOST_SHIFT);
+
+        let mut heads = Heads::zeroed(tails.infos.len(), coding.directions());
+        let mut bounds = vec![KeyBound::UNBOUNDED; vectors.len()];
+        for (at, vector) in vectors.iter().enumerate() {
+            let factor = if has_offset { shifted(shift) } else { finite_or_one(vector.greatest_factor()) };
+            if fits(vector, factor) {
+                heads.set(at, vector, factor);
+                bounds[at] = coding.bound(rows, metric, vector, factor);
+            }
+        }
+        let queries = tails.infos.iter().enumerate().map(|(at, info)| {
+            let (floor, reach) =
+                bounds.get(at).map_or((i32::MAX, 0), |bound| bound.limits(rows, metric, wanted));
             Query { floor, reach, weights: info.weights }
         });
-        let queries = queries.collect();
-        Self { side, queries, shift }
+        Self { queries: queries.collect(), tails, heads, bounds, shift }
     }
 }
 
-/// The shift of offsets, and b for each query.
-fn scales(corpus: &Coding, queries: &[Vector], is_bytes: bool, metric: Metric) -> (u32, Vec<f64>) {
-    let are_codes = is_bytes && corpus.directions() == 0;
-    if !corpus.has_offset(metric) {
-        let inverse = |query: &Vector| if are_codes { 1.0 } else { finite_or_one(query.fit()) };
-        return (NO_OFFSET, queries.iter().map(inverse).collect());
-    }
-    let fit = queries.iter().map(Vector::fit).fold(f64::INFINITY, f64::min) * SLACK;
-    let inverse = |shift: u32| corpus.inverse / f64::from(1u32 << shift);
-    let fits = |&shift: &u32| are_codes && inverse(shift) == 1.0 || inverse(shift) <= fit;
-    let shift = (0..MOST_SHIFT).find(fits).unwrap_or(MOST_SHIFT);
-    (shift, vec![inverse(shift); queries.len()])
-}
-
-/// In f64 no square of an f32 overflows or vanishes.
-fn square(values: &[f64]) -> f64 {
-    values.iter().map(|x| x * x).sum()
-}
-
-/// Any scale suits vectors that are all zero.
-fn finite_or_one(inverse: f64) -> f64 {
-    if inverse.is_finite() { inverse } else { 1.0 }
+/// Any factor suits vectors that are all zero.
+fn finite_or_one(factor: f64) -> f64 {
+    if factor.is_finite() { factor } else { 1.0 }
 }
 
 #[cfg(test)]

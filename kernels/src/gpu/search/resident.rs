@@ -10,30 +10,38 @@ use wgpu::BufferUsages;
 use super::super::device::Gpu;
 use super::super::fault::Fault;
 use super::super::memory::{Kept, Lease, buffer_size};
-use super::super::tile_rows::{TileRows, WORD_BYTES, weighted};
-use super::coded::{Coding, Worst};
-use super::side::Sums;
+use super::super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use super::coded::{Coding, RowBounds};
+use super::side::{HeadSums, Heads, Vectors};
+use super::{MOST_QUERIES, WORK_BYTES};
+use crate::accelerator::host::Phase;
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
-use crate::simd::coding::splitter::Splitter;
+use crate::simd::coding::heads::MAX_DIRECTIONS;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are filled up to whole ones.
 pub(super) const STRIP_TILES: usize = 4;
+const STRIP: usize = STRIP_TILES * SIDE;
+/// More rows than these have more strips than every adapter can bind for all queries.
+const MOST_ROWS: usize = 1 << 24;
+/// Bytes that each thread codes before they are sent, so that they are summed and copied while they are in its cache.
+const CHUNK_BYTES: usize = 512 << 10;
 
-/// The rows of a corpus, coded one way.
+/// The rows of a corpus or of a piece of it, coded one way.
 #[derive(Debug)]
 pub(super) struct ResidentRows {
     pub(super) coding: Coding,
-    pub(super) worst: Worst,
-    pub(super) sums: Sums,
-    /// What their offsets add to the checksums, by the weight of a query.
-    pub(super) offsets: [u32; 2],
+    /// The first is a multiple of 32.
+    pub(super) rows: Range<usize>,
+    pub(super) bounds: RowBounds,
+    pub(super) tail_sums: WeightedSums,
+    pub(super) head_sums: HeadSums,
     /// Words of the tail of a row.
     pub(super) words: usize,
     pub(super) parts: Vec<Part>,
-    /// Their share of the memory that may be kept.
-    _kept: Kept,
+    /// Their share of the memory that may be kept. A piece has none.
+    _kept: Option<Kept>,
 }
 
 /// Some consecutive rows.
@@ -50,7 +58,7 @@ pub(super) struct Part {
     /// Every row that is there.
     pub(super) all: Mask,
     /// Those of every 32nd row, with which the words of masks go into the checksums.
-    weights: Vec<[u32; 2]>,
+    pub(super) weights: Vec<[u32; 2]>,
 }
 
 /// Which rows of a part may be found.
@@ -84,13 +92,12 @@ impl Part {
 }
 
 impl ResidentRows {
-    /// The rows of the corpus as the metric needs them, on this device.
+    /// The rows of the corpus as the metric needs them, on this device; [`Fault::OverCap`] if they do not fit.
     pub(super) fn of(
         gpu: &Gpu,
         level: Level,
         corpus: &Corpus<'_>,
         metric: Metric,
-        most_part_bytes: usize,
     ) -> Result<Arc<Self>, Fault> {
         let is_normalised = Coding::is_normalised(metric);
         let residence = corpus.residence(is_normalised);
@@ -103,9 +110,10 @@ impl ResidentRows {
             return Ok(resident);
         }
         // Not under the lock: while rows are coded, this thread of the pool may run another search up to here.
-        let most = most_part_bytes.min(gpu.part_bytes());
-        let uploaded =
-            Arc::new(Self::upload(gpu, level, corpus.rows().for_metric(metric), is_normalised, most)?);
+        let rows = corpus.rows().for_metric(metric);
+        let coding = Coding::new(level, rows, 0..rows.rows(), metric);
+        let kept = gpu.memory().keep(bytes_of(gpu, rows, coding.directions()))?;
+        let uploaded = Arc::new(Self::upload(gpu, coding, rows, 0..rows.rows(), Some(kept))?);
         let mut slot = residence.lock();
         if let Some(resident) = on_this_device(slot.as_ref()) {
             // Another search uploaded them first.
@@ -115,54 +123,110 @@ impl ResidentRows {
         Ok(uploaded)
     }
 
-    fn upload(
+    /// Cuts rows that do not fit into pieces that fit beside all that the device may keep.
+    pub(super) fn pieces(
+        gpu: &Gpu,
+        rows: SearchRows<'_>,
+    ) -> impl ExactSizeIterator<Item = Range<usize>> + use<> {
+        let bytes = row_bytes(rows.dim(), MAX_DIRECTIONS) + size_of::<Row>();
+        ranges(0..rows.rows(), whole_strips(gpu.passing_bytes(), bytes))
+    }
+
+    /// One of the [`pieces`](Self::pieces), for the time of a search.
+    pub(super) fn piece(
         gpu: &Gpu,
         level: Level,
         rows: SearchRows<'_>,
-        is_normalised: bool,
-        most: usize,
+        range: Range<usize>,
+        metric: Metric,
     ) -> Result<Self, Fault> {
-        let strip = STRIP_TILES * SIDE;
-        let words = TileRows::words_of_bytes(rows.dim());
-        let splitter = Splitter::find(level, rows);
-        let row_bytes = (words + splitter.directions()) * WORD_BYTES;
-        let rows_at_once = (most / row_bytes / strip * strip).max(strip);
-        // Before they are coded: that would be in vain, and for every search anew.
-        let bytes_of_part = |first: usize| {
-            let padded = (rows.rows() - first).min(rows_at_once).next_multiple_of(strip) as u64;
-            let buffers = [row_bytes as u64 * padded, size_of::<Row>() as u64 * padded, padded / 8];
-            buffers.into_iter().map(buffer_size).sum::<u64>()
-        };
-        let wanted = (0..rows.rows()).step_by(rows_at_once).map(bytes_of_part).sum();
-        let kept = gpu.memory().keep(wanted)?;
-        let coding = Coding::of(splitter, rows, is_normalised);
-        let (mut worst, mut sums, mut parts) = (Worst::default(), Sums::default(), Vec::new());
-        let mut offsets = [0u32; 2];
-        for first in (0..rows.rows()).step_by(rows_at_once) {
-            let range = first..(first + rows_at_once).min(rows.rows());
-            let (coded, part_worst) = coding.code(rows, range.clone(), STRIP_TILES);
-            worst = worst.join(part_worst);
-            sums = sums.add(&coded.sums());
-            let infos = || coded.tails.infos.iter();
-            let part_offsets = weighted(infos().map(|info| (info.value.cast_unsigned(), info.weights)));
-            offsets = std::array::from_fn(|k| offsets[k].wrapping_add(part_offsets[k]));
-            let weights: Vec<_> = infos().step_by(32).map(|info| info.weights).collect();
+        let rows = rows.for_metric(metric);
+        Self::upload(gpu, Coding::new(level, rows, range.clone(), metric), rows, range, None)
+    }
+
+    /// Sends the tails as they are coded, and then the heads and offsets, whose unit depends on all rows.
+    fn upload(
+        gpu: &Gpu,
+        coding: Coding,
+        rows: SearchRows<'_>,
+        range: Range<usize>,
+        kept: Option<Kept>,
+    ) -> Result<Self, Fault> {
+        let (words, directions) = (TileRows::words_of_bytes(rows.dim()), coding.directions());
+        let (tail_bytes, row_bytes) = (words * WORD_BYTES, row_bytes(rows.dim(), directions));
+        let chunk_rows = whole_strips(CHUNK_BYTES * rayon::current_num_threads(), tail_bytes) + STRIP;
+        let (mut vectors, mut tail_sums, mut sent) =
+            (Vectors::with_capacity(range.len(), directions), WeightedSums::default(), Vec::new());
+        for part in ranges(range.clone(), part_rows(gpu, row_bytes)) {
+            let padded = part.len().next_multiple_of(STRIP);
+            let usage = BufferUsages::STORAGE | BufferUsages::COPY_DST;
+            let (codes, mut infos) =
+                (gpu.memory().lease(gpu, (padded * row_bytes) as u64, usage)?, Vec::with_capacity(padded));
+            for chunk in ranges(part.clone(), chunk_rows) {
+                let (tails, coded) = coding.rows(rows, chunk, STRIP_TILES);
+                tail_sums = tail_sums.add(&tails.sums());
+                codes.write(gpu, infos.len() * tail_bytes, bytemuck::cast_slice(&tails.fours))?;
+                infos.extend(tails.infos);
+                vectors.extend(&coded);
+            }
+            sent.push((part, codes, infos));
+        }
+
+        let (bounds, mut head_sums, mut parts) = (RowBounds::of(&vectors), HeadSums::default(), Vec::new());
+        let mut vectors = vectors.iter();
+        for (rows, codes, mut infos) in sent {
+            let (mut heads, heads_at) = (Heads::zeroed(infos.len(), directions), infos.len() * tail_bytes);
+            for (row, vector) in vectors.by_ref().take(rows.len()).enumerate() {
+                heads.set(row, &vector, bounds.factor);
+                infos[row].value = vector.offset(bounds.factor);
+            }
+            Phase::Checksums.run(|| head_sums.add(&heads, &infos));
+            codes.write(gpu, heads_at, bytemuck::cast_slice(&heads.words))?;
+            let weights: Vec<_> = infos.iter().step_by(32).map(|info| info.weights).collect();
             parts.push(Part {
-                tiles: coded.tails.tiles(),
-                codes: coded.upload(gpu)?,
-                heads_at: coded.heads_at(),
-                infos: gpu.memory().upload(
-                    gpu,
-                    bytemuck::cast_slice(&coded.tails.infos),
-                    BufferUsages::STORAGE,
-                )?,
-                all: Mask::upload(gpu, &range, &weights, None)?,
+                tiles: infos.len() / SIDE,
+                codes,
+                heads_at: (heads_at / size_of::<[u32; 4]>()) as u32,
+                infos: gpu.memory().upload(gpu, bytemuck::cast_slice(&infos), BufferUsages::STORAGE)?,
+                all: Mask::upload(gpu, &rows, &weights, None)?,
                 weights,
-                rows: range,
+                rows,
             });
         }
-        Ok(Self { coding, worst, sums, offsets, words, parts, _kept: kept })
+        Ok(Self { coding, rows: range, bounds, tail_sums, head_sums, words, parts, _kept: kept })
     }
+}
+
+/// Bytes of a tail, a head and a scale.
+const fn row_bytes(dim: usize, directions: usize) -> usize {
+    (TileRows::words_of_bytes(dim) + directions + 1) * WORD_BYTES
+}
+
+/// A part and all queries that are asked together are one submission's work.
+fn part_rows(gpu: &Gpu, row_bytes: usize) -> usize {
+    let work_bytes = usize::try_from(gpu.work().saturating_mul(WORK_BYTES)).unwrap_or(usize::MAX);
+    let bytes = (work_bytes / MOST_QUERIES).min(gpu.part_bytes()).max(1);
+    // The size of a buffer is a power of two.
+    whole_strips(1 << bytes.ilog2(), row_bytes)
+}
+
+/// Bytes of all buffers of a corpus, or more than any device has if its rows are too many.
+fn bytes_of(gpu: &Gpu, rows: SearchRows<'_>, directions: usize) -> u64 {
+    let row_bytes = row_bytes(rows.dim(), directions);
+    let buffers = ranges(0..rows.rows(), part_rows(gpu, row_bytes)).flat_map(|part| {
+        let padded = part.len().next_multiple_of(STRIP);
+        [row_bytes * padded, size_of::<Row>() * padded, padded / 8]
+    });
+    if rows.rows() > MOST_ROWS { u64::MAX } else { buffers.map(|bytes| buffer_size(bytes as u64)).sum() }
+}
+
+/// The rows of as many long strips as fit these bytes, or of one.
+fn whole_strips(bytes: usize, row_bytes: usize) -> usize {
+    (bytes / row_bytes / STRIP).max(1) * STRIP
+}
+
+fn ranges(all: Range<usize>, len: usize) -> impl ExactSizeIterator<Item = Range<usize>> {
+    all.clone().step_by(len).map(move |first| first..all.end.min(first + len))
 }
 
 /// Bit i of word w: row 32w + i of the part is there, and in the mask if there is one.

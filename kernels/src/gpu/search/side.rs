@@ -1,108 +1,159 @@
-//! Rows or queries as `search.wgsl` reads them: tails as signed bytes, then heads in fixed point, and their checksums.
+//! What follows the tails of rows or queries in `ranked_search.wgsl`: heads and steps in fixed point, and their checksums.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-
+use tensor_shaders::ranked_search::SCALE_BITS;
 use tensor_shaders::search::FRACTION;
-use tensor_shaders::tile::{FOUR, SIDE, word_at};
-use wgpu::BufferUsages;
+use tensor_shaders::tile::{FOUR, Row, word_at};
 
-use super::super::device::Gpu;
-use super::super::fault::Fault;
-use super::super::memory::Lease;
-use super::super::tile_rows::{TileRows, WeightedSums, weighted};
-use crate::simd::coding::splitter::Splitter;
+use crate::gpu::tile_rows::{add, weighted};
+use crate::simd::coding::heads::{Head, MAX_DIRECTIONS};
 
-/// The coordinates of a head with [`FRACTION`] bits of fraction, then zeros.
-pub(super) type Head = [i32; Splitter::MAX_DIRECTIONS];
+/// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
+const MOST_LENGTH: f64 = 32_768.0;
+/// A step of 1 in fixed point.
+const ONE: f64 = (1 << SCALE_BITS) as f64;
 
-/// One side of a search, or a part of it.
-pub(super) struct Side {
-    pub(super) tails: TileRows,
+/// A row or a query whose tail has been coded.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Vector {
+    pub(super) head: Head,
+    /// The squared length of head and tail together.
+    pub(super) square: f64,
+    /// The length of the tail, the value of a code, and at least the length of what the codes leave out.
+    pub(super) tail: f64,
+    pub(super) step: f64,
+    pub(super) rest: f64,
+}
+
+impl Vector {
+    /// The most that it may be multiplied by; infinite for zero.
+    pub(super) fn greatest_factor(&self) -> f64 {
+        self.step.recip().min(MOST_LENGTH / self.square.sqrt())
+    }
+
+    /// Half its squared length after scaling, which is at most 2²⁹.
+    pub(super) fn offset(&self, factor: f64) -> i32 {
+        nearest(self.square * factor * factor / 2.0)
+    }
+
+    /// Its [`rest`](Self::rest) after scaling, with what the rounding of the step adds.
+    pub(super) fn scaled_rest(&self, factor: f64) -> f64 {
+        let codes = if self.step > 0.0 { (self.tail + self.rest) / self.step } else { 0.0 };
+        self.rest * factor + (self.step * factor - f64::from(self.scale(factor)) / ONE).abs() * codes
+    }
+
+    fn scale(&self, factor: f64) -> i32 {
+        nearest(self.step * factor * ONE)
+    }
+}
+
+/// Without SSE4, `round` would call a function.
+fn nearest(x: f64) -> i32 {
+    (x + 0.5f64.copysign(x)) as i32
+}
+
+/// Many vectors, without the unused coordinates of their heads.
+pub(super) struct Vectors {
     directions: usize,
-    heads: Vec<u32>,
+    heads: Vec<f64>,
+    sizes: Vec<[f64; 4]>,
 }
 
-/// Σ weight · row, for both weights: of the tails, and by direction of the two digits of the heads.
-#[derive(Debug, Default)]
-pub(super) struct Sums {
-    tails: WeightedSums,
-    heads: [[[u32; 2]; 2]; Splitter::MAX_DIRECTIONS],
-}
+impl Vectors {
+    pub(super) fn with_capacity(len: usize, directions: usize) -> Self {
+        Self { directions, heads: Vec::with_capacity(len * directions), sizes: Vec::with_capacity(len) }
+    }
 
-impl Side {
-    /// As [`TileRows::bytes`]; `fill` also returns the row's head.
-    pub(super) fn new(
-        (rows, dim, directions): (usize, usize, usize),
-        multiple: usize,
-        fill: impl Fn(usize, &mut [i8]) -> (Head, i32) + Sync,
-    ) -> Self {
-        let words = rows.next_multiple_of(multiple * SIDE) * directions;
-        let heads: Vec<_> = (0..words).map(|_| AtomicU32::new(0)).collect();
-        let tails = TileRows::bytes(rows, dim, multiple, |row, codes| {
-            let (head, value) = fill(row, codes);
-            for (direction, coordinate) in head[..directions].iter().enumerate() {
-                heads[place(row, direction, directions)].store(coordinate.cast_unsigned(), Relaxed);
+    pub(super) fn extend(&mut self, vectors: &[Vector]) {
+        for &Vector { ref head, square, tail, step, rest } in vectors {
+            self.heads.extend_from_slice(&head[..self.directions]);
+            self.sizes.push([square, tail, step, rest]);
+        }
+    }
+
+    #[inline]
+    pub(super) fn iter(&self) -> impl Iterator<Item = Vector> {
+        self.sizes.iter().enumerate().map(|(at, &[square, tail, step, rest])| {
+            let own = &self.heads[at * self.directions..][..self.directions];
+            Vector {
+                head: std::array::from_fn(|k| own.get(k).copied().unwrap_or(0.0)),
+                square,
+                tail,
+                step,
+                rest,
             }
-            value
-        });
-        Self { tails, directions, heads: heads.into_iter().map(AtomicU32::into_inner).collect() }
-    }
-
-    /// The vector of the buffer at which the heads begin; a buffer has at most 2²⁷ bytes.
-    pub(super) fn heads_at(&self) -> u32 {
-        self.tails.fours.len() as u32
-    }
-
-    pub(super) fn upload(&self, gpu: &Gpu) -> Result<Lease, Fault> {
-        let words = [self.tails.fours.as_flattened(), &self.heads].concat();
-        gpu.memory().upload(gpu, bytemuck::cast_slice(&words), BufferUsages::STORAGE)
-    }
-
-    /// A coordinate of a head as its nearest integer and the rest, as the shader splits it.
-    pub(super) fn digits(&self, row: usize, direction: usize) -> [i32; 2] {
-        let coordinate = self.heads[place(row, direction, self.directions)].cast_signed();
-        let whole = (coordinate + (1 << (FRACTION - 1))) >> FRACTION;
-        [whole, coordinate - (whole << FRACTION)]
-    }
-
-    pub(super) fn sums(&self) -> Sums {
-        let mut sums = Sums { tails: self.tails.sums(), ..Sums::default() };
-        for (direction, sums) in sums.heads[..self.directions].iter_mut().enumerate() {
-            *sums =
-                std::array::from_fn(|digit| {
-                    let infos = self.tails.infos.iter().enumerate();
-                    weighted(infos.map(|(row, info)| {
-                        (self.digits(row, direction)[digit].cast_unsigned(), info.weights)
-                    }))
-                });
-        }
-        sums
-    }
-}
-
-impl Sums {
-    /// Adds those of other rows.
-    pub(super) fn add(mut self, other: &Self) -> Self {
-        let others = other.heads.as_flattened().as_flattened();
-        for (sum, other) in self.heads.as_flattened_mut().as_flattened_mut().iter_mut().zip(others) {
-            *sum = sum.wrapping_add(*other);
-        }
-        Self { tails: self.tails.add(&other.tails), heads: self.heads }
-    }
-
-    /// The checksums of all pairs. Like the product of the tails, the shader's two products of heads are bilinear.
-    pub(super) fn checksums(&self, other: &Self) -> [u32; 2] {
-        let tails = self.tails.checksums(&other.tails);
-        std::array::from_fn(|k| {
-            let products = self.heads.iter().zip(&other.heads).flat_map(|([a, a_rest], [b, b_rest])| {
-                [a[k].wrapping_mul(b[k]), a[k].wrapping_mul(b_rest[k]), a_rest[k].wrapping_mul(b[k])]
-            });
-            products.fold(tails[k], u32::wrapping_add)
         })
     }
 }
 
-/// The word of a coordinate among the heads.
-const fn place(row: usize, direction: usize, directions: usize) -> usize {
-    word_at(row, direction, directions) * FOUR + row % FOUR
+/// For each of some rows the coordinates of its head and then its scale, laid out like the words of tails.
+pub(super) struct Heads {
+    directions: usize,
+    pub(super) words: Vec<i32>,
+}
+
+impl Heads {
+    /// `rows` is a whole number of tiles.
+    pub(super) fn zeroed(rows: usize, directions: usize) -> Self {
+        Self { directions, words: vec![0; rows * (directions + 1)] }
+    }
+
+    #[inline]
+    pub(super) fn set(&mut self, row: usize, vector: &Vector, factor: f64) {
+        let coordinates =
+            vector.head[..self.directions].iter().map(|x| nearest(x * factor * f64::from(1 << FRACTION)));
+        for (word, value) in coordinates.chain([vector.scale(factor)]).enumerate() {
+            let place = self.place(row, word);
+            self.words[place] = value;
+        }
+    }
+
+    /// A coordinate as its nearest integer and the rest, as the shader splits it.
+    pub(super) fn digits(&self, row: usize, direction: usize) -> [i32; 2] {
+        let coordinate = self.words[self.place(row, direction)];
+        let whole = (coordinate + (1 << (FRACTION - 1))) >> FRACTION;
+        [whole, coordinate - (whole << FRACTION)]
+    }
+
+    pub(super) fn scale(&self, row: usize) -> i32 {
+        self.words[self.place(row, self.directions)]
+    }
+
+    const fn place(&self, row: usize, word: usize) -> usize {
+        word_at(row, word, self.directions + 1) * FOUR + row % FOUR
+    }
+}
+
+/// Σ weight · row, for both weights.
+#[derive(Debug, Default)]
+pub(super) struct HeadSums {
+    /// By direction and digit.
+    digits: [[[u32; 2]; 2]; MAX_DIRECTIONS],
+    /// Of scales and offsets, which the checksums count once and not for every pair.
+    pub(super) terms: [u32; 2],
+}
+
+impl HeadSums {
+    pub(super) fn add(&mut self, heads: &Heads, infos: &[Row]) {
+        let infos = || infos.iter().enumerate();
+        for (direction, sums) in self.digits[..heads.directions].iter_mut().enumerate() {
+            for (digit, sums) in sums.iter_mut().enumerate() {
+                let digits = infos()
+                    .map(|(row, info)| (heads.digits(row, direction)[digit].cast_unsigned(), info.weights));
+                *sums = add(*sums, weighted(digits));
+            }
+        }
+        let terms =
+            infos().map(|(row, info)| ((heads.scale(row) + info.value).cast_unsigned(), info.weights));
+        self.terms = add(self.terms, weighted(terms));
+    }
+
+    /// The checksums of all pairs. Like the product of the tails, the shader's two products of heads are bilinear.
+    pub(super) fn checksums(&self, other: &Self) -> [u32; 2] {
+        std::array::from_fn(|k| {
+            let products = self.digits.iter().zip(&other.digits).flat_map(|([a, a_rest], [b, b_rest])| {
+                [a[k].wrapping_mul(b[k]), a[k].wrapping_mul(b_rest[k]), a_rest[k].wrapping_mul(b[k])]
+            });
+            products.fold(0, u32::wrapping_add)
+        })
+    }
 }

@@ -2,9 +2,10 @@
 
 use super::resident::Part;
 use super::*;
+use crate::gpu::memory::Lease;
 use crate::gpu::tests::open;
 use crate::platform::isa::Isa;
-use crate::types::Metric;
+use crate::types::{DenseView, Metric};
 
 #[test]
 fn a_common_mean_and_large_columns_leave_few_candidates() {
@@ -14,18 +15,20 @@ fn a_common_mean_and_large_columns_leave_few_candidates() {
     let noise = |n: usize| (secret((secret(n) ^ secret(n) >> 29) as usize) >> 48) as f32 / 32_768.0 - 1.0;
     let shifted = |n: usize| noise(n) + 100.0;
     let stretched = |n: usize| noise(n) * if n % dim < 2 { 300.0 } else { 1.0 };
-    // The unit vectors of stretched rows have tails of very different lengths, which share one scale.
+    // The unit vectors of stretched rows have tails of very different lengths, and the longest decides what is listed.
     for (value, most) in [(&shifted as &dyn Fn(usize) -> f32, 6), (&stretched, 20)] {
         let data: Vec<f32> = (0..rows * dim).map(value).collect();
         let view = DenseView::new(&data, rows, dim).unwrap();
         let queries = DenseView::new(&data[..8 * dim], 8, dim).unwrap();
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let options = &SearchOptions::new(metric, Wanted::Top(2));
-            let resident =
-                &ResidentRows::of(&gpu, level, &Corpus::unpacked(view), metric, usize::MAX).unwrap();
-            let request = SearchRequest { gpu: &gpu, resident, masks: &None, options, rows, findable: rows };
-            let candidates = request.ask(queries, false, || ()).unwrap();
-            let listed: usize = candidates.iter().map(|listed| listed.as_ref().map_or(rows, Vec::len)).sum();
+            let resident = &ResidentRows::of(&gpu, level, &Corpus::unpacked(view), metric).unwrap();
+            let scan = DeviceScan::new(&gpu, resident, options, LEAST_CAPACITY).unwrap();
+            let candidates = scan.ask(queries.into(), &Vec::from_iter(0..8), || ()).unwrap();
+            let listed: usize = candidates
+                .iter()
+                .map(|listed| listed.as_ref().map_or(rows, |listed| listed.rows.len()))
+                .sum();
             assert!(listed <= 8 * most, "{metric:?}: {listed} candidates, over {most} for each of 8 queries");
         }
     }
@@ -41,18 +44,20 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
         (Level::open(Isa::best()).unwrap(), SearchOptions::new(Metric::L2, Wanted::Top(4)));
     let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
     type Buffer = fn(&Part) -> &Lease;
-    let forgotten: [(Buffer, u64, u32); 4] = [
+    let forgotten: [(Buffer, u64, u32); 5] = [
         (|part| &part.infos, offset_of_last, 1),
         (|part| &part.all.words, 4, !(1 << 5)),  // row 37 is there
         (|part| &part.all.words, 4, !(1 << 31)), // and row 63, whose bit is the highest
         // Rows this short are all head, and the heads follow 512 tails of 64 bytes.
         (|part| &part.codes, 512 * 64, 0),
+        // The scale of the first row, after five directions of 64 rows.
+        (|part| &part.codes, 512 * 64 + 5 * 256, 1),
     ];
     for (buffer, at, word) in forgotten {
         let corpus = Corpus::unpacked(view);
-        let ask = || search(&gpu, level, &corpus, queries.into(), &options);
+        let ask = || search(&gpu, level, &corpus, queries.into(), &options, Watch::NONE);
         ask().unwrap();
-        let resident = ResidentRows::of(&gpu, level, &corpus, options.metric, usize::MAX).unwrap();
+        let resident = ResidentRows::of(&gpu, level, &corpus, options.metric).unwrap();
         let buffer = buffer(&resident.parts[0]);
         gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
         assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");

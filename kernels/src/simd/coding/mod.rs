@@ -14,15 +14,16 @@
 mod coder;
 pub(super) mod fetch;
 mod frame;
-pub(super) mod heads;
+pub(crate) mod heads;
 mod layout;
 pub(super) mod principal;
 mod products;
 mod quantizer;
-pub(crate) mod sample;
-pub(super) mod selection;
+mod rounder;
 #[cfg(feature = "gpu")]
-pub(crate) mod splitter;
+pub(crate) mod row_coder;
+pub(crate) mod sample;
+pub(crate) mod selection;
 #[cfg(test)]
 mod tests;
 pub(super) mod wide;
@@ -33,3 +34,4 @@ pub(super) use frame::{FAR, Frame, MAX_NORM, Rounding, TINY};
 pub(super) use layout::{CodedRows, PANEL, Panels};
 pub(super) use products::{BATCH, Dots, Multiplier, Product};
 pub(super) use quantizer::{Quantized, Quantizer, SEGMENT, Segment};
+pub(super) use rounder::Rounder;

@@ -58,6 +58,19 @@ pub(crate) fn squared_distance<S: Simd>(simd: S, a: &[f64], factor: f64, b: &[f6
     total(simd, sums)
 }
 
+/// max |aᵢ|.
+#[inline(always)]
+pub(crate) fn greatest_magnitude<S: Simd>(simd: S, a: &[f64]) -> f64 {
+    let mut greatest = [simd.splat_f64s(0.0); CHAINS];
+    for a in steps::<S>(a) {
+        for i in 0..CHAINS {
+            greatest[i] = simd.max_f64s(greatest[i], simd.abs_f64s(a[i]));
+        }
+    }
+    let [a, b, c, d] = greatest;
+    simd.reduce_max_f64s(simd.max_f64s(simd.max_f64s(a, b), simd.max_f64s(c, d)))
+}
+
 /// a += factor · b.
 #[inline(always)]
 pub(crate) fn add_multiple<S: Simd>(simd: S, a: &mut [f64], factor: f64, b: &[f64]) {

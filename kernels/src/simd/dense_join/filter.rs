@@ -12,12 +12,11 @@
 
 use std::ops::Range;
 
-use bytemuck::{Zeroable, cast};
 use pulp::{Simd, WithSimd};
 
 use super::space::Space;
 use crate::platform::isa::Level;
-use crate::simd::coding::{Quantizer, SEGMENT, Segment, fetch, wide};
+use crate::simd::coding::{Rounder, fetch, wide};
 use crate::simd::tile::{
     BytePanels, ByteRows, DIM_LIMIT, Dots, SEVEN_BITS, SIDE, Sink, pack_both_sides, products,
 };
@@ -123,11 +122,11 @@ impl WithSimd for Encode<'_> {
     fn with_simd<S: Simd>(self, simd: S) -> Terms {
         let Self { space, basis, rows, selected, codes, stride } = self;
         let (mut vector, mut head) = (wide::vector(rows.dim()), wide::vector(basis.depth()));
-        let (mut quantizer, mut segments) =
-            (Quantizer::new(space.level, stride), vec![Segment::zeroed(); stride / SEGMENT]);
+        let mut rounder = Rounder::new(space.level, stride);
         let (mut terms, mut scratch) = (Terms::default(), rows.scratch());
         for (lane, (row, codes)) in selected.into_iter().zip(codes.chunks_exact_mut(stride)).enumerate() {
-            space.centred(simd, fetch::row(space.level, rows, row, &mut scratch), &mut vector);
+            wide::widen(fetch::row(space.level, rows, row, &mut scratch), &mut vector);
+            space.centre(simd, &mut vector);
             match basis {
                 Basis::Axes(depth) => head[..depth].copy_from_slice(&vector[..depth]),
                 Basis::Directions(_, directions) => {
@@ -138,8 +137,8 @@ impl WithSimd for Encode<'_> {
                 }
             }
             let (square, head_square) = (wide::dot(simd, &vector, &vector), wide::dot(simd, &head, &head));
-            let (scale, error_square) =
-                quantise(&mut quantizer, &head[..basis.depth()], &mut segments, codes);
+            let scale = wide::greatest_magnitude(simd, &head) / f64::from(SEVEN_BITS);
+            let error_square = rounder.round(&head[..basis.depth()], scale, rows.stored(row), codes);
             let coded_square = (head_square.sqrt() + error_square.sqrt()).powi(2);
             let tail_square = (square - head_square).max(0.0) + 1e-8 * square;
             let rest_square = tail_square + error_square / BALANCE + BALANCE * coded_square;
@@ -156,30 +155,6 @@ impl WithSimd for Encode<'_> {
         }
         terms
     }
-}
-
-/// Writes the codes of a head. Returns their scale and at least e²: rounding a value to f32 changes its squared residual by
-/// less than 10⁻⁵ steps², and the sum of the squares is off by less than 1 %.
-#[inline(always)]
-fn quantise(
-    quantizer: &mut Quantizer,
-    head: &[f64],
-    segments: &mut [Segment],
-    codes: &mut [i8],
-) -> (f64, f64) {
-    let scale = head.iter().fold(0.0, |most, x| x.abs().max(most)) / f64::from(SEVEN_BITS);
-    let inverse = if scale.is_normal() { scale.recip() } else { 0.0 };
-    for (out, x) in quantizer.values().iter_mut().zip(head) {
-        *out = (x * inverse) as f32;
-    }
-    let lost = quantizer.round(head, 1.0, segments);
-    codes
-        .as_chunks_mut::<SEGMENT>()
-        .0
-        .iter_mut()
-        .zip(segments)
-        .for_each(|(out, segment)| *out = cast(segment.quads));
-    (scale, (1.01 * f64::from(lost) + 1e-5 * head.len() as f64) * scale * scale)
 }
 
 /// Collects the pairs that the bound does not rule out.

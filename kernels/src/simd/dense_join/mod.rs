@@ -8,18 +8,18 @@
 //! Centre, directions and their number affect speed only.
 
 mod filter;
+mod scorer;
 mod space;
 
 use std::ops::Range;
 
 use self::filter::{Basis, Coded};
-use self::space::Space;
-use super::coding::{fetch, sample, wide};
-use super::search::Search;
-use crate::exact::Refiner;
+pub(crate) use self::scorer::Scorer;
+pub(crate) use self::space::Space;
+use super::coding::{sample, wide};
 use crate::platform::isa::Level;
 use crate::simd::tile::SIDE;
-use crate::types::{DensePairs, Metric, ScoredPair, SearchSpec, Threshold, Watch};
+use crate::types::{DensePairs, Metric, ScoredPair, Threshold, Watch};
 
 /// The numbers of principal directions that are tried.
 const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
@@ -33,8 +33,6 @@ const TRIAL_ROWS: usize = 1_024;
 const SCORING_COST: usize = 64;
 /// Bytes of panels that stay in the second-level cache while the left rows of a task pass over them.
 const CACHED_BYTES: usize = 128 << 10;
-/// Candidates that are scored between two checks for cancellation.
-const SCORED_AT_ONCE: usize = 512;
 
 /// A join whose rows are coded.
 pub(crate) struct Join<'a> {
@@ -42,8 +40,8 @@ pub(crate) struct Join<'a> {
     left: Coded,
     /// Absent in a self-join.
     right: Option<Coded>,
-    threshold: Threshold,
-    search: Search<'a>,
+    level: Level,
+    scorer: Scorer<'a>,
     watch: &'a Watch,
 }
 
@@ -76,24 +74,14 @@ impl<'a> Join<'a> {
         let left = Coded::new(space, basis, pairs.left, pairs.left.rows(), &|row| row);
         let right =
             (!pairs.triangle).then(|| Coded::new(space, basis, pairs.right, pairs.right.rows(), &|row| row));
-        let spec = SearchSpec::new(space.metric, None, Some(space.threshold));
-        let search = Search::new(space.level, pairs.right, spec, 1, Watch::NONE);
-        Self { pairs, left, right, threshold: space.threshold, search, watch: space.watch }
+        let scorer = Scorer::new(space.level, pairs, space.metric, space.threshold);
+        Self { pairs, left, right, level: space.level, scorer, watch: space.watch }
     }
 
     /// The pairs within the threshold that have one of these left rows, in ascending order. The rows start at a multiple
     /// of 32.
     pub(crate) fn pairs_of(&self, rows: Range<usize>) -> Vec<ScoredPair> {
-        let (mut found, mut scratch) = (Vec::new(), self.pairs.left.scratch());
-        for (left, candidates) in rows.clone().zip(self.candidates(rows)) {
-            for candidates in candidates.chunks(SCORED_AT_ONCE).take_while(|_| !self.watch.is_cancelled()) {
-                let query = fetch::row(self.search.level, self.pairs.left, left, &mut scratch);
-                let refiner = Refiner::new(self.search.spec.metric, self.pairs.right, query);
-                let scored = self.search.candidates(&refiner, query, candidates);
-                found.extend(refiner.pairs_within(left as u32, scored, self.threshold));
-            }
-        }
-        found
+        self.scorer.pairs_among(rows.clone().zip(self.candidates(rows)), self.watch)
     }
 
     /// For each of these left rows, the partners that the filter cannot rule out, in ascending order.
@@ -104,7 +92,7 @@ impl<'a> Join<'a> {
         let mut lists = vec![Vec::new(); rows.len()];
         for first in panels.clone().step_by(step).take_while(|_| !self.watch.is_cancelled()) {
             let panels = first..(first + step).min(panels.end);
-            self.left.filter(self.search.level, rows.start, right, panels, &mut lists);
+            self.left.filter(self.level, rows.start, right, panels, &mut lists);
         }
         for (left, list) in rows.zip(&mut lists) {
             list.drain(..list.partition_point(|&right| (right as usize) < self.pairs.first_partner(left)));

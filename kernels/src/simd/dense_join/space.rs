@@ -8,6 +8,8 @@ use pulp::Simd;
 
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
+#[cfg(feature = "gpu")]
+use crate::simd::coding::row_coder::RowCoder;
 use crate::simd::coding::sample::{Sample, median};
 use crate::simd::coding::selection::RowSelection;
 use crate::simd::coding::{principal, wide};
@@ -23,7 +25,7 @@ const DIRECTION_VALUES: usize = 1 << 22;
 const ITERATIONS: usize = 5;
 
 /// What both sides of a join share.
-pub(super) struct Space<'a> {
+pub(crate) struct Space<'a> {
     pub(super) level: Level,
     pub(super) metric: Metric,
     pub(super) threshold: Threshold,
@@ -37,7 +39,7 @@ pub(super) struct Space<'a> {
 
 impl<'a> Space<'a> {
     /// Centres on the median of each column of a sample, which outliers do not move.
-    pub(super) fn new(
+    pub(crate) fn new(
         level: Level,
         rows: SearchRows<'_>,
         metric: Metric,
@@ -78,14 +80,32 @@ impl<'a> Space<'a> {
         vectors
     }
 
-    /// Writes a centred row to a padded vector.
+    /// Centres a row in a padded vector.
     #[inline(always)]
-    pub(super) fn centred<S: Simd>(&self, simd: S, row: &[f32], vector: &mut [f64]) {
-        wide::widen(row, vector);
+    pub(super) fn centre<S: Simd>(&self, simd: S, vector: &mut [f64]) {
         if self.metric == Metric::Cosine {
             wide::normalise(simd, vector);
         }
         wide::add_multiple(simd, vector, -1.0, &self.centre);
+    }
+
+    /// Centres the row that a coder has loaded, and returns its [`need`](Self::need).
+    #[cfg(feature = "gpu")]
+    pub(crate) fn centre_loaded(&self, coder: &mut RowCoder<'_>) -> f64 {
+        struct Centre<'a>(&'a Space<'a>, &'a mut [f64]);
+
+        impl pulp::WithSimd for Centre<'_> {
+            type Output = f64;
+
+            #[inline(always)]
+            fn with_simd<S: Simd>(self, simd: S) -> f64 {
+                let Self(space, vector) = self;
+                space.centre(simd, vector);
+                space.need(simd, vector, wide::dot(simd, vector, vector))
+            }
+        }
+
+        self.level.dispatch(Centre(self, &mut coder.vector))
     }
 
     /// A lower bound on need(a), given ‖a‖².

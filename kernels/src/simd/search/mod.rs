@@ -12,6 +12,8 @@
 mod direct;
 pub(crate) mod float;
 pub(crate) mod int8;
+#[cfg(feature = "gpu")]
+pub(crate) mod listed;
 pub(super) mod rerank;
 pub(super) mod shortlist;
 
@@ -95,18 +97,6 @@ impl<'a> Search<'a> {
     /// Whether the f32 scan has met a value that is not finite. Its answers then mean nothing.
     pub(crate) fn met_non_finite(&self) -> bool {
         self.met_non_finite.load(Relaxed)
-    }
-
-    /// The result, given for each query all rows that may be wanted.
-    #[cfg(feature = "gpu")]
-    pub(crate) fn among(
-        &self,
-        queries: SearchRows<'_>,
-        rows: &(dyn Fn(usize) -> Vec<u32> + Sync),
-    ) -> Vec<Vec<Neighbor>> {
-        self.in_batches(queries, 1..=4 * PANEL, &|queries, _| {
-            self.nearest_among(queries, queries.iter().map(|query| rows(query.index)))
-        })
     }
 
     /// The rows that the scans visit.

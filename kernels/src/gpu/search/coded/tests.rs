@@ -1,14 +1,12 @@
 //! Holds the integer keys of a search to their error bound, without a device.
 
 use proptest::prelude::*;
+use tensor_shaders::ranked_search::SCALE_BITS;
+use tensor_shaders::search::FRACTION;
 use tensor_shaders::tile::{FOUR, word_at};
 
 use super::*;
-use crate::platform::isa::{Isa, Level};
-
-fn coding(rows: SearchRows<'_>, is_normalised: bool) -> Coding {
-    Coding::of(Splitter::find(Level::open(Isa::best()).unwrap(), rows), rows, is_normalised)
-}
+use crate::types::{ByteView, DenseView};
 
 /// Components of one or of very different magnitudes, around a common mean.
 fn rows(dim: usize, mean: f32) -> impl Strategy<Value = Vec<f32>> {
@@ -20,80 +18,78 @@ fn rows(dim: usize, mean: f32) -> impl Strategy<Value = Vec<f32>> {
     })
 }
 
-/// The key before centring, which differs from the coded one by the same amount for all rows.
-fn key(coding: &Coding, metric: Metric, query: &[f32], row: &[f32]) -> f64 {
+/// The key with its base, and the size of its terms.
+fn true_key(metric: Metric, query: &[f32], row: &[f32]) -> (f64, f64) {
     let dot = |a: &[f32], b: &[f32]| a.iter().zip(b).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum::<f64>();
-    let inverse_norm = |x: &[f32]| finite_or_one(1.0 / dot(x, x).sqrt());
+    let norms = (dot(query, query) * dot(row, row)).sqrt();
+    let square: f64 = query.iter().zip(row).map(|(&a, &b)| (f64::from(a) - f64::from(b)).powi(2)).sum();
     match metric {
-        Metric::Dot => dot(query, row),
-        Metric::Cosine if coding.has_offset(metric) => {
-            dot(query, row) * inverse_norm(row) * inverse_norm(query)
-        }
-        Metric::Cosine => dot(query, row) * inverse_norm(row),
-        Metric::L2 => dot(query, row) - dot(row, row) / 2.0,
+        Metric::Dot => (dot(query, row), norms),
+        Metric::Cosine => (dot(query, row) * finite_or_one(norms.recip()) - 1.0, 1.0),
+        Metric::L2 => (-square / 2.0, square),
     }
 }
 
-/// The key as the shader computes it, in 32 bits: an overflow fails the test.
-fn integer_key(queries: &CodedQueries, i: usize, rows: &Side, j: usize, directions: usize) -> i32 {
-    let words = rows.tails.words();
-    let byte = |side: &Side, row: usize, at: usize| {
-        i32::from(
-            side.tails.fours[word_at(row, at / 4, words)][row % FOUR].to_le_bytes()[at % 4].cast_signed(),
-        )
+fn byte(tails: &TileRows, row: usize, at: usize) -> i32 {
+    tails.fours[word_at(row, at / 4, tails.words())][row % FOUR].to_le_bytes()[at % 4].cast_signed().into()
+}
+
+/// Computes every key as the shader does, in 32 bits, so that an overflow fails the test too.
+fn check_keys(level: Level, metric: Metric, rows: DenseView<'_>, asked: DenseView<'_>) {
+    let coding = Coding::new(level, rows.into(), 0..rows.rows(), metric);
+    let (tails, coded) = coding.rows(rows.into(), 0..rows.rows(), 1);
+    let (mut vectors, mut heads) =
+        (Vectors::with_capacity(0, coding.directions()), Heads::zeroed(64, coding.directions()));
+    vectors.extend(&coded);
+    let (bounds, numbers) = (RowBounds::of(&vectors), Vec::from_iter(0..asked.rows() as u32));
+    let queries = CodedQueries::new(&coding, &bounds, asked.into(), &numbers, metric, Wanted::Top(1));
+    let times = |number: i32, scale: i32| {
+        i32::try_from((i64::from(number) * i64::from(scale)) >> SCALE_BITS).unwrap()
     };
-    let tails: i32 = (0..4 * words).map(|at| byte(&queries.side, i, at) * byte(rows, j, at)).sum();
-    let (mut whole, mut mixed) = (0, 0);
-    for direction in 0..directions {
-        let ([a, a_rest], [b, b_rest]) = (queries.side.digits(i, direction), rows.digits(j, direction));
-        (whole, mixed) = (whole + a * b, mixed + a * b_rest + a_rest * b);
+    for (j, row) in vectors.iter().enumerate() {
+        heads.set(j, &row, bounds.factor);
+        for (i, bound) in queries.bounds.iter().enumerate() {
+            let product =
+                (0..4 * tails.words()).map(|at| byte(&queries.tails, i, at) * byte(&tails, j, at)).sum();
+            let (mut whole, mut mixed) = (0, 0);
+            for direction in 0..coding.directions() {
+                let ([a, a_rest], [b, b_rest]) =
+                    (queries.heads.digits(i, direction), heads.digits(j, direction));
+                (whole, mixed) = (whole + a * b, mixed + a * b_rest + a_rest * b);
+            }
+            let key =
+                times(times(product, queries.heads.scale(i)), heads.scale(j)) + whole + (mixed >> FRACTION)
+                    - (row.offset(bounds.factor) >> queries.shift);
+            // The reference is rounded too, which shows where the rows are nearly equal and the unit is tiny.
+            let (expected, magnitude) = true_key(metric, asked.row(i), rows.row(j));
+            let off = (f64::from(key) * bound.unit + bound.base - expected).abs();
+            let allowed = bound.error(bounds.rests[j]) * bound.unit + 1e-14 * magnitude;
+            assert!(off <= allowed, "query {i}, row {j}: off by {off}, allowed {allowed}");
+        }
     }
-    tails + whole + (mixed >> FRACTION) - (rows.tails.infos[j].value >> queries.shift)
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
-    fn no_two_keys_are_further_off_than_the_reach(
-        (dim, corpus, queries) in (1usize..40, prop::sample::select(&[0.0f32, 3.0, 1e3][..]))
+    fn no_key_is_further_off_than_its_bound(
+        (dim, corpus, queries) in (1usize..80, prop::sample::select(&[0.0f32, 3.0, 1e3][..]))
             .prop_flat_map(|(dim, mean)| (Just(dim), rows(dim, mean), rows(dim, mean))),
         metric in prop::sample::select(&[Metric::Dot, Metric::Cosine, Metric::L2][..]),
     ) {
-        let view = DenseView::new(&corpus, corpus.len() / dim, dim).unwrap();
-        let asked = DenseView::new(&queries, queries.len() / dim, dim).unwrap();
-        let coding = coding(view.into(), Coding::is_normalised(metric));
-        let (coded, worst) = coding.code(view.into(), 0..view.rows(), 1);
-        let asking = CodedQueries::new((&coding, worst), asked, false, metric, Wanted::Top(1));
-        let vectors: Vec<_> = asked.iter().map(|query| coding.query(query, metric)).collect();
-        for (i, inverse) in scales(&coding, &vectors, false, metric).1.into_iter().enumerate() {
-            let off = |j: usize| {
-                let integer = integer_key(&asking, i, &coded, j, coding.directions());
-                let key = |j: usize| key(&coding, metric, asked.row(i), view.row(j));
-                f64::from(integer) - (key(j) - key(0)) * coding.inverse * inverse
-            };
-            let offs: Vec<f64> = (0..view.rows()).map(off).collect();
-            let spread = offs.iter().copied().fold(f64::MIN, f64::max) - offs.iter().copied().fold(f64::MAX, f64::min);
-            let reach = asking.queries[i].reach;
-            // The reference is rounded too, which shows where the rows are nearly equal and the unit is tiny.
-            let length = |x: &[f32]| x.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
-            let (query, row) = (length(asked.row(i)), view.iter().map(length).fold(0.0, f64::max));
-            let magnitude = match metric {
-                Metric::Dot => query * row,
-                Metric::Cosine => if coding.has_offset(metric) { 1.0 } else { query },
-                Metric::L2 => (query + row) * row,
-            };
-            let allowed = f64::from(reach) + 1e-14 * magnitude * coding.inverse * inverse;
-            prop_assert!(reach == u32::MAX || spread <= allowed, "{} apart, reach {}", spread, reach);
+        let [rows, asked] = [&corpus, &queries].map(|values| DenseView::new(values, values.len() / dim, dim).unwrap());
+        for level in Level::all() {
+            check_keys(level, metric, rows, asked);
         }
     }
 }
 
 #[test]
 fn bytes_are_coded_as_themselves() {
-    let codes: Vec<i8> = vec![-128, 127, 3, 0];
-    let view = crate::types::ByteView::new(&codes, 2, 2).unwrap();
-    let (coded, worst) = coding(view.into(), false).code(view.into(), 0..2, 4);
-    assert_eq!(worst.rest, 0.0);
-    assert_eq!(coded.tails.fours[0][0].to_le_bytes()[..2], [128, 127]);
-    assert_eq!(coded.tails.infos[0].value, (128 * 128 + 127 * 127) / 2);
+    let rows = ByteView::new(&[-128, 127, 3, 0], 2, 2).unwrap().into();
+    for level in Level::all() {
+        let (tails, coded) = Coding::new(level, rows, 0..2, Metric::L2).rows(rows, 0..2, 4);
+        assert_eq!([byte(&tails, 0, 0), byte(&tails, 0, 1), byte(&tails, 1, 0)], [-128, 127, 3]);
+        assert!(coded.iter().all(|row| row.step == 1.0 && row.rest < 0.01));
+    }
 }

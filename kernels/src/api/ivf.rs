@@ -1,0 +1,52 @@
+//! Trains the IVF lists of an index, and assigns its rows, on the accelerator where that is chosen.
+
+use std::cell::RefCell;
+use std::time::Instant;
+
+use super::Kernels;
+use super::kmeans::{Stopped, train_on};
+use crate::accelerator::{Accelerator, Task};
+use crate::kmeans::{KMeans, KMeansFitOptions};
+use crate::run::Fallback;
+use crate::search::ivf::{Offload, fit_on_cpu};
+use crate::types::{Codebook, DenseView, KernelError};
+
+// The callers are on the pool already.
+impl Offload for Kernels {
+    fn fit(
+        &self,
+        sample: &mut [f32],
+        dim: usize,
+        options: &KMeansFitOptions<'_>,
+    ) -> Result<KMeans, KernelError> {
+        let (rows, sample) = (sample.len() / dim, RefCell::new(sample));
+        let on_device = |accelerator: &dyn Accelerator| {
+            Stopped::split(train_on(
+                accelerator,
+                &self.watch,
+                DenseView::from_checked(&sample.borrow(), rows, dim),
+                options,
+            ))
+        };
+        let on_cpu = || {
+            let start = Instant::now();
+            self.ran(fit_on_cpu(self.context(), &mut sample.borrow_mut(), dim, options), start)
+        };
+        let task = Task::KMeans { rows, dim, k: options.k, max_iterations: options.max_iterations };
+        self.run_task_here(&task, on_device, on_cpu).value
+    }
+
+    fn labels(&self, book: &Codebook, rows: DenseView<'_>, on_cpu: &dyn Fn() -> Vec<u32>) -> Vec<u32> {
+        let on_device = |accelerator: &dyn Accelerator| {
+            let nearest = accelerator.quantize(book, rows)?.into_iter().flatten();
+            let labels: Vec<u32> =
+                nearest.map(|entry| entry.row).filter(|&label| (label as usize) < book.len()).collect();
+            if labels.len() == rows.rows() { Ok(labels) } else { Err(Fallback::Mismatch) }
+        };
+        let on_cpu = || {
+            let start = Instant::now();
+            self.ran(on_cpu(), start)
+        };
+        self.run_task_here(&Task::Quantize(book, rows), on_device, on_cpu).value
+    }
+}

@@ -1,0 +1,156 @@
+//! Joins of dense rows. The device lists the pairs that may be within the threshold, and the CPU decides and scores them.
+//!
+//! # The bound
+//! As on the CPU, a [`Space`] centres the rows, so that a wanted pair has a·a′ ≥ need + need′ by every metric. A row is
+//! coded as â = step · codes, where the step is a whole number of the join's units. With e ≥ ‖a − â‖ and n = ‖a‖ + e,
+//!
+//! a·a′ ≤ â·â′ + en′ + ne′ ≤ â·â′ + ρ + ρ′, where ρ = (e²/λ + λn²) / 2 for any λ > 0.
+//!
+//! So each need is lowered by its ρ, and rounded down. One more unit of need, and a factor 1.001 on ρ, cover the f64
+//! arithmetic. A row whose step or need is out of range is listed with every other.
+
+use rayon::prelude::*;
+use tensor_shaders::dense_join::{ALWAYS_LISTED, MOST_NEED, MOST_NORM, NEED_UNIT, row_value};
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::pair_lists::{Chunk, PairLists, Rule, strips};
+use super::tile_rows::TileRows;
+use crate::accelerator::host::Phase;
+use crate::platform::isa::Level;
+use crate::run::Fallback;
+use crate::simd::coding::row_coder::{Extent, RowCoder};
+use crate::simd::coding::sample;
+use crate::simd::dense_join::{Scorer, Space};
+use crate::types::{DensePairs, Metric, ScoredPair, SearchRows, Threshold, Watch};
+
+const MOST_DIMENSIONS: usize = 1 << 14;
+/// The greatest length of a row in steps. Rounding each component adds at most √dim / 2.
+const MOST_STEPS: f64 = (MOST_NORM as usize - MOST_DIMENSIONS.isqrt()) as f64;
+/// λ: the bound is tightest where this is e/n.
+const BALANCE: f64 = 1.0 / 128.0;
+/// Rows of each side from which the unit is taken, and how many of them may be outliers.
+const SAMPLE: usize = 256;
+const OUTLIERS: usize = 2;
+/// The step of the sample's greatest other row, in units. Rows four times as large still fit.
+const SAMPLE_SCALE: f64 = 63.0;
+/// Listed pairs that one task scores.
+const TASK_PAIRS: usize = 1 << 10;
+
+/// Whether the device supports a join, and it has enough pairs.
+pub(super) fn is_for_gpu(least_pairs: u64, pairs: DensePairs<'_>) -> Result<(), Fallback> {
+    match pairs.left.dim() {
+        dim if dim == 0 || pairs.count() < least_pairs.max(1) => Err(Fallback::TooFew),
+        dim if dim > MOST_DIMENSIONS => Err(Fallback::TooWide),
+        _ => Ok(()),
+    }
+}
+
+/// A join whose rows are coded.
+pub(super) struct Join<'a> {
+    lists: PairLists<'a>,
+    scorer: Scorer<'a>,
+}
+
+impl<'a> Join<'a> {
+    pub(super) fn new(
+        gpu: &'a Gpu,
+        level: Level,
+        pairs: DensePairs<'a>,
+        metric: Metric,
+        threshold: Threshold,
+    ) -> Result<Self, Fault> {
+        let coding = Phase::Coding.run(|| Coding::new(level, pairs, metric, threshold));
+        let upload = |rows: SearchRows<'a>| {
+            strips(gpu, rows.rows(), TileRows::words_of_bytes(rows.dim()), |range| {
+                let code = |coder: &mut RowCoder<'a>, row, codes: &mut [i8]| {
+                    coder.load(rows, range.start + row);
+                    (coding.code(coder, codes), ())
+                };
+                TileRows::coded(level, range.len(), rows.dim(), 1, code).0
+            })
+        };
+        // The right rows are read again and again, so they have the first claim on the device's memory.
+        let right = (!pairs.triangle).then(|| upload(pairs.right)).transpose()?;
+        let lists = PairLists::new(gpu, Rule::Dense, upload(pairs.left)?, right);
+        Ok(Self { lists, scorer: Scorer::new(level, pairs, metric, threshold) })
+    }
+
+    /// The number of left rows done, and the pairs of those that no earlier call covered.
+    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
+        let Some(Chunk { end, pairs }) = self.lists.next_chunk(watch)? else { return Ok(None) };
+        let of_row = |pairs: &[(u32, u32)]| (pairs[0].0 as usize, pairs.iter().map(|pair| pair.1).collect());
+        let score = |pairs: &[(u32, u32)]| {
+            self.scorer.pairs_among(pairs.chunk_by(|a, b| a.0 == b.0).map(of_row), watch)
+        };
+        Ok(Some((end, pairs.par_chunks(TASK_PAIRS).map(score).collect::<Vec<_>>().concat())))
+    }
+}
+
+/// What the rows of both sides share.
+struct Coding {
+    space: Space<'static>,
+    unit: f64,
+}
+
+impl Coding {
+    fn new(level: Level, pairs: DensePairs<'_>, metric: Metric, threshold: Threshold) -> Self {
+        let space = Space::new(level, pairs.right, metric, threshold, Watch::NONE);
+        let mut coder = RowCoder::new(level, pairs.right.dim());
+        let [left, right] = [pairs.left, pairs.right].map(|rows| {
+            let step = |index| {
+                coder.load(rows, sample::nth(rows.rows(), index));
+                space.centre_loaded(&mut coder);
+                least_step(coder.measure())
+            };
+            let mut steps: Vec<f64> = (0..SAMPLE.min(rows.rows())).map(step).collect();
+            let outliers = steps.len() * OUTLIERS / SAMPLE;
+            *steps.select_nth_unstable_by(outliers, |a, b| b.total_cmp(a)).1
+        });
+        let step = left.max(right);
+        Self { space, unit: if step > 0.0 { step / SAMPLE_SCALE } else { 1.0 } }
+    }
+
+    /// Writes the codes of the loaded row, and returns its value.
+    fn code(&self, coder: &mut RowCoder<'_>, codes: &mut [i8]) -> i32 {
+        let (need, extent) = (self.space.centre_loaded(coder), coder.measure());
+        let Ok(scale) = u8::try_from((least_step(extent) / self.unit + 1.0) as u32) else {
+            codes.fill(0);
+            return ALWAYS_LISTED;
+        };
+        let error = coder.round(f64::from(scale) * self.unit, codes);
+        let doubt = 1.001 * (error * error / BALANCE + BALANCE * (extent.length + error).powi(2)) / 2.0;
+        let need = ((need - doubt) / (self.unit * self.unit * f64::from(NEED_UNIT))).floor() - 1.0;
+        if need >= f64::from(-MOST_NEED) {
+            row_value(scale, (need as i32).min(MOST_NEED))
+        } else {
+            ALWAYS_LISTED
+        }
+    }
+}
+
+fn least_step(extent: Extent) -> f64 {
+    extent.step().max(extent.length / MOST_STEPS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gpu::level::host_level;
+    use crate::gpu::tests::open;
+    use crate::types::DenseView;
+
+    #[test]
+    fn a_common_mean_and_an_outlier_leave_few_candidates() {
+        let Some((gpu, level)) = open().zip(host_level()) else { return };
+        let (rows, dim) = (400, 48);
+        let mut values: Vec<f32> =
+            (0..rows * dim).map(|at| 100.0 + ((at * at) as f64).sin() as f32).collect();
+        values[0] = 1e30;
+        let pairs = DensePairs::of(DenseView::new(&values, rows, dim).unwrap());
+        let join = || Join::new(&gpu, level, pairs, Metric::L2, "5.5".parse().unwrap()).unwrap();
+        let listed = join().lists.next_chunk(Watch::NONE).unwrap().unwrap().pairs.len();
+        let found = join().next_chunk(Watch::NONE).unwrap().unwrap().1.len();
+        assert!(found > 50 && listed < 2 * found + rows, "{listed} listed, {found} found");
+    }
+}

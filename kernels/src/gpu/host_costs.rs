@@ -1,0 +1,64 @@
+//! Times the host's own loops for the selector, once in a process. That needs no device.
+
+use std::hint::black_box;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use tensor_shaders::conflict_matrix::Row;
+use tensor_shaders::tile::SIDE;
+
+use super::coded_rows::CodedRows;
+use super::level::host_level;
+use super::tile_rows::TileRows;
+use super::verifier::{Answer, Verifier};
+use crate::accelerator::host::HostCosts;
+use crate::platform::isa::Level;
+use crate::types::{ByteView, DenseView};
+
+const DIM: usize = 384;
+const PAIRS: usize = 4_096;
+/// Each loop runs so many times, and the shortest counts.
+const TRIES: usize = 5;
+
+/// The costs beside a device that may use so much memory.
+pub(super) fn host_costs(memory_bytes: u64) -> HostCosts {
+    static MEASURED: LazyLock<[f64; 2]> =
+        LazyLock::new(|| [host_level().map_or(0.0, coding), verifying().unwrap_or(0.0)]);
+    let [coding_s, verifying_s] = *MEASURED;
+    HostCosts { coding_s, verifying_s, resident_values: memory_bytes as f64 / 2.0 }
+}
+
+/// A single tile is coded on the calling thread, so it waits for no other while they may be waiting for the result.
+fn coding(level: Level) -> f64 {
+    let values: Vec<f32> = (0..SIDE * DIM).map(|at| (at % 251) as f32 - 125.0).collect();
+    let rows = DenseView::from_checked(&values, SIDE, DIM).into();
+    let code = || {
+        let (tile, _) = TileRows::coded(level, SIDE, DIM, 1, |coder, row, codes| {
+            coder.load(rows, row);
+            let step = coder.measure().step();
+            (0, coder.round(step, codes))
+        });
+        tile.sums()
+    };
+    least_seconds(code) / values.len() as f64
+}
+
+fn verifying() -> Option<f64> {
+    let verifier = Verifier::new(CodedRows::Bytes(ByteView::new(&[1; PAIRS], PAIRS, 1).ok()?));
+    let (sums, left) = (vec![[0; 2]; PAIRS], Row { reach: 1, positions: 1, ..Row::default() });
+    let verify = || {
+        let mut answer = Answer::default();
+        verifier.take(&left, 0, 0, black_box(&sums), &mut answer);
+        answer
+    };
+    Some(least_seconds(verify) / PAIRS as f64)
+}
+
+fn least_seconds<T>(work: impl Fn() -> T) -> f64 {
+    let time = |_| {
+        let start = Instant::now();
+        black_box(work());
+        start.elapsed().as_secs_f64()
+    };
+    (0..TRIES).map(time).fold(f64::INFINITY, f64::min)
+}

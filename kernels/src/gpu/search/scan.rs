@@ -1,0 +1,267 @@
+//! One batch of queries on the device: its dispatches, and the checks of what comes back.
+
+use tensor_shaders::Entry;
+use tensor_shaders::ranked_search::{SCAN_FEW, SHADER, entry_checksum};
+use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, Pass, SCAN};
+use tensor_shaders::tile::{FOUR, SIDE};
+use wgpu::BufferUsages;
+
+use super::coded::CodedQueries;
+use super::resident::{Mask, ResidentRows, STRIP_TILES};
+use super::side::HeadSums;
+use super::{MOST_QUERIES, WORK_BYTES, strip_tiles};
+use crate::accelerator::host::Phase;
+use crate::gpu::device::Gpu;
+use crate::gpu::fault::Fault;
+use crate::gpu::memory::Lease;
+use crate::gpu::submit::Dispatch;
+use crate::gpu::tile_rows::{WORD_BYTES, add, multiply};
+use crate::simd::search::listed::Listed;
+use crate::types::{SearchOptions, SearchRows, Wanted};
+
+/// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.
+const LIST_COST: u64 = 8;
+/// The most queries of `scan_few`, which reads the rows once for every four of them.
+const FEW_QUERIES: usize = 8;
+
+/// A search in rows that are on the device.
+pub(super) struct DeviceScan<'a> {
+    gpu: &'a Gpu,
+    resident: &'a ResidentRows,
+    /// Which rows of each part may be found, if not all.
+    masks: Option<Vec<Mask>>,
+    options: &'a SearchOptions<'a>,
+    /// Rows that must be found.
+    least: usize,
+    /// Rows that the list of a query can hold.
+    pub(super) capacity: usize,
+}
+
+/// One dispatch on one part of the corpus.
+struct Step {
+    entry: Entry,
+    part: usize,
+    first_query: usize,
+    workgroups: (u32, u32),
+    /// At worst, in the unit of `gpu.work()`.
+    work: u64,
+}
+
+impl<'a> DeviceScan<'a> {
+    pub(super) fn new(
+        gpu: &'a Gpu,
+        resident: &'a ResidentRows,
+        options: &'a SearchOptions<'a>,
+        capacity: usize,
+    ) -> Result<Self, Fault> {
+        let masks = options.only.map(|only| resident.parts.iter().map(|part| part.mask(gpu, only)).collect());
+        let least = match options.wanted {
+            Wanted::Top(k) => resident.rows.clone().filter(|&row| options.allows(row)).take(k).count(),
+            Wanted::Within(_) => 0,
+        };
+        Ok(Self { gpu, resident, masks: masks.transpose()?, options, least, capacity })
+    }
+
+    /// How many queries are asked together.
+    pub(super) fn batch(&self) -> usize {
+        let words = (2 * (self.capacity + 1)).max(self.strips()).max(self.resident.words);
+        let fitting = (self.gpu.passing_bytes() / (words * WORD_BYTES)).clamp(1, MOST_QUERIES);
+        if fitting > SIDE { fitting / SIDE * SIDE } else { fitting }
+    }
+
+    /// The candidates of the queries `asked`, or `None` where they are too many. `meanwhile` runs while the device works.
+    pub(super) fn ask(
+        &self,
+        all: SearchRows<'_>,
+        asked: &[u32],
+        meanwhile: impl FnOnce(),
+    ) -> Result<Vec<Option<Listed>>, Fault> {
+        let Self { gpu, resident, options: &SearchOptions { metric, wanted, .. }, .. } = *self;
+        let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
+        let coded = Phase::Coding
+            .run(|| CodedQueries::new(&resident.coding, &resident.bounds, all, asked, metric, wanted));
+        let left = [coded.tails.fours.as_flattened(), bytemuck::cast_slice(&coded.heads.words)].concat();
+        let left = memory.upload(gpu, bytemuck::cast_slice(&left), storage)?;
+        let queries = memory.upload(gpu, bytemuck::cast_slice(&coded.queries), storage)?;
+        let strips = memory.lease(gpu, 4 * (coded.queries.len() * self.strips()) as u64, storage)?;
+        let found_words = FOUND_HEAD + 2 * asked.len() * (1 + self.capacity);
+        let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
+        let found = memory.lease(gpu, 4 * found_words as u64, storage | read)?;
+
+        let steps = self.steps(asked.len());
+        let passes = steps.iter().map(|step| self.pass(&coded, step)).collect::<Result<Vec<_>, _>>()?;
+        let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &SHADER, step.entry));
+        let pipelines = pipelines.collect::<Result<Vec<_>, _>>()?;
+        let bindings = |(i, step): (usize, &Step)| {
+            let (part, allowed) = (&resident.parts[step.part], &self.mask(step.part).words);
+            [&*passes[i], &left, &part.codes, &part.infos, allowed, &strips, &queries, &found]
+        };
+        let bindings: Vec<[&wgpu::Buffer; 8]> = steps.iter().enumerate().map(bindings).collect();
+        let cleared = [(&*found, found_words)];
+        let dispatch = |(i, &Step { workgroups, work, .. }): (usize, &Step)| {
+            let cleared = if i == 0 { &cleared[..] } else { &[] };
+            (Dispatch { pipeline: &pipelines[i], bindings: &bindings[i], workgroups, cleared }, work)
+        };
+        let dispatches: Vec<_> = steps.iter().enumerate().map(dispatch).collect();
+        let meanwhile = || {
+            meanwhile();
+            Phase::Checksums.run(|| self.checksums(&coded))
+        };
+        gpu.submit_and_read(&dispatches, &[(&found, 0, found_words)], meanwhile, |readings, checksums| {
+            let (head, lists) = readings[0].split_at(FOUND_HEAD);
+            if head == checksums {
+                self.read(&coded, lists)
+            } else {
+                Err(Fault::Mismatch("the keys of a search"))
+            }
+        })
+    }
+
+    /// Which rows of a part may be found.
+    fn mask(&self, part: usize) -> &Mask {
+        self.masks.as_ref().map_or(&self.resident.parts[part].all, |masks| &masks[part])
+    }
+
+    /// Of all products; with the first query, of the rows' terms and masks; and with the first row, of the queries' terms.
+    fn checksums(&self, coded: &CodedQueries) -> [u32; 2] {
+        let (rows, mut heads) = (self.resident, HeadSums::default());
+        heads.add(&coded.heads, &coded.tails.infos);
+        let products = add(coded.tails.sums().checksums(&rows.tail_sums), heads.checksums(&rows.head_sums));
+        let of_rows = (0..rows.parts.len()).map(|part| self.mask(part).sums).fold(rows.head_sums.terms, add);
+        add(
+            products,
+            add(multiply(of_rows, coded.queries[0].weights), multiply(heads.terms, rows.parts[0].weights[0])),
+        )
+    }
+
+    /// Scans all parts, chooses the floors, and lists part by part.
+    fn steps(&self, queries: usize) -> Vec<Step> {
+        let parts = 0..self.resident.parts.len();
+        let strip_work = (self.strip_tiles() * SIDE * self.resident.words * 4) as u64 / WORK_BYTES;
+        let step = |entry, part, workgroups, work| Step { entry, part, first_query: 0, workgroups, work };
+        let scan = |part: usize| {
+            let (entry, groups, side) = match queries {
+                ..=FEW_QUERIES => (SCAN_FEW, (self.resident.parts[part].tiles / STRIP_TILES) as u32, FOUR),
+                _ => (SCAN, self.strips_of(part), SIDE),
+            };
+            let work = queries.next_multiple_of(side).max(LIST_COST as usize) as u64
+                * u64::from(self.strips_of(part))
+                * strip_work;
+            step(entry, part, (groups, queries.div_ceil(side) as u32), work)
+        };
+        let mut steps: Vec<_> = parts.clone().map(scan).collect();
+        if matches!(self.options.wanted, Wanted::Top(_)) {
+            steps.push(step(CHOOSE, 0, (queries as u32, 1), (32 * queries * self.strips()) as u64));
+        }
+        for part in parts {
+            // Each strip that is read adds to the query's list, and reading stops once that is full.
+            let work = u64::from(self.strips_of(part)).min(self.capacity as u64) * strip_work * LIST_COST;
+            // No fewer than a part was sized for, which is about 1 / LIST_COST of a batch.
+            let least = MOST_QUERIES as u64 / LIST_COST;
+            let at_once = (self.gpu.work() / work).clamp(least, MOST_QUERIES as u64) as usize;
+            for first_query in (0..queries).step_by(at_once) {
+                let count = at_once.min(queries - first_query);
+                let list = step(LIST, part, (self.strips_of(part), count as u32), count as u64 * work);
+                steps.push(Step { first_query, ..list });
+            }
+        }
+        steps
+    }
+
+    /// The uniform of a step. Counts of rows, and of what is fewer than rows, fit 32 bits.
+    fn pass(&self, coded: &CodedQueries, step: &Step) -> Result<Lease, Fault> {
+        let part = &self.resident.parts[step.part];
+        let job = Job {
+            words: self.resident.words as u32,
+            queries: coded.tails.rows() as u32,
+            strip_tiles: self.strip_tiles() as u32,
+            strips: self.strips() as u32,
+            first_strip: (0..step.part).map(|part| self.strips_of(part)).sum(),
+            first_row: part.rows.start as u32,
+            wanted: self.least as u32,
+            capacity: self.capacity as u32,
+            shift: coded.shift,
+        };
+        let pass = Pass {
+            job,
+            directions: self.resident.coding.directions() as u32,
+            left_heads: coded.tails.fours.len() as u32,
+            right_heads: part.heads_at,
+            first_query: step.first_query as u32,
+        };
+        self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&pass), BufferUsages::UNIFORM)
+    }
+
+    fn strip_tiles(&self) -> usize {
+        strip_tiles(self.resident.rows.len())
+    }
+
+    /// Strips of a part: at most 2^27 bytes of codes, 2^12 a tile.
+    fn strips_of(&self, part: usize) -> u32 {
+        (self.resident.parts[part].tiles / self.strip_tiles()) as u32
+    }
+
+    fn strips(&self) -> usize {
+        (0..self.resident.parts.len()).map(|part| self.strips_of(part) as usize).sum()
+    }
+
+    /// Checks the list of each query, and turns its keys into bounds.
+    fn read(&self, coded: &CodedQueries, words: &[u32]) -> Result<Vec<Option<Listed>>, Fault> {
+        let (of_rows, of_keys) = words.split_at(words.len() / 2);
+        let ((counts, rows), (sums, keys)) =
+            (of_rows.split_at(coded.bounds.len()), of_keys.split_at(coded.bounds.len()));
+        let (mut seen, mut entries) = (vec![0; self.resident.rows.len().div_ceil(64)], Vec::new());
+        let list = |query: usize| {
+            let (count, first) = (counts[query] as usize, query * self.capacity);
+            if count < self.least {
+                return Err(Fault::Mismatch("fewer rows than reach the floor"));
+            } else if count > self.capacity {
+                return Ok(None);
+            }
+            let (listed, weights) =
+                (rows[first..][..count].iter().zip(&keys[first..]), coded.queries[query].weights);
+            if listed.clone().map(|(&row, &key)| entry_checksum(row, key, weights)).fold(0, u32::wrapping_add)
+                != sums[query]
+            {
+                return Err(Fault::Mismatch("the checksum of a list"));
+            }
+            entries.clear();
+            // A place that nobody wrote is 0; a row counts from 1.
+            entries.extend(listed.map(|(row, key)| (row.wrapping_sub(1), key.cast_signed())));
+            self.check_rows(&entries, &mut seen)?;
+            Ok(Some(self.bounded(coded, query, &mut entries)))
+        };
+        (0..counts.len()).map(list).collect()
+    }
+
+    /// Whoever ranks the rows does not look at the mask again. `seen` has a clear bit for each row, before and after.
+    fn check_rows(&self, entries: &[(u32, i32)], seen: &mut [u64]) -> Result<(), Fault> {
+        let rows = &self.resident.rows;
+        for &(row, _) in entries {
+            let at = (row as usize).wrapping_sub(rows.start);
+            if at >= rows.len() || !self.options.allows(row as usize) || seen[at / 64] >> (at % 64) & 1 == 1 {
+                return Err(Fault::Mismatch("a row that is not there, not allowed, or twice"));
+            }
+            seen[at / 64] |= 1 << (at % 64);
+        }
+        entries.iter().for_each(|&(row, _)| seen[(row as usize - rows.start) / 64] = 0);
+        Ok(())
+    }
+
+    /// The likely rows are those that would be wanted if the keys were exact.
+    fn bounded(&self, coded: &CodedQueries, query: usize, entries: &mut [(u32, i32)]) -> Listed {
+        let likely = match self.options.wanted {
+            Wanted::Top(_) => self.least,
+            Wanted::Within(_) => {
+                entries.iter().filter(|&&(_, key)| key >= coded.queries[query].floor).count()
+            }
+        };
+        if likely < entries.len() {
+            entries.select_nth_unstable_by_key(likely, |&(_, key)| std::cmp::Reverse(key));
+        }
+        let (bound, rests, first) =
+            (coded.bounds[query], &self.resident.bounds.rests, self.resident.rows.start);
+        let rows = entries.iter().map(|&(row, key)| (row, bound.upper(key, rests[row as usize - first])));
+        Listed { rows: rows.collect(), likely }
+    }
+}

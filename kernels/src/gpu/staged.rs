@@ -1,0 +1,35 @@
+//! Rows that one operation reads many times. Those that do not fit the device are sent again for each use.
+
+use std::sync::Arc;
+
+use wgpu::BufferUsages;
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::memory::{Kept, Lease, buffer_size};
+
+pub(super) enum Staged {
+    OnDevice { buffer: Arc<Lease>, _kept: Kept },
+    OnHost(Vec<u8>),
+}
+
+impl Staged {
+    pub(super) fn new(gpu: &Gpu, bytes: &[u8]) -> Result<Self, Fault> {
+        Ok(match gpu.memory().keep(buffer_size(bytes.len() as u64)) {
+            Ok(kept) => Self::OnDevice { buffer: upload(gpu, bytes)?, _kept: kept },
+            Err(_) => Self::OnHost(bytes.to_vec()),
+        })
+    }
+
+    /// The bytes on the device, for as long as the result lives.
+    pub(super) fn buffer(&self, gpu: &Gpu) -> Result<Arc<Lease>, Fault> {
+        match self {
+            Self::OnDevice { buffer, .. } => Ok(Arc::clone(buffer)),
+            Self::OnHost(bytes) => upload(gpu, bytes),
+        }
+    }
+}
+
+fn upload(gpu: &Gpu, bytes: &[u8]) -> Result<Arc<Lease>, Fault> {
+    gpu.memory().upload(gpu, bytes, BufferUsages::STORAGE).map(Arc::new)
+}
