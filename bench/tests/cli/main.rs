@@ -117,6 +117,7 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
         "conflict_matrix",
         "conflict_window",
         "cosine_classes",
+        "dense_join",
         "int8",
         "kmeans",
         "quantize",
@@ -154,7 +155,24 @@ fn gpu_check_writes_one_report_whether_it_passes_or_not() {
     let checks = report["checks"].as_array().unwrap();
     assert!(checks.iter().all(|check| check["outcome"] == "passed"), "{printed}");
     let timed = checks.iter().filter(|check| check["cpu_s"][0].is_f64() && check["gpu_s"][0].is_f64());
-    assert_eq!((timed.count(), checks.len()), (14, 28));
+    assert_eq!((timed.count(), checks.len()), (16, 32));
+    for ceiling in checks[16..].iter().map(|check| &check["ceiling"]) {
+        let of = |name: &str| ceiling[name].as_f64().unwrap();
+        let host: f64 = ["coding_s", "checksums_s", "copying_s", "ranking_s"].map(of).iter().sum();
+        assert!(
+            (of("ratio") * host / of("cpu_path_s") - 1.0).abs() < 1e-6 && of("driver_s") > 0.0,
+            "{ceiling}"
+        );
+    }
+
+    let row = |row: u32| {
+        (0..9).map(|at| f64::from(row * row + 7 * at * row).cos().to_string()).collect::<Vec<_>>().join(",")
+            + "\n"
+    };
+    std::fs::write(folder.path().join("rows.csv"), (0..200).map(row).collect::<String>()).unwrap();
+    let output = bench(folder.path(), &["gpu-check", "--data", "rows.csv"]);
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("7 passed, 0 failed, 0 skipped"), "{printed}{}", stderr(&output));
 }
 
 #[test]

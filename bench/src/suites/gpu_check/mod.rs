@@ -1,11 +1,15 @@
 //! `gpu-check`: known answers, agreement and timings of one GPU, in one file that its owner can send in.
 
 #[cfg(feature = "gpu")]
+mod ceiling;
+#[cfg(feature = "gpu")]
 mod operations;
 #[cfg(feature = "gpu")]
 mod report;
 #[cfg(feature = "gpu")]
 mod session;
+#[cfg(feature = "gpu")]
+mod workloads;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -31,6 +35,12 @@ pub(crate) struct GpuCheckOptions {
     /// Use small inputs, as a smoke test; the times are not representative.
     #[arg(long)]
     quick: bool,
+    /// Measure only the ceilings of large jobs, on the dense rows of this file or data set.
+    #[arg(long, value_name = "FILE", conflicts_with = "quick")]
+    data: Option<String>,
+    /// Run only the operations whose name contains one of these texts.
+    #[arg(long, value_name = "TEXT", value_delimiter = ',')]
+    filter: Vec<String>,
     #[command(flatten)]
     memory: MemoryOption,
 }
@@ -41,6 +51,8 @@ pub(crate) fn run(options: &GpuCheckOptions, out: &mut dyn Write) -> Result<(), 
     use std::time::Duration;
 
     use self::operations::Shape;
+    use self::session::Stage;
+    use crate::harness::user_data::UserData;
     use crate::record::timing::Budget;
 
     // No size is a multiple of a tile, and sums of the longest rows pass 2²⁴.
@@ -49,6 +61,16 @@ pub(crate) fn run(options: &GpuCheckOptions, out: &mut dyn Write) -> Result<(), 
         Shape { rows: 3_001, paired: 513, few: 257, dim: 130 },
         Shape { rows: 1_025, paired: 321, few: 65, dim: 1_537 },
     ];
+    if let Some(path) = &options.data {
+        let data = UserData::open(path)?;
+        if data.dense()?.rows() < workloads::LEAST_ROWS {
+            return Err(data.mismatch("too few rows", "at least 128"));
+        }
+        let mut session = session::Session::open(options, out)?;
+        session.start(Stage::Ceilings);
+        workloads::all(&mut session, data.dense()?)?;
+        return session.finish();
+    }
     let (checked, timed, budget) = if options.quick {
         let timed = Shape { rows: 130, paired: 70, few: 9, dim: 40 };
         (&CHECKED[..1], timed, Budget { runs: 1, time: Duration::ZERO })
@@ -57,8 +79,9 @@ pub(crate) fn run(options: &GpuCheckOptions, out: &mut dyn Write) -> Result<(), 
         (&CHECKED[..], timed, Budget { runs: 3, time: Duration::from_millis(500) })
     };
     let mut session = session::Session::open(options, out)?;
+    session.start(Stage::Agreement);
     checked.iter().try_for_each(|&shape| operations::all(&mut session, shape))?;
-    session.start_timing(budget)?;
+    session.start(Stage::Timing(budget));
     operations::all(&mut session, timed)?;
     session.finish()
 }

@@ -1,7 +1,7 @@
 //! Every operation that has a GPU version, on generated inputs of a given shape.
 
 use tensor_kernels::{
-    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DenseView, Int8Mode,
+    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DensePairs, DenseView, Int8Mode,
     KMeansCodesOptions, KMeansOptions, KernelError, Kernels, Metric, Pairs, Point, RecentEntries, Region,
     SearchOptions, Similarity, SparseVec, Thresholds, Wanted,
 };
@@ -41,6 +41,12 @@ fn search(session: &mut Session<'_>, Shape { rows, few, dim, .. }: Shape) -> Res
         let options = SearchOptions::new(metric, Wanted::Top(10));
         let input = format!("{few} x {rows} x {dim}, {metric}, mean {mean}");
         session.check("search", &input, |kernels| kernels.search_corpus(&corpus, queries, &options))?;
+        if metric == Metric::Cosine {
+            let one = DenseView::new(queries.row(0), 1, dim)?;
+            session.check("search", &format!("1 x {rows} x {dim}, {metric}"), |kernels| {
+                kernels.search_corpus(&corpus, one, &options)
+            })?;
+        }
     }
     Ok(())
 }
@@ -71,6 +77,10 @@ fn dense(
     let first = ByteView::new(&codes[..paired * dim], paired, dim)?;
     session.check("conflicts of int8 rows", &format!("{paired} x {dim}"), |kernels| {
         Ok(kernels.cosine_conflicts(first, &Thresholds::default()))
+    })?;
+    let threshold = "0.9".parse()?;
+    session.check("dense join", &format!("{paired} x {dim}"), |kernels| {
+        kernels.dense_join(DensePairs::of(first), Metric::Cosine, threshold)
     })?;
     let input = format!("{rows} x {dim}, k = {k}");
     let book = Codebook::new(Metric::L2, k, dim, points.iter().take(k).flatten().copied().collect())?;

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 use tensor_kernels::Link;
 
+use super::ceiling::Ceiling;
 use crate::error::BenchError;
 use crate::record::RecordError;
 use crate::record::environment::Environment;
@@ -49,6 +50,8 @@ pub(super) struct Check {
     pub(super) cpu_s: Vec<f64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) gpu_s: Vec<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ceiling: Option<Ceiling>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -87,7 +90,7 @@ impl Check {
     /// Passed, and not timed.
     pub(super) fn new(operation: &'static str, input: &str) -> Self {
         let (input, outcome) = (input.to_owned(), Outcome::Passed);
-        Self { operation, input, outcome, reason: None, cpu_s: Vec::new(), gpu_s: Vec::new() }
+        Self { operation, input, outcome, reason: None, cpu_s: Vec::new(), gpu_s: Vec::new(), ceiling: None }
     }
 }
 
