@@ -35,7 +35,11 @@ impl Engine {
     fn new(py: Python<'_>, threads: usize, device: &str, gpu: usize) -> Result<Self> {
         let level = if device == "scalar" { CpuLevel::Scalar } else { default_level()? };
         let cpu = Kernels::at_level(level, Threads::from_count(threads))?;
-        let kernels = if device == "gpu" { py.detach(|| with_gpu(cpu, gpu))? } else { cpu };
+        let kernels = match device {
+            "gpu" => py.detach(|| with_gpu(cpu, gpu))?,
+            "auto" => with_gpu_where_faster(cpu),
+            _ => cpu,
+        };
         Ok(Self { kernels, process: process::id() })
     }
 }
@@ -143,8 +147,27 @@ fn default_level() -> Result<CpuLevel> {
 fn with_gpu(cpu: Kernels, number: usize) -> Result<Kernels> {
     use tensor_kernels::gpu::{Gpu, Options};
     let gpu = Gpu::open(number, Options::default());
-    let gpu = gpu.map_err(|error| Error::runtime(format!("device gpu:{number}: {error}")))?;
+    let gpu = gpu.map_err(|error| {
+        Error::runtime(format!("device gpu:{number}: {error}; device=\"auto\" works without a GPU"))
+    })?;
     Ok(cpu.with_accelerator(std::sync::Arc::new(gpu)))
+}
+
+/// Loads no driver until there is enough work to repay that.
+#[cfg(feature = "gpu")]
+fn with_gpu_where_faster(cpu: Kernels) -> Kernels {
+    use tensor_kernels::Selector;
+    use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, LazyGpu, Options};
+    let gpu = LazyGpu::new(
+        Options::default(),
+        std::env::var_os(ALLOW_SOFTWARE_ENV).is_some_and(|value| value == "1"),
+    );
+    cpu.with_accelerator(std::sync::Arc::new(gpu)).with_selector(Selector::new(std::env::consts::ARCH, None))
+}
+
+#[cfg(not(feature = "gpu"))]
+const fn with_gpu_where_faster(cpu: Kernels) -> Kernels {
+    cpu
 }
 
 #[cfg(not(feature = "gpu"))]

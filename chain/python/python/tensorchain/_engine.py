@@ -24,8 +24,9 @@ def engine(threads: int | None, device: str) -> _native.Engine:
 @functools.lru_cache(maxsize=8)
 def _open(_process: int, threads: int, device: str) -> _native.Engine:
     kind, _, number = device.partition(":")
-    if device not in ("cpu", "scalar", "gpu") and not (kind == "gpu" and number.isdecimal() and len(number) < 5):
-        raise ValueError(f"device: got {device!r}, expected 'cpu', 'scalar', 'gpu' or 'gpu:N'")
+    is_numbered = kind == "gpu" and number.isdecimal() and len(number) < 5
+    if device not in ("cpu", "auto", "scalar", "gpu") and not is_numbered:
+        raise ValueError(f"device: got {device!r}, expected 'cpu', 'auto', 'scalar', 'gpu' or 'gpu:N'")
     return _native.Engine(threads, kind, int(number or 0))
 
 
@@ -40,7 +41,7 @@ class RunInfo(NamedTuple):
     seconds: float
     """Wall time in the kernel."""
     fallback: str | None
-    """Why the CPU computed although a GPU was requested."""
+    """Why the CPU computed although the device was ``gpu`` or ``auto``."""
 
 
 def last_run() -> RunInfo | None:

@@ -128,13 +128,13 @@ class Index:
         """
         self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
 
-    def prepare(self, metric: str = "cosine", *, threads: int | None = None) -> None:
+    def prepare(self, metric: str = "cosine", *, threads: int | None = None, device: str = "cpu") -> None:
         """Makes later searches by `metric` faster, and changes none of their results.
 
         It takes as long as several thousand queries, and an index does it by itself once its searches would have repaid
         that. Rows that cannot gain, such as random ones, stay as they are.
         """
-        self._index.prepare(engine(threads, "cpu"), check_metric(metric, ("cosine", "dot", "l2")))
+        self._index.prepare(engine(threads, device), check_metric(metric, ("cosine", "dot", "l2")))
 
     def train(
         self,
@@ -146,6 +146,7 @@ class Index:
         max_k: int = 100,
         seed: int = 42,
         threads: int | None = None,
+        device: str = "cpu",
     ) -> None:
         """Builds k-means lists or a graph for ``search(..., recall=...)``, and measures their recall.
 
@@ -162,6 +163,7 @@ class Index:
             max_k: The greatest `k` for which recall is measured. A search for more neighbours is exact.
             seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
             threads: As in `search`.
+            device: As in `search`. A GPU assigns rows to the lists; a graph is built on the CPU.
 
         >>> import tensorchain as tc
         >>> index = tc.Index(2)
@@ -175,9 +177,9 @@ class Index:
         metric, seed = check_metric(metric, ("cosine", "l2")), integer("seed", seed, 0, 2**64 - 1)
         rows = None if queries is None else self._rows("queries", queries)
         is_graph = choice("method", method, ("lists", "graph")) == "graph"
-        self._index.train(engine(threads, "cpu"), (metric, count, seed, integer("max_k", max_k, 1), is_graph), rows)
+        self._index.train(engine(threads, device), (metric, count, seed, integer("max_k", max_k, 1), is_graph), rows)
         if not is_graph:
-            self.prepare(metric, threads=threads)
+            self.prepare(metric, threads=threads, device=device)
 
     @property
     def training(self) -> Training | None:

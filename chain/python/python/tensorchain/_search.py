@@ -41,7 +41,8 @@ def search(
         packed: The rows are uint8 with eight bits each, as `numpy.packbits` gives them. The metric must then be
             ``hamming`` or ``jaccard``, which chemists call Tanimoto.
         threads: All cores by default. Results never depend on it.
-        device: ``cpu``, ``scalar`` (the reference code), ``gpu`` or ``gpu:N``. Results never depend on it.
+        device: ``cpu``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where one is
+            measured to be faster. Results never depend on it.
 
     Returns:
         ``(ids, scores)``, both queries × k: nearest first, ties by the lower row. If the corpus has fewer than `k`

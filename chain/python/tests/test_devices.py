@@ -1,0 +1,108 @@
+"""The devices ``gpu`` and ``auto``: with a driver, without one, and after a fork."""
+
+import os
+import subprocess
+import sys
+import textwrap
+
+import numpy as np
+import pytest
+
+import tensorchain as tc
+
+ROWS = np.random.default_rng(1).standard_normal((900, 24), np.float32)
+ROWS[1::2] = ROWS[::2] + 0.01 * ROWS[1::2]
+
+PRELUDE = """
+import gc, os
+import numpy as np, tensorchain as tc
+rows = np.random.default_rng(1).standard_normal((900, 24), np.float32)
+expected = tc.search(rows, rows, k=3)
+
+def work_until_auto_has_decided():
+    while True:
+        np.testing.assert_array_equal(tc.search(rows, rows, k=3, device="auto"), expected)
+        if tc.last_run().fallback != "the GPU is not opened and calibrated yet":
+            return tc.last_run().fallback
+"""
+linux = pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs fork, /proc and Vulkan")
+
+
+@pytest.fixture(autouse=True)
+def gpu():
+    try:
+        tc.search(ROWS[:1], ROWS[:1], k=1, device="gpu")
+    except RuntimeError as error:
+        if os.environ.get("REQUIRE_GPU") and sys.platform == "linux":
+            raise
+        pytest.skip(f"SKIPPED: {error}")
+
+
+def run(program, **environment):
+    command = [sys.executable, "-c", PRELUDE + textwrap.dedent(program)]
+    return subprocess.check_output(command, env={**os.environ, **environment}, text=True, timeout=300)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda device: tc.pairs(ROWS, threshold=0.6, device=device).toarray(),
+        lambda device: tc.pairs(ROWS, ROWS[:70], threshold=5, metric="l2", device=device).toarray(),
+        lambda device: tc.dedupe(ROWS, threshold=0.99, device=device),
+        lambda device: tc.search(ROWS, k=5, device=device),
+    ],
+    ids=["pairs", "pairs-between", "dedupe", "all-neighbours"],
+)
+def test_every_device_gives_the_same_result(call):
+    expected = call("cpu")
+    for device, backend in ("gpu", "gpu"), ("auto", "simd"):
+        np.testing.assert_equal(call(device), expected)
+        assert tc.last_run().backend == backend
+
+
+def test_an_index_is_trained_and_searched_on_a_gpu(tmp_path):
+    found = {}
+    for device in "cpu", "gpu":
+        index = tc.Index(24)
+        index.add(ROWS)
+        index.train(device=device)
+        index.save(tmp_path / device)
+        found[device] = [index.search(ROWS, recall=0.6), index.search(ROWS[:2], device=device)]
+    assert tc.last_run().backend == "gpu"
+    np.testing.assert_equal(found["gpu"], found["cpu"])
+    assert (tmp_path / "gpu").read_bytes() == (tmp_path / "cpu").read_bytes()
+
+
+@linux
+def test_without_a_driver_auto_uses_the_cpu_and_gpu_is_an_error():
+    program = """
+        tc.search(rows, rows, device="auto")
+        assert "vulkan" not in open("/proc/self/maps").read()
+        print(work_until_auto_has_decided())
+        try:
+            tc.search(rows, rows, device="gpu")
+        except RuntimeError as error:
+            print(error)
+    """
+    printed = run(program, VK_DRIVER_FILES="/nonexistent", VK_ICD_FILENAMES="/nonexistent")
+    assert printed.startswith("no GPU is available\ndevice gpu:0: no adapter")
+
+
+@linux
+def test_a_forked_child_leaves_the_device_to_its_parent():
+    program = """
+        index = tc.Index(24)
+        index.add(rows)
+        index.search(rows, k=3, device="gpu")
+        assert work_until_auto_has_decided() != "no GPU is available"
+        if os.fork() == 0:
+            print(work_until_auto_has_decided(), flush=True)
+            np.testing.assert_array_equal(index.search(rows, k=3, device="gpu"), expected)
+            del index
+            gc.collect()
+            os._exit(0)
+        assert os.wait()[1] == 0
+        np.testing.assert_array_equal(index.search(rows, k=3, device="gpu"), expected)
+        print(tc.last_run().backend)
+    """
+    assert run(program, TENSORCHAIN_ALLOW_SOFTWARE_GPU="1") == "no GPU is available\ngpu\n"
