@@ -1,4 +1,4 @@
-//! Who computes: the oracle, or the CPU's vector units. Same inputs, same answers.
+//! The CPU backends: the scalar reference and SIMD. Both give the same answers.
 
 use std::fmt::Debug;
 use std::ops::ControlFlow;
@@ -25,13 +25,14 @@ mod operations;
 pub(crate) use crate::simd::nearest::single::Lookup;
 pub(crate) use engine::Engine;
 
-/// The operations that a caller can replace, through [`Kernels::with_backend`](crate::Kernels::with_backend). Inputs are
-/// validated; outputs of `Exact` operations are identical for every backend, level and number of threads.
+/// The operations that a caller can replace, through [`Kernels::with_backend`](crate::Kernels::with_backend). Inputs
+/// are validated; outputs of `Exact` operations are identical for every backend, level and number of threads.
 /// [`Kernels`](crate::Kernels) documents each operation.
 ///
 /// Other operations, such as `dense_join`, `sparse_join`, `score_matrix`, `search_sparse` and `kmeans_fit`, run the
-/// built-in code of the backend's [`level`](Self::level). So do searches by k-d tree, and some by `search_slice` or in an
-/// `Index`. A method that calls [`ScalarBackend`] or [`SimdBackend`] on its own thread passes on cancellation and progress.
+/// built-in code of the backend's [`level`](Self::level). So do searches by k-d tree, and some by `search_slice` or in
+/// an `Index`. A method that calls [`ScalarBackend`] or [`SimdBackend`] on its own thread passes on cancellation and
+/// progress.
 pub trait Backend: Send + Sync + Debug {
     /// Which kind this is.
     fn kind(&self) -> BackendKind;
@@ -47,7 +48,7 @@ pub trait Backend: Send + Sync + Debug {
     /// Classes of all pairs.
     fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList;
 
-    /// Classes of all pairs by direction alone, one byte a pair.
+    /// Classes of all pairs by direction alone, one byte per pair.
     fn cosine_classes(&self, rows: CosineRows<'_>, thresholds: &Thresholds, out: &mut ClassMatrix);
 
     /// The same, only the pairs that are not orthogonal.
@@ -101,7 +102,7 @@ pub trait Backend: Send + Sync + Debug {
     /// Scores of one prepared vector with each of many.
     fn prepared_one_to_many(&self, query: &PreparedSparse, rows: &[PreparedSparse]) -> Vec<PairScores>;
 
-    /// Dense rows to signed bytes; `out` has the shape of the rows.
+    /// Dense rows to int8 values; `out` has the shape of the rows.
     fn int8_quantize(&self, rows: DenseView<'_>, out: &mut Int8Rows);
 
     /// Signed bytes to dense rows; `out` is as long as the rows.
@@ -157,7 +158,7 @@ pub trait Backend: Send + Sync + Debug {
     /// A metric that k-means does not have.
     fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError>;
 
-    /// Clusters rows of signed bytes in integers.
+    /// Clusters rows of int8 values in integers.
     ///
     /// # Errors
     /// As [`ConsensusCodebook::new`].

@@ -12,11 +12,11 @@ use crate::types::{BitMetric, BitPairs, BitView, KernelError, Neighbor, ScoredPa
 impl Kernels {
     /// For each query, the nearest rows of `corpus`: nearest first, ties by the lower row.
     ///
-    /// `k` limits the number of rows. `threshold` keeps those with a Hamming distance of at most that, or a Jaccard index
-    /// of at least that. Without either, every row is returned.
+    /// `k` limits the number of rows. `threshold` keeps those with a Hamming distance of at most that, or a Jaccard
+    /// index of at least that. Without either, every row is returned.
     ///
-    /// Agreement: exact; a Jaccard index is the correctly rounded quotient. Cost: O(queries · rows · width), and much less
-    /// for a batch of queries with few set bits. A batch transposes the corpus, 64 MiB at a time. Runs on the CPU.
+    /// Agreement: exact; a Jaccard index is the correctly rounded quotient. Cost: O(queries · rows · width), and much
+    /// less for a batch of queries with few set bits. A batch transposes the corpus, 64 MiB at a time. Runs on the CPU.
     ///
     /// ```
     /// use tensor_kernels::{BitMetric, BitView, Kernels};
@@ -44,7 +44,8 @@ impl Kernels {
         Ok(self.ran(found, start))
     }
 
-    /// How so many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or "popcount scan".
+    /// How this many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or
+    /// "popcount scan".
     #[must_use]
     pub fn bit_method(&self, corpus: BitView<'_>, queries: usize) -> &'static str {
         if self.kind() != BackendKind::Scalar && uses_planes(corpus, queries) {
@@ -54,8 +55,8 @@ impl Kernels {
         }
     }
 
-    /// The pairs of rows with a Hamming distance of at most `threshold`, or a Jaccard index of at least that, in ascending
-    /// order of (left, right). Scores and cost are those of [`search_bits`](Self::search_bits).
+    /// The pairs of rows with a Hamming distance of at most `threshold`, or a Jaccard index of at least that, in
+    /// ascending order of (left, right). Scores and cost are those of [`search_bits`](Self::search_bits).
     ///
     /// ```
     /// use tensor_kernels::{BitMetric, BitPairs, BitView, Kernels};
@@ -81,8 +82,8 @@ impl Kernels {
         Ok(run.map(|_| all))
     }
 
-    /// [`bit_join`](Self::bit_join) for results that need not fit in memory: `sink` gets the pairs in order, a chunk at a
-    /// time, on the calling thread. If it breaks, the join stops and returns `Break`.
+    /// [`bit_join`](Self::bit_join) for results that need not fit in memory: `sink` gets the pairs in order, a chunk at
+    /// a time, on the calling thread. If it breaks, the join stops and returns `Break`.
     ///
     /// # Errors
     /// [`KernelError::Cancelled`]. What the sink has received until then is a prefix of the result.

@@ -19,8 +19,8 @@ const MOST_LISTED_PAIRS: usize = if cfg!(test) { 4 } else { 1 << 24 };
 const PARALLEL_PAIRS: usize = 1 << 20;
 
 impl Kernels {
-    /// Compares new deltas with those of a window and with each other. Each delta comes with the first row of the window
-    /// that concerns it.
+    /// Compares new deltas with those of a window and with each other. Each delta comes with the first row of the
+    /// window that concerns it.
     ///
     /// A conflict is a pair that [`conflict_matrix`](Self::conflict_matrix) finds
     /// [`Conflicting`](crate::ConflictClass::Conflicting) without keys. An accelerator gets the pairs as
@@ -173,8 +173,8 @@ impl Job<'_> {
     }
 }
 
-/// A conflict matrix lists every pair that is not orthogonal, and text embeddings hardly ever are. Only conflicts matter
-/// here, so the orthogonal threshold moves up to them.
+/// A conflict matrix lists every pair that is not orthogonal, and text embeddings hardly ever are. Only conflicts
+/// matter here, so the orthogonal threshold moves up to them.
 fn only_conflicts(thresholds: &Thresholds) -> Thresholds {
     let orthogonal = Decimal::from_ten_thousandths(thresholds.conflict.ten_thousandths() - 1);
     // Without keys, no pair is opposite; that threshold only has to stay in order.

@@ -162,7 +162,7 @@ impl Kernels {
     /// [`ConflictClass`](crate::ConflictClass), and orthogonal where a row is zero. Dense rows use every position, so
     /// by rule 5 all of them would conflict: it is left out, and so are the rules about keys.
     ///
-    /// Agreement: exact. Shape: `rows × dim` in, one byte a pair out. Cost: O(rows² · dim / 2).
+    /// Agreement: exact. Shape: `rows × dim` in, one byte per pair out. Cost: O(rows² · dim / 2).
     ///
     /// ```
     /// use tensor_kernels::{ConflictClass, DenseView, Kernels, Thresholds};

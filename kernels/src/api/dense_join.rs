@@ -47,8 +47,8 @@ impl Kernels {
         Ok(run.map(|_| all))
     }
 
-    /// [`dense_join`](Self::dense_join) for results that need not fit in memory: `sink` gets the pairs in order, a batch
-    /// at a time, on the calling thread. If it breaks, the join stops and returns `Break`.
+    /// [`dense_join`](Self::dense_join) for results that need not fit in memory: `sink` gets the pairs in order, a
+    /// batch at a time, on the calling thread. If it breaks, the join stops and returns `Break`.
     ///
     /// Only the pairs of 128 left rows for each thread, or about four million pairs if that is more, wait for the sink.
     ///
@@ -94,8 +94,9 @@ impl Kernels {
     /// The dot product, cosine or Euclidean distance of every left row with every right row: `left × right` values,
     /// row-major.
     ///
-    /// Agreement: exact, with the scores of [`search`](Self::search). Distances are summed from differences, so those of
-    /// close rows keep their digits, and equal rows have a distance of exactly 0. Cost: O(left · right · dim) in f64.
+    /// Agreement: exact, with the scores of [`search`](Self::search). Distances are summed from differences, so those
+    /// of close rows keep their digits, and equal rows have a distance of exactly 0. Cost: O(left · right · dim) in
+    /// f64.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Kernels, Metric};
@@ -115,8 +116,8 @@ impl Kernels {
         self.scores(DensePairs::between(left, right)?.for_metric(metric), metric)
     }
 
-    /// The values of [`score_matrix`](Self::score_matrix), each rounded to the nearest f32, which is infinite beyond its
-    /// range. Distances take little more than half the time, and those of close rows still keep their digits.
+    /// The values of [`score_matrix`](Self::score_matrix), each rounded to the nearest f32, which is infinite beyond
+    /// its range. Distances take little more than half the time, and those of close rows still keep their digits.
     ///
     /// # Errors
     /// As [`score_matrix`](Self::score_matrix).

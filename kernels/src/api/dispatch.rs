@@ -12,11 +12,11 @@ use crate::run::{BackendKind, Fallback, Run, RunInfo};
 /// How often an accelerator was thought of for an operation, by what came of it.
 pub(crate) type DispatchCounts = BTreeMap<(&'static str, Option<Fallback>), u64>;
 
-/// An accelerator, who decides whether it is asked, and how often it computed, or the CPU in its place.
+/// An accelerator with its selector, and counts of its calls and of fallbacks to the CPU.
 #[derive(Clone)]
 pub(crate) struct Accelerated {
     pub(crate) accelerator: Arc<dyn Accelerator>,
-    /// Without one it is asked whatever it costs.
+    /// Without a selector, the accelerator is used regardless of cost.
     pub(crate) selector: Option<Arc<Selector>>,
     asked: Arc<Mutex<DispatchCounts>>,
 }

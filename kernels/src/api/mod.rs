@@ -77,7 +77,8 @@ impl Kernels {
     }
 
     /// A given instruction set and number of threads. `Isa::Scalar` is the reference backend. Otherwise [`Isa::best`]
-    /// gives [`CpuLevel::best`], which may use further instructions; [`at_level`](Self::at_level) forces a level exactly.
+    /// gives [`CpuLevel::best`], which may use further instructions; [`at_level`](Self::at_level) forces a level
+    /// exactly.
     ///
     /// # Errors
     /// [`KernelError::IsaUnavailable`] if this machine lacks the level. There is no fallback to another level.
@@ -256,7 +257,8 @@ impl Kernels {
         install(&self.pool, work)
     }
 
-    /// As [`run`](Self::run), but on the caller's thread where the rows are so few that the operation asks for no other.
+    /// As [`run`](Self::run), but on the caller's thread where the rows are so few that the operation asks for no
+    /// other.
     fn run_sized<T: Send>(
         &self,
         (left_rows, entries): (usize, usize),

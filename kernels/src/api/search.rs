@@ -21,8 +21,9 @@ type Lists = Vec<Vec<Neighbor>>;
 impl Kernels {
     /// For each of the `vectors`, the rows of the corpus that the query wants: nearest first, ties by the lower row.
     ///
-    /// The order is that of the real numbers, and scores are f64 sums in ascending dimension. Rows and vectors may be f32,
-    /// f16, bf16 or signed bytes. A short call stays on the caller's thread. The `search` methods are shorthands for this one.
+    /// The order is that of the real numbers, and scores are f64 sums in ascending dimension. Rows and vectors may be
+    /// f32, f16, bf16 or int8 values. A short call stays on the caller's thread. The `search` methods are shorthands
+    /// for this one.
     ///
     /// ```
     /// use tensor_kernels::{Corpus, DenseView, Filter, Kernels, Metric, Query};
@@ -66,7 +67,7 @@ impl Kernels {
     ///
     /// Agreement: exact: the order is that of the real numbers; scores are f64 sums in ascending
     /// dimension. Shape: `queries × dim`, `rows × dim` → one list a query. Cost: O(queries · rows · dim).
-    /// Rows and queries may be f32, f16, bf16 or signed bytes, each meaning exactly the numbers it holds.
+    /// Rows and queries may be f32, f16, bf16 or int8 values, each meaning exactly the numbers it holds.
     ///
     /// # Errors
     /// Dimensions that differ (an empty corpus or no queries fit any dimension).

@@ -8,7 +8,8 @@ use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::scalar;
 
-/// SHA-256 of many messages at once, on the caller's thread. It is [`Kernels::sha256`] without a thread pool or a report.
+/// SHA-256 of many messages at once, on the caller's thread. It is [`Kernels::sha256`] without a thread pool or a
+/// report.
 ///
 /// ```
 /// let digests = tensor_kernels::Sha256::detect().digests(b"a", &[b"bc", b""]);
@@ -43,8 +44,8 @@ impl Sha256 {
 }
 
 impl Kernels {
-    /// SHA-256 of `prefix` followed by each of the bodies, on the caller's thread. On x86-64, 8 or 16 messages are hashed
-    /// side by side, unless the processor's SHA instructions are faster.
+    /// SHA-256 of `prefix` followed by each of the bodies, on the caller's thread. On x86-64, 8 or 16 messages are
+    /// hashed side by side, unless the processor's SHA instructions are faster.
     ///
     /// Agreement: exact. Cost: O(bytes).
     #[must_use]

@@ -13,8 +13,8 @@ use crate::types::{
 
 /// A codebook for looking up one vector at a time. [`Kernels::quantize`] is faster for many at once.
 ///
-/// The first lookup makes a transposed copy of a codebook of up to 16 MiB, which clones share. Larger codebooks and near
-/// ties are left to [`Kernels::search`], whose answers these are.
+/// The first lookup makes a transposed copy of a codebook of up to 16 MiB, which clones share. Larger codebooks and
+/// near ties are left to [`Kernels::search`], whose answers these are.
 ///
 /// ```
 /// use tensor_kernels::{Codebook, CodebookLookup, Kernels, Metric};

@@ -115,8 +115,9 @@ impl Kernels {
             .value)
     }
 
-    /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are [`Conflicting`](crate::ConflictClass::Conflicting),
-    /// in order. Their thresholds are high, so prefix filters can skip most other pairs. It runs on the CPU.
+    /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are
+    /// [`Conflicting`](crate::ConflictClass::Conflicting), in order. Their thresholds are high, so prefix filters can
+    /// skip most other pairs. It runs on the CPU.
     ///
     /// ```
     /// use tensor_kernels::{ConflictInput, Kernels, SparseBatch, Thresholds};

@@ -22,10 +22,10 @@ impl Kernels {
     /// `k` limits the number of rows. `threshold` keeps those whose score is at least the threshold, or whose `L2`
     /// distance is at most the threshold; no returned score contradicts it. Without either, every row is returned.
     ///
-    /// Rows and order are exact, and equal those of [`search`](Self::search) on the same numbers stored densely: rows that
-    /// share no column with the query take part too. A query costs at most about the lengths of its columns' lists plus the values
-    /// of the rows returned or tied with them. Long lists are skipped or replaced by vector code.
-    /// With [`Dot`](SparseMetric::Dot) this is the top k of each row of the product `queries × corpusᵀ`.
+    /// Rows and order are exact, and equal those of [`search`](Self::search) on the same numbers stored densely: rows
+    /// that share no column with the query take part too. A query costs at most about the lengths of its columns' lists
+    /// plus the values of the rows returned or tied with them. Long lists are skipped or replaced by vector code. With
+    /// [`Dot`](SparseMetric::Dot) this is the top k of each row of the product `queries × corpusᵀ`.
     ///
     /// ```
     /// use tensor_kernels::{Kernels, SparseBatch, SparseMetric};

@@ -96,8 +96,8 @@ impl Engine {
         sparse_search::search(self.simd(), corpus, queries, range, goal, watch)
     }
 
-    /// For each new delta, the first dense row of a window that it conflicts with. With more than one thread, the caller
-    /// is in its pool.
+    /// For each new delta, the first dense row of a window that it conflicts with. With more than one thread, the
+    /// caller is in its pool.
     pub(crate) fn first_conflicts(
         &self,
         threads: usize,

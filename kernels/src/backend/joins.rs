@@ -215,7 +215,7 @@ impl Engine {
     }
 }
 
-/// Runs so many tasks of a join, a few at a time, and passes their pairs to `give`.
+/// Runs this many tasks of a join, a few at a time, and passes their pairs to `give`.
 pub(super) fn in_chunks(
     pool: &ThreadPool,
     count: usize,

@@ -21,8 +21,8 @@ use crate::{scalar, simd};
 
 /// Makes each entry a method of [`Engine`], and of [`Backend`] for the two public backends.
 ///
-/// An entry has the trait's parameters, then `; watch` if it can be cancelled, and the match arms of the built-in engines.
-/// The trait has no parameter for the watch, so it is lent to a custom backend, and a public one claims it.
+/// An entry has the trait's parameters, then `; watch` if it can be cancelled, and the match arms of the built-in
+/// engines. The trait has no parameter for the watch, so it is lent to a custom backend, and a public one claims it.
 macro_rules! operations {
     ($(fn $name:ident($($arg:ident: $ty:ty),* $(; $watch:ident)?) $(-> $result:ty)? {
         $($engine:pat => $call:expr,)+

@@ -1,8 +1,8 @@
 //! Request batching: small concurrent searches of one corpus share one submission.
 //!
-//! A lone caller goes at once. Who comes while a search is in flight waits until it ends, but no longer than a
-//! millisecond, and is joined by those who come meanwhile: one submission answers all of them, each as if it had asked
-//! alone. Callers wait on their own threads, never on those of the pool, where a wait could hold up what is waited for.
+//! A lone caller runs at once. Callers that arrive while a search is in flight wait for it to end, for at most a
+//! millisecond, and are then submitted as one batch. Each gets the result that it would have got alone. Callers wait on
+//! their own threads, because blocking a pool thread could stall the search that they are waiting for.
 
 use std::ops::Range;
 use std::sync::mpsc::{Sender, channel};
@@ -16,7 +16,7 @@ use crate::types::{ByteView, DenseView, Metric, Neighbor, SearchRows, Wanted};
 const MAX_WAIT: Duration = Duration::from_millis(1);
 /// More queries than these of one caller are no small search.
 const MOST_OF_ONE: usize = 32;
-/// Queries that are asked together.
+/// Maximum queries in one batch.
 const MOST: usize = 256;
 
 type Answers = Vec<Vec<Neighbor>>;
@@ -39,7 +39,7 @@ struct State {
 /// What must agree for two searches to be one.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct BatchKey {
-    /// Whose accelerator is asked.
+    /// Identifies the accelerator that runs the batch.
     pub(crate) accelerator: usize,
     pub(crate) dim: usize,
     pub(crate) metric: Metric,
@@ -50,7 +50,7 @@ pub(crate) struct BatchKey {
 struct Batch {
     key: BatchKey,
     queries: Queries,
-    /// Who joined, and which answers are theirs.
+    /// The callers that joined, each with its range of the results.
     members: Vec<(Range<usize>, Sender<Run<Answers>>)>,
 }
 
@@ -95,7 +95,7 @@ impl SearchBatcher {
                     self.changed.notify_all();
                 }
                 drop(state);
-                // No answer where the one who asked for all of them has panicked.
+                // If the batch's leader panicked, run these queries separately.
                 let mut answer = answer.recv().unwrap_or_else(|_| run(queries));
                 answer.info.elapsed = start.elapsed();
                 return answer;
@@ -113,7 +113,7 @@ impl SearchBatcher {
             let mut all = run(batch.queries.view(dim));
             for (range, member) in batch.members {
                 let answers = all.value.get_mut(range).unwrap_or_default().iter_mut().map(std::mem::take);
-                // Who is gone needs no answer.
+                // The caller may have gone.
                 let _ = member.send(Run { value: answers.collect(), info: all.info });
             }
             all.value.truncate(count);
@@ -122,7 +122,7 @@ impl SearchBatcher {
         })
     }
 
-    /// Runs while others are told that something is in flight.
+    /// Runs `run` while the state shows a search in flight.
     fn go<T>(&self, mut state: MutexGuard<'_, State>, run: impl FnOnce() -> T) -> T {
         /// Ends it, also by a panic.
         struct InFlight<'a>(&'a SearchBatcher);

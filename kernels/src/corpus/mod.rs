@@ -20,7 +20,7 @@ use crate::types::{SearchRows, Watch};
 /// A packed row takes 68 bytes for every 64 components or part of them, plus 12, plus 16 for each metric that it is
 /// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
 /// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
-/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes a row. One call with
+/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes per row. One call with
 /// tens of thousands of queries may [prepare](crate::Index::prepare) the rows for itself, and frees that memory again.
 #[derive(Debug)]
 pub struct Corpus<'a> {

@@ -1,4 +1,4 @@
-//! What a conflict kernel is asked: which batches, and which keys their rows write.
+//! The input of a conflict kernel: the batches to compare, and the keys that their rows write.
 
 use crate::exact::{Comparison, ExactRows};
 use crate::types::{DeltaBatch, KernelError, KeySets, SparseBatch, Vectors};
@@ -76,9 +76,9 @@ impl<'a> ConflictInput<'a> {
 
     /// The same pairs, for a result that must not depend on a device even if it is faulty.
     ///
-    /// A GPU normally leaves out the pairs that it finds orthogonal, and only its products are checked. Here it returns the
-    /// sums of every pair, which the CPU checks and compares itself. That costs 8 bytes a pair, so it pays only for long
-    /// rows. Without an accelerator nothing changes.
+    /// A GPU normally leaves out the pairs that it finds orthogonal, and only its products are checked. Here it returns
+    /// the sums of every pair, which the CPU checks and compares itself. That costs 8 bytes per pair, so it pays only
+    /// for long rows. Without an accelerator nothing changes.
     #[must_use]
     pub const fn verified(self) -> Self {
         Self { is_verified: true, ..self }

@@ -1,4 +1,4 @@
-//! Two deltas alone, compared exactly.
+//! Exact comparison of a single pair of deltas.
 
 use super::classify::{PairView, classify};
 use super::{CodePair, SquaredNorm, shared_values};

@@ -1,4 +1,4 @@
-//! The judge of directions: what the cosine of two dense rows makes of them.
+//! Exact classification of a pair of dense rows by their cosine.
 
 use std::sync::OnceLock;
 
@@ -7,8 +7,7 @@ use crate::types::{
     ByteView, ConflictClass, ConflictPair, CosineRows, DeltaBatch, DenseView, KeyRelation, Rule, Thresholds,
 };
 
-/// Dense rows whose pairs can be judged exactly. Norms are computed when a row is first asked for: behind a
-/// good filter few are.
+/// Dense rows for exact classification. Norms are computed lazily, because a good filter leaves few rows to check.
 pub(crate) enum Directions<'a> {
     F32 { rows: DenseView<'a>, norms: Vec<OnceLock<SquaredNorm<f64>>>, positions: Vec<u32> },
     Bytes { rows: ByteView<'a>, norms: Vec<OnceLock<SquaredNorm<u64>>> },

@@ -1,4 +1,4 @@
-//! Which entry of a consensus codebook is nearest to a delta: integers throughout.
+//! Finds the nearest codebook entry to a delta, using only integer arithmetic.
 //!
 //! # Ranges
 //! A codebook has at most 2^16 components and a delta of its dimension no more non-zero ones. Codes are

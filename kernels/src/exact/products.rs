@@ -5,8 +5,9 @@ use super::Dyadic;
 /// A product of at most three factors. Each is the sum of at most six finite terms.
 type Product<'a> = &'a [&'a [f64]];
 
-/// With u = 2⁻⁵³, a product takes at most 3 · 5 + 2 roundings and the difference one more. So the computed difference is
-/// within 18.1u of the real one, relative to the same expression over magnitudes, which is itself computed that well.
+/// With u = 2⁻⁵³, a product takes at most 3 · 5 + 2 roundings and the difference one more. So the computed difference
+/// is within 18.1u of the real one, relative to the same expression over magnitudes, which is itself computed that
+/// well.
 const RELATIVE_ERROR: f64 = 16.0 * f64::EPSILON; // 32u
 
 /// Whether `left ≤ right` for the real numbers that they denote. Only a product's last multiplication may underflow.

@@ -1,4 +1,4 @@
-//! Ranks candidate rows for one query: the score that is returned, and the exact order behind it.
+//! Exact reranking of one query's candidates. It defines both the returned scores and their order.
 //!
 //! Every backend ends here. A backend may drop rows that provably are not wanted; whichever it keeps, the result has
 //! the same bytes, because scores and order are defined by this file alone.
@@ -177,7 +177,8 @@ impl<'a> Refiner<'a> {
         self.exact_rows.load(Relaxed)
     }
 
-    /// The score of a wanted row. If rounding has carried it across the threshold, the threshold is closer to the truth.
+    /// The score of a wanted row. If rounding has carried it across the threshold, the threshold is closer to the
+    /// truth.
     fn score(&self, candidate: &Candidate, threshold: Option<Threshold>) -> f64 {
         let is_l2 = self.metric == Metric::L2;
         let score = if is_l2 { candidate.key.value.sqrt() } else { candidate.key.value };
@@ -310,8 +311,8 @@ pub(crate) fn cosine_score(dot: f64, a: f64, b: f64) -> f64 {
 /// The cosine with the bound that follows from the measured errors.
 ///
 /// With exact D and squared norms N, M behind the sums D̂, N̂, M̂ and their bounds d, n, m: D̂/√(N̂M̂) differs from
-/// D/√(NM) by at most d/√(N̂M̂) plus the relative error (n/N̂ + m/M̂)/2 of the roots, to first order; the two roots, the
-/// product and the division add 4u. Twice that covers higher orders, because n/N̂ and m/M̂ are below 2⁻¹⁹.
+/// D/√(NM) by at most d/√(N̂M̂) plus the relative error (n/N̂ + m/M̂)/2 of the roots, to first order; the two roots,
+/// the product and the division add 4u. Twice that covers higher orders, because n/N̂ and m/M̂ are below 2⁻¹⁹.
 pub(super) fn measured_cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
     if a.value() == 0.0 || b.value() == 0.0 {
         return Interval { value: 0.0, bound: 0.0 };

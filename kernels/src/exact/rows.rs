@@ -1,4 +1,4 @@
-//! What conflict kernels need of a batch, the same for f32 rows and for deltas.
+//! The interface through which conflict kernels read a batch of f32 rows or deltas.
 
 use std::borrow::Cow;
 
@@ -142,7 +142,7 @@ pub(crate) struct Comparison<'a, B> {
 }
 
 impl<B: ExactRows> Comparison<'_, B> {
-    /// How the keys of a pair stand to each other.
+    /// The relation between the key sets of two rows.
     pub(crate) fn key_relation(&self, i: usize, j: usize) -> KeyRelation {
         self.keys.map_or(KeyRelation::Disjoint, |(left, right)| relation(left.row(i), right.row(j)))
     }

@@ -5,8 +5,8 @@ use crate::types::Metric;
 /// The error of the scores of one query. Where two differ by more than their errors, they are in exact order.
 ///
 /// # Error bound
-/// Let u = 2⁻⁵³. A sum of n terms in ascending order is off by at most (n − 1)u of the sum of their magnitudes (Jeannerod
-/// and Rump 2013). Products of two f32 are exact, and nothing overflows or underflows. To first order:
+/// Let u = 2⁻⁵³. A sum of n terms in ascending order is off by at most (n − 1)u of the sum of their magnitudes
+/// (Jeannerod and Rump 2013). Products of two f32 are exact, and nothing overflows or underflows. To first order:
 ///
 /// * A dot product is off by (n − 1)u · Σ|qᵢxᵢ|, at most (n − 1)u · ‖q‖₁ · max|xᵢ|.
 /// * A squared difference has three roundings, so a squared distance is off by (n + 2)u of itself, and its rounded root
@@ -15,8 +15,8 @@ use crate::types::Metric;
 ///   operations: (2n + 2)u.
 ///
 /// The bounds take n + 16 for n, which leaves room for a rounded threshold and for the arithmetic of their users, and a
-/// factor 1 + 2⁻¹⁶ for higher orders, as n < 2³². They hold for clamped scores too: such a score is that of a nearer row,
-/// so the exact value lies between its own rounded score and the nearer row's exact one.
+/// factor 1 + 2⁻¹⁶ for higher orders, as n < 2³². They hold for clamped scores too: such a score is that of a nearer
+/// row, so the exact value lies between its own rounded score and the nearer row's exact one.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ScoreError {
     absolute: f64,
@@ -65,8 +65,8 @@ mod tests {
     const U: f64 = f64::EPSILON / 2.0;
     const SMALL: usize = 1_000;
 
-    /// Query and row are a 1 and then `SMALL` copies of these values, whose terms all round the same way. `exact` is the
-    /// exact score minus 1, from their sums of qx, q² and x².
+    /// Query and row are a 1 and then `SMALL` copies of these values, whose terms all round the same way. `exact` is
+    /// the exact score minus 1, from their sums of qx, q² and x².
     fn check(metric: Metric, first_of_query: f32, (q, x): (f64, f64), exact: fn([f64; 3]) -> f64) {
         let vector = |first: f32, rest: f64| [vec![first], vec![rest as f32; SMALL]].concat();
         let (query, row) = (vector(first_of_query, q), vector(1.0, x));

@@ -1,7 +1,8 @@
 //! A threshold on the scores of sets, as an f64 that decides exactly.
 //!
-//! A Hamming distance or Jaccard index is a fraction with terms below 2²⁶, and different such fractions round to different
-//! f64. Rounding is monotonic, so only the one fraction that rounds to the same f64 as the threshold is in doubt.
+//! A Hamming distance or Jaccard index is a fraction with terms below 2²⁶, and different such fractions round to
+//! different f64. Rounding is monotonic, so only the one fraction that rounds to the same f64 as the threshold is in
+//! doubt.
 
 use super::Dyadic;
 use crate::types::{BitMetric, Threshold};

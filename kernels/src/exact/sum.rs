@@ -1,4 +1,4 @@
-//! f64 sums that know how far off they can be.
+//! f64 sums with a running error bound.
 //!
 //! The bound is measured, not assumed: where nothing was rounded (integers, one-hot rows, zeros) it is
 //! zero and the sum is exact, so data full of ties still need no big integers.

@@ -1,4 +1,4 @@
-//! Exact comparisons of scores with a [`Threshold`]. Each says how the score stands to the threshold.
+//! Exact comparisons of scores with a [`Threshold`].
 
 use std::cmp::Ordering;
 

@@ -20,7 +20,7 @@ pub(crate) const MAX_DIM: usize = 1 << 16;
 /// A [`Key`] has 31 bits for the node.
 pub(crate) const MAX_ROWS: usize = (1 << 31) - 1;
 
-/// The edges of a node may pile up to so many before they are pruned.
+/// The edges of a node may pile up to this many before they are pruned.
 const STRIDE: usize = DEGREE + 16;
 /// The beam with which a new node looks for its neighbours.
 const BEAM: usize = 160;
@@ -41,8 +41,8 @@ pub(crate) const fn building_bytes(rows: usize, dim: usize) -> usize {
 impl Graph {
     /// The graph of those rows that have a code. `rows` are in ascending order of id. The caller is in its pool.
     ///
-    /// The rows with the ids `late` join last. The edges of the others then hardly depend on them, so a walk that ignores
-    /// them is like one in a graph that never had them.
+    /// The rows with the ids `late` join last. The edges of the others then hardly depend on them, so a walk that
+    /// ignores them is like one in a graph that never had them.
     ///
     /// # Errors
     /// [`KernelError::Cancelled`], [`KernelError::OutOfMemory`].
@@ -189,7 +189,8 @@ impl Pruner<'_> {
         self.choose(node, edges);
     }
 
-    /// Replaces a node's edges by the nearest candidates, but for those that are nearer to a chosen one than to the node.
+    /// Replaces a node's edges by the nearest candidates, except those that are nearer to a chosen one than to the
+    /// node.
     fn choose(&mut self, node: u32, edges: &mut [u32]) {
         let Self { level, codes, .. } = *self;
         let (candidates, rivals, mut len) = (&mut self.candidates, &mut self.rivals, 0);

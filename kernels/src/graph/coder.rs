@@ -1,4 +1,4 @@
-//! Turns a row or a query into signed bytes and a step.
+//! Quantises a row or a query to int8 codes and a step size.
 //!
 //! The vector is normalised for the cosine, centred and scaled. Random signs and a Hadamard transform of 64 then spread
 //! outlier columns, so that all components have a similar size. Each vector has its own step, so norms may be uneven.
@@ -151,8 +151,8 @@ fn normaliser(metric: Metric, vector: &[f32]) -> Option<f64> {
     (square > 0.0).then(|| square.sqrt().recip())
 }
 
-/// One round of the Hadamard transform, in the form whose rounds are all alike. Six of them mix 64 columns that lie evenly
-/// apart, so each block gets its share of the leading ones.
+/// One round of the Hadamard transform, in the form whose rounds are all alike. Six of them mix 64 columns that lie
+/// evenly apart, so each block gets its share of the leading ones.
 #[inline(always)]
 fn butterflies(values: &[f32], out: &mut [f32]) {
     let (low, high) = values.split_at(values.len() / 2);

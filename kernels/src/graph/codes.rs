@@ -1,4 +1,4 @@
-//! The codes of the nodes, and squared distances from them: rough ones by four bits a component, and close ones by bytes.
+//! The quantised nodes, and squared distances to them: coarse ones from 4-bit codes, and finer ones from int8 codes.
 
 use super::coder::{Code, Terms};
 use crate::platform::aligned::AlignedBuf;
@@ -55,8 +55,8 @@ pub(super) struct Codes {
     pub(super) bytes: AlignedBuf<ByteBlock>,
     pub(super) terms: Vec<Terms>,
     nibbles: AlignedBuf<NibbleBlock>,
-    /// The squared length, and the factor of the nibbles. Nibble c stands for 2c − 15 times that factor, which makes the
-    /// node's product with itself come out right.
+    /// The squared length, and the factor of the nibbles. Nibble c stands for 2c − 15 times that factor, which makes
+    /// the node's product with itself come out right.
     nibble_terms: AlignedBuf<[f32; 2]>,
 }
 

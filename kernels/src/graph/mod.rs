@@ -1,11 +1,12 @@
 //! A proximity graph for approximate search that is the same on every machine.
 //!
-//! Rows get [codes](coder) of eight and of four bits, and rows with equal codes are one node. A search [walks](walk) the
-//! graph by the four-bit codes, and narrows its beam down by the bytes. The caller scores what is left. The graph is
-//! [built](build) in the order of a hash, and its [recall] is measured for beams of several widths.
+//! Rows get [codes](coder) of eight and of four bits, and rows with equal codes are one node. A search [walks](walk)
+//! the graph by the four-bit codes, and reranks its beam with the int8 codes. The caller scores what is left. The graph
+//! is [built](build) in the order of a hash, and its [recall] is measured for beams of several widths.
 //!
 //! The codes define the answers, so all that is computed here is frozen with the file format. It consists of integer
-//! sums and of single IEEE operations in a fixed order, and ties go to the lower node. Nothing may be fused or reordered.
+//! sums and of single IEEE operations in a fixed order, and ties go to the lower node. Nothing may be fused or
+//! reordered.
 
 mod build;
 mod coder;

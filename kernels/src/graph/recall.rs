@@ -8,13 +8,13 @@ use super::search::{Margins, Searcher, by_bytes, kth_distances};
 use crate::search::Context;
 use crate::types::KernelError;
 
-/// One more node in the beam takes about as long as so many rows of an exact search in a batch. It chooses between two
-/// answers, so it is the same on every machine.
+/// One more node in the beam takes about as long as this many rows of an exact search in a batch. It chooses between
+/// two answers, so it is the same on every machine.
 const ROWS_PER_NODE: usize = 64;
 const MIN_BEAM: usize = 8;
 const MAX_BEAM: usize = 4_096;
 
-/// The widest beam that is faster than an exact search of so many rows.
+/// The widest beam that is faster than an exact search of this many rows.
 pub(crate) fn widest_beam(rows: usize) -> usize {
     (rows / ROWS_PER_NODE).min(MAX_BEAM)
 }
@@ -95,7 +95,8 @@ impl BeamRecall {
 }
 
 impl Searcher<'_> {
-    /// For each beam and each neighbour, adds 1 at the least k for which [`nodes`](Self::nodes) has that neighbour's node.
+    /// For each beam and each neighbour, adds 1 at the least k for which [`nodes`](Self::nodes) has that neighbour's
+    /// node.
     fn count_found(&mut self, answer: &KnownAnswer<'_>, beams: &[u32], found: &mut [u32]) {
         let (graph, network, max_k) = (self.graph, self.network, answer.neighbours.len());
         let hidden: Vec<u32> = answer.copies.iter().filter_map(|&id| graph.node_of_id(id)).collect();

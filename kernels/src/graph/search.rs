@@ -1,4 +1,4 @@
-//! From a query to the few nodes whose rows are worth scoring.
+//! Searches the graph for one query, and returns the few nodes to rerank exactly.
 
 use std::mem::take;
 
@@ -12,7 +12,7 @@ use crate::platform::vectors::prefetch;
 /// Walkers that are kept for later searches.
 const MAX_IDLE: usize = 64;
 
-/// What a search of the graph is asked for.
+/// The parameters of a graph search.
 #[derive(Clone, Copy)]
 pub(crate) struct Wanted<'a> {
     pub(crate) k: usize,
@@ -55,8 +55,8 @@ impl Drop for Searcher<'_> {
 }
 
 impl Searcher<'_> {
-    /// Nodes with at least `k` rows, among which the nearest ones of the beam are. `None` if the query has no code, or too
-    /// few rows near it count: it then needs an exact search.
+    /// Nodes with at least `k` rows, among which the nearest ones of the beam are. `None` if the query has no code, or
+    /// too few rows near it count: it then needs an exact search.
     pub(crate) fn nodes(&mut self, query: &[f32], wanted: &Wanted<'_>) -> Option<impl Iterator<Item = u32>> {
         let (graph, network) = (self.graph, self.network);
         graph.coder.encode(network.level, query, &mut self.coded).then_some(())?;
@@ -97,8 +97,9 @@ pub(super) fn kth_distances(keys: &[Key], rows_of: &impl Fn(u32) -> usize) -> im
     keys.iter().flat_map(|key| std::iter::repeat_n(key.distance(), rows_of(key.node())))
 }
 
-/// How far behind the k-th row another one may seem and still be nearer: about three standard errors of the codes. A fixed
-/// number of rows instead would lose near copies. The margins prove nothing, so the measured recall includes them.
+/// How far behind the k-th row another one may seem and still be nearer: about three standard errors of the codes. A
+/// fixed number of rows instead would lose near copies. The margins prove nothing, so the measured recall includes
+/// them.
 #[derive(Clone, Copy)]
 pub(super) struct Margins {
     square: f32,

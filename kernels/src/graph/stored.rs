@@ -38,7 +38,7 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
-    /// The caller has checked that its file has so many [bytes](Counts::bytes).
+    /// The caller has checked that its file has this many [bytes](Counts::bytes).
     pub(crate) fn zeroed(counts: Counts, dim: usize) -> Result<Self, KernelError> {
         let (nodes, members) = (counts.nodes as usize, counts.members as usize);
         Ok(Self {

@@ -1,4 +1,4 @@
-//! The beam search: keeps the nearest nodes that it has met, and follows their edges until none is left to follow.
+//! Beam search: keeps the nearest nodes found so far, and expands them until all have been visited.
 
 use super::coder::Code;
 use super::codes::{CodesView, Key};
@@ -7,7 +7,7 @@ use crate::platform::vectors::prefetch;
 
 /// Nodes whose edges are followed together, so that the waits for their neighbours overlap.
 const EXPANDED_AT_ONCE: usize = 4;
-/// The entry nodes are divided into so many groups, and the nearest of each starts the beam.
+/// The entry nodes are divided into this many groups, and the nearest of each starts the beam.
 const STARTS: usize = 8;
 /// Up to this width, a key finds its place faster step by step than by bisection.
 const NARROW_BEAM: usize = 32;

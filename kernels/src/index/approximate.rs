@@ -1,4 +1,4 @@
-//! The search with a recall: decides between the lists, the graph and an exact search.
+//! Approximate search with a target recall: chooses among IVF lists, the graph and an exact search.
 
 use super::graph_search::GraphSearch;
 use super::training::Structure;
@@ -18,15 +18,17 @@ pub struct Approximate {
 }
 
 impl Index {
-    /// For each query `k` near rows with their exact scores, which on average are the share `recall` of the `k` nearest.
+    /// For each query `k` near rows with their exact scores, which on average are the share `recall` of the `k`
+    /// nearest.
     ///
     /// The answer is the same on every machine, for any thread count and any order of the changes after
-    /// [`train`](Self::train). With `only`, rows of other ids do not count, and the search goes on until it has met as many
-    /// rows that pass as it would meet without it. If so few pass that reading all of them is faster, the search is exact.
+    /// [`train`](Self::train). With `only`, rows of other ids do not count, and the search goes on until it has met as
+    /// many rows that pass as it would meet without it. If so few pass that reading all of them is faster, the search
+    /// is exact.
     ///
-    /// With lists, the answer is the exact top `k` within the nearest lists, of which there are as many as `recall` and `k`
-    /// need. A row is in the list whose centroid is exactly nearest to it, and lists are ordered exactly too; ties go to the
-    /// lower list. The first search [prepares](Self::prepare) the rows that are not yet.
+    /// With lists, the answer is the exact top `k` within the nearest lists, of which there are as many as `recall` and
+    /// `k` need. A row is in the list whose centroid is exactly nearest to it, and lists are ordered exactly too; ties
+    /// go to the lower list. The first search [prepares](Self::prepare) the rows that are not yet.
     ///
     /// With a graph, it is the exact top `k` of the rows that a walk finds and of those that came after training.
     ///
@@ -83,7 +85,8 @@ impl Index {
         let approximate = || match &training.structure {
             _ if wanted.is_exact => None,
             Structure::Lists(lists) => {
-                // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual share.
+                // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual
+                // share.
                 let [few, all, probed, count] =
                     [passing, self.len(), wanted.lists, lists.len()].map(|count| count as u128);
                 let search = || self.search_lists(kernels, queries, query, &masks, (lists, wanted.lists));

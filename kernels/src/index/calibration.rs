@@ -1,7 +1,7 @@
 //! The queries on which recall is measured, with their true neighbours.
 //!
-//! A query that is a row of the index finds itself and its copies at once, as no new query would. So they are no
-//! neighbours of it, and the lists and the graph are measured as if they were absent.
+//! A query that is itself a row of the index trivially finds itself and its duplicates, which would inflate the recall.
+//! They are therefore excluded, both from its true neighbours and from the measured searches.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,8 @@ use crate::types::{DenseView, KernelError, Metric, SearchSpec};
 /// The most copies of a query that are recognised. A larger group of close rows counts as a cluster.
 const MAX_COPIES: usize = 256;
 /// The copies of a query end where the distance grows by a factor. Each factor comes with the share of the queries that
-/// must have such copies: fewer occur by chance, and hardly flatter. The first rule that applies is taken for all queries.
+/// must have such copies: fewer occur by chance, and hardly flatter. The first rule that applies is taken for all
+/// queries.
 const GAPS: [(f64, f64); 3] = [(2.0, 0.25), (4.0, 0.1), (8.0, 0.02)];
 /// Queries that are searched for at a time.
 const SEARCHED_AT_ONCE: usize = 4_096;
@@ -40,7 +41,7 @@ impl Measured<'_> {
 }
 
 impl<'a> Calibration<'a> {
-    /// About the most memory that the search for so many queries takes: their copies and codes, and their candidates.
+    /// About the most memory that the search for this many queries takes: their copies and codes, and their candidates.
     pub(super) fn working_bytes(index: &Index, options: &TrainOptions<'_>, queries: usize) -> usize {
         let wanted = options.max_k.saturating_add(MAX_COPIES).min(index.len());
         queries.min(SEARCHED_AT_ONCE).min(index.len()).saturating_mul(8 * index.dim() + 160 * wanted)

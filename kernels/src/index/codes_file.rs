@@ -1,4 +1,4 @@
-//! The file beside a trained index that holds its lists and codes. It can be made again, so it is never migrated.
+//! The file next to a trained index that holds its IVF lists and codes. It can be rebuilt, so it is never migrated.
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
@@ -114,8 +114,8 @@ pub(super) fn is_outdated(index_path: &Path) -> bool {
     header.is_ok_and(|header| header[0].magic == MAGIC && header[0].version < VERSION)
 }
 
-/// What the codes file of an index holds, and the checksums of its blocks, which are not verified yet. `None` if there is
-/// no such file, or it is of another index or version.
+/// What the codes file of an index holds, and the checksums of its blocks, which are not verified yet. `None` if there
+/// is no such file, or it is of another index or version.
 pub(super) fn read(
     index_path: &Path,
     (index, rows): ([u8; 64], usize),

@@ -1,4 +1,5 @@
-//! The rows of a segment of an [`Index`](super::Index), in memory or mapped, with what searches have computed from them.
+//! The rows of a segment of an [`Index`](super::Index), in memory or mapped, with what searches have computed from
+//! them.
 
 use std::sync::OnceLock;
 

@@ -106,7 +106,7 @@ pub enum IndexError {
     /// An approximate search was asked of an index that is not trained.
     #[error("a search with a recall needs a trained index")]
     NotTrained,
-    /// An approximate search was asked for another metric than that of the training.
+    /// An approximate search used a different metric from the one that the index was trained for.
     #[error("the index was trained for the metric {trained}, not for {got}")]
     OtherMetric {
         /// The metric of the search.
@@ -117,7 +117,7 @@ pub enum IndexError {
     /// The recall is out of range, or no number.
     #[error("the recall must be above 0 and at most 1, got {got}")]
     InvalidRecall {
-        /// What was asked for.
+        /// What was requested.
         got: f64,
     },
 }

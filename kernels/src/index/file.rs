@@ -125,14 +125,16 @@ impl Index {
         self.guarded(|| save(path.as_ref(), &|file| self.write(file))).map(drop)
     }
 
-    /// [`save`](Self::save), and for an index with lists their rows and codes in a second file, whose name ends in `.codes`.
+    /// [`save`](Self::save), and for an index with lists their rows and codes in a second file, whose name ends in
+    /// `.codes`.
     ///
-    /// The index is then fast from the first search after [`open`](Self::open), and [`MappedIndex`](crate::MappedIndex) can
-    /// search it without loading it. The codes are written piece by piece, so they need not fit in memory. They belong to
-    /// this content only, and are ignored once `path` has another.
+    /// The index is then fast from the first search after [`open`](Self::open), and [`MappedIndex`](crate::MappedIndex)
+    /// can search it without loading it. The codes are written piece by piece, so they need not fit in memory. They
+    /// belong to this content only, and are ignored once `path` has another.
     ///
     /// # Errors
-    /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be saved without its codes.
+    /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be
+    /// saved without its codes.
     pub fn save_prepared(&self, kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
         let path = path.as_ref();
         let Some(lists) = self.training().and_then(Training::as_lists) else {
@@ -167,7 +169,7 @@ impl Index {
         save_codes(kernels, path, header, rows, lists)
     }
 
-    /// Writes the codes of a saved index anew, and leaves its file as it is.
+    /// Writes the codes of a saved index again, and leaves its file as it is.
     pub(super) fn rewrite_codes(kernels: &Kernels, path: &Path) -> Result<(), IndexError> {
         let (index, header) = Self::read(path, Reading::RowsOnly, 0)?;
         let training = index.training().ok_or(IndexError::NotTrained)?;
@@ -177,16 +179,17 @@ impl Index {
         save_codes(kernels, path, header, (&segment.rows, &index.files), lists)
     }
 
-    /// Opens and verifies a saved index, with the codes of [`save_prepared`](Self::save_prepared) if they belong to this
-    /// file. Changes stay in memory until [`save`](Self::save).
+    /// Opens and verifies a saved index, with the codes of [`save_prepared`](Self::save_prepared) if they belong to
+    /// this file. Changes stay in memory until [`save`](Self::save).
     ///
-    /// Rows and codes of less than 256 MiB each are loaded, so that nothing that happens to their file affects the index.
+    /// Rows and codes of less than 256 MiB each are loaded, so that nothing that happens to their file affects the
+    /// index.
     ///
     /// # Mapped files
-    /// Larger ones are memory-mapped. Their file may be replaced by a rename, as `save` does, but not modified in place, as
-    /// `cp` does. Searching, adding, preparing, training and saving compare its length, modification time and header
-    /// before and after their work, and fail with [`FileChanged`](crate::KernelError::FileChanged) from the first
-    /// difference on. That cannot protect a call during which the file is truncated, or the slices that
+    /// Larger ones are memory-mapped. Their file may be replaced by a rename, as `save` does, but not modified in
+    /// place, as `cp` does. Searching, adding, preparing, training and saving compare its length, modification time and
+    /// header before and after their work, and fail with [`FileChanged`](crate::KernelError::FileChanged) from the
+    /// first difference on. That cannot protect a call during which the file is truncated, or the slices that
     /// [`get`](Self::get) and [`iter`](Self::iter) lend: see [`MappedRows`].
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The graph within an index file. It defines the answers, and holds codes of removed rows, so it cannot be made again.
+//! The graph within an index file. It defines the answers, and holds codes of removed rows, so it cannot be rebuilt.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};

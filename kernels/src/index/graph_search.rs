@@ -1,5 +1,5 @@
-//! The approximate search in a graph: walks it, and scores the rows of the nodes that are left. Rows that the graph does
-//! not cover, because they came later or have no code, are searched exactly.
+//! The approximate search in a graph: walks it, and scores the rows of the nodes that are left. Rows that the graph
+//! does not cover, because they came later or have no code, are searched exactly.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -37,7 +37,7 @@ pub(super) struct GraphSearch<'a> {
 }
 
 impl Segment<Dense> {
-    /// The rows for which the graph does not stand, in ascending order. Removed ones may be among them.
+    /// The rows that the graph does not cover, in ascending order. Removed ones may be among them.
     pub(super) fn uncovered(&self, graph: &Graph) -> &[u32] {
         self.rows.uncovered(|| {
             let mut covers = graph.covers();
@@ -63,8 +63,8 @@ impl<'a> GraphSearch<'a> {
         Self { index, graph, masks, uncovered, passing, covered, members_are_rows }
     }
 
-    /// The beam that holds as many rows that may be returned as this one does without a filter or removals. `None` if an
-    /// exact search is faster.
+    /// The beam that holds as many rows that may be returned as this one does without a filter or removals. `None` if
+    /// an exact search is faster.
     pub(super) fn widened(&self, beam: usize) -> Option<usize> {
         let widened = (self.covered > 0).then(|| (beam * self.graph.ids().len()).div_ceil(self.covered))?;
         (widened <= widest_beam(self.passing)).then_some(widened)

@@ -1,4 +1,4 @@
-//! The approximate search in lists: the exact top k within the exactly nearest ones.
+//! IVF search: the exact top k within the lists whose centroids are nearest to the query.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 const LISTS_AT_ONCE: usize = 1 << 22;
 
 impl Index {
-    /// Probes at least so many of the lists for each query. The masks are those of its filter.
+    /// Probes at least this many of the lists for each query. The masks are those of its filter.
     pub(super) fn search_lists(
         &self,
         kernels: &Kernels,

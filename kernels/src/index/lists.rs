@@ -1,4 +1,4 @@
-//! Trains the lists of an index, and measures how many of them a search must probe for a recall.
+//! Trains an index's IVF lists, and measures how many a search must probe to reach a given recall.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -26,7 +26,7 @@ pub(super) struct Lists {
     pub(super) max_k: usize,
     /// [`Calibration::has_copies`].
     pub(super) has_copies: bool,
-    /// The last `k` that was asked for, and for each number of lists how many of so many neighbours they hold.
+    /// Caches the last `k`, and how many of the top `k` neighbours are found for each number of probed lists.
     found: Mutex<(usize, Vec<u32>)>,
 }
 
@@ -81,7 +81,8 @@ impl Lists {
         if self.has_copies { 0.5 } else { k.min(3) as f64 }
     }
 
-    /// The fewest lists that hold this share of `k` neighbours, and the share that they hold. `None` if they save no time.
+    /// The fewest lists that hold this share of `k` neighbours, and the share that they hold. `None` if they save no
+    /// time.
     pub(super) fn probed_for(&self, k: usize, share: f64) -> Option<(usize, f64)> {
         let share_of = |found: u32| f64::from(found) / (self.queries() * k) as f64;
         // A forked process may have inherited the lock, so nobody waits for it.

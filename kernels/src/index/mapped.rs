@@ -1,4 +1,4 @@
-//! [`MappedIndex`]: a saved index that is searched where it lies.
+//! [`MappedIndex`]: a saved index that is memory-mapped and searched in place.
 
 use std::path::{Path, PathBuf};
 
@@ -11,9 +11,10 @@ use crate::types::{Answers, KernelError, Metric, Query, SearchRows, Threshold};
 
 /// A saved [`Index`], read-only, that may be larger than memory.
 ///
-/// Opening loads 12 bytes a row and a graph, if there is one, and maps the rest. Each row and each block of codes is verified when a search reaches it.
-/// Damage is an error of that search and of all later ones, and never a wrong answer. The files are mapped whatever
-/// their size, so they may be replaced by a rename but not modified in place: see [`Index::open`].
+/// Opening loads 12 bytes per row and a graph, if there is one, and maps the rest. Each row and each block of codes is
+/// verified when a search reaches it. Damage is an error of that search and of all later ones, and never a wrong
+/// answer. The files are mapped whatever their size, so they may be replaced by a rename but not modified in place: see
+/// [`Index::open`].
 #[derive(Debug)]
 pub struct MappedIndex(Index);
 
@@ -21,7 +22,7 @@ impl MappedIndex {
     /// Opens the file, and the codes beside it if [`Index::save_prepared`] has written them.
     ///
     /// # Errors
-    /// As [`Index::open`], but for damage in rows and blocks.
+    /// As [`Index::open`], except that damage in rows and blocks is not detected yet.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
         Ok(Self(Index::read(path.as_ref(), Reading::Mapped, 0)?.0))
     }
@@ -39,8 +40,9 @@ impl MappedIndex {
         codes_file::is_outdated(path.as_ref())
     }
 
-    /// Writes the codes of a trained index file anew, atomically: if they are outdated, missing or damaged. The index file
-    /// itself is only read, and need not fit in memory. An index with a graph has no codes file, and is only verified.
+    /// Writes the codes of a trained index file again, atomically: if they are outdated, missing or damaged. The index
+    /// file itself is only read, and need not fit in memory. An index with a graph has no codes file, and is only
+    /// verified.
     ///
     /// # Errors
     /// As [`Index::open`] and [`Index::save_prepared`], and [`IndexError::NotTrained`].

@@ -32,8 +32,8 @@ impl<'a> Merge<'a> {
 
     /// The wanted ones of two lists that are in exact order.
     ///
-    /// Scores order the rows, except in stretches where each is within rounding of the next. Only such a stretch with rows
-    /// of both lists is ranked again.
+    /// Scores order the rows, except in stretches where each is within rounding of the next. Only such a stretch with
+    /// rows of both lists is ranked again.
     pub(super) fn join(&self, left: &[Hit], right: &[Hit]) -> Vec<Hit> {
         let mut all = Vec::with_capacity(left.len() + right.len());
         let (mut i, mut j) = (0, 0);

@@ -57,7 +57,8 @@ use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 /// # Cost
 /// Adding n rows copies them once, and each is copied O(log [`len`](Self::len)) more times by later merges. One call
 /// may therefore trigger a large merge, which needs memory for a second copy of the merged rows. A segment is packed
-/// as a [`Corpus`](crate::Corpus) once, by the first search that reads it, and [prepared](Self::prepare) once that pays.
+/// as a [`Corpus`](crate::Corpus) once, by the first search that reads it, and [prepared](Self::prepare) once that
+/// pays.
 #[derive(Debug)]
 pub struct Index {
     segments: Segments<Dense>,
@@ -195,8 +196,8 @@ impl Index {
         self.files.check()
     }
 
-    /// Runs a call that reads rows or codes. The first check keeps it away from lost pages, and the second discards what
-    /// it has made of a file that changed meanwhile.
+    /// Runs a call that reads rows or codes. The first check keeps it away from lost pages, and the second discards
+    /// what it has made of a file that changed meanwhile.
     fn guarded<T, E: From<KernelError>>(&self, call: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
         self.check_files()?;
         let result = call();

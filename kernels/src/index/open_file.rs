@@ -1,5 +1,5 @@
-//! The files under an index. Small parts are loaded. Large ones are mapped, and their file is then watched, because a
-//! mapping shows whatever is written to it, and ends the process at a page that has been cut off.
+//! Opens an index's files. Small parts are loaded, and large ones are memory-mapped. A mapped file is checked for
+//! changes, because overwriting it would alter the results and truncating it would kill the process.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};

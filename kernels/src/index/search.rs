@@ -50,7 +50,7 @@ impl Segment<Dense> {
 impl Index {
     /// For each of the `vectors`, the rows that the query wants: nearest first, ties by the lower id.
     ///
-    /// Without a recall, the result is that of [`Kernels::query`] on all rows sorted by id. With one, it is as
+    /// Without a target recall, the result is that of [`Kernels::query`] on all rows sorted by id. With one, it is as
     /// [`search_approximate`](Self::search_approximate) defines it. The `search` methods are shorthands for this one.
     ///
     /// ```
@@ -163,7 +163,8 @@ impl Index {
             .map(|answers| answers.nearest))
     }
 
-    /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be absent.
+    /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be
+    /// absent.
     ///
     /// The threshold may have any size and precision. Ids that the index does not hold are ignored.
     ///
@@ -194,13 +195,13 @@ impl Index {
 
     /// Makes later searches by this metric faster, and changes none of their results.
     ///
-    /// The rows are sorted into IVF lists and coded in four bits along their PCA directions, so that a search reads only as
-    /// many columns as it needs. That takes about 0.65 bytes a component, instead of the 1.1 of packed rows, and as long as
-    /// several thousand queries. An index does it by itself once its searches would have repaid it.
+    /// The rows are sorted into IVF lists and coded in four bits along their PCA directions, so that a search reads
+    /// only as many columns as it needs. That takes about 0.65 bytes per component, instead of the 1.1 of packed rows,
+    /// and as long as several thousand queries. An index does it by itself once its searches would have repaid it.
     ///
     /// Nothing is kept for the dot product, for a flat spectrum, for fewer than 4,096 rows, or outside 112 to 4,096
-    /// components, unless the index has [trained](Self::train) lists for the metric. Fewer rows than dim² / 128 get no codes
-    /// either way, because their PCA would take longer than it can save.
+    /// components, unless the index has [trained](Self::train) lists for the metric. Fewer rows than dim² / 128 get no
+    /// codes either way, because their PCA would take longer than it can save.
     ///
     /// # Errors
     /// [`KernelError::Cancelled`].
@@ -211,8 +212,8 @@ impl Index {
         self.guarded(|| kernels.watched(|_| self.segments.list.iter().for_each(prepare)))
     }
 
-    /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then takes
-    /// as long as thousands, which a server may not want.
+    /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then
+    /// takes as long as thousands, which a server may not want.
     pub const fn set_prepares_by_itself(&mut self, prepares: bool) {
         self.prepares_by_itself = prepares;
     }
@@ -289,7 +290,8 @@ impl Index {
         self.search_parts(kernels, queries, spec, (vec![Vec::new(); queries.rows()], &parts), run)
     }
 
-    /// Adds to the `known` results, which have no row of the parts. Each part is asked only for rows that can join them.
+    /// Adds to the `known` results, which have no row of the parts. Each part is asked only for rows that can join
+    /// them.
     pub(super) fn search_parts(
         &self,
         kernels: &Kernels,

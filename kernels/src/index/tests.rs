@@ -1,4 +1,4 @@
-//! Prepared and trained indexes: the answers of their definitions on every level, and files that cannot lie.
+//! Tests that prepared and trained indexes match their definitions at every level, and that damaged files are detected.
 
 mod graph;
 mod recall;
@@ -376,7 +376,7 @@ fn wrong_requests_are_refused_with_their_cause() {
     }
 }
 
-/// The results of an exact and an approximate search in the files as they lie.
+/// The results of an exact and an approximate search in the memory-mapped files.
 fn search_mapped(
     path: &Path,
     kernels: &Kernels,

@@ -1,4 +1,4 @@
-//! Trains an index for approximate search, by lists or a graph, and says what a search must do for a recall.
+//! Trains an index for approximate search (IVF or a graph), and maps a target recall to a search effort.
 
 use std::collections::BinaryHeap;
 use std::fmt;
@@ -51,10 +51,11 @@ pub struct TrainOptions<'a> {
     pub method: TrainMethod,
     /// The number of lists; by default 2√rows. There are fewer where fewer rows are distinct. A graph has none.
     pub lists: Option<usize>,
-    /// Chooses the sample, the first centroids or the order of the graph's rows, and the default queries; 42 by default.
+    /// Chooses the sample, the first centroids or the order of the graph's rows, and the default queries; 42 by
+    /// default.
     pub seed: u64,
-    /// Queries like those to come, on which recall is measured; by default 1,000 rows. One that is a row of the index is
-    /// left out of its own result, with its copies and near copies.
+    /// Queries like those to come, on which recall is measured; by default 1,000 rows. One that is a row of the index
+    /// is left out of its own result, with its copies and near copies.
     pub queries: Option<DenseView<'a>>,
     /// The greatest `k` for which recall is measured; 100 by default. A search for more neighbours is exact.
     pub max_k: usize,
@@ -73,7 +74,8 @@ impl TrainOptions<'_> {
         Self { method, ..self }
     }
 
-    /// The bytes of memory that building a graph of so many rows needs beside them; 0 for lists, which need only a sample.
+    /// The bytes of memory that building a graph of this many rows needs beside them; 0 for lists, which need only a
+    /// sample.
     #[must_use]
     pub const fn graph_bytes(&self, rows: usize, dim: usize) -> usize {
         if matches!(self.method, TrainMethod::Graph) { graph::building_bytes(rows, dim) } else { 0 }
@@ -151,8 +153,8 @@ impl Training {
         self.changed_rows
     }
 
-    /// The fewest lists or the narrowest beam that reach `recall` for `k` neighbours, with a margin for other queries than
-    /// those measured.
+    /// The fewest lists or the narrowest beam that reach `recall` for `k` neighbours, with a margin for other queries
+    /// than those measured.
     ///
     /// # Errors
     /// [`IndexError::InvalidRecall`] unless 0 < `recall` ≤ 1.
@@ -201,8 +203,8 @@ impl Index {
     /// exact search.
     ///
     /// The result depends only on the ids, the rows and the options. It stays until the next call: later rows join the
-    /// nearest list, or are searched exactly beside the graph. Train again when the rows have changed much in kind or in
-    /// number, as [`Probing::is_stale`] tells.
+    /// nearest list, or are searched exactly beside the graph. Train again when the rows have changed much in kind or
+    /// in number, as [`Probing::is_stale`] tells.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Index, Kernels, Metric, Query, TrainMethod, TrainOptions};

@@ -322,7 +322,7 @@ fn in_parts(values: &mut [f32], dim: usize, work: impl Fn(usize, &mut [f32]) + S
     }
 }
 
-/// Whether a pass over so many values is shared out. Outside a pool that would start rayon's global one.
+/// Whether a pass over this many values is shared out. Outside a pool that would start rayon's global one.
 fn is_worth_threads(values: usize) -> bool {
     values >= 1 << 18 && rayon::current_thread_index().is_some()
 }

@@ -81,8 +81,8 @@ pub enum KMeansInit<'a> {
     Random,
     /// These `k` centroids. Each keeps its number, even if its cluster ends up empty.
     Given(DenseView<'a>),
-    /// Greedy k-means++ among 16 `k` rows, drawn as for `Random`. Its cost does not grow with the number of rows. All rows
-    /// take part where there are no more, or where the sample has fewer than `k` distinct ones.
+    /// Greedy k-means++ among 16 `k` rows, drawn as for `Random`. Its cost does not grow with the number of rows. All
+    /// rows take part where there are no more, or where the sample has fewer than `k` distinct ones.
     Sampled,
 }
 

@@ -1,7 +1,7 @@
 //! k-means on sparse rows, with the seeds, assignments and means of their dense form.
 //!
-//! A row meets all centroids through an inverted index of their non-zeros. ‖c‖² − 2 x·c in f64 is a filter, and what it
-//! leaves open is decided exactly. The work is gathers and scatters, so every level runs the same code.
+//! A row is compared with all centroids through an inverted index of their non-zeros. ‖c‖² − 2 x·c in f64 is a filter,
+//! and what it leaves open is decided exactly. The work is gathers and scatters, so every level runs the same code.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -175,8 +175,8 @@ impl SeedDistances for SparsePoints<'_> {
                 for (i, row) in (task * TASK..self.rows()).take(TASK).enumerate() {
                     let norm = index.dots(self.scaled(row), &mut dots);
                     for (trial, &candidate) in candidates.iter().enumerate() {
-                        // A chain of m terms is below D² ≤ 2(‖x‖² + ‖c‖²) by at most (m + 2)·2⁻²⁴ of it, plus what underflows.
-                        // Twice that covers the rounding here too.
+                        // A chain of m terms is below D² ≤ 2(‖x‖² + ‖c‖²) by at most (m + 2)·2⁻²⁴ of it, plus what
+                        // underflows. Twice that covers the rounding here too.
                         let norms = norm + index.norms[trial];
                         let terms = (self.row(row).0.len() + self.row(candidate).0.len() + 8) as f64;
                         let slack =

@@ -18,8 +18,8 @@ thread_local! {
 #[derive(Debug)]
 pub struct Watched<A>(pub A);
 
-/// Sets the function that ends the program, once. It gets the size of the allocation, also for a `try_reserve`. It runs on
-/// the thread that failed, under whatever locks that holds, and is called again if an allocation of its own fails.
+/// Sets the function that ends the program, once. It gets the size of the allocation, also for a `try_reserve`. It runs
+/// on the thread that failed, under whatever locks that holds, and is called again if an allocation of its own fails.
 pub fn on_failure(handler: fn(usize) -> !) {
     HANDLER.get_or_init(|| handler);
 }

@@ -85,8 +85,8 @@ pub(crate) fn counted_bits(mut mask: u64) -> impl Iterator<Item = usize> {
     })
 }
 
-/// A bit for each of at most 64 items that passes a test. Filtering by it takes no unpredictable branch for each item, and
-/// no load waits for the address of a store.
+/// A bit for each of at most 64 items that passes a test. Filtering by it takes no unpredictable branch for each item,
+/// and no load waits for the address of a store.
 #[inline(always)]
 pub(crate) fn mask_of<T>(items: &[T], passes: impl Fn(&T) -> bool) -> u64 {
     items.iter().rfold(0, |mask, item| 2 * mask + u64::from(passes(item)))

@@ -1,4 +1,4 @@
-//! Dot products of one vector of signed bytes with four scattered rows of bytes or nibbles: in AVX2, and as plain loops
+//! Dot products of one vector of int8 values with four scattered rows of bytes or nibbles: in AVX2, and as plain loops
 //! for every other level.
 //!
 //! Callers inline them into [`compiled_for`](super::isa::compiled_for). No sum saturates, so both versions are exact.

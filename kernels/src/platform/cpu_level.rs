@@ -17,7 +17,8 @@ use crate::platform::isa::{Isa, Level};
 pub enum CpuLevel {
     /// Plain loops, one element at a time: the reference backend.
     Scalar,
-    /// The 128-bit vectors that the compiler's target guarantees, such as SSE2, for [some operations](Self::vectorizes).
+    /// The 128-bit vectors that the compiler's target guarantees, such as SSE2, for
+    /// [some operations](Self::vectorizes).
     Portable,
     /// Arm Advanced SIMD: Cortex-A53 and A72.
     Neon,

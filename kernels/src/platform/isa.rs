@@ -70,7 +70,8 @@ impl fmt::Display for Isa {
 
 /// Proof that this machine has a SIMD level above the portable one.
 ///
-/// Levels that differ only in how they multiply bytes share their first token, and with it one copy of all generic code.
+/// Levels that differ only in how they multiply bytes share their first token, and with it one copy of all generic
+/// code.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Level {
     #[cfg(target_arch = "x86_64")]
@@ -94,7 +95,8 @@ pub(crate) enum Level {
 }
 
 impl Level {
-    /// The proof value of a level, or `None` where the machine lacks it (and for `Scalar` and `Portable`, which need none).
+    /// The proof value of a level, or `None` where the machine lacks it (and for `Scalar` and `Portable`, which need
+    /// none).
     pub(crate) fn open(level: impl Into<CpuLevel>) -> Option<Self> {
         #[cfg(target_arch = "aarch64")]
         use pulp::aarch64::Neon;
@@ -158,7 +160,8 @@ impl Level {
         self.cpu_level().isa()
     }
 
-    /// Whether bytes are multiplied by x86-64's instructions from before VNNI, which are faster for codes of seven bits.
+    /// Whether bytes are multiplied by x86-64's instructions from before VNNI, which are faster for codes of seven
+    /// bits.
     pub(crate) const fn lacks_vnni(self) -> bool {
         matches!(self.cpu_level(), CpuLevel::Avx2 | CpuLevel::Avx512)
     }
@@ -176,8 +179,8 @@ impl Level {
         }
     }
 
-    /// The level without AVX-512, for code that gains nothing from it. Even a few wide instructions lower the clock of some
-    /// processors, and the compiler would use slow gathers.
+    /// The level without AVX-512, for code that gains nothing from it. Even a few wide instructions lower the clock of
+    /// some processors, and the compiler would use slow gathers.
     #[inline(always)]
     pub(crate) fn narrowed(self) -> Self {
         #[cfg(target_arch = "x86_64")]
@@ -217,7 +220,8 @@ impl Level {
     }
 }
 
-/// Runs plain code, compiled for the level if there is one. The closure and all that it calls must be `#[inline(always)]`.
+/// Runs plain code, compiled for the level if there is one. The closure and all that it calls must be
+/// `#[inline(always)]`.
 #[inline(always)]
 pub(crate) fn compiled_for<T>(level: Option<Level>, work: impl FnOnce() -> T) -> T {
     struct Plain<F>(F);

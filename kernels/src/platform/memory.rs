@@ -1,10 +1,10 @@
-//! Asks the system for memory in advance, since an allocation that fails ends the process.
+//! Checks in advance that memory is available, since a failed allocation aborts the process.
 
 use std::hint::black_box;
 
 use super::allocator::unwatched;
 
-/// Whether so many more bytes can be allocated at present. Their pages are not touched.
+/// Whether this many more bytes can be allocated at present. Their pages are not touched.
 pub(crate) fn is_available(bytes: usize) -> bool {
     let mut probe = Vec::<u8>::new();
     let is_reserved = unwatched(|| probe.try_reserve_exact(bytes).is_ok());

@@ -6,7 +6,8 @@ use std::thread;
 use rayon::ThreadPool;
 use rayon::prelude::*;
 
-/// The result of each task, in order. With one thread no pool is touched, so that a short call can stay on its caller's.
+/// The result of each task, in order. With one thread no pool is touched, so that a short call can stay on its
+/// caller's.
 pub(crate) fn map_tasks<T: Send, R: Send>(
     threads: usize,
     tasks: impl IntoIterator<Item = T>,
@@ -28,8 +29,8 @@ pub(crate) fn install<T: Send>(pool: &ThreadPool, work: impl FnOnce() -> T + Sen
 
 /// Not generic, so that the code of threads and jobs is compiled once and not for each operation.
 ///
-/// A worker of another pool would run that pool's jobs while it waits, on top of the caller's stack and under its locks: one
-/// that wants the same lock would wait for ever. So a thread of its own waits in its place.
+/// A worker of another pool would run that pool's jobs while it waits, on top of the caller's stack and under its
+/// locks: one that wants the same lock would wait for ever. So a thread of its own waits in its place.
 fn install_dyn(pool: &ThreadPool, work: &mut (dyn FnMut() + Send)) {
     if rayon::current_thread_index().is_none() || pool.current_thread_index().is_some() {
         return pool.install(work);

@@ -79,7 +79,7 @@ fn system_allows_it() -> bool {
     unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_REQ_XCOMP_PERM, XFEATURE_XTILEDATA) == 0 }
 }
 
-/// Elsewhere the state is not asked for, so tiles are not used.
+/// Other systems are not asked to enable the AMX state, so tiles are not used there.
 #[cfg(not(target_os = "linux"))]
 fn system_allows_it() -> bool {
     false

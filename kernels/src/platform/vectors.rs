@@ -46,8 +46,8 @@ pub(crate) fn prefetch_all<T>(items: &[T]) {
     }
 }
 
-/// Writes the squared distances of the 32 points from `start` on, summed in ascending dimension. Returns a bit for each one
-/// that is at most `reach` and whose row is at least `first`.
+/// Writes the squared distances of the 32 points from `start` on, summed in ascending dimension. Returns a bit for each
+/// one that is at most `reach` and whose row is at least `first`.
 #[inline(always)]
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
 pub(crate) fn near_points<const D: usize>(

@@ -1,10 +1,10 @@
-//! Exact search by the shortest route: score every row, then sort.
+//! The reference search: scores every row, then sorts.
 
 use crate::exact::{Candidate, Refiner};
 use crate::types::{Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
 
-/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each stage.
-/// Cost: queries × rows × dim.
+/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each
+/// stage. Cost: queries × rows × dim.
 pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,

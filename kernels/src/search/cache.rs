@@ -1,7 +1,7 @@
-//! What searches have computed from some rows, and keep for later ones.
+//! Caches the search structures that are built from a corpus, for later searches.
 //!
-//! Nothing is computed under a lock, since a pool thread that waits for its part of the work may run another search of the
-//! same rows.
+//! Nothing is computed under a lock, since a pool thread that waits for its part of the work may run another search of
+//! the same rows.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -1,5 +1,5 @@
-//! Finds large groups of equal rows, such as rows of zeros. No filter can tell them apart, but ties go to the lower row,
-//! so all but the first `k` of a group can be left out of a search.
+//! Finds large groups of equal rows, such as rows of zeros. No filter can tell them apart, but ties go to the lower
+//! row, so all but the first `k` of a group can be left out of a search.
 
 use crate::simd::coding::sample;
 use crate::types::{RowMask, SearchRows, SearchSpec, Watch};

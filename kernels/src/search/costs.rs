@@ -1,7 +1,7 @@
 //! The expected time of each search method, and every other threshold of the planner.
 //!
-//! Times are nanoseconds on one core of a Zen 3 with AVX2; a Skylake takes about twice as long. Only their ratios decide,
-//! and `tensor-bench sweep` checks those.
+//! Times are nanoseconds on one core of a Zen 3 with AVX2; a Skylake takes about twice as long. Only their ratios
+//! decide, and `tensor-bench sweep` checks those.
 
 use super::plan::{Availability, Shape};
 use crate::platform::cpu_level::CpuLevel;
@@ -11,8 +11,8 @@ use crate::simd::search::int8::FEW_QUERIES;
 use crate::types::Metric;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 
-/// Shorter calls stay on the caller's thread, because waking others takes a good part of that. The second figure is for a
-/// pool of one thread, which cannot finish sooner.
+/// Shorter calls stay on the caller's thread, because waking others takes a good part of that. The second figure is for
+/// a pool of one thread, which cannot finish sooner.
 pub(super) const SHORT_CALL: f64 = 300e3;
 pub(super) const SHORT_CALL_ON_ONE_THREAD: f64 = 5e6;
 /// Longer calls first look for equal rows, even if the result is not kept.
@@ -22,15 +22,16 @@ pub(crate) const MIN_KEPT_ROWS: usize = 256;
 /// The most components that one call prepares for itself from rows that are not packed, and so may not fit in memory.
 pub(super) const MAX_PASSING_VALUES: usize = 1 << 30;
 
-/// Whether bands are worth their PCA, whose time grows with the cube of the width, and the padding of each list to whole
-/// panels. Without trained `lists`, there must also be two bands, or no columns are saved.
+/// Whether bands are worth their PCA, whose time grows with the cube of the width, and the padding of each list to
+/// whole panels. Without trained `lists`, there must also be two bands, or no columns are saved.
 pub(super) fn suits_bands(rows: usize, dim: usize, lists: Option<usize>) -> bool {
     dim <= crate::simd::bands::MAX_DIM
         && rows >= dim * dim / 128
         && lists.map_or(rows >= 4_096 && dim >= 112, |lists| rows >= (8 * lists).max(1_024))
 }
 
-/// The time of one product in a batch: in f32, in the int8 scan, and in the bands. For VNNI, AMX and Arm these are estimates.
+/// The time of one product in a batch: in f32, in the int8 scan, and in the bands. For VNNI, AMX and Arm these are
+/// estimates.
 const fn product_times(level: CpuLevel) -> [f64; 3] {
     match level {
         CpuLevel::Scalar | CpuLevel::Portable => [0.1; 3],
@@ -44,7 +45,7 @@ const fn product_times(level: CpuLevel) -> [f64; 3] {
     }
 }
 
-/// The time of reading so many bytes in order: from a cache, or from memory.
+/// The time of reading this many bytes in order: from a cache, or from memory.
 fn reading(bytes: f64) -> f64 {
     bytes * if bytes < 16e6 { 0.025 } else { 0.06 }
 }
@@ -59,12 +60,12 @@ pub(crate) fn walking(queries: usize, beam: usize, dim: usize) -> f64 {
     (queries * (beam + 16)) as f64 * (150.0 + 0.7 * dim as f64)
 }
 
-/// The time of finding out which of so many rows a graph covers.
+/// The time of finding out which of this many rows a graph covers.
 pub(crate) fn coding_for_graph(rows: usize, dim: usize) -> f64 {
     rows as f64 * (100.0 + 2.0 * dim as f64)
 }
 
-/// The time of giving so many pairs their final scores.
+/// The time of giving this many pairs their final scores.
 fn scoring(pairs: f64, dim: usize) -> f64 {
     pairs * (30.0 + 0.25 * dim as f64)
 }
@@ -77,7 +78,7 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
     let unlimited = if shape.goal.threshold.is_some() { 10.0 } else { allowed };
     let wanted = shape.goal.k.map_or(unlimited, |k| k as f64).clamp(1.0, allowed);
     let scoring = queries * (250.0 + scoring(wanted, shape.dim));
-    // While the cutoff rises, so many rows pass it.
+    // While the cutoff rises, this many rows pass it.
     let passing = queries * wanted * (1.0 + (allowed / wanted).ln());
     // Within lists, the methods that read the rows themselves take one query at a time.
     let (calls, batch, rows) =

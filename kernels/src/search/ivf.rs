@@ -28,7 +28,8 @@ pub(crate) struct Centroids {
     coded: OnceLock<CodedCentroids>,
 }
 
-/// Given a weight for each list and a positive total, the fewest of a query's nearest lists that weigh so much, or all.
+/// Given a weight for each list and a positive total, the fewest of a query's nearest lists that reach that total, or
+/// all.
 pub(crate) type NearestLists<'a> = dyn Fn(&[u32], usize) -> Vec<u32> + 'a;
 
 /// Offers the two long steps of building lists to an accelerator. The results are those of the CPU.

@@ -1,7 +1,8 @@
 //! Dense search on the CPU: which method answers a call, on which thread, and what is kept for the next one.
 //!
 //! [`plan`] is a pure function of the call's shape, with all its figures in [`costs`]. [`run`] builds what the method
-//! needs, keeps it in the [`cache`] of the corpus, and calls the kernel. [`ivf`] chooses the lists of an approximate search.
+//! needs, keeps it in the [`cache`] of the corpus, and calls the kernel. [`ivf`] chooses the lists of an approximate
+//! search.
 
 mod cache;
 mod copies;

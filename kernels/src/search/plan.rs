@@ -2,7 +2,7 @@
 //!
 //! A k-d tree and the bands must be built first. They are chosen once the time that they would have saved, in this call
 //! and in earlier ones, has reached the time of building them. So no sequence of calls takes more than twice as long as
-//! it must, and calls that would not gain never cause any building.
+//! the best choice in hindsight, and calls that would not gain never cause any building.
 
 use super::costs;
 use crate::platform::cpu_level::CpuLevel;

@@ -1,4 +1,5 @@
-//! Prepares rows for many searches: sorts them into IVF lists, and codes them in [bands](crate::simd::bands).
+//! Prepares rows for many searches: sorts them into IVF lists, and quantises their PCA coordinates into
+//! [bands](crate::simd::bands).
 //!
 //! The lists may define an approximate search. The codes never affect an answer, and a level without SIMD has none.
 
@@ -160,7 +161,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Whether such bands would be faster than packed rows, for the ten neighbours of so many queries.
+    /// Whether such bands would be faster than packed rows, for the ten neighbours of this many queries.
     fn would_choose_bands(
         &self,
         context: Context<'_>,

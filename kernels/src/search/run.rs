@@ -77,8 +77,8 @@ impl<'a> Job<'a> {
         self.carry_out(&shape, plan(&shape))
     }
 
-    /// The answers in rows whose values nobody has checked, if they are finite and the f32 scan is the method. That sees
-    /// other values in its sums, so the rows are read once.
+    /// Searches unvalidated rows, if the plan is the f32 scan. That scan detects non-finite values in its sums, so the
+    /// rows are read only once. `None` for another method or a non-finite value.
     pub(crate) fn run_unchecked(&self) -> Option<Vec<Vec<Neighbor>>> {
         let (shape, level, mut scratch) = (self.shape(), self.context.simd?, self.queries.scratch());
         let Plan { method, time, .. } = plan(&shape);
@@ -138,7 +138,8 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the codes.
+    /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the
+    /// codes.
     fn prepare_and_run(&self) -> Answers<Neighbor> {
         let (metric, is_forced) = (self.spec.metric, self.spec.method.is_some());
         let slot = self.source.cache.slot(metric);
@@ -278,7 +279,8 @@ impl<'a> Job<'a> {
     }
 }
 
-/// Whether every answer is empty. The filters compare squared distances, so they would keep rows within a negative radius.
+/// Whether every answer is empty. The filters compare squared distances, so they would keep rows within a negative
+/// radius.
 fn is_trivial(shape: &Shape) -> bool {
     let is_negative_radius =
         shape.metric == Metric::L2 && shape.goal.threshold.is_some_and(|t| t.to_f64() < 0.0);

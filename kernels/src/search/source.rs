@@ -1,4 +1,4 @@
-//! What a search runs on: the processor with its threads, and the rows with what is known of them.
+//! The context of a search: the CPU level and threads, and the rows with their cached structures.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -36,7 +36,8 @@ impl Context<'_> {
         Self { level: level.cpu_level(), simd: Some(level), pool: None, offload: None, watch: Watch::NONE }
     }
 
-    /// Runs work of about so many nanoseconds, which is told how many threads it has. Short work gets only the caller's.
+    /// Runs work that takes about `time` nanoseconds, and passes it the thread count. Short work stays on the caller's
+    /// thread.
     pub(crate) fn on_threads<T: Send>(self, time: f64, work: impl FnOnce(usize) -> T + Send) -> T {
         let is_alone = self.pool.is_some_and(|pool| pool.current_num_threads() == 1);
         if time < if is_alone { costs::SHORT_CALL_ON_ONE_THREAD } else { costs::SHORT_CALL } {

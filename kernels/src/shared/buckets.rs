@@ -45,8 +45,8 @@ impl Buckets {
     }
 }
 
-/// Writes items to scattered positions. Stores that miss the cache wait for each other, so each is delayed while its line
-/// is prefetched. Dropping it writes the last ones.
+/// Writes items to scattered positions. Stores that miss the cache wait for each other, so each is delayed while its
+/// line is prefetched. Dropping it writes the last ones.
 pub(crate) struct Scatter<'a, T: Copy> {
     items: &'a mut [T],
     pending: [(usize, T); 64],

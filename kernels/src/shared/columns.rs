@@ -7,7 +7,7 @@ use crate::types::SparseBatch;
 
 /// Numbers in the order of the columns.
 pub(crate) enum Columns {
-    /// Each of so many columns is its own number.
+    /// Each of this many columns is its own number.
     Direct(usize),
     /// A column's number is its position in `used`. Its high bits say where to look.
     Ranked { used: Vec<u32>, directory: Buckets, shift: u32 },

@@ -217,7 +217,8 @@ fn sums<const IS_L2: bool>(group: &[[f64; GROUP]], row: usize, panel: &[[f64; BA
     sums
 }
 
-/// Writes `N` rows from `first` on as `[dimension][row]`, and returns their squared lengths. Behind the last row it repeats.
+/// Writes `N` rows from `first` on as `[dimension][row]`, and returns their squared lengths. Behind the last row it
+/// repeats.
 #[inline(always)]
 fn side_by_side<const N: usize>(
     rows: SearchRows<'_>,
@@ -252,7 +253,8 @@ pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
         && std::ptr::eq(left.stored(0), right.stored(0))
 }
 
-/// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first` on.
+/// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first`
+/// on.
 pub(crate) fn mirror<T: Score>(scores: &mut [T], width: usize, first: usize, height: usize, watch: &Watch) {
     let rows = scores.len() / width;
     if rows <= height || watch.is_cancelled() {

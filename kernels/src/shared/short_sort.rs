@@ -1,5 +1,4 @@
-//! Sorts short lists by counting: the place of a key is the number of lower ones. Unlike comparing, that takes no
-//! unpredictable branch.
+//! Rank sort for short lists: a key's position is the number of smaller keys. This avoids unpredictable branches.
 
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::vectors::count_lower;
@@ -8,7 +7,7 @@ use crate::types::Neighbor;
 /// The longest list worth counting, since the work grows with its square. Its positions fit a byte.
 pub(crate) const SHORT: usize = 256;
 
-/// Room for sorting one list after the other.
+/// Scratch space that is reused from list to list.
 #[derive(Default)]
 pub(crate) struct ShortSort {
     keys: Vec<i32>,

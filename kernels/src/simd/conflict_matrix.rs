@@ -295,10 +295,10 @@ impl Code {
 
 /// The rules for one left row, for lanes: thresholds moved by the error bound to either side.
 ///
-/// Rules 2, 3 and 8 ask for keys, and 1 for zero rows, which never get here: without keys rules 4, 5, 6, 7 and 9
-/// are all there is, and with keys whatever is not orthogonal is left to the judge. A pair that rule 2 or 3
-/// could decide is not orthogonal by rule 6: it has the Jaccard index 1 ≥ structural or, with that rule off, a cosine of
-/// at least orthogonal in magnitude.
+/// Rules 2, 3 and 8 ask for keys, and 1 for zero rows, which never get here: without keys rules 4, 5, 6, 7 and 9 are
+/// all there is, and with keys whatever is not orthogonal is decided exactly. A pair that rule 2 or 3 could decide is
+/// not orthogonal by rule 6: it has the Jaccard index 1 ≥ structural or, with that rule off, a cosine of at least
+/// orthogonal in magnitude.
 struct Rules {
     /// Certainly below the threshold: under the first; certainly at or above it: from the second on.
     orthogonal: (f32, f32),

@@ -1,8 +1,8 @@
 //! Conflicts of new deltas with dense rows of a window, and with each other.
 //!
 //! Without keys, two non-zero deltas conflict if |cos| ≥ t or if their Jaccard index reaches its own threshold. The
-//! Jaccard index is counted in bits. The cosine is bounded after each band of 64 columns, and a tile of pairs is left as
-//! soon as none of them can reach t. At t = 0.95, one band usually rules out a pair of unrelated embeddings.
+//! Jaccard index is counted in bits. The cosine is bounded after each band of 64 columns, and a tile of pairs is left
+//! as soon as none of them can reach t. At t = 0.95, one band usually rules out a pair of unrelated embeddings.
 //!
 //! # The bound
 //! A row w keeps its own codes, and n = ‖w‖. A new delta q is scaled to c = round(s·q), where s gives its longest band

@@ -1,7 +1,8 @@
-//! Classes of all pairs by direction alone, by tile products of integers.
+//! Classifies all pairs by cosine alone, using tiled integer matrix products.
 //!
-//! Every row is rounded, to [`bytes`] or to 16 bits (`units`). The products of 32 × 32 rows then give each cosine within
-//! a proved bound, which decides all pairs that are not close to a threshold; those are judged exactly ([`strip`]).
+//! Every row is rounded, to [`bytes`] or to 16 bits (`units`). The products of 32 × 32 rows then give each cosine
+//! within a proved bound, which decides all pairs that are not close to a threshold; those are decided exactly
+//! ([`strip`]).
 
 mod bytes;
 mod digits;
@@ -24,8 +25,8 @@ use crate::exact::Directions;
 use crate::platform::isa::Level;
 use crate::types::{CLASS_BLOCK, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds, Watch};
 
-/// Blocks of 32 rows in a task, which meet a panel while it is in a near cache: few enough that each thread gets several
-/// tasks, and that a list of pairs takes little room.
+/// Blocks of 32 rows in a task, which are multiplied with a panel while it is in a near cache: few enough that each
+/// thread gets several tasks, and that a list of pairs takes little room.
 const BLOCKS_PER_TASK: RangeInclusive<usize> = 4..=16;
 /// Dimensions that tiles are made for.
 const DIMS: Range<usize> = 1..DIM_LIMIT;

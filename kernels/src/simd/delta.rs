@@ -1,4 +1,4 @@
-//! Nearest deltas of f32 rows in f32 lanes.
+//! Rounds f32 rows to deltas with SIMD.
 
 use rayon::prelude::*;
 
@@ -38,7 +38,7 @@ impl pulp::WithSimd for Encode<'_> {
                 return Err(KernelError::TooLarge { what: "delta components", got, limit: MAX_NNZ });
             }
             let exponent = smallest_exponent(values, rows.indptr()[row])?;
-            // Scaling by a power of two is exact, but for results below 2^-126, which round to zero anyway.
+            // Scaling by a power of two is exact, except for results below 2^-126, which round to zero anyway.
             let scale = exact_power_of_two(-exponent);
             codes.extend(values.iter().map(|&value| nonzero_code(value, (value * scale).round_ties_even())));
             exponents.push(exponent);

@@ -1,8 +1,8 @@
-//! f32 to 16-bit floating point and back in lanes.
+//! SIMD conversion between f32 and 16-bit floating point.
 //!
 //! bfloat16 is the upper half of an f32, so it takes integer shifts on every level (the processor's own
-//! conversion takes denormals for zero and would disagree). For f16, x86-64 widens by itself and AVX-512 narrows too; elsewhere
-//! we shift the exponent in integers and let one f32 addition or subtraction round or normalise.
+//! conversion takes denormals for zero and would disagree). For f16, x86-64 widens by itself and AVX-512 narrows too;
+//! elsewhere we shift the exponent in integers and let one f32 addition or subtraction round or normalise.
 
 use rayon::prelude::*;
 

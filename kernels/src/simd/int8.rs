@@ -10,13 +10,13 @@ use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
 
 /// Rows of one task. Fixed, so the work is cut the same for every number of threads.
 const ROWS_PER_TASK: usize = 64;
-/// Independent comparisons under way in [`extremes`], each waiting for the one before it.
+/// Independent dependency chains in [`extremes`], which hide the latency of a comparison.
 const CHAINS: usize = 4;
 /// Values that f32 arithmetic decides together, or leaves to f64 together.
 const BLOCK: usize = 256;
 /// The most columns for [`quantize_short`].
 const SHORT: usize = 32;
-/// Bytes between the values whose extremes are looked for and those that memory is asked for.
+/// Prefetch distance, in bytes.
 const AHEAD: usize = 3 << 10;
 
 /// The codes of each row, into `out` of the same shape.
@@ -141,8 +141,8 @@ fn quantize_exactly(mapping: Mapping, values: &[f32], codes: &mut [i8]) {
 /// The position that counts is P = (x − offset) / scale in f64; here it is p in f32. With u = 2⁻²⁴ the
 /// difference, the rounded inverse and the product carry one factor 1 + δ, |δ| ≤ u, each, and the product
 /// 2⁻¹⁵⁰ where it underflows; P itself is within 3 · 2⁻⁵³ of its real value, relatively. Positions lie below 256 in
-/// magnitude, and none is infinite in f32, so |p − P| < 256 · 3.1u + 2⁻¹⁵⁰ < 2⁻¹⁴. Let r be the integer nearest to p: p − r is exact,
-/// and where |p − r| < ½ − 2⁻¹⁴, P too is nearer to r than to any other integer.
+/// magnitude, and none is infinite in f32, so |p − P| < 256 · 3.1u + 2⁻¹⁵⁰ < 2⁻¹⁴. Let r be the integer nearest to p: p
+/// − r is exact, and where |p − r| < ½ − 2⁻¹⁴, P too is nearer to r than to any other integer.
 #[derive(Clone, Copy)]
 struct Filter {
     offset: f32,

@@ -11,7 +11,7 @@ const GALLOP_RATIO: usize = 32;
 /// Marks a position that a table does not hold. Entry numbers are below the dimension, hence below this.
 const ABSENT: u32 = u32::MAX;
 
-/// Room for meeting points: entry number in the first and in the second list. Grows to the longest list met.
+/// A reusable buffer of matches, each a position in the first list and one in the second.
 #[derive(Debug, Default)]
 pub(super) struct Matches {
     room: Vec<(u32, u32)>,

@@ -1,7 +1,8 @@
-//! k-means on f32 rows, with the bytes of the scalar loops.
+//! SIMD k-means on f32 rows, bit-identical to the scalar reference.
 //!
 //! * [`seeding`] computes only the distances that a new centroid may shorten, and yields the first labels.
-//! * [`yinyang`] keeps bounds between rounds, and compares a row only with the groups of centroids that they leave open.
+//! * [`yinyang`] keeps bounds between rounds, and compares a row only with the groups of centroids that they leave
+//!   open.
 //! * [`means`] keeps running sums, so that a round reads only the rows that moved.
 //!
 //! The first two filter short rows in f32 and longer ones in [byte codes](super::coding).

@@ -49,7 +49,7 @@ impl<'a> Rows<'a> {
         Self { level, points, panels, squares }
     }
 
-    /// The rows as they lie.
+    /// The unpacked rows.
     #[cfg(feature = "gpu")]
     pub(crate) const fn points(&self) -> &CodePoints<'a> {
         &self.points

@@ -25,7 +25,8 @@ pub(super) trait Term {
     fn of(a: Self::Values, b: Self::Values) -> Self::Sums;
 }
 
-/// The most roundings that an f32 product meets in its sum: its own, one for each further vector, and two to add the lanes.
+/// The most roundings that an f32 product meets in its sum: its own, one for each further vector, and two to add the
+/// lanes.
 pub(super) const fn depth(dim: usize) -> usize {
     dim.div_ceil(4) + 2
 }
@@ -92,7 +93,7 @@ impl<T: Term> Padded<T> {
         padded
     }
 
-    /// Room for [`group`](Self::group).
+    /// Scratch space for [`group`](Self::group).
     pub(super) fn room(dim: usize) -> Self {
         Self::new(GROUP, dim, |_, _| ())
     }
@@ -134,7 +135,8 @@ impl<T: Term> Padded<T> {
 pub(super) struct Group<'a, T: Term>(pub(super) [&'a [T::Values]; GROUP]);
 
 impl<T: Term> Group<'_, T> {
-    /// The sums of each row with itself and with the first of `others`, in the one pass that reads the rows from memory.
+    /// The sums of each row with itself and with the first of `others`, in the one pass that reads the rows from
+    /// memory.
     #[inline(always)]
     pub(super) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
         let other = others.vectors(0);

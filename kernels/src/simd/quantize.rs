@@ -1,4 +1,4 @@
-//! Nearest codebook entries in lanes: one lane per entry.
+//! SIMD search for the nearest codebook entry, with one entry per lane.
 //!
 //! Deltas are sparse, so the codebook is transposed once per batch: a component of a delta then meets
 //! the codes of all entries side by side.

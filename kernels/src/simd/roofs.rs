@@ -1,8 +1,8 @@
 //! Loops that saturate one execution unit or memory level: the roofline limits that the benchmark runner compares the
 //! operations with.
 //!
-//! They live here because only this crate may open an instruction-set level. Sums are carried in as many
-//! independent registers as hide the latency of one instruction.
+//! They live here because only this crate may open an instruction-set level. Sums are carried in enough independent
+//! registers to hide the latency of one instruction.
 
 use pulp::{Simd, WithSimd};
 

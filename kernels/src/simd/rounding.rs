@@ -1,19 +1,19 @@
 //! The steps of rounding rows to int8 on vectors of any width.
 //!
-//! Floats are computed in lanes and turned into bytes by a loop of its own: one that writes both is compiled a lane at a
-//! time.
+//! The float arithmetic and the conversion to bytes are separate loops, because the compiler does not vectorise a loop
+//! that does both.
 
 use pulp::Simd;
 
 use super::stream::prefetch;
 
-/// Adding it rounds a magnitude below 2²² to an integer, half to even, and leaves that integer's two's complement in the
-/// low bits: at 1.5 · 2²³ the unit in the last place is 1. Subtracting it again gives the integer as a float.
+/// Adding it rounds a magnitude below 2²² to an integer, half to even, and leaves that integer's two's complement in
+/// the low bits: at 1.5 · 2²³ the unit in the last place is 1. Subtracting it again gives the integer as a float.
 pub(super) const ROUNDER: f32 = 12_582_912.0;
 /// Floats that wait to be turned into bytes.
 pub(super) const BLOCK: usize = 256;
 
-/// Bytes between values that come from memory and those that it is asked for meanwhile.
+/// Prefetch distance, in bytes.
 pub(super) const AHEAD: usize = 3 << 10;
 
 /// The low bytes of as many floats as there are codes.
@@ -25,7 +25,7 @@ pub(super) fn to_bytes(shifted: &[f32; BLOCK], codes: &mut [i8]) {
     }
 }
 
-/// The greatest magnitude of a row without NaN. Memory is asked for what lies `ahead` bytes behind each value.
+/// The greatest magnitude in a row without NaN. It prefetches `ahead` bytes past each value.
 #[inline(always)]
 pub(super) fn greatest_magnitude<S: Simd>(simd: S, values: &[f32], ahead: usize) -> f32 {
     const CHAINS: usize = 4;

@@ -33,9 +33,9 @@ struct Tiles<S> {
 }
 
 impl<S: Simd> GroupSums for Tiles<S> {
-    /// Products of two f32 are exact in f64, so fusing them with the addition changes no bit. Squares of differences are
-    /// not. Those take two additions for each multiplication, so half of the differences are computed as x + (−1)·y, with
-    /// the same bits: that evens the load where adders and multipliers are separate units.
+    /// Products of two f32 are exact in f64, so fusing them with the addition changes no bit. Squares of differences
+    /// are not. Those take two additions for each multiplication, so half of the differences are computed as x +
+    /// (−1)·y, with the same bits: that evens the load where adders and multipliers are separate units.
     #[inline(always)]
     fn sums<const IS_L2: bool>(
         &self,

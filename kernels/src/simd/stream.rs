@@ -18,7 +18,7 @@ const LINE: usize = 64;
 
 /// Rows on their way to an output of `T`.
 pub(super) struct Stage<T> {
-    /// Room for some rows; empty where the output is small enough to be written in place.
+    /// Scratch space for a few rows. It is empty if the output is small enough to be written in place.
     room: Vec<T>,
     rows: usize,
 }

@@ -1,12 +1,10 @@
 //! Chooses the algorithm for all pairs of sparse rows with a small explicit cost model.
 //!
-//! Three ways combine. *Inverted lists* cost a multiply-add for each pair that shares a position. *Dense*
-//! dimensions cost a share of a vector instruction for each pair, whether it shares the position or not: the
-//! right values stand in a tile and the left row adds the tile's columns it uses; shared positions are
-//! counted in masks of 64 dimensions. So the dimensions that most rows use are taken densely and the
-//! rest by lists; all of them densely is the *dense tile*, none the plain lists. Where rows hardly ever
-//! meet, even looking at each pair once would cost more than the meetings: then only *touched* partners
-//! are looked at.
+//! Three techniques are combined. *Inverted lists* cost one multiply-add for each pair that shares a position. *Dense*
+//! dimensions cost a fraction of a vector instruction for every pair: the right rows' values are stored in a tile, the
+//! left row adds the columns that it uses, and shared positions are counted in 64-bit masks. So frequent dimensions are
+//! stored densely and the rest in lists. The two extremes are the *dense tile* and plain lists. If rows rarely overlap,
+//! even visiting every pair would dominate the time, so only the *touched* rows are visited.
 //!
 //! The constants are nanoseconds on one core of a busy Sapphire Rapids virtual machine. Those of lists and of the
 //! tile come from timings on 4,096 × 768 rows at 5 % and on 20,000 rows over zipf positions; the others are

@@ -2,7 +2,7 @@
 
 use super::{Int8Rows, Int8Scale, KernelError};
 
-/// A borrowed `rows × dim` matrix of signed bytes, row-major.
+/// A borrowed `rows × dim` matrix of int8 values, row-major.
 ///
 /// A view made from [`Int8Rows`] keeps each row's scale. A search by dot product or distance then sees the values that
 /// dequantising gives. In a cosine the scale cancels, so the codes are used as they are.

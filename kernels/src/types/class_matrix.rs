@@ -1,4 +1,4 @@
-//! The class of every pair of a batch, one byte a pair.
+//! The class of every pair of a batch, one byte per pair.
 
 use std::ops::Range;
 

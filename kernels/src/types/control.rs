@@ -29,7 +29,7 @@ struct State {
     total: AtomicU64,
 }
 
-/// How far a call has come. The unit of work depends on the operation, so show the [`fraction`](Self::fraction).
+/// The progress of a call. The unit of work depends on the operation, so show the [`fraction`](Self::fraction).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Progress {
@@ -142,8 +142,8 @@ impl Watch {
         Ok(())
     }
 
-    /// Passes this watch to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no parameter
-    /// for it, until the result is dropped.
+    /// Passes this watch to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no
+    /// parameter for it, until the result is dropped.
     ///
     /// The method must [`claim`](Self::claim) it before it starts parallel work: a waiting pool thread runs the jobs of
     /// other calls, and they must not find it.

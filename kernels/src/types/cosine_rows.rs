@@ -1,4 +1,4 @@
-//! Dense rows of any kind whose directions are compared.
+//! Dense rows of any element type, for comparison by cosine.
 
 use super::{ByteView, DeltaBatch, DenseView};
 

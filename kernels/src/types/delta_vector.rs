@@ -216,8 +216,8 @@ fn round_code(value: f32, scale: f32) -> i16 {
     if code == 0 { sign } else { code }
 }
 
-/// Nearest integer, half to even, of a magnitude below 2^51: where the sum lies, f64 has no fractions, and addition rounds
-/// like this on every machine.
+/// Nearest integer, half to even, of a magnitude below 2^51: where the sum lies, f64 has no fractions, and addition
+/// rounds like this on every machine.
 fn round_half_even(x: f64) -> f64 {
     const NO_FRACTIONS: f64 = (3_u64 << 51) as f64;
     (x + NO_FRACTIONS) - NO_FRACTIONS

@@ -117,7 +117,7 @@ impl DeltaWindow {
         if got == expected { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected }) }
     }
 
-    /// Whether rows with so many entries in all take no more memory with their zeros than with indices.
+    /// Whether rows with this many entries in all take no more memory with their zeros than with indices.
     pub(crate) const fn is_dense(&self, rows: usize, entries: usize) -> bool {
         entries > 0 && 3 * entries as u64 >= rows as u64 * self.dim as u64
     }

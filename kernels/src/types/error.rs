@@ -212,7 +212,7 @@ pub enum KernelError {
     /// The worker threads could not be started.
     #[error("cannot start {threads} worker threads: {reason}")]
     Threads {
-        /// How many were asked for.
+        /// How many were requested.
         threads: usize,
         /// The operating system's reason.
         reason: String,
@@ -222,7 +222,7 @@ pub enum KernelError {
     OutOfMemory {
         /// What the memory was for.
         what: &'static str,
-        /// How much was asked for.
+        /// How much was requested.
         bytes: usize,
     },
     /// A file that an index has mapped was written to. Every later call that needs its rows fails in the same way.

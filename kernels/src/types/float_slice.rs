@@ -1,4 +1,4 @@
-//! Values that nobody has checked yet.
+//! A slice of floats that has not been validated yet.
 
 use half::slice::HalfFloatSliceExt;
 use half::{bf16, f16};

@@ -1,7 +1,7 @@
 //! Dense rows in 16-bit floating point: half the bytes of f32 to store and to scan.
 //!
-//! Both formats denote numbers that f32 holds exactly, so arithmetic on them is arithmetic on f32 rows;
-//! only the way into them rounds.
+//! f32 represents every value of both formats exactly, so kernels compute on them as on f32 rows. Only the conversion
+//! to 16 bits rounds.
 
 use std::fmt;
 

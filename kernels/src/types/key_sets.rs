@@ -3,7 +3,7 @@
 use super::sparse_batch::check_row_pointers;
 use super::{KernelError, check_indices};
 
-/// How the key sets of two rows stand to each other.
+/// The relation between the key sets of two rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyRelation {
@@ -50,7 +50,7 @@ impl KeySets {
     }
 }
 
-/// How two ascending id lists stand to each other.
+/// The relation between two ascending lists of ids.
 pub(crate) fn relation(a: &[u32], b: &[u32]) -> KeyRelation {
     if a == b && !a.is_empty() {
         return KeyRelation::Equal;

@@ -26,8 +26,8 @@ impl Metric {
 
     /// Replaces each score of a ranked list that is better than the one before it by that one.
     ///
-    /// The order is exact and the scores are rounded, so they can disagree in their last digits. Clamping parts of a list
-    /// first does not change what clamping all of it gives.
+    /// The order is exact and the scores are rounded, so they can disagree in their last digits. Clamping parts of a
+    /// list first does not change what clamping all of it gives.
     pub(crate) fn clamp_scores<'a>(self, scores: impl Iterator<Item = &'a mut f64>) {
         scores.reduce(|before, score| {
             if self.is_nearer(*score, *before) {
@@ -85,7 +85,7 @@ pub struct Neighbor {
     pub row: u32,
     /// Dot product, cosine or distance: sums in f64 in ascending dimension, the same on every backend. Equal
     /// rows that are not zero have a cosine of exactly 1. A score that rounding would put on the wrong side of the
-    /// search's threshold is replaced by the threshold, and one that it would make better than the score before it in its
-    /// list by that score.
+    /// search's threshold is replaced by the threshold, and one that it would make better than the score before it in
+    /// its list by that score.
     pub score: f64,
 }

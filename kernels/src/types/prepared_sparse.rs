@@ -1,7 +1,7 @@
 //! A sparse vector laid out for fast intersection with others.
 //!
-//! Where two vectors share no position in 64, one AND of two words says so; where they do, the number of
-//! bits before a position (its rank) says which entry stands there. Both are prepared once.
+//! It stores a presence bitmap, so one AND tests 64 positions for overlap. The number of set bits before a position
+//! (its rank) locates that position's value. The bitmap and the ranks are computed once.
 
 use super::SparseVec;
 use super::sparse_score::{Meeting, cosine_of, jaccard, magnitude};

@@ -20,14 +20,15 @@ use super::{KernelError, Metric, RowMask, SearchSpec, SearchStats, Threshold};
 pub struct Query<'a> {
     /// How near two vectors are.
     pub metric: Metric,
-    /// At most so many rows.
+    /// At most this many rows.
     pub k: Option<usize>,
     /// Only rows with a dot product or cosine of at least this, or a distance of at most this.
     pub threshold: Option<Threshold>,
     /// Only these rows. It applies before `k` does.
     pub filter: Option<Filter<'a>>,
-    /// Lets a [trained](crate::Index::train) index search only so much of its lists or its graph that it finds this share of the
-    /// `k` nearest rows on average. A search without `k`, or in a [`Corpus`](crate::Corpus), stays exact.
+    /// The target recall. A [trained](crate::Index::train) index searches just enough of its IVF lists or graph to find
+    /// this fraction of the `k` nearest rows on average. A search without `k`, or in a [`Corpus`](crate::Corpus), stays
+    /// exact.
     pub recall: Option<f64>,
     /// Overrides the planner, for tests and benchmarks. The answers are the same by every method.
     pub method: Option<SearchMethod>,
@@ -138,13 +139,13 @@ pub struct Answers<T> {
 }
 
 impl<T> Answers<T> {
-    /// The exact answers among so many rows, with the counts that follow from them.
+    /// The exact answers among this many rows, with the counts that follow from them.
     pub(crate) fn exact(rows: usize, nearest: Vec<Vec<T>>) -> Self {
         Self { stats: SearchStats::of(rows, &nearest), nearest, probing: None }
     }
 }
 
-/// What a search does to reach a recall.
+/// The search effort that reaches a target recall.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub struct Probing {
@@ -152,13 +153,13 @@ pub struct Probing {
     pub lists: usize,
     /// The nodes that a walk in a graph keeps; 0 for any other search. A filter can add to them.
     pub beam: usize,
-    /// The share of their true neighbours that the calibration queries find in that way. It is a mean: single queries can
-    /// find far fewer.
+    /// The share of their true neighbours that the calibration queries find in that way. It is a mean: single queries
+    /// can find far fewer.
     pub recall: f64,
-    /// Whether it searches all rows, because the lists or the graph would not save enough, few rows pass a filter, or `k` exceeds
-    /// [`Training::max_k`](crate::Training::max_k).
+    /// Whether it searches all rows, because the lists or the graph would not save enough, few rows pass a filter, or
+    /// `k` exceeds [`Training::max_k`](crate::Training::max_k).
     pub is_exact: bool,
-    /// Whether the rows that were [changed since training](crate::Training::changed_rows) number more than a fifth of the
-    /// index. The recall of lists may then be lower than stated, and a graph is slower: train again.
+    /// Whether the rows that were [changed since training](crate::Training::changed_rows) number more than a fifth of
+    /// the index. The recall of lists may then be lower than stated, and a graph is slower: train again.
     pub is_stale: bool,
 }

@@ -75,7 +75,7 @@ impl<'a> SearchRows<'a> {
         }
     }
 
-    /// Whether these are signed bytes without scales.
+    /// Whether these are int8 values without scales.
     pub(crate) const fn are_integers(&self) -> bool {
         matches!(self, Self::Bytes(rows) if !rows.has_scales())
     }
@@ -108,7 +108,7 @@ impl<'a> SearchRows<'a> {
         f32::from_bits((0..self.rows()).map(of_row).max().unwrap_or(0))
     }
 
-    /// Whether two rows are stored with the same bits, but for the signs of zeros.
+    /// Whether two rows are stored with the same bits, except for the signs of zeros.
     pub(crate) fn are_identical(&self, a: usize, b: usize) -> bool {
         let has_same_bits = self.stored(a) == self.stored(b);
         match self {

@@ -1,4 +1,4 @@
-//! How many rows each stage of a search left.
+//! The number of candidates that survived each stage of a search.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -12,8 +12,8 @@ use super::SearchMethod;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct SearchStats {
-    /// How the CPU searched; `None` if it did not, or walked a graph. A sum keeps the first method, which in an index is that of the
-    /// largest segment.
+    /// How the CPU searched; `None` if it did not, or walked a graph. A sum keeps the first method, which in an index
+    /// is that of the largest segment.
     pub method: Option<SearchMethod>,
     /// Queries times rows: what the scan starts from.
     pub pairs: u64,
@@ -27,7 +27,8 @@ pub struct SearchStats {
     pub returned: u64,
     /// Queries that were scanned in f32.
     pub f32_queries: u64,
-    /// Queries that a k-d tree answered instead of a scan. Their `candidates` are the rows of the leaves that were read.
+    /// Queries that a k-d tree answered instead of a scan. Their `candidates` are the rows of the leaves that were
+    /// read.
     pub tree_queries: u64,
     /// Queries that were answered from prepared rows, of which only some principal columns are read.
     pub prepared_queries: u64,

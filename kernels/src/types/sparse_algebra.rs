@@ -1,8 +1,8 @@
 //! Sums, multiples, projections and measures of sparse vectors.
 //!
-//! Every component is computed in f64 and rounded once to f32; components that become zero are
-//! dropped, ones that overflow are errors. The `_into` forms reuse the buffers of their output; where one
-//! fails, the output holds a valid vector that means nothing.
+//! Every component is computed in f64 and rounded once to f32; components that become zero are dropped, ones that
+//! overflow are errors. The `_into` forms reuse the buffers of their output; where one fails, the output holds a valid
+//! but unspecified vector.
 
 use super::sparse_score::{intersect, magnitude, score, sum};
 use super::{KernelError, Measure, SparseVec, check_finite};

@@ -47,10 +47,11 @@ pub enum SparseJoinMethod {
     Scan,
     /// Scores only pairs that share one of their rarest columns and pass a bound on the others.
     PrefixFilter,
-    /// Counts the columns that a row shares with 512 others at a time. Only for the Jaccard index, and up to 65,535 columns.
+    /// Counts the columns that a row shares with 512 others at a time. Only for the Jaccard index, and up to 65,535
+    /// columns.
     BitPlanes,
-    /// A prefix filter that does not number the columns, followed by a comparison of bit signatures. Only for the Jaccard
-    /// index. Suits long sets of rare columns, such as hashed shingles.
+    /// A prefix filter that does not number the columns, followed by a comparison of bit signatures. Only for the
+    /// Jaccard index. Suits long sets of rare columns, such as hashed shingles.
     Signatures,
 }
 
@@ -73,12 +74,13 @@ pub struct SparseJoinExplanation {
     pub method: SparseJoinMethod,
     /// The name of the scan's fastest [`Variant`](crate::Variant).
     pub scan_variant: &'static str,
-    /// Products that a scan computes: pairs that share a column, counted once for each such column. Where signatures are
-    /// chosen for a million entries or more, it may be extrapolated from a sample of the columns.
+    /// Products that a scan computes: pairs that share a column, counted once for each such column. Where signatures
+    /// are chosen for a million entries or more, it may be extrapolated from a sample of the columns.
     pub scan_products: u64,
     /// Estimated nanoseconds of the scan on one thread.
     pub scan_ns: f64,
-    /// The prefix filter's estimate; `None` if another method was requested, or is too quick for building a filter to pay.
+    /// The prefix filter's estimate; `None` if another method was requested, or is too quick for building a filter to
+    /// pay.
     pub prefix_filter: Option<PrefixFilterEstimate>,
     /// The same for signatures; `None` if they were not considered.
     pub signatures: Option<PrefixFilterEstimate>,

@@ -1,8 +1,8 @@
 //! Scores of two sparse rows, given their shared positions.
 //!
-//! Backends differ only in how they find the meeting positions. The arithmetic is this one expression
-//! for all of them, so the scores are the same everywhere: f64 sums in ascending position, first over
-//! the positions of both rows, then over those of one row alone.
+//! Backends differ only in how they find the shared positions. The arithmetic is this one expression for all of them,
+//! so the scores are the same everywhere: f64 sums in ascending position, first over the positions of both rows, then
+//! over those of one row alone.
 
 use crate::types::Measure;
 

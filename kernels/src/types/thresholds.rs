@@ -127,7 +127,8 @@ impl ThresholdsBuilder {
         check("orthogonal", self.orthogonal, 1, self.conflict.0 - 1)?;
         check("structural", self.structural, 1, 10_001)?;
         if self.structural.0 > 10_000 {
-            // The filters rely on an opposite pair not being orthogonal, which otherwise follows from its Jaccard index.
+            // The filters rely on an opposite pair not being orthogonal, which otherwise follows from its Jaccard
+            // index.
             check("opposite", self.opposite, -10_000, -self.orthogonal.0)?;
         }
         check("identical_ratio", self.identical_ratio, 1, 10_000)?;

@@ -15,7 +15,7 @@ fn points(count: usize, seed: u64) -> Vec<f32> {
     (0..count * WIDTH).map(|at| (draws.unit() - 0.5) as f32 / (8 + (at % WIDTH).pow(2) / 16) as f32).collect()
 }
 
-/// Each row so many times, with noise of this size relative to the rows.
+/// Each row this many times, with noise of this size relative to the rows.
 fn repeated(values: &[f32], times: usize, noise: f32) -> Vec<f32> {
     let all = values.repeat(times);
     all.iter().zip(points(all.len() / WIDTH, 7)).map(|(value, other)| value + noise * other).collect()

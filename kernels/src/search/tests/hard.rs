@@ -1,4 +1,4 @@
-//! Corpora that are hard on bytes: ties, near ties, one great component, clusters, many scales; under row masks,
+//! Corpora that are hard to quantise: ties, near ties, one dominant component, clusters, many scales; under row masks,
 //! on one and three threads.
 
 use proptest::prelude::*;

@@ -1,4 +1,5 @@
-//! Whether a codebook has an entry close enough to a point. Any such entry proves it, so recent matches are tried first.
+//! Whether a codebook has an entry close enough to a point. Any such entry proves it, so recent matches are tried
+//! first.
 
 use super::point::unit;
 use super::{DECIMAL_SQUARED, Outside, Pair, Point, root, signed_square};

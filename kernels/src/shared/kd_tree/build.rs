@@ -19,8 +19,8 @@ pub(crate) struct Tree {
     pub(super) root: Node,
     /// The most cuts above a leaf.
     pub(super) depth: usize,
-    /// The coordinates by axis, at least two, in the order of the leaves. [`LEAF`] zeros follow them and the rows, so that whole vectors
-    /// can be read.
+    /// The coordinates by axis, at least two, in the order of the leaves. [`LEAF`] zeros follow them and the rows, so
+    /// that whole vectors can be read.
     pub(super) columns: Vec<Vec<f32>>,
     /// The row at each position. It ascends within a leaf of more than [`LEAF`] rows.
     pub(super) rows: Vec<u32>,

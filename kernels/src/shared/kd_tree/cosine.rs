@@ -1,9 +1,9 @@
 //! Joins by cosine over the tree: it finds the close pairs of unit vectors, and each of those is then decided exactly.
 //!
 //! # The bound
-//! Unit vectors with a cosine of at least t are at most √(2 − 2t) apart. Rounding one to f32 moves it by at most 2⁻²⁴, so
-//! the radius gets 2⁻²³ more. A further 2⁻¹⁰ of that covers the arithmetic in f64 and underflow, and 2⁻⁵⁰ under the root
-//! the rounding of t.
+//! Unit vectors with a cosine of at least t are at most √(2 − 2t) apart. Rounding one to f32 moves it by at most 2⁻²⁴,
+//! so the radius gets 2⁻²³ more. A further 2⁻¹⁰ of that covers the arithmetic in f64 and underflow, and 2⁻⁵⁰ under the
+//! root the rounding of t.
 
 use rayon::prelude::*;
 
@@ -21,8 +21,8 @@ pub(crate) fn radius(threshold: Threshold) -> Result<Threshold, KernelError> {
 
 /// The rows at length 1.
 ///
-/// A row of zeros has the cosine 0. If that reaches the threshold, the radius is above 1, and the row stays in the centre.
-/// Otherwise it is put far from all others.
+/// A row of zeros has the cosine 0. If that reaches the threshold, the radius is above 1, and the row stays in the
+/// centre. Otherwise it is put far from all others.
 pub(crate) fn units(rows: SearchRows<'_>, threshold: Threshold) -> Vec<f32> {
     let is_positive = threshold.clamped() > 0.0;
     let unit = |row: usize| {

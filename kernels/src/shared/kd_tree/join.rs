@@ -34,7 +34,7 @@ pub(crate) fn pays(pairs: DensePairs<'_>, metric: Metric) -> bool {
         && pairs.left.rows() >= MIN_QUERIES
 }
 
-/// A join under way.
+/// A join in progress.
 pub(crate) struct TreeJoin<'a> {
     level: Option<Level>,
     tree: Tree,

@@ -1,7 +1,7 @@
 //! Exact search and joins by distance in up to four dimensions, over a k-d tree (Bentley 1975).
 //!
 //! [`build`] splits the rows into nested boxes, [`walk`] visits those that a query can reach, and [`join`] lists pairs
-//! in order. Joins by [`cosine`] use it on unit vectors. The answers have the bytes of a scan.
+//! in order. Joins by [`cosine`] use it on unit vectors. The answers are bit-identical to those of a scan.
 
 mod build;
 pub(crate) mod cosine;

@@ -1,14 +1,15 @@
 //! One query's walk through the tree, nearer boxes first.
 //!
 //! # The bound
-//! A squared distance is summed as [`Refiner`] sums it: in f64, in ascending dimension. With u = 2⁻⁵³, the rounding of a
-//! difference moves its square by a relative 2u, squaring by u, and at most three additions by u each; nothing overflows
-//! or underflows. So a sum is within 6u of the truth, to first order, and a row that is truly no farther than another has
-//! a sum of at most 1 + 12u times the other's. [`MARGIN`] is 1 + 14u: one u for multiplying by it, one for higher orders.
-//! The square of a threshold is within 3u, so the same margin serves. If it underflows, it still lies below every sum but 0.
+//! A squared distance is summed as [`Refiner`] sums it: in f64, in ascending dimension. With u = 2⁻⁵³, the rounding of
+//! a difference moves its square by a relative 2u, squaring by u, and at most three additions by u each; nothing
+//! overflows or underflows. So a sum is within 6u of the truth, to first order, and a row that is truly no farther than
+//! another has a sum of at most 1 + 12u times the other's. [`MARGIN`] is 1 + 14u: one u for multiplying by it, one for
+//! higher orders. The square of a threshold is within 3u, so the same margin serves. If it underflows, it still lies
+//! below every sum but 0.
 //!
-//! A box needs no margin. Its sum takes the same steps from its nearest point, whose differences are no larger than those
-//! of any row in it, and rounding is monotonic. The same holds for one term of that sum.
+//! A box needs no margin. Its sum takes the same steps from its nearest point, whose differences are no larger than
+//! those of any row in it, and rounding is monotonic. The same holds for one term of that sum.
 
 use super::build::{LEAF, Node, Tree};
 use super::{MAX_DIM, Point};
@@ -36,7 +37,7 @@ pub(super) struct Walk<'a> {
     first: u32,
     /// The `k` least sums in ascending order behind zeros, if `k` is at most [`FEW`].
     least: [f64; FEW],
-    /// Room for the boxes that were passed by, each with a lower bound of its sum.
+    /// The stack of boxes still to visit, each with a lower bound on its squared distance.
     waiting: Vec<(&'a Node, f64)>,
     prune_at: usize,
     /// Rows that were within reach, with their sums as scores.
@@ -214,7 +215,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Merges the rows behind the `known` ones into the least sums, for a `k` of at most `N`: in registers, without a branch.
+    /// Merges the rows behind the `known` ones into the least sums, for a `k` of at most `N`: in registers, without a
+    /// branch.
     #[inline(always)]
     fn insert<const N: usize>(&mut self, known: usize) {
         let mut least = [0.0; N];

@@ -69,8 +69,8 @@ impl Counts {
         Self { digits: [Plane::ZERO; _], len: 0 }
     }
 
-    /// Counts for each row how many of the columns it has, and returns the rows that have `needed` or more. If there are
-    /// none, it may stop early.
+    /// Counts for each row how many of the columns it has, and returns the rows that have `needed` or more. If there
+    /// are none, it may stop early.
     #[inline(always)]
     pub(super) fn count<'p>(
         &mut self,

@@ -56,8 +56,8 @@ impl Nearest {
     }
 
     /// Sets of sizes a and b are within a distance d if they share (a + b − d)/2 elements, and reach a Jaccard index t
-    /// if they share (a + b)·t/(1 + t). That slope is rounded down by more than f64 can have raised it, but stays positive:
-    /// rows with an index of 0 are left to [`add_disjoint_rows`](Self::add_disjoint_rows).
+    /// if they share (a + b)·t/(1 + t). That slope is rounded down by more than f64 can have raised it, but stays
+    /// positive: rows with an index of 0 are left to [`add_disjoint_rows`](Self::add_disjoint_rows).
     #[inline(always)]
     fn set_limit(&mut self, limit: f64) {
         let (slope, distance) = match self.metric {
@@ -128,7 +128,8 @@ impl Nearest {
             .for_each(|near| self.offer(near.row, near.score));
     }
 
-    /// Ends a search among so many rows. All that it passed over tie at a Jaccard index of 0, so the first ones fill the list.
+    /// Ends a search among this many rows. All that it passed over tie at a Jaccard index of 0, so the first ones fill
+    /// the list.
     pub(super) fn add_disjoint_rows(&mut self, goal: Goal<'_>, rows: usize) {
         if self.metric == BitMetric::Jaccard && self.limit <= 0.0 {
             let mut found: Vec<u32> = self.heap.iter().map(|&entry| entry as u32).collect();

@@ -18,7 +18,7 @@ const PLANE_QUERIES: usize = 40;
 const PLANE_ROWS: usize = 256;
 /// What a row takes in planes besides its bits.
 const ROW_BYTES: usize = 16;
-/// A search makes planes of up to twice so many bytes at a time, so the corpus may be larger than memory.
+/// A search makes planes of up to twice this many bytes at a time, so the corpus may be larger than memory.
 const PART_BYTES: usize = if cfg!(test) { 2 << 20 } else { 32 << 20 };
 /// Bytes of rows in one task without planes.
 const TASK_BYTES: usize = 4 << 20;
@@ -43,7 +43,7 @@ pub(crate) fn is_small(corpus: BitView<'_>, queries: usize) -> bool {
     queries < PLANE_QUERIES && corpus.bytes().len().saturating_mul(queries.max(1)) <= TASK_BYTES
 }
 
-/// Whether so many queries are answered from bit planes, which are a copy of the corpus.
+/// Whether this many queries are answered from bit planes, which are a copy of the corpus.
 pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize) -> bool {
     queries >= PLANE_QUERIES
         && corpus.rows() >= PLANE_ROWS

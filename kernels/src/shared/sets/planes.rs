@@ -11,7 +11,7 @@ use crate::shared::buckets::Buckets;
 use crate::shared::columns::Vocabulary;
 use crate::types::{BitView, SparseBatch, Watch};
 
-/// Rows are sorted by size within segments of at most so many blocks, which are gathered from the cache.
+/// Rows are sorted by size within segments of at most this many blocks, which are gathered from the cache.
 const SEGMENT_BLOCKS: usize = 128;
 
 pub(crate) struct Planes {
@@ -43,7 +43,8 @@ impl Planes {
     /// The most elements of a query.
     pub(crate) const MAX_QUERY_LEN: usize = SetThreshold::UNION_LIMIT / 2;
 
-    /// Whether the planes of sparse rows take at most 48 bytes for each entry, supposing that columns are spread evenly.
+    /// Whether the planes of sparse rows take at most 48 bytes for each entry, supposing that columns are spread
+    /// evenly.
     pub(crate) fn are_compact(rows: &SparseBatch<'_>, vocabulary: &Vocabulary) -> bool {
         let blocks = rows.rows().div_ceil(Plane::ROWS);
         let bytes = |&count: &u32| 2 * blocks + size_of::<Plane>() * blocks.min(count as usize);
@@ -56,7 +57,7 @@ impl Planes {
         3.0 * rows.nnz() as f64 + 20.0 * rows.rows() as f64
     }
 
-    /// Rough nanoseconds for a query of `len` elements to meet so many rows.
+    /// Rough nanoseconds for a query of `len` elements against this many rows.
     pub(crate) fn counting_ns(rows: usize, len: f64) -> f64 {
         rows.div_ceil(Plane::ROWS) as f64 * (20.0 + 1.3 * len)
     }

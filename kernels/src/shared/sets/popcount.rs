@@ -1,4 +1,4 @@
-//! Search in packed rows as they are, by counting the bits of each pair.
+//! Scans packed rows in place, with a popcount for each pair.
 
 use std::ops::Range;
 

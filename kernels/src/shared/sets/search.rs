@@ -1,4 +1,4 @@
-//! Search in bit planes: each block meets many queries while it is in the cache.
+//! Search in bit planes. Each block is compared with many queries while it is in the cache.
 
 use std::ops::Range;
 

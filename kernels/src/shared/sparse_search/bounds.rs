@@ -2,8 +2,8 @@
 //!
 //! The key is the score, or minus the squared distance for `L2`, so a greater key is always nearer.
 //!
-//! Lists hold each value over the norm of its row, in fixed point with 29 fractional bits, so a sum is a cosine. Rounding
-//! two factors of at most 1 and truncating their product moves a term by less than 3·2⁻²⁹. A query has at most
+//! Lists hold each value over the norm of its row, in fixed point with 29 fractional bits, so a sum is a cosine.
+//! Rounding two factors of at most 1 and truncating their product moves a term by less than 3·2⁻²⁹. A query has at most
 //! [`MAX_QUERY_LEN`] terms, so a sum stays within ±2.5 and fits an i32.
 //!
 //! Let u = 2⁻⁵³, and n the most values in the query or in any row. Products of two f32 are exact in f64, and their
@@ -96,8 +96,8 @@ impl<'a> Bounds<'a> {
     /// The total weight that may be skipped: a row that shares only skipped columns stays below the `floor`
     /// (prefix filtering).
     ///
-    /// Such a row has a dot product of at most ‖q_skipped‖‖x‖, a squared distance of at least ‖q‖² − ‖q_skipped‖², and a
-    /// Jaccard index of at most skipped / len. A margin of 1 % covers all rounding.
+    /// Such a row has a dot product of at most ‖q_skipped‖‖x‖, a squared distance of at least ‖q‖² − ‖q_skipped‖², and
+    /// a Jaccard index of at most skipped / len. A margin of 1 % covers all rounding.
     pub(super) fn budget(&self, floor: f64) -> f64 {
         let square = self.norm * self.norm;
         0.99 * match self.metric {

@@ -1,4 +1,4 @@
-//! A sparse corpus, which keeps what its searches build.
+//! A sparse corpus, with the indexes that its searches build lazily.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;

@@ -151,7 +151,7 @@ impl Search<'_> {
 
     fn refine(&self, query: Row<'_>, candidates: &[u32]) -> Vec<Neighbor> {
         let (rows, Goal { metric, k, threshold, .. }) = (self.corpus.rows(), self.goal);
-        // The rows lie far apart; asked for together, they arrive together.
+        // The rows are scattered, so fetch them together to overlap the cache misses.
         for (columns, values) in candidates.iter().take(64).map(|&row| rows.row(row as usize)) {
             prefetch_all(columns);
             prefetch_all(values);

@@ -49,8 +49,8 @@ pub(super) fn exhaustive_queries(
     all.zip(costs).filter(|(_, (scan, exhaustive))| exhaustive < scan).map(|(query, _)| query).collect()
 }
 
-/// What the inverted lists and the metric's other index still cost. Any search may be the last, so an index is built only
-/// once doing without has cost as much (the ski rental rule).
+/// What the inverted lists and the metric's other index still cost. Any search may be the last, so an index is built
+/// only once doing without has cost as much (the ski rental rule).
 fn building_ns(corpus: &SparseCorpus<'_>, metric: SparseMetric) -> [f64; 2] {
     let (lists, lost) = (INDEX_NS * corpus.rows().nnz() as f64, corpus.lost_ns.load(Relaxed) as f64);
     let index = if metric == SparseMetric::Jaccard { Planes::building_ns(corpus.rows()) } else { lists };
@@ -85,7 +85,8 @@ fn exhaustive_ns(
     }
 }
 
-/// The scan skips the longest lists as far as its floor allows: that of the threshold, or of the best rows if `k` is small.
+/// The scan skips the longest lists as far as its floor allows: that of the threshold, or of the best rows if `k` is
+/// small.
 fn scan_ns(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: Goal<'_>) -> f64 {
     let lists = query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.vocabulary.count(column), value));
     let postings: usize = if goal.threshold.is_some() {

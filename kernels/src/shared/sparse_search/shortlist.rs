@@ -1,4 +1,4 @@
-//! The rows that intervals around their keys cannot rule out.
+//! The candidates whose score intervals may still place them in the result.
 
 /// A row with bounds on its key.
 pub(super) struct Entry {

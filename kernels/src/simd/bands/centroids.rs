@@ -93,8 +93,8 @@ impl CodedCentroids {
     }
 
     /// # Error bound
-    /// Both a and c move by δ of their lengths, which changes a·c by (2δ + δ²)‖a‖‖c‖. δ is above 3 · 10⁻⁵ and below 0.01, so
-    /// 2.1δ also covers the few roundings in f32. Those of the offset are less than 10⁻⁶‖c‖².
+    /// Both a and c move by δ of their lengths, which changes a·c by (2δ + δ²)‖a‖‖c‖. δ is above 3 · 10⁻⁵ and below
+    /// 0.01, so 2.1δ also covers the few roundings in f32. Those of the offset are less than 10⁻⁶‖c‖².
     pub(crate) fn locate(&self, level: Level, queries: &[&[f32]]) -> Vec<Located> {
         let (cpu, mut vectors) = (Cpu::of(level), Vec::with_capacity(queries.len()));
         cpu.run(

@@ -1,15 +1,17 @@
-//! The four-bit codes of prepared rows, in blocks that are the same in memory and in a file, and the bound that they give.
+//! The four-bit codes of prepared rows, in blocks that are the same in memory and in a file, and the bound that they
+//! give.
 //!
-//! A block has 32 panels. It holds their [bases](base_word), their row numbers, their first [`Band`], their second, and so
-//! on, so a search that stops after the first bands reads only its start.
+//! A block has 32 panels. It holds their [bases](base_word), their row numbers, their first [`Band`], their second, and
+//! so on, so a search that stops after the first bands reads only its start.
 //!
 //! # Error bound
-//! A [placed](super::centroids) row is y = f·c + r, with the coded centroid c of its list and a factor f such that neither
-//! part is longer than y. Its key for the query a is f·(a·c) + a·r − ‖y‖²/2 − ‖a‖²/2.
+//! A [placed](super::centroids) row is y = f·c + r, with the coded centroid c of its list and a factor f such that
+//! neither part is longer than y. Its key for the query a is f·(a·c) + a·r − ‖y‖²/2 − ‖a‖²/2.
 //!
 //! In [fixed point](super::fixed), a and r move by δ of their lengths, and the [projection](super::projection) adds its
-//! defect η. So f·(a·c) + Ma·Mr is off by at most (η + 3δ)‖a‖‖y‖ to first order. ε is 1 % more, plus 10⁻⁴ for fewer than
-//! 200 roundings in f32 of sums below 4(‖a‖² + ‖y‖²). Both squares get the factor 1 − ε, as ‖a‖‖y‖ ≤ (‖a‖² + ‖y‖²)/2.
+//! defect η. So f·(a·c) + Ma·Mr is off by at most (η + 3δ)‖a‖‖y‖ to first order. ε is 1 % more, plus 10⁻⁴ for fewer
+//! than 200 roundings in f32 of sums below 4(‖a‖² + ‖y‖²). Both squares get the factor 1 − ε, as ‖a‖‖y‖ ≤ (‖a‖² +
+//! ‖y‖²)/2.
 //!
 //! In one band, let the query be p = p̂ + e and the row z = ẑ + g, where p̂ and ẑ are the scaled codes. Then
 //! p·z ≤ p̂·ẑ + ‖e‖‖ẑ‖ + ‖p‖‖g‖, and all later bands add at most the product of the two tails' lengths.

@@ -16,7 +16,7 @@ const MAX_LENGTH: f32 = (1u64 << 50) as f32;
 /// Rows of a matrix that lie side by side.
 const LANES: usize = 32;
 
-/// δ: rounding moves a vector of so many components by at most this share of its length.
+/// δ: rounding moves a vector of this many components by at most this share of its length.
 pub(super) fn rounding(dim: usize) -> f32 {
     0.51 * (dim as f32).sqrt() / LENGTH
 }

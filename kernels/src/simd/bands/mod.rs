@@ -1,12 +1,12 @@
 //! Search in prepared rows, which reads only as many of their four-bit PCA codes as it needs.
 //!
-//! 1. The rows are sorted into IVF [`lists`]. What a row's [centroid](centroids) leaves of it is its *residual*.
+//! 1. The rows are sorted into IVF [`lists`]. A row minus its [centroid](centroids) is its *residual*.
 //! 2. A [`projection`] turns residuals and queries into principal coordinates, in *bands* of 64 columns.
-//! 3. [`codes`] holds each band of a *panel* of sixteen rows in four bits a column, and proves the bound.
+//! 3. [`codes`] holds each band of a *panel* of sixteen rows in four bits per column, and proves the bound.
 //! 4. A [`worker`] adds one band after the other to an upper bound of each key, until no row of the panel reaches the
-//!    cutoff. The rows that outlast all bands go to the f32 filter.
+//!    cutoff. The rows that survive all bands go to the f32 filter.
 //!
-//! [`scan`] leads queries through their lists, and a [`trial`] measures how much they read. None of this affects an answer.
+//! [`scan`] visits each query's lists, and a [`trial`] measures how much they read. None of this affects an answer.
 
 mod centroids;
 mod codes;

@@ -103,8 +103,8 @@ impl Projection {
     }
 }
 
-/// The covariance matrix of a sample, as `width` padded vectors. The rows get one length, so that no outlier chooses the
-/// directions, and a ridge gives it full rank.
+/// The covariance matrix of a sample, as `width` padded vectors. The rows get one length, so that no outlier chooses
+/// the directions, and a ridge gives it full rank.
 fn covariance(
     level: Level,
     centroids: &CodedCentroids,

@@ -1,4 +1,5 @@
-//! Leads a batch of queries through the lists of prepared rows: their nearest lists first, which set their cutoffs.
+//! Scans the IVF lists of prepared rows for a batch of queries. The nearest lists come first, to tighten the cutoffs
+//! early.
 
 use bytemuck::{Zeroable, cast_slice};
 
@@ -133,7 +134,7 @@ impl<'a> Scan<'a> {
         let mut worker = Worker::new(self, self.queries.iter().map(shortlist).collect());
         let are_together =
             lists.iter().map(|lists| lists.len()).sum::<usize>() >= QUERIES_TOGETHER * sizes.len();
-        // Rings of lists around each query, of so many rows. A batch gains more from reading the second one together.
+        // Rings of lists around each query, of this many rows. A batch gains more from reading the second one together.
         let first_rows = search.spec.goal.k.map_or(1, |k| 4 * k + 150);
         let rings = &[first_rows, 8 * first_rows][..if are_together { 1 } else { 2 }];
         let mut rest: Vec<Vec<u32>> = lists.iter().map(|lists| lists.to_vec()).collect();

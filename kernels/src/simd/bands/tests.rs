@@ -36,8 +36,8 @@ fn with_bands<T>(
     test(Banded { centroids, members, codes, guard: None })
 }
 
-/// Along the axes, vectors with one value in all columns make each inequality of the bound an equation. A row is alone in
-/// its panel, so that no other keeps that open.
+/// Along the axes, vectors with one value in all columns make each inequality of the bound an equation. A row is alone
+/// in its panel, so that no other keeps that open.
 #[test]
 fn a_row_is_found_at_exactly_its_distance() {
     // One band; tails; columns outside the bands; rows along their centroid; directions that are too short.

@@ -1,4 +1,5 @@
-//! How much of their codes and rows the bands read. With a flat spectrum they read all codes.
+//! Measures on a sample how many codes and rows a search of the bands reads. With a flat PCA spectrum it reads all
+//! codes.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -12,7 +13,7 @@ use crate::simd::search::Search;
 use crate::types::{SearchRows, SearchSpec, Watch};
 
 const QUERIES: usize = 48;
-/// Quadruples of rows from which a spectrum is judged.
+/// The number of four-row samples from which the spectrum is estimated.
 const QUADRUPLES: usize = 512;
 
 /// What an exact search for ten neighbours reads.

@@ -1,7 +1,8 @@
-//! Takes queries through the bands of panels, on one thread.
+//! The single-threaded inner loop, which accumulates each panel's bounds band by band.
 //!
-//! A query that is alone goes breadth first: a *wave* of panels passes one band, and those that are still open pass the
-//! next. So every address is known ahead. A batch unpacks each band once, for the queries to which its panel is open.
+//! A single query runs breadth first: a *wave* of panels is tested on one band, and the survivors on the next. All
+//! addresses are then known early enough to prefetch. A batch unpacks each band once, for the queries that have not yet
+//! ruled its panel out.
 
 use super::codes::{BLOCK, Band, Lanes, Line, RowTerms};
 use super::scan::{MAX_QUERIES, Scan};

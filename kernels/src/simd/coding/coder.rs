@@ -1,4 +1,4 @@
-//! Codes a vector in a frame, and bounds what that can change in a distance.
+//! Quantises a centred and scaled vector, and bounds the resulting error in a distance.
 
 use bytemuck::{Pod, Zeroable};
 
@@ -30,9 +30,9 @@ impl Terms {
 ///
 /// # Error bound
 /// ‖y − a‖² = ‖y‖² + ‖a‖² − 2 y·a, and |y·a − ŷ·â| = |ŷ·(a − â) + (y − ŷ)·a| ≤ ‖ŷ‖‖a − â‖ + ‖y − ŷ‖‖a‖. Let r be the
-/// frame's relative [`Rounding`], which exceeds the error of a sum of squares by more than 16u. So r(‖y‖² + ‖a‖²) covers
-/// both squares and the additions that they pass through here. Each residual is raised by r times itself and r times
-/// its vector's norm. That covers the rounding of the vector, and those of ŷ·â and of the error terms here.
+/// frame's relative [`Rounding`], which exceeds the error of a sum of squares by more than 16u. So r(‖y‖² + ‖a‖²)
+/// covers both squares and the additions that they pass through here. Each residual is raised by r times itself and r
+/// times its vector's norm. That covers the rounding of the vector, and those of ŷ·â and of the error terms here.
 #[derive(Debug, Clone, Copy, Pod, Zeroable)]
 #[repr(C, align(64))]
 pub(in crate::simd) struct PanelTerms {

@@ -121,7 +121,8 @@ impl Frame {
     }
 }
 
-/// A point amid the rows: in each column the median of the means of five samples, so that no single outlier moves it.
+/// A robust centre of the rows: in each column the median of the means of five samples, so that no single outlier moves
+/// it.
 fn centre_of(rows: DenseView<'_>) -> Vec<f32> {
     let parts = rows.rows().clamp(1, 5);
     let each = (rows.rows() / parts).min(32);

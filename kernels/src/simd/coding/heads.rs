@@ -52,7 +52,7 @@ impl HeadFrame {
     /// The frame of the selected rows.
     pub(crate) fn find(level: Level, rows: SearchRows<'_>, selection: RowSelection<'_>) -> Self {
         let dim = rows.dim();
-        // Each direction costs four bytes a row, which adds up in a long corpus of short rows.
+        // Each direction costs four bytes per row, which adds up in a long corpus of short rows.
         let most = match rows {
             // The codes of bytes also serve the cosine, which ignores their scales.
             SearchRows::Bytes(_) => 0,

@@ -1,4 +1,4 @@
-//! How the two sides of a product are stored.
+//! The memory layouts of the two operands of an int8 product.
 
 use bytemuck::Zeroable;
 use rayon::prelude::*;
@@ -100,7 +100,7 @@ impl Panels {
         self.tiles = None;
     }
 
-    /// Whether so many vectors are multiplied with full batches of rows by tiles. Unit tests also take tiles at every
+    /// Whether this many vectors are multiplied with full batches of rows by tiles. Unit tests also take tiles at every
     /// level for an odd number of vectors, so that this path runs on machines without AMX.
     pub(crate) fn suit_tiles(level: Level, len: usize, dim: usize) -> bool {
         (level.isa() == Isa::Amx || cfg!(test) && len % 2 == 1) && len > PANEL && dim < DIM_LIMIT

@@ -1,13 +1,13 @@
-//! Vectors as byte codes, and certified bounds on their distances from the products of those codes.
+//! Int8 quantisation of vectors, and proved bounds on their distances from the products of the codes.
 //!
 //! 1. A [`Frame`] scales and centres vectors, which changes no ranking.
-//! 2. A [`Quantizer`] rounds each one to bytes with a step of its own, and measures what that loses.
+//! 2. A [`Quantizer`] rounds each one to int8 with its own step size, and measures the quantisation error.
 //! 3. One side of a product is stored as [`CodedRows`]. They are row-major, so any list of rows can be multiplied. The
 //!    other side is stored as [`Panels`], with one vector in each lane, so that no sum crosses lanes.
 //! 4. A [`Multiplier`] computes the exact integer products, and [`PanelTerms`] turn them into intervals.
 //!
-//! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its vectors.
-//! Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
+//! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its
+//! vectors. Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
 //!
 //! Codes depend on the level. They only ever filter, so answers do not.
 

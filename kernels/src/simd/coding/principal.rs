@@ -2,9 +2,9 @@
 //!
 //! # Error bound
 //! A direction is kept only if its computed products with itself and those before it are within γ of an orthonormal
-//! set's; otherwise it is zero, and selects nothing. With n directions, ‖PPᵀ − I‖ ≤ 2nγ over those kept. For at most 256
-//! of at most 8,192 components that is below 10⁻⁹, and the computed coordinates of a vector a are within 2 · 10⁻⁹‖a‖ of
-//! those in an exactly orthonormal set.
+//! set's; otherwise it is zero, and selects nothing. With n directions, ‖PPᵀ − I‖ ≤ 2nγ over those kept. For at most
+//! 256 of at most 8,192 components that is below 10⁻⁹, and the computed coordinates of a vector a are within 2 ·
+//! 10⁻⁹‖a‖ of those in an exactly orthonormal set.
 
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;

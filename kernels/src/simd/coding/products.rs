@@ -58,7 +58,8 @@ impl<'a> Multiplier<'a> {
         self.times_segments(&rows.segments, list, &[], panel, continues)
     }
 
-    /// The same for the bare codes of rows. Meanwhile it prefetches one of the ascending `upcoming` rows for each listed one.
+    /// The same for the bare codes of rows. Meanwhile it prefetches one of the ascending `upcoming` rows for each
+    /// listed one.
     pub(crate) fn times_segments(
         &mut self,
         segments: &[Segment],
@@ -135,7 +136,7 @@ impl Product<'_> {
         arm::multiply(level, self, out);
     }
 
-    /// Starts loading one of the upcoming rows, if there are so many.
+    /// Starts loading one of the upcoming rows, if there are enough.
     #[inline(always)]
     fn prefetch(&self, at: usize) {
         if let Some(&row) = self.upcoming.get(at) {

@@ -1,4 +1,4 @@
-//! Rounds a vector to bytes with a step of its own, and measures what that loses.
+//! Quantises a vector to int8 with its own step size, and measures the quantisation error.
 //!
 //! # Sums in 16 bits
 //! Before VNNI, x86-64 multiplies bytes with `pmaddubsw`, which adds two products to 16 bits with saturation. Widening
@@ -49,7 +49,7 @@ pub(in crate::simd) struct Quantized {
 pub(in crate::simd) struct Quantizer {
     cpu: Cpu,
     pub(super) sums_in_16_bits: bool,
-    /// 127, or less for so many columns that a product could leave 32 bits.
+    /// 127, or less if the dimension is so large that a product could overflow 32 bits.
     max_code: f32,
     values: Vec<[[f32; 8]; 8]>,
 }

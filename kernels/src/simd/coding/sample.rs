@@ -8,8 +8,8 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::types::SearchRows;
 
-/// The row with this index in an endless sample of so many rows. Steps of the golden ratio do not fall in with a period
-/// of the data.
+/// The row with this index in an endless sample of this many rows. Steps of the golden ratio avoid aliasing with any
+/// period in the data.
 pub(crate) fn nth(rows: usize, index: usize) -> usize {
     let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
     ((fraction * rows as u64) >> 32) as usize
@@ -21,8 +21,8 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     *values.select_nth_unstable_by(middle, f64::total_cmp).1
 }
 
-/// Draws `count` of the selected rows. It gives one padded vector after the other, and for unit vectors the lengths that
-/// they had.
+/// Draws `count` of the selected rows. It gives one padded vector after the other, and for unit vectors the lengths
+/// that they had.
 pub(crate) struct Sample<'a> {
     pub(crate) level: Level,
     pub(crate) rows: SearchRows<'a>,

@@ -1,7 +1,7 @@
 //! The int8 filter.
 //!
-//! Every row is rounded to one byte a component. Where that leaves many pairs of a tile open, a second byte a component gives
-//! their cosines to about five digits. [`digits`](super::digits) has the rounding and the bounds.
+//! Every row is rounded to one byte per component. Where that leaves many pairs of a tile open, a second byte per
+//! component gives their cosines to about five digits. [`digits`](super::digits) has the rounding and the bounds.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use crate::platform::isa::Level;
 use crate::simd::tile::SIDE;
 use crate::types::{CosineRows, Thresholds};
 
-/// Each so many panels one byte a component is tried again where two were needed last.
+/// After switching to two bytes per component, one byte is tried again at this interval of panels.
 const ONE_BYTE_AGAIN: usize = 8;
 
 /// All rows as bytes.
@@ -78,7 +78,7 @@ impl Filter for Bytes {
     #[inline(always)]
     fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>) {
         let mut products = Products::default();
-        // Neighbours are much alike: where one byte a component left many pairs open, the next tiles get two at once.
+        // Neighbours are much alike: where one byte per component left many pairs open, the next tiles get two at once.
         let mut fine_at_once = false;
         for panel in panels {
             let mut tile = strip.tile(block, panel);

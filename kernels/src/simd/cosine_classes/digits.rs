@@ -1,6 +1,6 @@
 //! Rows as one or two int8 digits per component, with the error bound of their cosines.
 //!
-//! A row a is held as codes c with |c| ≤ 32,639, split into two digits c = 256h + l, both signed bytes:
+//! A row a is held as codes c with |c| ≤ 32,639, split into two digits c = 256h + l, both int8 values:
 //!
 //! | rows | code |
 //! |---|---|
@@ -12,18 +12,18 @@
 //! Let â be what the codes stand for, in the unit in which ‖a‖ = 1, and e ≥ ‖a − â‖. Then
 //! |a·b − â·b̂| ≤ ‖a − â‖‖b̂‖ + ‖a‖‖b − b̂‖ ≤ e_a + e_b(1 + e_a), by Cauchy–Schwarz. With u = 2^-24:
 //!
-//! * *Coarse*, â = 256h: e is the norm of what the high digit leaves over. Each component leaves no more than itself, so
-//!   e ≤ 1. The integer product is exact; its rounding to f32, those of both norms' inverses and two
-//!   multiplications come to 5u(1 + e_a)(1 + e_b) ≤ 20u, and the bound's own arithmetic to 9u: below 2^-19 = 32u.
-//! * *Fine*, â = 256h + l, without the product of the low digits. With ε the coarse e and f the norm of what both digits
-//!   leave over, ‖l‖ ≤ ε + f, and ‖l_a‖‖l_b‖ ≤ (‖l_a‖² + ‖l_b‖²)/2: so e here is f + (ε + f)²/2. As |256h| ≤ 2|c| and
-//!   |l| ≤ |c| in each component, the other three products are at most 4, 2 and 2 times (1 + e_a)(1 + e_b); seven
-//!   roundings of at most 8(1 + e_a)(1 + e_b) ≤ 32 in all: below 2^-16 = 256u.
+//! * *Coarse*, â = 256h: e is the norm of what the high digit leaves over. Each component leaves no more than itself,
+//!   so e ≤ 1. The integer product is exact; its rounding to f32, those of both norms' inverses and two multiplications
+//!   come to 5u(1 + e_a)(1 + e_b) ≤ 20u, and the bound's own arithmetic to 9u: below 2^-19 = 32u.
+//! * *Fine*, â = 256h + l, without the product of the low digits. With ε the coarse e and f the norm of what both
+//!   digits leave over, ‖l‖ ≤ ε + f, and ‖l_a‖‖l_b‖ ≤ (‖l_a‖² + ‖l_b‖²)/2: so e here is f + (ε + f)²/2. As |256h| ≤
+//!   2|c| and |l| ≤ |c| in each component, the other three products are at most 4, 2 and 2 times (1 + e_a)(1 + e_b);
+//!   seven roundings of at most 8(1 + e_a)(1 + e_b) ≤ 32 in all: below 2^-16 = 256u.
 //!
 //! Both leave room for the rounding of the thresholds to f32. Norms are f64 sums. The norm of what is left over is an
 //! f32 sum in lanes, whose relative error is below 1/128 for fewer than 2¹⁷ terms; it is raised by 1/64. Rows whose
-//! greatest component is not within 2^-40..=2^60, where such sums could leave the range of f32, get an
-//! infinite e: they are always left to the exact judge.
+//! greatest component is not within 2^-40..=2^60, where such sums could leave the range of f32, get an infinite e: they
+//! are always decided exactly.
 
 use std::ops::Range;
 

@@ -137,7 +137,8 @@ impl Tile<'_> {
         for (lane, row) in (0..SIDE).zip(rows) {
             let mut rules = rules_of(lane);
             if !is_whole {
-                // Lanes behind the last row are no pairs, and of a block with itself only those of a row with one behind it.
+                // Lanes behind the last row are no pairs, and of a block with itself only those of a row with one
+                // behind it.
                 let first = if block == panel { lane + 1 } else { 0 };
                 rules[..first].fill(0);
                 rules[columns..].fill(0);

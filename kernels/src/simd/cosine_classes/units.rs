@@ -8,9 +8,9 @@
 //!
 //! |c_a·c_b − S²·cos| ≤ S(r_a + r_b) + r_a·r_b ≤ (S + 91)(r_a + r_b) ≤ 2¹⁵(r_a + r_b).
 //!
-//! So t = ⌊c_a·c_b / 2¹⁵⌋ fits 16 bits and lies within r_a + r_b + 1 of K·cos, K = S²/2¹⁵. A tile takes the greatest r of each
-//! side. All this is computed in f64, which no square of an f32 leaves: S·a/‖a‖, r and K times a threshold are each off
-//! by less than 2^-20, and 2^-10 is added for them. A row of zeros has c = 0 and the cosine 0.
+//! So t = ⌊c_a·c_b / 2¹⁵⌋ fits 16 bits and lies within r_a + r_b + 1 of K·cos, K = S²/2¹⁵. A tile takes the greatest r
+//! of each side. All this is computed in f64, which no square of an f32 leaves: S·a/‖a‖, r and K times a threshold are
+//! each off by less than 2^-20, and 2^-10 is added for them. A row of zeros has c = 0 and the cosine 0.
 
 use std::arch::x86_64::__m256i;
 use std::ops::Range;
@@ -35,7 +35,7 @@ const SHIFT: i32 = 15;
 const ROUNDINGS: f64 = 1.0 + 1.0 / 1_024.0;
 /// Adding it rounds to an integer, and leaves that integer's two's complement in the low bits.
 const ROUNDER: f64 = (3_u64 << 51) as f64;
-/// Rows are padded with zeros to a multiple of so many components: sums side by side.
+/// Rows are padded with zeros to a multiple of this many components: sums side by side.
 const PADDED: usize = 16;
 /// Vectors of a band: the rows of a panel that lie side by side.
 const BAND: usize = 2;

@@ -1,9 +1,10 @@
-//! Joins dense rows: an int8 filter over a few coordinates rules out most pairs, and the rest are scored as in a search.
+//! Joins dense rows: an int8 filter over a few coordinates rules out most pairs, and the rest are scored as in a
+//! search.
 //!
-//! 1. [`space`] centres the rows, and turns the threshold into a least dot product of each pair.
-//! 2. [`principal`](super::coding::principal) finds the directions in which a sample varies most.
-//! 3. [`filter`] codes each row's leading coordinates and bounds the rest by its length. A trial on a sample decides how
-//!    many coordinates that takes; with a loose threshold it is all of them, unrotated.
+//! 1. [`space`] centres the rows, and turns the threshold into a minimum dot product for each pair.
+//! 2. [`principal`](super::coding::principal) runs PCA on a sample.
+//! 3. [`filter`] codes each row's leading coordinates and bounds the rest by its length. A trial on a sample decides
+//!    how many coordinates that takes; with a loose threshold it is all of them, unrotated.
 //!
 //! Centre, directions and their number affect speed only.
 
@@ -23,7 +24,8 @@ use crate::types::{DensePairs, Metric, ScoredPair, Threshold, Watch};
 
 /// The numbers of principal directions that are tried.
 const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
-/// Longer rows are not rotated: the error bound of [`principal`](super::coding::principal) assumes it, and the sample would be too large.
+/// Longer rows are not rotated: the error bound of [`principal`](super::coding::principal) assumes it, and the sample
+/// would be too large.
 const MAX_ROTATED_DIM: usize = 8_192;
 /// Rotating a row costs about as much as it saves on this many pairs.
 const PAIRS_PER_ROTATION: u64 = 2_048;
@@ -78,8 +80,8 @@ impl<'a> Join<'a> {
         Self { pairs, left, right, level: space.level, scorer, watch: space.watch }
     }
 
-    /// The pairs within the threshold that have one of these left rows, in ascending order. The rows start at a multiple
-    /// of 32.
+    /// The pairs within the threshold that have one of these left rows, in ascending order. The rows start at a
+    /// multiple of 32.
     pub(crate) fn pairs_of(&self, rows: Range<usize>) -> Vec<ScoredPair> {
         self.scorer.pairs_among(rows.clone().zip(self.candidates(rows)), self.watch)
     }

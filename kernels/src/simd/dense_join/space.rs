@@ -110,8 +110,8 @@ impl<'a> Space<'a> {
 
     /// A lower bound on need(a), given ‖a‖².
     ///
-    /// The sums are off by at most γ/2 of ‖a‖² + ‖m‖². Normalising and centring move a pair's product by at most γ times
-    /// the mean of ‖x‖² ≤ 2(‖a‖² + ‖m‖²) over its rows. A distance does not depend on m.
+    /// The sums are off by at most γ/2 of ‖a‖² + ‖m‖². Normalising and centring move a pair's product by at most γ
+    /// times the mean of ‖x‖² ≤ 2(‖a‖² + ‖m‖²) over its rows. A distance does not depend on m.
     #[inline(always)]
     pub(super) fn need<S: Simd>(&self, simd: S, vector: &[f64], square: f64) -> f64 {
         let t = self.threshold.clamped();

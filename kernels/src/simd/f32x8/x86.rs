@@ -69,7 +69,7 @@ impl Cpu {
         I32x8(self.0, self.0.avx._mm256_set1_epi32(word))
     }
 
-    /// Lanes that add up to the dot product of 64 signed bytes, none of which is −128.
+    /// Lanes that add up to the dot product of 64 int8 values, none of which is −128.
     #[inline(always)]
     pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
         let (f, mut sum) = (self.0.avx2, self.splat_word(0));

@@ -1,6 +1,6 @@
-//! f16 by the processor's own conversions.
+//! Hardware f16 conversions on x86-64.
 //!
-//! Both respect denormals whatever the processor's modes are, and round as they are told.
+//! Both directions preserve subnormals and use an explicit rounding mode, regardless of the processor's settings.
 
 use std::arch::x86_64::_mm256_cvtph_ps;
 
@@ -35,7 +35,8 @@ impl pulp::NullaryFnOnce for Widen<'_> {
     }
 }
 
-/// Widens eight values at a time, or returns `false`. Processors with AVX2 have F16C, but a virtual machine may hide it.
+/// Widens eight values at a time, or returns `false`. Processors with AVX2 have F16C, but a virtual machine may hide
+/// it.
 #[expect(unsafe_code, reason = "pulp has no wrapper for F16C")]
 pub(super) fn widen_by_f16c(bits: &[u16], out: &mut [f32]) -> bool {
     #[target_feature(enable = "avx,f16c")]

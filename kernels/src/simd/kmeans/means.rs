@@ -1,4 +1,4 @@
-//! The means of the clusters from running sums, with the bytes of a fresh sum in ascending row.
+//! Computes cluster means from running sums, bit-identical to summing each cluster afresh in row order.
 //!
 //! # Error bound
 //! A term, which is a weight times a component, is exact in f64. Let M be the sum of the magnitudes of all terms that

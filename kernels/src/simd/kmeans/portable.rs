@@ -1,7 +1,7 @@
 //! k-means at the portable level. Distances are computed in vectors, and the rest is the reference backend's.
 //!
-//! For f32 rows they are a filter with the error bound of [`Rounding`]: a separate rounding of each square is made up for
-//! by the first addition, which is exact. For codes they are exact.
+//! For f32 rows they are a filter with the error bound of [`Rounding`]: a separate rounding of each square is made up
+//! for by the first addition, which is exact. For codes they are exact.
 
 use std::ops::Range;
 

@@ -1,8 +1,8 @@
 //! Greedy k-means++ with the draws and the choices of the [reference](crate::kmeans::float_seeds).
 //!
-//! A candidate's *gain* is what it takes off the sum of D². One pass of a [`Filter`] bounds the gains of all candidates.
-//! They are then computed in descending order of those bounds, until a bound is below a gain that is known. Only
-//! candidates whose gains nearly tie are compared by the reference's own sums.
+//! A candidate's *gain* is what it takes off the sum of D². One pass of a [`Filter`] bounds the gains of all
+//! candidates. They are then computed in descending order of those bounds, until a bound is below a gain that is known.
+//! Only candidates whose gains nearly tie are compared by the reference's own sums.
 //!
 //! Each thread has a [`Shard`] of the rows, and a step writes only the rows that its winner comes near.
 

@@ -1,4 +1,4 @@
-//! Tests that whole runs, and the running means alone, have the bytes of the scalar loops.
+//! Tests that whole runs, and the running means alone, are bit-identical to the scalar reference.
 
 use super::*;
 use crate::kmeans::draws::Draws;

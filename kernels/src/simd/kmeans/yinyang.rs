@@ -6,12 +6,13 @@
 //! 1. By the triangle inequality, a centroid that has drifted by δ is at most δ nearer or farther. So the upper bound
 //!    grows by the drift of the row's own centroid, and each lower bound shrinks by the greatest drift in its group.
 //! 2. A filter scans the groups whose lower bound does not exceed the upper one. It lists the centroids that may be
-//!    nearest as *rivals*, and bounds the others anew. Equal bounds leave a group open, so ties are always seen.
+//!    nearest as *rivals*, and bounds the others again. Equal bounds leave a group open, so ties are always seen.
 //! 3. Each rival is compared with the row's centroid, in f32 and then exactly. The loser enters its group's bound.
 //!
 //! # Memory
-//! The lower bounds take four bytes for each row and group. Groups are widened until that is at most 64 bytes a row, or
-//! half of the row's own size if that is more, and at most [`MAX_BOUND_BYTES`] in all, unless only one group is left.
+//! The lower bounds take four bytes for each row and group. Groups are widened until that is at most 64 bytes per row,
+//! or half of the row's own size if that is more, and at most [`MAX_BOUND_BYTES`] in all, unless only one group is
+//! left.
 
 mod groups;
 mod narrow;
@@ -125,7 +126,7 @@ impl<'a> Yinyang<'a> {
     }
 }
 
-/// The most groups for so many rows. For the shortest ones, more bounds would cost more time than they save.
+/// The most groups for this many rows. For the shortest ones, more bounds would cost more time than they save.
 fn max_groups(rows: usize, dim: usize) -> usize {
     let by_width = if dim <= 4 { 8 } else { (dim / 2).max(16) };
     by_width.min(MAX_BOUND_BYTES / size_of::<f32>() / rows).max(1)

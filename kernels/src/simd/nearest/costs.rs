@@ -1,7 +1,8 @@
-//! Up to how many columns each step of k-means filters in f32 instead of byte codes. This affects speed only.
+//! The dimensions up to which each step of k-means filters in f32 instead of int8. They affect only speed.
 //!
-//! Bytes have the cheaper products, but every row must first be coded, and every product turned into a bound. The limits
-//! were measured with AVX2. Those for levels with dot products of bytes are estimates from counts of instructions.
+//! Bytes have the cheaper products, but every row must first be coded, and every product turned into a bound. The
+//! limits were measured with AVX2. Those for levels with dot products of bytes are estimates from counts of
+//! instructions.
 
 use super::narrow::MAX_COLUMNS;
 use crate::platform::isa::Level;

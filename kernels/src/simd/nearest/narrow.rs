@@ -1,13 +1,13 @@
 //! The filter for short rows: f32 products with one row in each lane, and no codes.
 //!
 //! # Error bound
-//! Let y be a row and a a centroid in the frame, with d columns, Y = ‖y‖², A = ‖a‖² and u = 2⁻²⁴. Their squared distance
-//! is D = Y + (A − 2 y·a). Rounding y and a changes D by at most 4u(Y + A). The two squares are off by du(Y + A), and the
-//! chain that adds the products to A by du(A + 2‖y‖‖a‖) ≤ du(Y + 2A). With the last additions that is less than
-//! γ(Y + A) for γ = (4d + 16)u, apart from underflows of less than [`TINY`].
+//! Let y be a row and a a centroid in the frame, with d columns, Y = ‖y‖², A = ‖a‖² and u = 2⁻²⁴. Their squared
+//! distance is D = Y + (A − 2 y·a). Rounding y and a changes D by at most 4u(Y + A). The two squares are off by du(Y +
+//! A), and the chain that adds the products to A by du(A + 2‖y‖‖a‖) ≤ du(Y + 2A). With the last additions that is less
+//! than γ(Y + A) for γ = (4d + 16)u, apart from underflows of less than [`TINY`].
 //!
-//! So the *key* K = (1 − γ)A − 2 y·a satisfies K + (1 − γ)Y ≤ D ≤ K + (1 − γ)Y + 2γ(Y + A). Each centroid carries its own
-//! error, and a distant one does not loosen the bounds of the others.
+//! So the *key* K = (1 − γ)A − 2 y·a satisfies K + (1 − γ)Y ≤ D ≤ K + (1 − γ)Y + 2γ(Y + A). Each centroid carries its
+//! own error, and a distant one does not loosen the bounds of the others.
 
 use super::{MANY, Nearest, UNDECIDED};
 use crate::simd::coding::{FAR, Frame, MAX_NORM, PANEL, Rounding, TINY};

@@ -57,8 +57,8 @@ const MOST_FILLED: usize = 1 << 29;
 pub(super) struct Block {
     first: usize,
     rows: usize,
-    /// Every list is filled up to a multiple of this power of two, at its beginning, with entries of the row `rows`, which
-    /// does not exist.
+    /// Every list is filled up to a multiple of this power of two, at its beginning, with entries of the row `rows`,
+    /// which does not exist.
     group: usize,
     /// Where each list begins and, one further, ends.
     starts: Vec<u32>,
@@ -97,8 +97,9 @@ impl Block {
         self.rows
     }
 
-    /// The rows that a left row meets in a list, filled up to whole groups of [`GROUP`] with entries that no pair of the row
-    /// needs, and their values, where dot products are wanted. `own`: it is a row of the block itself and meets those after it.
+    /// The rows that a left row meets in a list, filled up to whole groups of [`GROUP`] with entries that no pair of
+    /// the row needs, and their values, where dot products are wanted. `own`: it is a row of the block itself and meets
+    /// those after it.
     #[inline(always)]
     pub(super) fn list(&self, walk: &Walk, own: bool) -> (&[u32], &[f32]) {
         let met = self.met(walk, own);

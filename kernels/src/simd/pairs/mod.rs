@@ -30,11 +30,11 @@ const UNIT: f64 = 1.0 / (1u64 << 24) as f64;
 /// A bound on |computed − exact| for a cosine computed from `shared` positions at most.
 ///
 /// With x̂, ŷ the rows divided by their norms and rounded to f32, each component has a relative error of
-/// at most (1 + 2⁻²⁰)u (the norm, its reciprocal and the product, in f64, add far less than 2⁻²⁰u to the rounding u = 2⁻²⁴) or,
-/// where it underflows, an absolute one of 2⁻¹⁵⁰. The sum of m products in any order, fused or not, is off by
-/// at most γₘ Σ|x̂ᵢŷᵢ| plus m·2⁻¹⁵⁰ for products that underflow, γₘ = mu/(1 − mu) (Higham, Accuracy and Stability
-/// of Numerical Algorithms, §3.1). By Cauchy–Schwarz Σ|xᵢyᵢ| ≤ ‖x‖‖y‖, so all of this is below
-/// γₘ(1 + 3u) + 3u + 2m·2⁻¹⁴⁹ ≤ γₘ₊₄. Infinite from 2²³ positions on: nothing is known then.
+/// at most (1 + 2⁻²⁰)u (the norm, its reciprocal and the product, in f64, add far less than 2⁻²⁰u to the rounding u =
+/// 2⁻²⁴) or, where it underflows, an absolute one of 2⁻¹⁵⁰. The sum of m products in any order, fused or not, is off by
+/// at most γₘ Σ|x̂ᵢŷᵢ| plus m·2⁻¹⁵⁰ for products that underflow, γₘ = mu/(1 − mu) (Higham, Accuracy and Stability of
+/// Numerical Algorithms, §3.1). By Cauchy–Schwarz Σ|xᵢyᵢ| ≤ ‖x‖‖y‖, so all of this is below γₘ(1 + 3u) + 3u + 2m·2⁻¹⁴⁹
+/// ≤ γₘ₊₄. Infinite from 2²³ positions on: nothing is known then.
 pub(crate) fn cosine_error(shared: usize) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "below 2^23 + 4 where it is used")]
     let n = (shared.min(1 << 23) + 4) as f64 * UNIT;

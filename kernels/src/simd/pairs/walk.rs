@@ -28,8 +28,8 @@ pub(crate) trait Consumer {
         counts: &mut [u32],
     );
 
-    /// Left row `i` with right row `j`, which share `count` ≥ 1 positions; `j` ascends. Other right rows share none, and
-    /// are not handed on. Never called where every pair is wanted.
+    /// Left row `i` with right row `j`, which share `count` ≥ 1 positions; `j` ascends. Other right rows share none,
+    /// and are not handed on. Never called where every pair is wanted.
     fn touched(&mut self, _i: usize, _j: usize, _dot: f32, _count: u32) {}
 }
 

@@ -70,7 +70,7 @@ pub(super) struct Counts {
     exact: AtomicU64,
 }
 
-/// Answers a batch of queries, with the rows divided among so many threads.
+/// Answers a batch of queries, with the rows divided among this many threads.
 type AnswerBatch<'a> = dyn Fn(&[QueryRow<'_>], usize) -> Vec<Vec<Neighbor>> + Sync + 'a;
 
 impl<'a> Search<'a> {
@@ -155,8 +155,8 @@ impl<'a> Search<'a> {
         answers.into_iter().flatten().collect()
     }
 
-    /// Leaves to a `scan` of all rows only the queries that need it. For a query of zeros, such as padding, all rows tie
-    /// by dot product and cosine, so the first `k` are the nearest.
+    /// Leaves to a `scan` of all rows only the queries that need it. For a query of zeros, such as padding, all rows
+    /// tie by dot product and cosine, so the first `k` are the nearest.
     pub(super) fn skipping_zeros(
         &self,
         queries: &[QueryRow<'_>],

@@ -1,7 +1,7 @@
-//! The rows that may still be wanted for one query, each with bounds of its key.
+//! The remaining candidates of one query, each with lower and upper bounds on its key.
 //!
-//! A *key* grows with nearness. It is the dot product, −distance²/2, or the cosine minus 1, which keeps its precision in
-//! f32 for very near rows. Only the [f32 scan](super::float) has keys of its own.
+//! A *key* grows with nearness. It is the dot product, −distance²/2, or the cosine minus 1, which keeps its precision
+//! in f32 for very near rows. Only the [f32 scan](super::float) has keys of its own.
 
 use crate::types::Metric;
 

@@ -1,8 +1,8 @@
 //! SHA-256 of many messages at once, with one message in each 32-bit lane (Gueron and Krasnov, *Simultaneous Hashing of
 //! Multiple Messages*, 2012).
 //!
-//! Messages may have any mix of lengths: a lane that finishes one takes the next. Once too few lanes are busy to pay for
-//! a step, their messages are finished one at a time.
+//! Messages may have any mix of lengths: a lane that finishes one takes the next. Once too few lanes are busy to pay
+//! for a step, their messages are finished one at a time.
 
 mod compress;
 mod message;
@@ -16,8 +16,8 @@ use crate::platform::isa::Level;
 /// Writes the digest of the prefix followed by each body.
 pub(crate) fn sha256(level: Level, prefix: &[u8], bodies: &[&[u8]], digests: &mut [[u8; 32]]) {
     let job = Job { prefix, bodies, digests };
-    // A step of all lanes takes less time than two blocks in portable code. The SHA instructions are about seven times as
-    // fast as that code, so only AVX-512 with most of its lanes busy beats them.
+    // A step of all lanes takes less time than two blocks in portable code. The SHA instructions are about seven times
+    // as fast as that code, so only AVX-512 with most of its lanes busy beats them.
     match (level.avx512(), is_x86_feature_detected!("sha")) {
         (Some(simd), has_sha) => job.run(simd, if has_sha { 12 } else { 2 }),
         (None, false) => job.run(level.avx2(), 2),

@@ -1,9 +1,9 @@
 //! Chooses the method of a join.
 //!
-//! The scan's time follows from the column counts (`simd/variant.rs`), and that of bit planes from the sizes of the rows.
-//! A filter's depends on the values, so it is built and tried on a sample of the left rows, unless another method is too
-//! quick for that to pay. The constants are rough nanoseconds on the scale of the scan's model. The choice depends on the
-//! input alone, and no answer depends on it.
+//! The scan's time follows from the column counts (`simd/variant.rs`), and that of bit planes from the sizes of the
+//! rows. A filter's depends on the values, so it is built and tried on a sample of the left rows, unless another method
+//! is too quick for that to pay. The constants are rough nanoseconds on the scale of the scan's model. The choice
+//! depends on the input alone, and no answer depends on it.
 
 use super::judge::wants;
 use super::prefix::PrefixFilter;
@@ -32,7 +32,8 @@ const TERM_NS: f64 = 1.0;
 const CANDIDATE_NS: f64 = 20.0;
 /// One entry of a candidate.
 const SCORE_NS: f64 = 1.0;
-/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if it is unused.
+/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if
+/// it is unused.
 const LEAST_GAIN: f64 = 4.0;
 /// The sample is one left row in 32, up to this many.
 const SAMPLE_ROWS: usize = 256;
@@ -158,7 +159,7 @@ pub(crate) fn explain(
     }
 }
 
-/// The scan of one column in so many. Numbering all columns would take far longer than a join by signatures.
+/// The scan of one column in this many. Numbering all columns would take far longer than a join by signatures.
 fn sample_scan(level: Level, pairs: &Pairs<'_>) -> (Explanation, u32) {
     let factor = (pairs.size().1 >> 20) as u32 + 1;
     let sample = |rows: &SparseBatch<'_>| {
@@ -236,7 +237,7 @@ pub(super) fn expected_ns(scan: &Explanation) -> f64 {
     scan.expected_ns.iter().fold(f64::INFINITY, |least, &(_, ns)| least.min(ns))
 }
 
-/// Whether to build filters over so many entries.
+/// Whether to build filters over this many entries.
 pub(super) fn may_pay(scan_ns: f64, entries: usize) -> bool {
     scan_ns > LEAST_GAIN * ENTRY_NS * entries as f64
 }

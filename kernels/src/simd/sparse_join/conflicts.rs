@@ -1,7 +1,7 @@
 //! Conflicting pairs by prefix filters.
 //!
-//! A pair conflicts only if the magnitude of its cosine or its Jaccard index reaches a threshold, so one filter for each
-//! finds all candidates.
+//! A pair conflicts only if the magnitude of its cosine or its Jaccard index reaches a threshold, so one filter for
+//! each finds all candidates.
 
 use rayon::prelude::*;
 

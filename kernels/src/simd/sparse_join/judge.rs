@@ -1,7 +1,7 @@
 //! Decides which candidates reach the threshold, and scores them.
 //!
-//! A scan's f32 sums and counts first discard almost all pairs, sixteen at a time. What is left, or what a prefix filter
-//! proposes, is decided exactly and scored by the one expression that every backend uses.
+//! A scan's f32 sums and counts first discard almost all pairs, sixteen at a time. What is left, or what a prefix
+//! filter proposes, is decided exactly and scored by the one expression that every backend uses.
 
 use crate::exact::{ExactRows, PairView, SquaredNorm, jaccard_at_least, shared_values};
 use crate::simd::pairs::{Consumer, LANES, cosine_error, row_lens, take};
@@ -41,8 +41,8 @@ pub(super) struct Spread {
 const MAX_SPREAD: u32 = 1 << 18;
 
 impl Spread {
-    /// The f64 sum, in ascending position, of products of row `i` of `left` and row `j` of `right`. Positions of `right`
-    /// alone add a zero, which changes no sum.
+    /// The f64 sum, in ascending position, of products of row `i` of `left` and row `j` of `right`. Positions of
+    /// `right` alone add a zero, which changes no sum.
     fn dot(&mut self, left: &SparseBatch<'_>, i: usize, right: &SparseBatch<'_>, j: usize) -> f64 {
         let Some(spread) = self.of(left, i) else { return left.dot(i, right, j) };
         let (indices, values) = right.row(j);

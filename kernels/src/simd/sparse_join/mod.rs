@@ -1,8 +1,8 @@
 //! Pairs of sparse rows above a threshold, by the method that `choice.rs` expects to be fastest.
 //!
-//! Three methods only propose candidates, which `judge.rs` decides and scores: the scan of `simd/pairs`, the prefix filter
-//! that `prefix.rs` builds and `probe.rs` reads, and for long sets `signatures.rs`. The bit planes of `shared/sets` find
-//! Jaccard indices by themselves.
+//! Three methods only propose candidates, which `judge.rs` decides and scores: the scan of `simd/pairs`, the prefix
+//! filter that `prefix.rs` builds and `probe.rs` reads, and for long sets `signatures.rs`. The bit planes of
+//! `shared/sets` find Jaccard indices by themselves.
 
 mod choice;
 mod conflicts;
@@ -188,7 +188,7 @@ impl<'a> Join<'a> {
         found.pairs
     }
 
-    /// Two empty rows have the Jaccard index 1, though they meet nowhere.
+    /// Two empty rows have the Jaccard index 1, though they share no column.
     fn add_empty_rows(&self, rows: Range<usize>, found: &mut Vec<ScoredPair>) {
         for left in empty_rows(self.pairs.left(), rows).take_while(|_| !self.watch.is_cancelled()) {
             let first = self.pairs.first_partner(left as usize);

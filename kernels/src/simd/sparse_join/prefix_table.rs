@@ -1,4 +1,4 @@
-//! A hash table from a column to the rows that have it in their prefix. Rarely it names another row too.
+//! A hash table from a column to the rows that have it in their prefix. It can return occasional false positives.
 
 use std::ops::Range;
 
@@ -82,7 +82,8 @@ impl PrefixTable {
         for (at, (bucket, &column)) in buckets.iter().zip(prefix).enumerate() {
             buckets.get(at + AHEAD).map(fetch);
             let (tag, mut end) = (tag(column, self.row_bits), bucket.end);
-            // Backwards, so that a self-join can stop at its own row. The tags of other columns leave numbers beyond the rows.
+            // Backwards, so that a self-join can stop at its own row. The tags of other columns leave numbers beyond
+            // the rows.
             loop {
                 let window = postings[end..].as_chunks::<WINDOW>().0[0];
                 windows.push(window.map(|posting| posting ^ tag));

@@ -2,8 +2,8 @@
 //!
 //! Suppose that a posting's column is the first that rows x and y share. Let *mass* be the weight of x's later columns
 //! whose bits are in the signature, and *rest* the weight of y's later columns. Then |cos| ≤ |x꜀y꜀| + √(mass · rest) by
-//! Cauchy–Schwarz, and the rows share at most 1 + min(mass, rest) columns. At any other shared column these are no
-//! bounds, but a pair needs to pass only once.
+//! Cauchy–Schwarz, and the rows share at most 1 + min(mass, rest) columns. At any other shared column these bounds do
+//! not hold, but a pair needs to pass only once.
 
 use super::prefix::{Block, PrefixFilter};
 use crate::platform::isa::Level;

@@ -13,7 +13,7 @@ use crate::platform::isa::{Level, compiled_for};
 use crate::simd::stream::prefetch;
 use crate::types::{Decimal, Pairs, SparseBatch, Watch};
 
-/// One row in so many is sampled.
+/// One row in this many is sampled.
 const SAMPLE: usize = 16;
 /// A column is frequent if the sample has it so often.
 const FREQUENT: u8 = 4;
@@ -33,7 +33,7 @@ impl AtLeast {
         (size + 1 - (size as u64 * self.0).div_ceil(ONE) as usize).min(size)
     }
 
-    /// Whether sets of so many elements together reach the threshold if they differ in so many.
+    /// Whether two sets with `sizes` elements in total reach the threshold if they differ in `differing` elements.
     #[inline(always)]
     fn allows(self, differing: usize, sizes: usize) -> bool {
         differing as u64 * (ONE + self.0) <= sizes as u64 * (ONE - self.0)

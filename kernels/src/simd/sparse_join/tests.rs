@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Rows of up to `longest` small integers of both signs. Low columns are common, and half of the rows are edited copies
-/// of earlier ones, so many scores are high and some lie exactly on a round threshold.
+/// of earlier ones, this many scores are high and some lie exactly on a round threshold.
 fn rows(count: usize, longest: u64, columns: u64, stride: u32) -> SparseBatch<'static> {
     let mut state = 1u64;
     let mut below = |n: u64| {

@@ -39,7 +39,8 @@ impl Amx {
 
     /// The products of a block with one panel. The thread's tiles must be configured.
     ///
-    /// The panel is loaded with a hint to leave the first-level cache to the block: 15 to 20 % faster where both do not fit it.
+    /// The panel is loaded with a hint to leave the first-level cache to the block: 15 to 20 % faster where both do not
+    /// fit it.
     #[inline(always)]
     pub(super) fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
         let (stride, steps) = (left.stride, left.stride / WIDTH);

@@ -1,4 +1,4 @@
-//! The multiply-add of pairs of 16 bits: the fastest exact product of x86-64 before VNNI, twice as many as of f32.
+//! Multiply-add of 16-bit pairs: the fastest exact product on x86-64 without VNNI, with twice the throughput of f32.
 
 use std::arch::x86_64::{__m256i, __m512i};
 

@@ -1,5 +1,5 @@
-//! All dot products of rows of signed bytes with a packed corpus: the engine under exact search, dense
-//! conflict classes and nearest centroids.
+//! The int8 matrix product of rows with a packed corpus: the engine under exact search, dense conflict classes and
+//! nearest centroids.
 //!
 //! The corpus lies in [`BytePanels`]: 32 rows side by side, dimension outermost, so that a lane is a row and
 //! no sum ever crosses lanes. The other side, [`ByteRows`], passes over each panel in blocks of 32 rows. The
@@ -36,7 +36,7 @@ pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
 
 /// Rows of a panel, and rows of a block of the other side.
 pub(crate) const SIDE: usize = 32;
-/// The dimension from which on a dot product of signed bytes could leave 32 bits: 2¹⁷ · 128² = 2³¹.
+/// The dimension at which an int8 dot product could overflow 32 bits: 2¹⁷ · 128² = 2³¹.
 pub(crate) const DIM_LIMIT: usize = 1 << 17;
 /// Rows whose codes have at most this magnitude are multiplied fastest without VNNI: no pair of them can saturate.
 pub(crate) const SEVEN_BITS: u8 = 64;
@@ -53,7 +53,7 @@ pub(super) const AHEAD: usize = 4096;
 /// and the `j`-th row of the panel. Rows and lanes behind the last ones hold nothing of meaning.
 pub(crate) type Dots = [[i32; SIDE]; SIDE];
 
-/// What is done with each finished block.
+/// The consumer of each finished block.
 pub(crate) trait Sink {
     /// Takes the products of block `block` of the rows with panel `panel`; must be `#[inline(always)]`, so
     /// that it is compiled for the level.
@@ -116,8 +116,8 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
         let mut dots = Aligned::default();
         for block in self.blocks.clone() {
             let left = self.rows.block(block);
-            // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a single
-            // row, and those without VNNI, do so themselves.
+            // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a
+            // single row, and those without VNNI, do so themselves.
             let fetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
             let mut following = self.panels.clone().skip(1);
             for panel in self.panels.clone() {

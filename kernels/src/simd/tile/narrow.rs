@@ -1,8 +1,8 @@
 //! Tile products without VNNI for rows that cannot be [split](super::split): bytes are widened to 16 bits.
 //!
 //! Even and odd bytes of each 32-bit word are taken apart, so two multiply-adds of 16-bit pairs make the
-//! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane. A few rows at a time are taken apart beforehand,
-//! a vector at once, so that the inner loop only broadcasts them from memory.
+//! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane. A few rows at a time are taken apart
+//! beforehand, a vector at once, so that the inner loop only broadcasts them from memory.
 
 use bytemuck::Zeroable;
 

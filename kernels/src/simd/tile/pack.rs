@@ -1,4 +1,4 @@
-//! Packing of signed bytes for tile products.
+//! Packs int8 rows for tile products.
 
 use std::ops::Range;
 #[cfg(target_arch = "x86_64")]
@@ -189,9 +189,9 @@ impl BytePanels {
 }
 
 /// Both sides of the products of rows with themselves, in `digits` layers: layer d of rows 32b… is block, and panel,
-/// `digits · b + d`. `fill` writes the codes of up to 32 rows, all their layers, and may leave something for them; it gets
-/// the rows, room for 32 in each layer and the distance from row to row in it. What it leaves out stays zero. Blocks are
-/// packed in parallel.
+/// `digits · b + d`. `fill` writes the codes of up to 32 rows, all their layers, and may leave something for them; it
+/// gets the rows, room for 32 in each layer and the distance from row to row in it. What it leaves out stays zero.
+/// Blocks are packed in parallel.
 pub(crate) fn pack_both_sides<T: Send>(
     rows: usize,
     dim: usize,

@@ -1,4 +1,4 @@
-//! Tile products in plain loops, which the compiler turns into lanes of the level.
+//! Tile products as plain loops, which the compiler vectorises for each level.
 
 use super::{Block, Dots, SIDE};
 

@@ -2,11 +2,11 @@
 //!
 //! `pmaddubsw` multiplies unsigned by signed bytes and adds pairs in 16 bits with saturation. It makes four products in
 //! three instructions, where [`narrow`] takes four. A pair of codes with |a + b| ≤ 128 cannot saturate, because
-//! 255 · 128 < 2¹⁵, and quantised rows have few others. So each block is [`Split`] once into such pairs and a sparse rest,
-//! whose products are added afterwards.
+//! 255 · 128 < 2¹⁵, and quantised rows have few others. So each block is [`Split`] once into such pairs and a sparse
+//! rest, whose products are added afterwards.
 //!
-//! Likewise two such pairs can be added in 16 bits if their positive codes sum to at most 128, and their negative ones to
-//! at least −128. Rows of seven bits nearly always allow that, and eight products then take five instructions.
+//! Likewise two such pairs can be added in 16 bits if their positive codes sum to at most 128, and their negative ones
+//! to at least −128. Rows of seven bits nearly always allow that, and eight products then take five instructions.
 
 use bytemuck::Zeroable;
 
@@ -91,8 +91,8 @@ fn beside(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
     [c as i8, d.max(low - c.min(0)).min(high - c.max(0)) as i8]
 }
 
-/// The arguments of [`times`], for a token's `vectorize`. As that is a call, the loops are compiled once for each level and
-/// not for each sink. A closure might be compiled without the instruction set.
+/// The arguments of [`times`], for a token's `vectorize`. As that is a call, the loops are compiled once for each level
+/// and not for each sink. A closure might be compiled without the instruction set.
 pub(super) struct Times<'a, S>(
     pub(super) S,
     pub(super) Block<'a>,
@@ -169,7 +169,8 @@ struct Ahead {
     pace: usize,
 }
 
-/// `R` rows from `first` on, with two vectors of `W` words of the panel at a time. Rows after the last are the block's padding.
+/// `R` rows from `first` on, with two vectors of `W` words of the panel at a time. Rows after the last are the block's
+/// padding.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
 fn step<S: Madd, const R: usize, const W: usize>(

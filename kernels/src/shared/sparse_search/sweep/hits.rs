@@ -105,7 +105,8 @@ impl Hits {
         (self.proved_floor == self.floor()).then_some(self.rows)
     }
 
-    /// Puts the greatest sums first, by counting. The exact sort then has little to do, and its branches are predictable.
+    /// Puts the greatest sums first, by counting. The exact sort then has little to do, and its branches are
+    /// predictable.
     #[inline(always)]
     fn sort_if_few(&mut self, simd: impl I16x16) {
         if self.rows.len() <= GROUP {
@@ -130,7 +131,8 @@ fn count_above(simd: impl I16x16, sums: &[[i16; GROUP]], limit: i16) -> usize {
     count
 }
 
-/// The k-th greatest sum rounded down to a multiple of 8, or 0 if that is more. A bisection has no unpredictable branch.
+/// The k-th greatest sum rounded down to a multiple of 8, or 0 if that is more. A bisection has no unpredictable
+/// branch.
 #[inline(always)]
 fn kth_greatest(simd: impl I16x16, sums: &[[i16; GROUP]], k: usize) -> i16 {
     let mut kth = 0;

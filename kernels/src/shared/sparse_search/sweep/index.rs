@@ -20,7 +20,7 @@ pub(super) const NORM_STEPS: f64 = 127.0;
 /// Postings that are added in one step.
 pub(super) const POSTINGS: usize = 4;
 
-/// Whether a column that so many rows have is faster as a byte for each row than as postings.
+/// Whether a column that this many rows have is faster as a byte for each row than as postings.
 pub(in super::super) const fn is_common(count: usize, rows: usize) -> bool {
     count > rows / 20 && count >= SEGMENT / 32
 }

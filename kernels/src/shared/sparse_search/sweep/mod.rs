@@ -1,9 +1,9 @@
-//! The filter for queries that reach a good part of all rows: sums every row's dot product or cosine in 16 bits.
+//! The filter for queries that touch a large fraction of all rows: sums every row's dot product or cosine in 16 bits.
 //!
-//! The [`index`] has segments of 8,192 rows, and each meets many queries while it is in the cache. A [`query`] adds the
-//! postings of its columns to the [`sums`]. Common columns are stored as a byte for each row instead. One more byte bounds
-//! all of them together, so they are added only where they could matter. The [`hits`] are the rows whose sum is within
-//! the error bound of the k-th greatest.
+//! The [`index`] has segments of 8,192 rows, and each is compared with many queries while it is in the cache. A
+//! [`query`] adds the postings of its columns to the [`sums`]. Common columns are stored as a byte for each row
+//! instead. One more byte bounds all of them together, so they are added only where they could matter. The [`hits`] are
+//! the rows whose sum is within the error bound of the k-th greatest.
 
 mod hits;
 mod index;

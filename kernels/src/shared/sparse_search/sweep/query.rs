@@ -2,16 +2,16 @@
 //!
 //! # The bound
 //! Let q be a value of the query, and m the greatest magnitude in its column. No dot product exceeds Σ |q|·m, nor the
-//! product of the norms. Each query has its own unit, in which the smaller of these is at most [`TOP`], so any norms will
-//! do. In that unit let w = q·m, so that |w| ≤ [`TOP`].
+//! product of the norms. Each query has its own unit, in which the smaller of these is at most [`TOP`], so any norms
+//! will do. In that unit let w = q·m, so that |w| ≤ [`TOP`].
 //!
-//! * A posting holds c = round(32,767·x/m), and adds ⌊c·w/32,767⌋. Rounding c moves that by less than 0.46, and the floor
-//!   lowers it by less than 1. The row, which is stored in the bits below c, moves it by less than 0.12.
+//! * A posting holds c = round(32,767·x/m), and adds ⌊c·w/32,767⌋. Rounding c moves that by less than 0.46, and the
+//!   floor lowers it by less than 1. The row, which is stored in the bits below c, moves it by less than 0.12.
 //! * A byte holds b = round(s·c/32,767) for s = 255, or 127 if there are signs. It adds round(b·f/128) with
 //!   f = round(128·w/s). Rounding b moves that by at most |w|/2s, c by 0.46, f by s/256 < 1, and the product by 1/2.
 //!
-//! So a posting is off by less than 1.62, and a byte by less than |w|/2s + 2. Each leaves 0.04 for the errors of f64, which
-//! are below 2⁻²⁰·|w| even in the norm of 2³² values. Sums wrap around, but end within ±([`TOP`] + error).
+//! So a posting is off by less than 1.62, and a byte by less than |w|/2s + 2. Each leaves 0.04 for the errors of f64,
+//! which are below 2⁻²⁰·|w| even in the norm of 2³² values. Sums wrap around, but end within ±([`TOP`] + error).
 
 use std::cmp::Reverse;
 

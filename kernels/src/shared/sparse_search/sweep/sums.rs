@@ -51,7 +51,7 @@ impl Sums {
 
     pub(super) fn add_postings(&mut self, segment: &Segment, query: &mut Query) {
         let (sums, postings): (&mut [i16; SEGMENT], _) = (cast_mut(&mut self.groups), &segment.postings[..]);
-        // Lists are short and lie far apart; asked for together, they arrive together.
+        // The lists are short and scattered, so fetch them together to overlap the cache misses.
         for term in query.lists() {
             let first = &postings[segment.lists.range(term.source).start];
             (0..4).for_each(|line| prefetch(first, 64 * line));

@@ -41,7 +41,8 @@ impl<K: Kernel> pulp::NullaryFnOnce for Run<'_, K> {
     }
 }
 
-/// `pmaddubsw` and a wrapping addition. The [quantizer](crate::simd::coding::quantizer) makes them exact within a segment.
+/// `pmaddubsw` and a wrapping addition. The [quantizer](crate::simd::coding::quantizer) makes them exact within a
+/// segment.
 #[derive(Clone, Copy)]
 pub(in crate::simd::coding) struct Wrapping<S, const V: usize>(pub(crate) S);
 
@@ -78,8 +79,8 @@ impl<S: Madd, const V: usize> Kernel for Wrapping<S, V> {
     }
 }
 
-/// [`Wrapping`] for `R` rows of one segment at a time, on which its loops would spend a third of the instructions. AVX-512
-/// holds the whole panel in registers.
+/// [`Wrapping`] for `R` rows of one segment at a time, on which its loops would spend a third of the instructions.
+/// AVX-512 holds the whole panel in registers.
 struct OneSegment<'a, S, const V: usize, const R: usize>(S, &'a Product<'a>, &'a mut [Dots]);
 
 impl<S: Madd, const V: usize, const R: usize> pulp::NullaryFnOnce for OneSegment<'_, S, V, R> {

@@ -1,5 +1,6 @@
 //! The seeding filter for short rows: neighbouring rows form blocks, and a candidate skips those whose bounding box is
-//! out of its reach. The other blocks get the reference's chains at once, with one row in each lane.
+//! out of its reach. The other blocks compute the reference's f32 distance sums (*chains*) directly, with one row in
+//! each lane.
 //!
 //! # Error bound
 //! A box needs no margin. The chain to its nearest point takes the same steps as the chain to any of its rows, with

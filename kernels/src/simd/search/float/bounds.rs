@@ -55,8 +55,8 @@ impl RowTerms {
         (key - error, key + error)
     }
 
-    /// The same without fused operations. The key is equal, since `scale` is 1 or `offset` is 0, and ε has space for one
-    /// more rounding of the error.
+    /// The same without fused operations. The key is equal, since `scale` is 1 or `offset` is 0, and ε has space for
+    /// one more rounding of the error.
     #[inline(always)]
     pub(crate) fn unfused_bounds(self, dot: f32, query_norm: f32) -> (f32, f32) {
         let (key, error) = (dot * self.scale + self.offset, self.slack * query_norm + self.fixed);

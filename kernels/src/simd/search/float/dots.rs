@@ -1,11 +1,11 @@
 //! f32 dot products: one query along the dimension, or a bundle of queries side by side.
 //!
-//! Both are filters. What matters of their rounding is the *depth*: the most additions any one product
-//! passes through on its way into the sum.
+//! Both are only filters. Their rounding error depends on the *depth*: the largest number of additions that any one
+//! product passes through.
 
 use pulp::Simd;
 
-/// Queries of a bundle. Their components lie side by side, so one component of a row meets all of them.
+/// Queries of a bundle. Their components lie side by side, so one component of a row is multiplied with all of them.
 pub(crate) const BUNDLE: usize = 32;
 /// Dimensions that a bundle sums before it adds to the total: bounds the depth, and a bundle's slice stays in L1.
 const CHUNK: usize = 128;

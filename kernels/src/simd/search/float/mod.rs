@@ -1,5 +1,5 @@
-//! The f32 scan, straight from the rows, where too few queries would share the cost of coding them. [`bounds`] defines
-//! its keys and proves their error bound.
+//! The f32 scan, which reads the rows directly when there are too few queries to justify quantising them. [`bounds`]
+//! defines its keys and proves their error bound.
 //!
 //! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
 //! component at a time; a few queries are taken one by one along the row.
@@ -33,11 +33,11 @@ const BLOCK_BYTES: usize = 128 << 10;
 const BLOCK_ROWS: usize = 2_048;
 /// Parts of a block that are read side by side: memory serves four streams a quarter faster than one.
 const STREAMS: usize = 4;
-/// Rows that one query meets at a time.
+/// Rows that are scored against one query at a time.
 const ROWS_AT_ONCE: usize = 8;
 
-/// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of them
-/// pays for adding up the lanes, however short the rows are.
+/// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of
+/// them pays for adding up the lanes, however short the rows are.
 pub(crate) fn unbundled(queries: usize, dim: usize) -> usize {
     Some(queries % BUNDLE).filter(|&rest| rest < (4 + dim / 16).min(BUNDLE / 2 - 2)).unwrap_or(0)
 }

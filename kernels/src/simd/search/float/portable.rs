@@ -18,7 +18,8 @@ const BATCH: usize = 64;
 /// Rows between two looks at the cancellation flag, and the fewest that get a thread of their own.
 const STRETCH: usize = 1_024;
 
-/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each stage.
+/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each
+/// stage.
 pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,

@@ -1,4 +1,5 @@
-//! The int8 scan for a few queries: each is multiplied along eight rows, and only the rows that pass reach the selector.
+//! The int8 scan for a few queries: each is multiplied along eight rows, and only the rows that pass reach the
+//! selector.
 
 use bytemuck::Zeroable;
 
@@ -96,8 +97,8 @@ fn multiply(cpu: Cpu, query: &[Segment], codes: Listed<'_, Segment>, group: usiz
     cpu.sum_each(sums)
 }
 
-/// Listed rows of a matrix, in groups of eight. Their bounds are checked once, which for short rows would otherwise take
-/// longer than their products.
+/// Listed rows of a matrix, in groups of eight. Their bounds are checked once, which for short rows would otherwise
+/// take longer than their products.
 #[derive(Clone, Copy)]
 struct Listed<'a, T> {
     values: &'a [T],

@@ -1,7 +1,8 @@
 //! The int8 scan: the codes of each row are broadcast against panels of sixteen queries, one in each SIMD lane.
 //!
-//! [`packed`] codes rows and queries, [`terms`] turns their integer products into bounds, and [`select`] keeps the pairs
-//! that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the cache.
+//! [`packed`] codes rows and queries, [`terms`] turns their integer products into bounds, and [`select`] keeps the
+//! pairs that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the
+//! cache.
 
 mod few;
 mod packed;

@@ -1,7 +1,7 @@
-//! Codes vectors for the int8 scan: the tail of each as signed bytes under one scale, and the error of that.
+//! Quantises vectors for the int8 scan: each tail becomes int8 codes with one scale, and a bound on the error.
 //!
-//! A tail t (see [`heads`](crate::simd::coding::heads)) is `scale · (codes + rest)`. The length of the rest is measured and
-//! rounded up; it tells the scan how far an integer product can be from the true one.
+//! A tail t (see [`heads`](crate::simd::coding::heads)) is `scale · (codes + rest)`. The length of the rest is measured
+//! and rounded up; it tells the scan how far an integer product can be from the true one.
 
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;

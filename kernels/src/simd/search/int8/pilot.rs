@@ -1,7 +1,7 @@
 //! Guesses the cutoffs for a large `k` by a pilot scan of a sample of the rows.
 //!
-//! A certain cutoff rises so slowly that most rows which pass it are dropped later. A guess is right if the answer reaches
-//! it; the other queries are scanned again.
+//! A guaranteed cutoff rises so slowly that most rows that pass it are dropped later. A guessed cutoff is confirmed if
+//! the query's results reach it. Otherwise that query is scanned again.
 
 use super::{FEW_QUERIES, Scan};
 use crate::exact::ScoreError;
@@ -13,7 +13,7 @@ use crate::types::{Metric, Neighbor, RowMask, SearchSpec};
 /// For fewer neighbours or rows, the pilot takes longer than it saves.
 pub(super) const MIN_K: usize = 64;
 const MIN_ROWS: usize = 2_048;
-/// One row in so many is in the sample.
+/// One row in this many is in the sample.
 const STRIDE: usize = 20;
 
 impl Scan<'_> {

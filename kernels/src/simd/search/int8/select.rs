@@ -1,8 +1,8 @@
 //! Keeps the candidates of sixteen queries at once, without a heap.
 //!
-//! The rows that pass for any query are dealt to a few times `k` groups, each of which remembers its greatest lower bound
-//! in every lane. At least `k` rows reach the k-th greatest of these maxima, so it is a cutoff, and bisection finds it in
-//! all lanes together. For a large `k` or a single query, selecting among the kept pairs is faster.
+//! The rows that pass for any query are dealt to a few times `k` groups, each of which remembers its greatest lower
+//! bound in every lane. At least `k` rows reach the k-th greatest of these maxima, so it is a cutoff, and bisection
+//! finds it in all lanes together. For a large `k` or a single query, selecting among the kept pairs is faster.
 //!
 //! Bounds and cutoffs are those of K, which [`terms`](super::terms) defines.
 
@@ -117,7 +117,8 @@ impl<'a> Selector<'a> {
         }
     }
 
-    /// A bit for each of eight rows that passes for one query. It has the arithmetic of [`add`](Self::add), with rows in the lanes.
+    /// A bit for each of eight rows that passes for one query. It has the arithmetic of [`add`](Self::add), with rows
+    /// in the lanes.
     #[inline(always)]
     pub(super) fn passing(
         &self,

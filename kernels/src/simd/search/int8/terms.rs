@@ -1,8 +1,10 @@
-//! The key that the int8 scan computes for a pair, its error bound, and the terms that rows and queries contribute to both.
+//! The key that the int8 scan computes for a pair, its error bound, and the terms that rows and queries contribute to
+//! both.
 //!
 //! # The key
 //! Let q′ and x′ be query and row, scaled to length 1 for the cosine, and c the centre of the heads (see
-//! [`heads`](crate::simd::coding::heads)). With r = x′ − c, the key of [`shortlist`](crate::simd::search::shortlist) is K + shift:
+//! [`heads`](crate::simd::coding::heads)). With r = x′ − c, the key of [`shortlist`](crate::simd::search::shortlist) is
+//! K + shift:
 //!
 //! | metric | s | K, for each pair | shift, for each query |
 //! |---|---|---|---|
@@ -13,30 +15,30 @@
 //! f32, plus that of the tails, from their codes.
 //!
 //! # Error bound
-//! **Codes.** If the tails are a = â + e and b = b̂ + f, where â and b̂ are the scaled codes, then a·b − â·b̂ = â·f + e·b.
-//! By Cauchy–Schwarz that is at most ‖â‖‖f‖ + ‖e‖‖b‖. The product of the codes is an integer and exact.
+//! **Codes.** If the tails are a = â + e and b = b̂ + f, where â and b̂ are the scaled codes, then a·b − â·b̂ = â·f +
+//! e·b. By Cauchy–Schwarz that is at most ‖â‖‖f‖ + ‖e‖‖b‖. The product of the codes is an integer and exact.
 //!
-//! **Rounding.** Let u = 2⁻²⁴, and let λ be the relative error of a tail's length: 2u if the frame has directions and it
-//! is summed in f64, otherwise below a third of the ε of [`bounds`]. Call the computed ‖s‖ and ‖r‖ the *radii* σ and ρ,
-//! and N = σ + ρ.
+//! **Rounding.** Let u = 2⁻²⁴, and let λ be the relative error of a tail's length: 2u if the frame has directions and
+//! it is summed in f64, otherwise below a third of the ε of [`bounds`]. Call the computed ‖s‖ and ‖r‖ the *radii* σ and
+//! ρ, and N = σ + ρ.
 //!
-//! * The split is off by δ‖x′‖ ≤ δρ + Δ, with δ < u and Δ = δ‖c‖. Rounding head and tail to f32 adds uρ. For the cosine,
-//!   ‖x‖ is off by λ times the tail's share of ‖x‖², which moves x′ by at most λρ. So r is off by at most (λ + 2u)ρ + Δ,
-//!   and s likewise. That moves −‖s − r‖²/2 by at most (λ + 3u)N² + 3ΔN + 4Δ².
+//! * The split is off by δ‖x′‖ ≤ δρ + Δ, with δ < u and Δ = δ‖c‖. Rounding head and tail to f32 adds uρ. For the
+//!   cosine, ‖x‖ is off by λ times the tail's share of ‖x‖², which moves x′ by at most λρ. So r is off by at most (λ +
+//!   2u)ρ + Δ, and s likewise. That moves −‖s − r‖²/2 by at most (λ + 3u)N² + 3ΔN + 4Δ².
 //! * ‖r‖²/2 and ‖s‖²/2 are off by (λ + u)N² together.
-//! * Codes are at most twice as long as their tail, so |â·b̂| ≤ 4σρ ≤ N². Converting and scaling it takes four roundings,
-//!   and at most twelve additions have sums below 2N²: 28u · N².
+//! * Codes are at most twice as long as their tail, so |â·b̂| ≤ 4σρ ≤ N². Converting and scaling it takes four
+//!   roundings, and at most twelve additions have sums below 2N²: 28u · N².
 //!
-//! With ε = 2λ + 60u, K + shift is therefore off by at most εN² + 3ΔN + 4Δ². For the dot product the query is not centred,
-//! and the same steps give (2λ + 4u + 16u + 28u)σρ + 4Δσ ≤ εσρ + 4Δσ. Both have the form
-//! ρ(weight + curvature · ρ) + slack, where weight and slack belong to the query.
+//! With ε = 2λ + 60u, K + shift is therefore off by at most εN² + 3ΔN + 4Δ². For the dot product the query is not
+//! centred, and the same steps give (2λ + 4u + 16u + 28u)σρ + 4Δσ ≤ εσρ + 4Δσ. Both have the form ρ(weight + curvature
+//! · ρ) + slack, where weight and slack belong to the query.
 //!
 //! **Margins.** By Cauchy–Schwarz again, ‖â‖‖f‖ + ‖e‖‖b‖ + weight · ρ is at most the product of the query's *margin*
 //! √(β‖â‖² + ‖e‖²/β + weight²/2ε) and the row's √(‖f‖²/β + β‖b‖² + 2ερ²), for any β > 0. So the error takes one
 //! multiplication for each pair. Both margins are raised by 1 + 2ε, which covers the roundings of the error itself.
 //!
-//! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A vector with a radius above 2⁶¹,
-//! or with a tail that cannot be coded, has NaN terms, so nothing else overflows. No comparison drops a NaN.
+//! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A vector with a radius above
+//! 2⁶¹, or with a tail that cannot be coded, has NaN terms, so nothing else overflows. No comparison drops a NaN.
 
 use super::packed::Coded;
 use crate::simd::coding::PANEL;

@@ -93,7 +93,8 @@ fn unit_vector<S: Simd>(simd: S, values: &[f32]) -> AlignedBuf<f64> {
 ///
 /// # Error bound
 /// With γ from [`wide::gamma`], each unit vector is off by γ/2. So D is off by γ, and D²/2 by γD + γ²/2 plus γ/2 of
-/// itself. For near copies that is far below the γ of a plain cosine. The bound is twice this, which covers its own rounding.
+/// itself. For near copies that is far below the γ of a plain cosine. The bound is twice this, which covers its own
+/// rounding.
 fn chord(square: f64, gamma: f64) -> Interval {
     Interval { value: -square / 2.0, bound: gamma * (2.0 * square.sqrt() + gamma + square) }
 }

@@ -2,8 +2,8 @@
 //!
 //! # Error bound
 //! No term passes through more than dim / 16 + 8 roundings. With that depth, [`bounds`] shows that a dot product of
-//! ordinary vectors is off by less than ε‖q‖‖x‖, and their cosine by less than ε. A squared distance has no negative term,
-//! so it is off by less than ε of itself, plus [`TINY`] for underflow.
+//! ordinary vectors is off by less than ε‖q‖‖x‖, and their cosine by less than ε. A squared distance has no negative
+//! term, so it is off by less than ε of itself, plus [`TINY`] for underflow.
 
 use super::Pair;
 use crate::simd::coding::{TINY, fetch};

@@ -1,4 +1,4 @@
-//! Turns the candidates of a batch of queries into their answers.
+//! Reranking: turns the candidates of a batch of queries into their exact results.
 //!
 //! 1. The likely candidates get their [`scores`], which gives each query nearly its final cutoff.
 //! 2. The others that reach it pass an f32 [`filter`], and what is left of them is scored too.
@@ -30,7 +30,8 @@ pub(crate) struct Pair {
 #[derive(Default)]
 pub(super) struct Candidates {
     pub(super) likely: Vec<Pair>,
-    /// Those that will probably need the filter. They pass it beside the likely ones, while their rows are in the cache.
+    /// Those that will probably need the filter. They pass it beside the likely ones, while their rows are in the
+    /// cache.
     pub(super) close: Vec<Pair>,
     /// Each with an upper bound of its key.
     pub(super) doubtful: Vec<(Pair, f32)>,

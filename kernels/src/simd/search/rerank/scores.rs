@@ -18,7 +18,8 @@ use crate::types::{Metric, Neighbor};
 const BLOCK: usize = 256;
 
 impl Search<'_> {
-    /// Adds each pair with its score to the ranking of its query. The `close` ones only get bounds. Both are in row order.
+    /// Adds each pair with its score to the ranking of its query. The `close` ones only get bounds. Both are in row
+    /// order.
     pub(super) fn score(
         &self,
         queries: &[QueryRow<'_>],
