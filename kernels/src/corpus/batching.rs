@@ -193,9 +193,9 @@ mod tests {
 
     /// Each query's answer is a row of its first component's number.
     fn answer(queries: SearchRows<'_>) -> Run<Answers> {
-        let mut room = vec![0.0; queries.dim()];
+        let mut scratch = vec![0.0; queries.dim()];
         let near = |row| {
-            let row = queries.row(row, &mut room)[0] as u32;
+            let row = queries.row(row, &mut scratch)[0] as u32;
             vec![Neighbor { row, score: 0.0 }]
         };
         let value = (0..queries.rows()).map(near).collect();

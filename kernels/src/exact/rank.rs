@@ -96,9 +96,9 @@ impl<'a> Refiner<'a> {
         Self { metric, corpus, query, query_square, measured_query_square, exact_rows }
     }
 
-    /// The row with its score, in O(dim). `room` is [`SearchRows::scratch`].
-    pub(crate) fn candidate(&self, row: u32, room: &mut [f32]) -> Candidate {
-        let values = self.corpus.row(row as usize, room);
+    /// The row with its score, in O(dim). `scratch` is [`SearchRows::scratch`].
+    pub(crate) fn candidate(&self, row: u32, scratch: &mut [f32]) -> Candidate {
+        let values = self.corpus.row(row as usize, scratch);
         if self.metric == Metric::L2 {
             return self.scored(row, ordered_sum(self.query, values, |a, b| (a - b) * (a - b)), 0.0);
         }
@@ -261,8 +261,8 @@ impl<'a> Refiner<'a> {
 
     fn measured<'c>(&self, candidate: &'c Candidate) -> &'c Measured {
         candidate.measured.get_or_init(|| {
-            let mut room = self.corpus.scratch();
-            let values = self.corpus.row(candidate.row as usize, &mut room);
+            let mut scratch = self.corpus.scratch();
+            let values = self.corpus.row(candidate.row as usize, &mut scratch);
             let (sum, square) = match self.metric {
                 Metric::Dot => (Sum::dot(self.query, values), Sum::default()),
                 Metric::Cosine => (Sum::dot(self.query, values), Sum::dot(values, values)),
@@ -284,8 +284,8 @@ impl<'a> Refiner<'a> {
         let measured = self.measured(candidate);
         measured.exact.get_or_init(|| {
             self.exact_rows.fetch_add(1, Relaxed);
-            let mut room = self.corpus.scratch();
-            let values = self.corpus.row(candidate.row as usize, &mut room);
+            let mut scratch = self.corpus.scratch();
+            let values = self.corpus.row(candidate.row as usize, &mut scratch);
             let pairs = || self.query.iter().copied().zip(values.iter().copied());
             let sum = measured.sum.exact().unwrap_or_else(|| match self.metric {
                 Metric::Dot | Metric::Cosine => Dyadic::dot(pairs()),

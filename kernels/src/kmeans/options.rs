@@ -38,8 +38,8 @@ impl KMeansRows<'_> {
         match self {
             _ if metric != Metric::Cosine => vec![false; all.len()],
             Self::Dense(rows) => {
-                let mut room = rows.scratch();
-                all.map(|row| rows.row(row, &mut room).iter().all(|&x| x == 0.0)).collect()
+                let mut scratch = rows.scratch();
+                all.map(|row| rows.row(row, &mut scratch).iter().all(|&x| x == 0.0)).collect()
             }
             Self::Sparse(rows) => all.map(|row| rows.row(row).0.is_empty()).collect(),
         }

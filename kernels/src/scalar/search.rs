@@ -13,14 +13,14 @@ pub(crate) fn search(
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
-    let mut room = corpus.scratch();
+    let mut scratch = corpus.scratch();
     let (mut scored, mut exact) = (0, 0);
     let answer = |query| {
         let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         let rows = (0..corpus.rows() as u32).filter(|&row| spec.allows(row as usize));
         let rows = rows.take_while(|_| !watch.is_cancelled());
-        let candidates: Vec<Candidate> = rows.map(|row| refiner.candidate(row, &mut room)).collect();
+        let candidates: Vec<Candidate> = rows.map(|row| refiner.candidate(row, &mut scratch)).collect();
         scored += candidates.len() as u64;
         let nearest = refiner.nearest(candidates, spec.goal);
         exact += refiner.exact_rows();

@@ -22,7 +22,7 @@ pub(crate) fn widen(level: Level, rows: HalfView<'_>, out: &mut [f32]) {
     let tasks = out.par_chunks_mut(VALUES_PER_TASK).zip(rows.bits().par_chunks(VALUES_PER_TASK));
     tasks.for_each_init(stage, |stage, (out, bits)| {
         for (out, bits) in out.chunks_mut(PIECE).zip(bits.chunks(PIECE)) {
-            widen_block(level, rows.kind(), bits, stage.room(out));
+            widen_block(level, rows.kind(), bits, stage.scratch(out));
             stage.send(out);
         }
     });
@@ -38,9 +38,9 @@ pub(crate) fn narrow(level: Level, rows: DenseView<'_>, kind: HalfKind) -> Resul
     let fill = |stage: &mut Stage<u16>, (out, values): (&mut [u16], &[f32])| {
         let mut fits = true;
         for (out, values) in out.chunks_mut(PIECE).zip(values.chunks(PIECE)) {
-            let room = stage.room(out);
-            narrow_block(level, kind, values, room);
-            fits &= kind.is_finite(room);
+            let scratch = stage.scratch(out);
+            narrow_block(level, kind, values, scratch);
+            fits &= kind.is_finite(scratch);
             stage.send(out);
         }
         fits

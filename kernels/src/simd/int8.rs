@@ -66,8 +66,8 @@ impl WithSimd for Quantize<'_> {
         next.widen(simd, rows.row(first));
         let groups = codes.chunks_mut(together * dim).zip(scales.chunks_mut(together));
         for (first, (codes, scales)) in (first..).step_by(together).zip(groups) {
-            let room = stage.room(codes).chunks_exact_mut(dim);
-            for ((row, codes), scale) in (first..).zip(room).zip(scales) {
+            let scratch = stage.scratch(codes).chunks_exact_mut(dim);
+            for ((row, codes), scale) in (first..).zip(scratch).zip(scales) {
                 *scale = next.scale(simd, mode);
                 next = Extremes::new(simd);
                 let next_row = if row + 1 < end { rows.row(row + 1) } else { &[] };
@@ -203,8 +203,8 @@ impl WithSimd for Dequantize<'_> {
         let together = stage.rows();
         let groups = codes.chunks(together * dim).zip(scales.chunks(together));
         for (out, (codes, scales)) in out.chunks_mut(together * dim).zip(groups) {
-            let room = stage.room(out).chunks_exact_mut(dim);
-            for ((out, codes), &scale) in room.zip(codes.chunks_exact(dim)).zip(scales) {
+            let scratch = stage.scratch(out).chunks_exact_mut(dim);
+            for ((out, codes), &scale) in scratch.zip(codes.chunks_exact(dim)).zip(scales) {
                 dequantize_row(Mapping::new(mode, scale), codes, out);
             }
             stage.send(out);

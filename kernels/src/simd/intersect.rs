@@ -14,7 +14,7 @@ const ABSENT: u32 = u32::MAX;
 /// A reusable buffer of matches, each a position in the first list and one in the second.
 #[derive(Debug, Default)]
 pub(super) struct Matches {
-    room: Vec<(u32, u32)>,
+    scratch: Vec<(u32, u32)>,
     len: usize,
 }
 
@@ -22,8 +22,8 @@ impl Matches {
     #[inline(always)]
     fn start(&mut self, most: usize) {
         // One more than can meet: `put` writes before it knows whether the last one counts.
-        if self.room.len() <= most {
-            self.room.resize(most + 1, (0, 0));
+        if self.scratch.len() <= most {
+            self.scratch.resize(most + 1, (0, 0));
         }
         self.len = 0;
     }
@@ -31,13 +31,13 @@ impl Matches {
     /// Adds a meeting point if `meets`; otherwise what it writes is overwritten by the next.
     #[inline(always)]
     fn put(&mut self, point: (u32, u32), meets: bool) {
-        self.room[self.len] = point;
+        self.scratch[self.len] = point;
         self.len += usize::from(meets);
     }
 
     #[inline(always)]
     fn found(&self) -> &[(u32, u32)] {
-        &self.room[..self.len]
+        &self.scratch[..self.len]
     }
 }
 

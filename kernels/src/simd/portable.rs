@@ -94,7 +94,7 @@ impl<T: Term> Padded<T> {
     }
 
     /// Scratch space for [`group`](Self::group).
-    pub(super) fn room(dim: usize) -> Self {
+    pub(super) fn scratch(dim: usize) -> Self {
         Self::new(GROUP, dim, |_, _| ())
     }
 

@@ -19,7 +19,7 @@ const LINE: usize = 64;
 /// Rows on their way to an output of `T`.
 pub(super) struct Stage<T> {
     /// Scratch space for a few rows. It is empty if the output is small enough to be written in place.
-    room: Vec<T>,
+    scratch: Vec<T>,
     rows: usize,
 }
 
@@ -28,8 +28,8 @@ impl<T: Pod> Stage<T> {
     pub(super) fn new(len: usize, dim: usize) -> Self {
         let rows = (STAGE / size_of::<T>() / dim).max(1);
         let streams = cfg!(target_arch = "x86_64") && len * size_of::<T>() >= STREAM_FROM;
-        let room = if streams { vec![T::zeroed(); rows * dim] } else { Vec::new() };
-        Self { room, rows }
+        let scratch = if streams { vec![T::zeroed(); rows * dim] } else { Vec::new() };
+        Self { scratch, rows }
     }
 
     /// Rows that are filled together.
@@ -39,22 +39,22 @@ impl<T: Pod> Stage<T> {
 
     /// Where to put the values of `out`, at most [`rows`](Self::rows) rows: then [`send`](Self::send) them.
     #[inline(always)]
-    pub(super) fn room<'a>(&'a mut self, out: &'a mut [T]) -> &'a mut [T] {
-        if self.room.is_empty() { out } else { &mut self.room[..out.len()] }
+    pub(super) fn scratch<'a>(&'a mut self, out: &'a mut [T]) -> &'a mut [T] {
+        if self.scratch.is_empty() { out } else { &mut self.scratch[..out.len()] }
     }
 
-    /// Moves what was put into the room of `out` there.
+    /// Moves what was put into the scratch space to `out`.
     #[inline(always)]
     pub(super) fn send(&self, out: &mut [T]) {
-        if !self.room.is_empty() {
-            copy(bytemuck::cast_slice(&self.room[..out.len()]), bytemuck::cast_slice_mut(out));
+        if !self.scratch.is_empty() {
+            copy(bytemuck::cast_slice(&self.scratch[..out.len()]), bytemuck::cast_slice_mut(out));
         }
     }
 }
 
 impl<T> Drop for Stage<T> {
     fn drop(&mut self) {
-        if !self.room.is_empty() {
+        if !self.scratch.is_empty() {
             finish();
         }
     }

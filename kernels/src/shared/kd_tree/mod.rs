@@ -31,8 +31,8 @@ type Point = [f32; MAX_DIM];
 
 #[inline]
 fn point(rows: SearchRows<'_>, row: usize) -> Point {
-    let mut room = [0.0; MAX_DIM];
-    let values = rows.row(row, &mut room[..rows.dim()]);
+    let mut scratch = [0.0; MAX_DIM];
+    let values = rows.row(row, &mut scratch[..rows.dim()]);
     std::array::from_fn(|axis| values.get(axis).copied().unwrap_or(0.0))
 }
 

@@ -41,9 +41,9 @@ impl<'a> Rows<'a> {
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, Distance>)) {
         let (points, watch) = (&self.0.points, self.watch());
-        let mut room = Padded::room(points.dim());
+        let mut scratch = Padded::scratch(points.dim());
         for first in rows.clone().step_by(GROUP).take_while(|_| !watch.is_cancelled()) {
-            take(first, room.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
+            take(first, scratch.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
         }
     }
 
@@ -170,9 +170,9 @@ impl Codes<'_> {
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, CodeDistance>)) {
         let points = &self.0.0;
-        let mut room = Padded::room(points.dim());
+        let mut scratch = Padded::scratch(points.dim());
         for first in rows.clone().step_by(GROUP) {
-            take(first, room.group(first..rows.end, |row, out| widen(points.row(row), out)));
+            take(first, scratch.group(first..rows.end, |row, out| widen(points.row(row), out)));
         }
     }
 

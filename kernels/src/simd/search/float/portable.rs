@@ -110,7 +110,7 @@ impl Batch<'_> {
             (query_norm(square), Shortlist::new(goal.k, cutoff))
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();
-        let (epsilon, mut scratch) = (epsilon(dim, depth(dim)), Padded::room(dim));
+        let (epsilon, mut scratch) = (epsilon(dim, depth(dim)), Padded::scratch(dim));
         for first in rows.clone().step_by(STRETCH).take_while(|_| !self.watch.is_cancelled()) {
             let stretch = first..(first + STRETCH).min(rows.end);
             for first in stretch.clone().step_by(GROUP) {
