@@ -79,7 +79,7 @@ impl<'a> Bounds<'a> {
     }
 
     /// A row whose upper bound is below this does not meet the threshold.
-    pub(super) fn floor(&self, threshold: Option<Threshold>) -> f64 {
+    pub(super) fn cutoff(&self, threshold: Option<Threshold>) -> f64 {
         match (self.metric, threshold.map(Threshold::to_f64)) {
             (_, None) => f64::NEG_INFINITY,
             (SparseMetric::L2, Some(t)) if t < 0.0 => f64::INFINITY,
@@ -93,26 +93,26 @@ impl<'a> Bounds<'a> {
         if self.metric == SparseMetric::Jaccard { 1.0 } else { f64::from(value) * f64::from(value) }
     }
 
-    /// The total weight that may be skipped: a row that shares only skipped columns stays below the `floor`
+    /// The total weight that may be skipped: a row that shares only skipped columns stays below the `cutoff`
     /// (prefix filtering).
     ///
     /// Such a row has a dot product of at most ‖q_skipped‖‖x‖, a squared distance of at least ‖q‖² − ‖q_skipped‖², and
     /// a Jaccard index of at most skipped / len. A margin of 1 % covers all rounding.
-    pub(super) fn budget(&self, floor: f64) -> f64 {
+    pub(super) fn budget(&self, cutoff: f64) -> f64 {
         let square = self.norm * self.norm;
         0.99 * match self.metric {
-            SparseMetric::L2 if -floor < 0.99 * square => square + floor,
-            SparseMetric::Cosine if floor > 0.0 => floor * floor * square,
-            SparseMetric::Dot if floor > 0.0 => (floor / self.norms.greatest).powi(2),
-            SparseMetric::Jaccard if floor > 0.0 => floor * self.len,
+            SparseMetric::L2 if -cutoff < 0.99 * square => square + cutoff,
+            SparseMetric::Cosine if cutoff > 0.0 => cutoff * cutoff * square,
+            SparseMetric::Dot if cutoff > 0.0 => (cutoff / self.norms.greatest).powi(2),
+            SparseMetric::Jaccard if cutoff > 0.0 => cutoff * self.len,
             _ => 0.0,
         }
     }
 
-    /// A row whose whole sum is below this cannot reach the floor, whatever its size. The argument is that of
+    /// A row whose whole sum is below this cannot reach the cutoff, whatever its size. The argument is that of
     /// [`budget`](Self::budget): such a row's cosine, or count, is below what the skipped lists may give.
-    pub(super) fn least_sum(&self, floor: f64) -> i64 {
-        match self.budget(floor) {
+    pub(super) fn least_sum(&self, cutoff: f64) -> i64 {
+        match self.budget(cutoff) {
             0.0 => i64::MIN,
             budget if self.metric == SparseMetric::Jaccard => budget.ceil() as i64,
             budget => ((budget.sqrt() / self.norm - self.epsilon) * ONE).floor() as i64,

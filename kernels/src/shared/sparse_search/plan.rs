@@ -85,13 +85,13 @@ fn exhaustive_ns(
     }
 }
 
-/// The scan skips the longest lists as far as its floor allows: that of the threshold, or of the best rows if `k` is
+/// The scan skips the longest lists as far as its cutoff allows: that of the threshold, or of the best rows if `k` is
 /// small.
 fn scan_ns(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: Goal<'_>) -> f64 {
     let lists = query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.vocabulary.count(column), value));
     let postings: usize = if goal.threshold.is_some() {
         let (bounds, mut lists) = (Bounds::new(corpus, query, goal.metric), Vec::from_iter(lists));
-        let mut spare = bounds.budget(bounds.floor(goal.threshold)) / 4.0;
+        let mut spare = bounds.budget(bounds.cutoff(goal.threshold)) / 4.0;
         lists.sort_unstable_by_key(|list| Reverse(list.0));
         let is_skipped = |list: &&(usize, f32)| {
             spare -= bounds.weight(list.1);

@@ -1,7 +1,7 @@
 //! The filter of sparse search: finds a small superset of one query's result from the inverted lists.
 //!
 //! Most postings are in a few long lists, which add little to a score. So the short lists are read first, and the best
-//! rows in them give a floor. The long lists stay unread if they cannot lift a new row to that floor (as in MaxScore:
+//! rows in them give a cutoff. The long lists stay unread if they cannot lift a new row to that cutoff (as in MaxScore:
 //! Turtle and Flood 1995). Otherwise as many postings again are read, and the test is repeated.
 
 use std::cmp::Reverse;
@@ -67,22 +67,22 @@ impl<'a> Scan<'a> {
 
     /// Rows that include the `k` nearest that meet the threshold. Leaves the accumulator cleared.
     pub(super) fn candidates(&mut self) -> Vec<u32> {
-        let mut floor = self.bounds.floor(self.goal.threshold);
+        let mut cutoff = self.bounds.cutoff(self.goal.threshold);
         // A threshold lets other lists wait too. Using a quarter of its budget keeps the intervals narrow.
-        let (lists, spare) = (self.lists, self.bounds.budget(floor) / 4.0);
+        let (lists, spare) = (self.lists, self.bounds.budget(cutoff) / 4.0);
         let may_wait = |list: &List<'_>| {
             lists.is_common(list.postings) || list.postings.len() >= MIN_SKIPPED_LIST && list.weight <= spare
         };
         self.read_while(|list, _| !may_wait(list));
         let mut rows = loop {
-            if let Some(shortlist) = self.touched_rows(&mut floor) {
+            if let Some(shortlist) = self.touched_rows(&mut cutoff) {
                 break shortlist.entries.iter().map(|entry| entry.row).collect::<Vec<_>>();
             }
             let enough = 2 * self.read;
             self.read_while(|_, read| read <= enough);
         };
         if self.unread.is_empty() {
-            self.add_untouched_rows(floor, &mut rows);
+            self.add_untouched_rows(cutoff, &mut rows);
         }
         self.accumulator.clear();
         rows
@@ -102,47 +102,47 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Raises the floor, and returns the touched rows that may reach it. `None` if more lists should be read: because
-    /// they could lift an untouched row to the floor, or because that is cheaper than completing so many sums.
-    fn touched_rows(&mut self, floor: &mut f64) -> Option<Shortlist> {
-        let mut shortlist = Shortlist::new(self.goal.k, *floor);
+    /// Raises the cutoff, and returns the touched rows that may reach it. `None` if more lists should be read: because
+    /// they could lift an untouched row to the cutoff, or because that is cheaper than completing so many sums.
+    fn touched_rows(&mut self, cutoff: &mut f64) -> Option<Shortlist> {
+        let mut shortlist = Shortlist::new(self.goal.k, *cutoff);
         let Some(shortest) = self.unread.last() else {
             self.screen(&mut shortlist, Slack::default(), |row, sum| Some(self.bounds.interval(row, sum)));
-            *floor = shortlist.floor;
+            *cutoff = shortlist.cutoff;
             return Some(shortlist);
         };
         let mut affordable =
             self.unread.iter().map(|list| list.postings.len()).sum::<usize>() / POSTINGS_PER_ROW;
         if self.goal.k <= affordable {
-            *floor = self.probe(*floor);
+            *cutoff = self.probe(*cutoff);
         }
-        if shortest.weight > self.bounds.budget(*floor) {
+        if shortest.weight > self.bounds.budget(*cutoff) {
             return None;
         }
-        shortlist.floor = *floor;
+        shortlist.cutoff = *cutoff;
         let slack = self.bounds.slack(shortest.weight, self.lists.is_common(shortest.postings));
         let is_finished = self.screen(&mut shortlist, slack, |row, _| {
             affordable = affordable.checked_sub(1)?;
             Some(self.bounds.complete(self.query, row))
         });
-        *floor = shortlist.floor;
+        *cutoff = shortlist.cutoff;
         is_finished.then_some(shortlist)
     }
 
-    /// A floor of at least `floor`, from the whole sums of the 2k rows that lead so far.
-    fn probe(&self, floor: f64) -> f64 {
+    /// A cutoff of at least `cutoff`, from the whole sums of the 2k rows that lead so far.
+    fn probe(&self, cutoff: f64) -> f64 {
         let mut leaders = Shortlist::new(2 * self.goal.k, f64::NEG_INFINITY);
         self.screen(&mut leaders, Slack::default(), |row, sum| Some(self.bounds.interval(row, sum)));
-        let mut completed = Shortlist::new(self.goal.k, floor);
+        let mut completed = Shortlist::new(self.goal.k, cutoff);
         for entry in leaders.entries.iter().take(2 * self.goal.k) {
             completed.offer(entry.row, self.bounds.complete(self.query, entry.row));
         }
         completed.prune();
-        completed.floor
+        completed.cutoff
     }
 
-    /// Offers each touched row whose sum plus the slack may reach the floor, with the interval that `measure` gives for
-    /// the row and that total. Returns false as soon as `measure` gives none.
+    /// Offers each touched row whose sum plus the slack may reach the cutoff, with the interval that `measure` gives
+    /// for the row and that total. Returns false as soon as `measure` gives none.
     fn screen(
         &self,
         shortlist: &mut Shortlist,
@@ -150,16 +150,16 @@ impl<'a> Scan<'a> {
         mut measure: impl FnMut(u32, i64) -> Option<(f64, f64)>,
     ) -> bool {
         let shares = &self.lists.common_shares[..];
-        let (mut floor, mut least) = (shortlist.floor, self.bounds.least_sum(shortlist.floor));
+        let (mut cutoff, mut least) = (shortlist.cutoff, self.bounds.least_sum(shortlist.cutoff));
         for (row, sum) in self.accumulator.sums() {
             let most = slack.most(sum, shares[row as usize]);
-            if most < least || self.bounds.interval(row, most).1 < floor || !self.goal.allows(row) {
+            if most < least || self.bounds.interval(row, most).1 < cutoff || !self.goal.allows(row) {
                 continue;
             }
             let Some(interval) = measure(row, most) else { return false };
             shortlist.offer(row, interval);
-            if shortlist.floor > floor {
-                (floor, least) = (shortlist.floor, self.bounds.least_sum(shortlist.floor));
+            if shortlist.cutoff > cutoff {
+                (cutoff, least) = (shortlist.cutoff, self.bounds.least_sum(shortlist.cutoff));
             }
         }
         shortlist.prune();
@@ -168,23 +168,23 @@ impl<'a> Scan<'a> {
 
     /// With all lists read, untouched rows share no column with the query. So their order is known, and only the first
     /// k can be in the result.
-    fn add_untouched_rows(&self, floor: f64, rows: &mut Vec<u32>) {
+    fn add_untouched_rows(&self, cutoff: f64, rows: &mut Vec<u32>) {
         let (corpus, Goal { metric, k, .. }) = (self.corpus, self.goal);
         let is_open = |row: &u32| !self.accumulator.is_touched(*row) && self.goal.allows(*row);
         let all = (0..corpus.rows().rows() as u32).filter(is_open);
         if metric == SparseMetric::L2 {
             // Their squared distance is ‖q‖² + ‖x‖².
-            let in_reach = |&row: &u32| self.bounds.interval(row, 0).1 >= floor;
+            let in_reach = |&row: &u32| self.bounds.interval(row, 0).1 >= cutoff;
             rows.extend(corpus.by_norm().iter().copied().take_while(in_reach).filter(is_open).take(k));
         } else if metric == SparseMetric::Jaccard && self.query.0.is_empty() {
             // Empty rows score 1 and the others 0.
             rows.extend(self.lists.empty_rows.iter().copied().filter(is_open).take(k));
-            if floor <= 0.0 {
+            if cutoff <= 0.0 {
                 rows.extend(
                     all.filter(|&row| corpus.norms().of_rows[row as usize] > 0.0).take(k - rows.len()),
                 );
             }
-        } else if floor <= 0.0 {
+        } else if cutoff <= 0.0 {
             // They all score 0.
             rows.extend(all.take(k));
         }

@@ -7,24 +7,24 @@ pub(super) struct Entry {
     upper: f64,
 }
 
-/// The rows whose upper bound reaches the floor: the threshold, or the k-th greatest lower bound if that is higher.
+/// The rows whose upper bound reaches the cutoff: the threshold, or the k-th greatest lower bound if that is higher.
 pub(super) struct Shortlist {
     k: usize,
-    pub(super) floor: f64,
+    pub(super) cutoff: f64,
     pub(super) entries: Vec<Entry>,
     /// Pruning at twice the size that the last one left takes amortised constant time for each row.
     prune_at: usize,
 }
 
 impl Shortlist {
-    pub(super) fn new(k: usize, floor: f64) -> Self {
-        Self { k, floor, entries: Vec::new(), prune_at: k.saturating_mul(2) }
+    pub(super) fn new(k: usize, cutoff: f64) -> Self {
+        Self { k, cutoff, entries: Vec::new(), prune_at: k.saturating_mul(2) }
     }
 
     /// No row may be offered twice.
     #[inline]
     pub(super) fn offer(&mut self, row: u32, (lower, upper): (f64, f64)) {
-        if upper >= self.floor {
+        if upper >= self.cutoff {
             self.entries.push(Entry { row, lower, upper });
             if self.entries.len() >= self.prune_at {
                 self.prune();
@@ -36,8 +36,8 @@ impl Shortlist {
         if self.entries.len() >= self.k {
             let (_, kth, _) =
                 self.entries.select_nth_unstable_by(self.k - 1, |a, b| b.lower.total_cmp(&a.lower));
-            self.floor = self.floor.max(kth.lower);
-            self.entries.retain(|entry| entry.upper >= self.floor);
+            self.cutoff = self.cutoff.max(kth.lower);
+            self.entries.retain(|entry| entry.upper >= self.cutoff);
             self.prune_at = 2 * self.entries.len();
         }
     }
