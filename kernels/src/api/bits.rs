@@ -39,8 +39,9 @@ impl Kernels {
         corpus.check_width(queries)?;
         let (start, k, threshold) =
             (Instant::now(), k.unwrap_or(usize::MAX), SetThreshold::new(metric, threshold));
-        let found =
-            self.watched(|watch| self.engine.search_bits(&self.pool, corpus, queries, k, threshold, watch))?;
+        let found = self.watched(|cancellation| {
+            self.engine.search_bits(&self.pool, corpus, queries, k, threshold, cancellation)
+        })?;
         Ok(self.ran(found, start))
     }
 
@@ -95,9 +96,9 @@ impl Kernels {
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let (start, threshold) = (Instant::now(), SetThreshold::new(metric, Some(threshold)));
-        let flow = self.watched(|watch| {
-            self.engine.bit_join(&self.pool, pairs, threshold, watch, &mut |chunk| match &chunk[..] {
-                _ if watch.is_cancelled() => ControlFlow::Break(()),
+        let flow = self.watched(|cancellation| {
+            self.engine.bit_join(&self.pool, pairs, threshold, cancellation, &mut |chunk| match &chunk[..] {
+                _ if cancellation.is_cancelled() => ControlFlow::Break(()),
                 [] => ControlFlow::Continue(()),
                 chunk => sink(chunk),
             })

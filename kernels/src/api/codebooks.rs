@@ -8,7 +8,7 @@ use crate::run::Run;
 use crate::shared::kmeans_stream::KMeansStream;
 use crate::shared::quantize::{HierarchicalCodes, hierarchical_codes};
 use crate::types::{
-    Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor, Watch,
+    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor,
 };
 
 impl Kernels {
@@ -27,14 +27,14 @@ impl Kernels {
         if rows.rows() > 0 && !book.is_empty() {
             same_dim(rows.dim(), book.dim())?;
         }
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             self.run_task(
                 &Task::Quantize(book, rows),
                 |accelerator| {
-                    let _loan = watch.lend();
+                    let _loan = cancellation.lend();
                     accelerator.quantize(book, rows)
                 },
-                || self.run(|engine| engine.quantize(book, rows, watch)),
+                || self.run(|engine| engine.quantize(book, rows, cancellation)),
             )
         })
     }
@@ -74,7 +74,7 @@ impl Kernels {
         rows: DenseView<'_>,
     ) -> Result<Run<HierarchicalCodes>, KernelError> {
         self.run(|engine| {
-            hierarchical_codes(books, rows, |book, rows| engine.quantize(book, rows, Watch::NONE))
+            hierarchical_codes(books, rows, |book, rows| engine.quantize(book, rows, Cancellation::NONE))
         })
         .transpose()
     }
@@ -90,14 +90,19 @@ impl Kernels {
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
         let KMeansOptions { k, max_iterations, metric, .. } = *options;
         let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             self.run_task(
                 &task,
                 |accelerator| {
-                    let train = |rows: DenseView<'_>| train_on(accelerator, watch, rows, &options.into());
+                    let train =
+                        |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
                     Stopped::split(on_directions(rows, metric, train))
                 },
-                || self.run(|engine| on_directions(rows, metric, |rows| engine.kmeans(rows, options, watch))),
+                || {
+                    self.run(|engine| {
+                        on_directions(rows, metric, |rows| engine.kmeans(rows, options, cancellation))
+                    })
+                },
             )
         })?
         .transpose()
@@ -119,7 +124,7 @@ impl Kernels {
         if batch.rows() > 0 && !stream.codebook().is_empty() {
             same_dim(batch.dim(), stream.codebook().dim())?;
         }
-        self.run(|engine| stream.update(batch, |book, rows| engine.quantize(book, rows, Watch::NONE)))
+        self.run(|engine| stream.update(batch, |book, rows| engine.quantize(book, rows, Cancellation::NONE)))
             .transpose()
     }
 

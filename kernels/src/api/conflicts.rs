@@ -10,8 +10,8 @@ use crate::exact::ConflictInput;
 use crate::run::{Fallback, Run};
 use crate::simd::variant::Explanation;
 use crate::types::{
-    ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets, Thresholds,
-    Vectors, Watch,
+    Cancellation, ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets,
+    Thresholds, Vectors,
 };
 
 impl Kernels {
@@ -73,8 +73,10 @@ impl Kernels {
         let on_cpu = || {
             let start = Instant::now();
             let list = |input: &ConflictInput<'_>| {
-                self.run_sized(input.size(), |engine| engine.conflict_matrix(input, thresholds, Watch::NONE))
-                    .value
+                self.run_sized(input.size(), |engine| {
+                    engine.conflict_matrix(input, thresholds, Cancellation::NONE)
+                })
+                .value
             };
             let lists = inputs.iter().map(list).collect();
             self.ran(lists, start)
@@ -101,8 +103,8 @@ impl Kernels {
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictCounts>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
-        self.watched(|watch| {
-            self.run_sized(input.size(), |engine| engine.conflict_counts(&input, thresholds, watch))
+        self.watched(|cancellation| {
+            self.run_sized(input.size(), |engine| engine.conflict_counts(&input, thresholds, cancellation))
         })
     }
 
@@ -123,8 +125,10 @@ impl Kernels {
         sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
-        self.watched(|watch| {
-            self.run_sized(input.size(), |engine| engine.conflict_rows(&input, thresholds, sink, watch))
+        self.watched(|cancellation| {
+            self.run_sized(input.size(), |engine| {
+                engine.conflict_rows(&input, thresholds, sink, cancellation)
+            })
         })
     }
 
@@ -180,7 +184,8 @@ impl Kernels {
     ) -> Run<ClassMatrix> {
         let rows = rows.into();
         let mut matrix = ClassMatrix::of(rows.rows());
-        self.run(|engine| engine.cosine_classes(rows, thresholds, &mut matrix, Watch::NONE)).map(|()| matrix)
+        self.run(|engine| engine.cosine_classes(rows, thresholds, &mut matrix, Cancellation::NONE))
+            .map(|()| matrix)
     }
 
     /// [`cosine_classes`](Self::cosine_classes) into the caller's buffer. Reusing a buffer avoids page faults.
@@ -195,7 +200,7 @@ impl Kernels {
     ) -> Result<Run<()>, KernelError> {
         let rows = rows.into();
         same_len("out", out.rows(), rows.rows())?;
-        self.run_watched(|engine, watch| engine.cosine_classes(rows, thresholds, out, watch))
+        self.run_watched(|engine, cancellation| engine.cosine_classes(rows, thresholds, out, cancellation))
     }
 
     /// The pairs of [`cosine_classes`](Self::cosine_classes) that are not orthogonal: less memory where they are few.
@@ -205,7 +210,7 @@ impl Kernels {
         rows: impl Into<CosineRows<'a>>,
         thresholds: &Thresholds,
     ) -> Run<ConflictList> {
-        self.run_cosine_conflicts(rows.into(), thresholds, Watch::NONE)
+        self.run_cosine_conflicts(rows.into(), thresholds, Cancellation::NONE)
     }
 
     /// [`cosine_conflicts`](Self::cosine_conflicts) that can be [cancelled](Self::with_control).
@@ -217,19 +222,19 @@ impl Kernels {
         rows: impl Into<CosineRows<'a>>,
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictList>, KernelError> {
-        self.watched(|watch| self.run_cosine_conflicts(rows.into(), thresholds, watch))
+        self.watched(|cancellation| self.run_cosine_conflicts(rows.into(), thresholds, cancellation))
     }
 
     fn run_cosine_conflicts(
         &self,
         rows: CosineRows<'_>,
         thresholds: &Thresholds,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Run<ConflictList> {
         self.run_accelerated(
             &Request::CosineConflicts(rows, thresholds),
             |accelerator| accelerator.cosine_conflicts(rows, thresholds),
-            || self.run(|engine| engine.cosine_conflicts(rows, thresholds, watch)),
+            || self.run(|engine| engine.cosine_conflicts(rows, thresholds, cancellation)),
         )
     }
 
@@ -245,14 +250,18 @@ impl Kernels {
         input: &ConflictInput<'_>,
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictList>, KernelError> {
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             self.run_accelerated(
                 &Request::ConflictMatrices(std::slice::from_ref(input), thresholds),
                 |accelerator| {
                     let mut lists = accelerator.conflict_matrices(std::slice::from_ref(input), thresholds)?;
                     lists.pop().ok_or(Fallback::Mismatch)
                 },
-                || self.run_sized(input.size(), |engine| engine.conflict_matrix(input, thresholds, watch)),
+                || {
+                    self.run_sized(input.size(), |engine| {
+                        engine.conflict_matrix(input, thresholds, cancellation)
+                    })
+                },
             )
         })
     }

@@ -65,16 +65,19 @@ impl Kernels {
         let give = |chunk: &[ScoredPair]| {
             if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(chunk) }
         };
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             let on_device = |accelerator: &dyn Accelerator| {
-                watch.begin(pairs.count());
+                cancellation.begin(pairs.count());
                 let start = || accelerator.dense_join(pairs, metric, threshold);
                 stream.run(self, start, |row| pairs.before(row), |chunk| give(&chunk)).map(Ok)
             };
             let on_cpu = || {
                 let start = Instant::now();
                 let sink = &mut |chunk: &[ScoredPair]| give(&chunk[stream.repeated(chunk)..]);
-                self.ran(self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, watch), start)
+                self.ran(
+                    self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, cancellation),
+                    start,
+                )
             };
             match self.dense_join_uses_tree(pairs, metric) {
                 true => on_cpu(),
@@ -135,7 +138,7 @@ impl Kernels {
         if count > MAX_SCORES {
             return Err(KernelError::TooLarge { what: "scores in a matrix", got: count, limit: MAX_SCORES });
         }
-        self.run_watched(|engine, watch| engine.score_matrix(pairs, metric, watch))
+        self.run_watched(|engine, cancellation| engine.score_matrix(pairs, metric, cancellation))
     }
 }
 

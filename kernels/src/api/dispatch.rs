@@ -78,7 +78,8 @@ impl Accelerated {
             }
         };
         // The time of a cancelled call says nothing about its work.
-        if let (Ok(Some(work)), Some(selector), false) = (work, &self.selector, kernels.watch.is_cancelled())
+        if let (Ok(Some(work)), Some(selector), false) =
+            (work, &self.selector, kernels.cancellation.is_cancelled())
         {
             selector.learn(
                 &selector.with_host(kernels.both(accelerator), &work, host),

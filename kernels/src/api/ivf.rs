@@ -23,7 +23,7 @@ impl Offload for Kernels {
         let on_device = |accelerator: &dyn Accelerator| {
             Stopped::split(train_on(
                 accelerator,
-                &self.watch,
+                &self.cancellation,
                 DenseView::from_checked(&sample.borrow(), rows, dim),
                 options,
             ))

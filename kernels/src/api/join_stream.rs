@@ -24,14 +24,14 @@ impl JoinStream {
         pairs_before: impl Fn(usize) -> u64,
         sink: impl Fn(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, Fallback> {
-        let watch = &kernels.watch;
+        let cancellation = &kernels.cancellation;
         let mut chunks = kernels.install(|| {
-            let _loan = watch.lend();
+            let _loan = cancellation.lend();
             start()
         })?;
         while let Some((end, chunk)) = kernels.install(|| chunks.next()).transpose()? {
-            watch.advance(pairs_before(end) - pairs_before(self.rows_done.replace(end)));
-            if watch.is_cancelled() || sink(chunk).is_break() {
+            cancellation.advance(pairs_before(end) - pairs_before(self.rows_done.replace(end)));
+            if cancellation.is_cancelled() || sink(chunk).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }

@@ -14,7 +14,7 @@ use crate::kmeans::{
     SparsePoints, copy_rows, fit, for_metric, quick_squared_distance, random_rows, require_memory,
 };
 use crate::run::{Fallback, Run};
-use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};
 
 /// Rows that [`Kernels::kmeans_predict`] prepares at a time, which bounds its copies.
 const BATCH: usize = 1 << 16;
@@ -59,13 +59,13 @@ impl Kernels {
             return self.kmeans_from_samples(rows, options);
         }
         let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
-        self.watched(|watch| {
-            let job = || Job::new(&self.engine, watch, rows, metric, options.init.centroids());
+        self.watched(|cancellation| {
+            let job = || Job::new(&self.engine, cancellation, rows, metric, options.init.centroids());
             let on_cpu = || self.run(|_| job()?.fit(options, Job::train));
             let KMeansRows::Dense(dense) = rows else { return on_cpu() };
             let on_device = |accelerator: &dyn Accelerator| {
                 let train = |_: &Job<'_>, kept: &[usize], options: &KMeansFitOptions<'_>| {
-                    with_view(dense, kept, |view| train_on(accelerator, watch, view, options))
+                    with_view(dense, kept, |view| train_on(accelerator, cancellation, view, options))
                 };
                 Stopped::split(job().map_err(Stopped::from).and_then(|job| job.fit(options, train)))
             };
@@ -87,8 +87,8 @@ impl Kernels {
         let (start, mut seeds) = (Instant::now(), Draws::new(options.seed));
         let run = |seed| {
             let options = KMeansFitOptions { seed, runs: 1, ..*options };
-            let job = |watch| Job::new(&self.engine, watch, rows, options.metric, None);
-            let first = self.run_watched(|_, _| job(&self.watch)?.seed_on_sample(&options))?.value?;
+            let job = |cancellation| Job::new(&self.engine, cancellation, rows, options.metric, None);
+            let first = self.run_watched(|_, _| job(&self.cancellation)?.seed_on_sample(&options))?.value?;
             let init = first.as_ref().map_or(KMeansInit::PlusPlus, |book| KMeansInit::Given(book.view()));
             self.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
         };
@@ -114,9 +114,9 @@ impl Kernels {
         book: &Codebook,
         rows: KMeansRows<'_>,
     ) -> Result<Run<KMeansPrediction>, KernelError> {
-        self.run_watched(|engine, watch| {
-            watch.begin(rows.rows() as u64);
-            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.predict()
+        self.run_watched(|engine, cancellation| {
+            cancellation.begin(rows.rows() as u64);
+            Job::new(engine, cancellation, rows, book.metric(), Some(book.view()))?.predict()
         })?
         .transpose()
     }
@@ -136,9 +136,9 @@ impl Kernels {
     /// # Errors
     /// As [`kmeans_predict`](Self::kmeans_predict).
     pub fn kmeans_labels(&self, book: &Codebook, rows: KMeansRows<'_>) -> Result<Run<Vec<u32>>, KernelError> {
-        self.run_watched(|engine, watch| {
-            watch.begin(rows.rows() as u64);
-            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.labels(book)
+        self.run_watched(|engine, cancellation| {
+            cancellation.begin(rows.rows() as u64);
+            Job::new(engine, cancellation, rows, book.metric(), Some(book.view()))?.labels(book)
         })?
         .transpose()
     }
@@ -157,9 +157,9 @@ impl Kernels {
         out: &mut [f64],
     ) -> Result<Run<()>, KernelError> {
         same_len("out", out.len(), rows.rows().saturating_mul(book.len()))?;
-        self.run_watched(|engine, watch| {
-            watch.begin(rows.rows() as u64);
-            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.transform(out)
+        self.run_watched(|engine, cancellation| {
+            cancellation.begin(rows.rows() as u64);
+            Job::new(engine, cancellation, rows, book.metric(), Some(book.view()))?.transform(out)
         })?
         .transpose()
     }
@@ -193,13 +193,13 @@ impl Stopped {
 /// Trains on an accelerator. A cancelled call does not start again on the CPU.
 pub(super) fn train_on(
     accelerator: &dyn Accelerator,
-    watch: &Watch,
+    cancellation: &Cancellation,
     rows: DenseView<'_>,
     options: &KMeansFitOptions<'_>,
 ) -> Result<KMeans, Stopped> {
-    let _loan = watch.lend();
+    let _loan = cancellation.lend();
     let trained = accelerator.kmeans(rows, options);
-    watch.check()?;
+    cancellation.check()?;
     trained.map_err(Stopped::Device)
 }
 
@@ -220,7 +220,7 @@ fn with_view<T, E: From<KernelError>>(
 /// The checked inputs of one call.
 struct Job<'a> {
     engine: &'a Engine,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
     rows: KMeansRows<'a>,
     metric: Metric,
     /// The caller's centroids; empty if there are none.
@@ -230,7 +230,7 @@ struct Job<'a> {
 impl<'a> Job<'a> {
     fn new(
         engine: &'a Engine,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
         rows: KMeansRows<'a>,
         metric: Metric,
         centroids: Option<DenseView<'_>>,
@@ -245,7 +245,7 @@ impl<'a> Job<'a> {
             same_dim(rows.dim(), centroids.dim()).and_then(|()| for_metric(centroids, metric))
         };
         let centroids = centroids.map_or(Ok(Vec::new()), checked)?;
-        Ok(Self { engine, watch, rows, metric, centroids })
+        Ok(Self { engine, cancellation, rows, metric, centroids })
     }
 
     /// Has `train` cluster the rows with a weight and a direction, then assigns the others.
@@ -328,14 +328,14 @@ impl<'a> Job<'a> {
             labels.extend(match (self.rows, self.metric, self.engine) {
                 // These rows need no preparation, so they are read only once.
                 (KMeansRows::Dense(SearchRows::F32(rows)), Metric::L2, Engine::Simd(_)) => {
-                    self.engine.nearest_entries(book, rows.slice(batch.start, batch.len()), self.watch)
+                    self.engine.nearest_entries(book, rows.slice(batch.start, batch.len()), self.cancellation)
                 }
                 _ => self.with_points(&Vec::from_iter(batch.clone()), None, |points| {
                     Ok(points.assign(&self.centroids))
                 })?,
             });
-            self.watch.check()?;
-            self.watch.advance(batch.len() as u64);
+            self.cancellation.check()?;
+            self.cancellation.advance(batch.len() as u64);
         }
         self.zero_rows().for_each(|row| labels[row] = 0);
         Ok(labels)
@@ -352,12 +352,12 @@ impl<'a> Job<'a> {
         for batch in self.batches().map(Vec::from_iter) {
             self.with_points(&batch, None, |points| {
                 let assignments = points.assign(&self.centroids);
-                self.watch.check()?;
+                self.cancellation.check()?;
                 found.squared_distances.extend(points.deviations(&self.centroids, &assignments));
                 found.assignments.extend(assignments);
                 Ok(())
             })?;
-            self.watch.advance(batch.len() as u64);
+            self.cancellation.advance(batch.len() as u64);
         }
         for row in self.zero_rows() {
             (found.assignments[row], found.squared_distances[row]) = (0, 1.0);
@@ -370,7 +370,7 @@ impl<'a> Job<'a> {
         let k = self.centroids.len() / dim;
         for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
             let mut fill = |square: &(dyn Fn(usize, usize) -> f64 + Sync)| {
-                out.par_chunks_mut(k).enumerate().filter(|_| !self.watch.is_cancelled()).for_each(
+                out.par_chunks_mut(k).enumerate().filter(|_| !self.cancellation.is_cancelled()).for_each(
                     |(row, out)| {
                         out.iter_mut().enumerate().for_each(|(id, out)| *out = square(row, id).sqrt());
                     },
@@ -378,7 +378,7 @@ impl<'a> Job<'a> {
             };
             match self.rows {
                 KMeansRows::Sparse(rows) => {
-                    let points = SparsePoints::new(rows, &batch, self.metric, None, self.watch);
+                    let points = SparsePoints::new(rows, &batch, self.metric, None, self.cancellation);
                     fill(&points.squared_distances(&self.centroids));
                 }
                 KMeansRows::Dense(rows) => {
@@ -389,8 +389,8 @@ impl<'a> Job<'a> {
                     });
                 }
             }
-            self.watch.check()?;
-            self.watch.advance(batch.len() as u64);
+            self.cancellation.check()?;
+            self.cancellation.advance(batch.len() as u64);
         }
         Ok(())
     }
@@ -409,11 +409,11 @@ impl<'a> Job<'a> {
     ) -> Result<T, KernelError> {
         match self.rows {
             KMeansRows::Sparse(rows) => {
-                work(&SparsePoints::new(rows, kept, self.metric, weights, self.watch))
+                work(&SparsePoints::new(rows, kept, self.metric, weights, self.cancellation))
             }
             KMeansRows::Dense(rows) => with_view(rows, kept, |view| {
                 let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
-                work(&*self.engine.kmeans_points(points, self.watch))
+                work(&*self.engine.kmeans_points(points, self.cancellation))
             }),
         }
     }

@@ -38,7 +38,7 @@ use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
 use crate::simd::pairs::is_small;
-use crate::types::{Control, KernelError, Watch};
+use crate::types::{Cancellation, Control, KernelError};
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.
 ///
@@ -56,7 +56,7 @@ pub struct Kernels {
     engine: Engine,
     pool: Arc<rayon::ThreadPool>,
     accelerated: Option<Accelerated>,
-    watch: Watch,
+    cancellation: Cancellation,
 }
 
 impl Kernels {
@@ -107,7 +107,7 @@ impl Kernels {
         let threads = threads.count();
         let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
         let pool = pool.map_err(|error| KernelError::Threads { threads, reason: error.to_string() })?;
-        Ok(Self { engine, pool: Arc::new(pool), accelerated: None, watch: Watch::default() })
+        Ok(Self { engine, pool: Arc::new(pool), accelerated: None, cancellation: Cancellation::default() })
     }
 
     /// Adds an accelerator, which is tried first for the operations that it implements. Each [`RunInfo`] names the side
@@ -135,13 +135,13 @@ impl Kernels {
     /// searches, joins, `quantize` and k-means on f32 rows.
     #[must_use]
     pub fn with_control(&self, control: &Control) -> Self {
-        Self { watch: Watch::of(control), ..self.clone() }
+        Self { cancellation: Cancellation::of(control), ..self.clone() }
     }
 
     /// The control, if there is one.
     #[must_use]
     pub const fn control(&self) -> Option<&Control> {
-        self.watch.control()
+        self.cancellation.control()
     }
 
     /// The selector, if there is one.
@@ -282,17 +282,17 @@ impl Kernels {
     /// As [`run`](Self::run), for an operation that can be cancelled.
     pub(crate) fn run_watched<T: Send>(
         &self,
-        operation: impl FnOnce(&Engine, &Watch) -> T + Send,
+        operation: impl FnOnce(&Engine, &Cancellation) -> T + Send,
     ) -> Result<Run<T>, KernelError> {
-        self.watched(|watch| self.run(|engine| operation(engine, watch)))
+        self.watched(|cancellation| self.run(|engine| operation(engine, cancellation)))
     }
 
     /// Makes a call that can be cancelled, and discards its result if it was.
-    pub(crate) fn watched<T>(&self, call: impl FnOnce(&Watch) -> T) -> Result<T, KernelError> {
-        self.watch.check()?;
-        self.watch.begin(0);
-        let value = call(&self.watch);
-        self.watch.finish().map(|()| value)
+    pub(crate) fn watched<T>(&self, call: impl FnOnce(&Cancellation) -> T) -> Result<T, KernelError> {
+        self.cancellation.check()?;
+        self.cancellation.begin(0);
+        let value = call(&self.cancellation);
+        self.cancellation.finish().map(|()| value)
     }
 
     pub(crate) fn ran<T>(&self, value: T, start: Instant) -> Run<T> {

@@ -38,13 +38,13 @@ impl Kernels {
         if !(min..=max).contains(&at_least) {
             return Err(KernelError::BadThreshold { name: "at_least", got: at_least, min, max });
         }
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             self.run_accelerated(
                 &Request::AllPairs(pairs, similarity, at_least),
                 |accelerator| accelerator.all_pairs(pairs, similarity, at_least),
                 || {
                     self.run_sized(pairs.size(), |engine| {
-                        engine.all_pairs(pairs, similarity, at_least, watch)
+                        engine.all_pairs(pairs, similarity, at_least, cancellation)
                     })
                 },
             )
@@ -88,8 +88,10 @@ impl Kernels {
             let expected = usize::try_from(pairs.count()).unwrap_or(usize::MAX);
             return Err(KernelError::LengthMismatch { what: "scores", got: scores.len(), expected });
         }
-        self.watched(|watch| {
-            self.run_sized(pairs.size(), |engine| engine.all_pairs_scores(pairs, similarity, scores, watch))
+        self.watched(|cancellation| {
+            self.run_sized(pairs.size(), |engine| {
+                engine.all_pairs_scores(pairs, similarity, scores, cancellation)
+            })
         })
     }
 

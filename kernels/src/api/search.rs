@@ -11,8 +11,8 @@ use crate::corpus::batching::BatchKey;
 use crate::run::Run;
 use crate::search::{Context, Job};
 use crate::types::{
-    Answers, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchMethod,
-    SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted, Watch,
+    Answers, Cancellation, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask,
+    SearchMethod, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
 };
 
 /// For each query its neighbours.
@@ -86,7 +86,7 @@ impl Kernels {
     #[must_use]
     pub fn corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Run<Corpus<'a>> {
         let rows = rows.into();
-        self.run(|engine| engine.corpus(rows, Watch::NONE))
+        self.run(|engine| engine.corpus(rows, Cancellation::NONE))
     }
 
     /// [`corpus`](Self::corpus) that can be [cancelled](Self::with_control).
@@ -95,7 +95,7 @@ impl Kernels {
     /// [`KernelError::Cancelled`].
     pub fn try_corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Result<Run<Corpus<'a>>, KernelError> {
         let rows = rows.into();
-        self.run_watched(|engine, watch| engine.corpus(rows, watch))
+        self.run_watched(|engine, cancellation| engine.corpus(rows, cancellation))
     }
 
     /// [`search`](Self::search) in a corpus that is kept, or among some of its rows.
@@ -216,8 +216,8 @@ impl Kernels {
         if self.accelerated.is_none() && matches!(self.engine, Engine::Custom(_)) {
             // A custom backend has a method of its own for this call.
             check_dim(corpus.rows(), queries)?;
-            let Run { value: (mut value, stats), info } = self.run_watched(|engine, watch| {
-                engine.search_with_stats(corpus, queries, metric, k, threshold, watch)
+            let Run { value: (mut value, stats), info } = self.run_watched(|engine, cancellation| {
+                engine.search_with_stats(corpus, queries, metric, k, threshold, cancellation)
             })?;
             metric.clamp_lists(&mut value);
             return Ok((Run { value, info }, stats));
@@ -230,7 +230,7 @@ impl Kernels {
     /// For a dense search by a caller that may be outside the pool.
     pub(crate) fn context(&self) -> Context<'_> {
         let offload = self.accelerated.is_some().then_some(self as _);
-        Context { pool: Some(&self.pool), offload, ..self.engine.context(&self.watch) }
+        Context { pool: Some(&self.pool), offload, ..self.engine.context(&self.cancellation) }
     }
 
     fn may_accelerate(&self) -> bool {
@@ -274,7 +274,7 @@ impl Kernels {
         let stats = Cell::new(SearchStats::default());
         let on_cpu = |queries: SearchRows<'_>| {
             if let Engine::Custom(_) = self.engine {
-                return self.run(|engine| engine.search(corpus, queries, options, &self.watch));
+                return self.run(|engine| engine.search(corpus, queries, options, &self.cancellation));
             }
             let start = Instant::now();
             let answers = Job::new(job.context, job.source, queries, options.into()).run_unforced();
@@ -285,7 +285,7 @@ impl Kernels {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),
                 |accelerator| {
-                    let _loan = self.watch.lend();
+                    let _loan = self.cancellation.lend();
                     accelerator.search(corpus, queries, options)
                 },
                 || on_cpu(queries),

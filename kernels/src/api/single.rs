@@ -54,7 +54,7 @@ impl CodebookLookup {
     pub fn nearest(&self, vector: &[f32], scored_by: Metric) -> Result<Option<Neighbor>, KernelError> {
         let Self { kernels, book, filter } = self;
         same_dim(vector.len(), book.dim())?;
-        kernels.watch.check()?;
+        kernels.cancellation.check()?;
         let filter = filter.get_or_init(|| match kernels.engine {
             Engine::Simd(level) => Lookup::new(level, book),
             _ => None,
@@ -120,7 +120,7 @@ impl Kernels {
         thresholds: &Thresholds,
     ) -> Result<ClassifiedPair, KernelError> {
         same_dim(right.dim() as usize, left.dim() as usize)?;
-        self.watch.check()?;
+        self.cancellation.check()?;
         let (a, b) = (left.values(), right.values());
         let norms = (SquaredNorm::of_values(a), SquaredNorm::of_values(b));
         let (shared, dot) = intersect(left.indices(), right.indices())

@@ -65,9 +65,9 @@ impl Kernels {
         let (cutoff, sink) = (Cutoff::new(options.at_least)?, RefCell::new(sink));
         check_method(pairs, options)?;
         let (similarity, at_least) = (options.similarity, cutoff.floor());
-        self.watched(|watch| {
+        self.watched(|cancellation| {
             let give = |mut chunk: Vec<ScoredPair>| {
-                if watch.is_cancelled() {
+                if cancellation.is_cancelled() {
                     return ControlFlow::Break(());
                 }
                 cutoff.retain(pairs, similarity, &mut chunk);
@@ -76,17 +76,23 @@ impl Kernels {
             };
             let stream = JoinStream::default();
             let on_device = |accelerator: &dyn Accelerator| {
-                watch.begin(pairs.count());
+                cancellation.begin(pairs.count());
                 let start = || accelerator.sparse_join(pairs, similarity, at_least, options.skip_empty_rows);
                 stream.run(self, start, |row| pairs.before(row), give)
             };
             let on_cpu = || {
                 let start = Instant::now();
-                let flow =
-                    self.engine.sparse_join(&self.pool, pairs, options, at_least, watch, &|mut chunk| {
+                let flow = self.engine.sparse_join(
+                    &self.pool,
+                    pairs,
+                    options,
+                    at_least,
+                    cancellation,
+                    &|mut chunk| {
                         chunk.drain(..stream.repeated(&chunk));
                         give(chunk)
-                    });
+                    },
+                );
                 self.ran(flow, start)
             };
             match options.method {
@@ -111,7 +117,9 @@ impl Kernels {
         let at_least = Cutoff::new(options.at_least)?.floor();
         check_method(pairs, options)?;
         Ok(self
-            .run_watched(|engine, watch| engine.explain_sparse_join(pairs, options, at_least, watch))?
+            .run_watched(|engine, cancellation| {
+                engine.explain_sparse_join(pairs, options, at_least, cancellation)
+            })?
             .value)
     }
 
@@ -135,6 +143,6 @@ impl Kernels {
         input: &ConflictInput<'_>,
         thresholds: &Thresholds,
     ) -> Result<Run<Vec<ConflictPair>>, KernelError> {
-        self.run_watched(|engine, watch| engine.conflicting_pairs(input, thresholds, watch))
+        self.run_watched(|engine, cancellation| engine.conflicting_pairs(input, thresholds, cancellation))
     }
 }

@@ -57,7 +57,9 @@ impl Kernels {
         }
         let goal = Goal::new(metric, k, threshold);
         let mut run = self
-            .run_watched(|engine, watch| engine.search_sparse(corpus, queries, range, goal, watch))?
+            .run_watched(|engine, cancellation| {
+                engine.search_sparse(corpus, queries, range, goal, cancellation)
+            })?
             .transpose()?;
         metric.order().clamp_lists(&mut run.value);
         Ok(run)

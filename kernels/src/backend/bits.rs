@@ -13,7 +13,7 @@ use crate::scalar;
 use crate::shared::sets::Goal;
 use crate::shared::sets::packed::{self, Search, is_small};
 use crate::simd::pairs::Tasks;
-use crate::types::{BitPairs, BitView, Neighbor, ScoredPair, Watch};
+use crate::types::{BitPairs, BitView, Cancellation, Neighbor, ScoredPair};
 
 impl Engine {
     pub(crate) fn search_bits(
@@ -23,17 +23,17 @@ impl Engine {
         queries: BitView<'_>,
         k: usize,
         threshold: SetThreshold,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Vec<Vec<Neighbor>> {
         if k == 0 {
             return vec![Vec::new(); queries.rows()];
         }
         if self.kind() == BackendKind::Scalar {
             let nearest = |query| scalar::bits::nearest(corpus, queries.row(query), k, threshold);
-            return watch.rows(queries.rows()).map(nearest).collect();
+            return cancellation.rows(queries.rows()).map(nearest).collect();
         }
         let goal = Goal { k, threshold, only: None, triangle: false };
-        let search = || packed::search(self.simd(), corpus, queries, goal, watch);
+        let search = || packed::search(self.simd(), corpus, queries, goal, cancellation);
         if is_small(corpus, queries.rows()) { search() } else { install(pool, search) }
     }
 
@@ -43,19 +43,20 @@ impl Engine {
         pool: &ThreadPool,
         pairs: BitPairs<'_>,
         threshold: SetThreshold,
-        watch: &Watch,
+        cancellation: &Cancellation,
         give: &mut dyn FnMut(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         let BitPairs { left, right, triangle, skip_empty_rows } = pairs;
         if self.kind() == BackendKind::Scalar {
-            return watch
+            return cancellation
                 .rows(left.rows())
                 .try_for_each(|row| give(scalar::bits::pairs_of(pairs, row, threshold)));
         }
-        let search =
-            install(pool, || Search::new(self.simd(), right, left, Goal::join(threshold, triangle), watch));
-        let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, watch);
-        let run = |some| tasks.together(some, watch, |rows| search.pairs(rows, skip_empty_rows));
+        let search = install(pool, || {
+            Search::new(self.simd(), right, left, Goal::join(threshold, triangle), cancellation)
+        });
+        let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, cancellation);
+        let run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
         in_chunks(pool, tasks.count(), &run, give)
     }
 }

@@ -15,8 +15,8 @@ use crate::search::{Context, Job};
 use crate::shared::sparse_search::{self, Goal, SparseCorpus};
 use crate::types::delta_panels::DeltaPanels;
 use crate::types::{
-    Codebook, DeltaVector, DenseView, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
-    SparseBatch, Thresholds, Watch,
+    Cancellation, Codebook, DeltaVector, DenseView, KernelError, Neighbor, SearchRows, SearchSpec,
+    SearchStats, Segment, SparseBatch, Thresholds,
 };
 use crate::{scalar, simd};
 
@@ -49,19 +49,19 @@ impl Engine {
         }
     }
 
-    pub(crate) fn corpus<'a>(&self, rows: SearchRows<'a>, watch: &Watch) -> Corpus<'a> {
+    pub(crate) fn corpus<'a>(&self, rows: SearchRows<'a>, cancellation: &Cancellation) -> Corpus<'a> {
         match self {
             Self::Scalar | Self::Portable => Corpus::unpacked(rows),
-            Self::Simd(level) => Corpus::pack(*level, rows, watch),
+            Self::Simd(level) => Corpus::pack(*level, rows, cancellation),
             Self::Custom(backend) => {
-                let _loan = watch.lend();
+                let _loan = cancellation.lend();
                 backend.corpus(rows)
             }
         }
     }
 
     /// For a dense search with the built-in code, by a caller that is in its pool.
-    pub(crate) fn context<'a>(&self, watch: &'a Watch) -> Context<'a> {
+    pub(crate) fn context<'a>(&self, cancellation: &'a Cancellation) -> Context<'a> {
         let (level, simd) = (self.level(), self.simd());
         // A custom backend may name a level that this machine lacks.
         Context {
@@ -69,7 +69,7 @@ impl Engine {
             simd,
             pool: None,
             offload: None,
-            watch,
+            cancellation,
         }
     }
 
@@ -79,9 +79,9 @@ impl Engine {
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        let answers = Job::new(self.context(watch), corpus.source(), queries, spec).run_unforced();
+        let answers = Job::new(self.context(cancellation), corpus.source(), queries, spec).run_unforced();
         (answers.nearest, answers.stats)
     }
 
@@ -91,9 +91,9 @@ impl Engine {
         queries: &SparseBatch<'_>,
         range: Range<usize>,
         goal: Goal<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
-        sparse_search::search(self.simd(), corpus, queries, range, goal, watch)
+        sparse_search::search(self.simd(), corpus, queries, range, goal, cancellation)
     }
 
     /// For each new delta, the first dense row of a window that it conflicts with. With more than one thread, the
@@ -125,17 +125,28 @@ impl Engine {
     }
 
     /// Dense rows, prepared for k-means.
-    pub(crate) fn kmeans_points<'a>(&self, points: DensePoints<'a>, watch: &Watch) -> Box<FloatPoints<'a>> {
-        simd::kmeans::points(self.level(), points, watch)
+    pub(crate) fn kmeans_points<'a>(
+        &self,
+        points: DensePoints<'a>,
+        cancellation: &Cancellation,
+    ) -> Box<FloatPoints<'a>> {
+        simd::kmeans::points(self.level(), points, cancellation)
     }
 
     /// The entries of [`quantize`](Self::quantize) without their scores, for a codebook that is not empty. It leaves
     /// the progress to its caller.
-    pub(crate) fn nearest_entries(&self, book: &Codebook, rows: DenseView<'_>, watch: &Watch) -> Vec<u32> {
+    pub(crate) fn nearest_entries(
+        &self,
+        book: &Codebook,
+        rows: DenseView<'_>,
+        cancellation: &Cancellation,
+    ) -> Vec<u32> {
         match self {
-            Self::Simd(level) => simd::nearest::labels(*level, book.metric(), book.view(), rows, watch),
+            Self::Simd(level) => {
+                simd::nearest::labels(*level, book.metric(), book.view(), rows, cancellation)
+            }
             _ => self
-                .quantize(book, rows, Watch::NONE)
+                .quantize(book, rows, Cancellation::NONE)
                 .iter()
                 .map(|near| near.map_or(0, |near| near.row))
                 .collect(),

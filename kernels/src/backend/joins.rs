@@ -16,8 +16,8 @@ use crate::shared::score_matrix::{Score, Strip, is_mirrored, mirror};
 use crate::simd::dense_join::Join as DenseJoin;
 use crate::simd::sparse_join;
 use crate::types::{
-    ConflictClass, ConflictPair, Decimal, DensePairs, KernelError, Metric, Pairs, ScoredPair,
-    SparseJoinExplanation, SparseJoinOptions, Threshold, Thresholds, Watch,
+    Cancellation, ConflictClass, ConflictPair, Decimal, DensePairs, KernelError, Metric, Pairs, ScoredPair,
+    SparseJoinExplanation, SparseJoinOptions, Threshold, Thresholds,
 };
 use crate::{scalar, simd};
 
@@ -40,25 +40,25 @@ impl Engine {
         metric: Metric,
         threshold: Threshold,
         sink: Sink<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<ControlFlow<()>, KernelError> {
         if pairs.count() == 0 {
             return Ok(ControlFlow::Continue(()));
         }
-        watch.begin(pairs.count());
+        cancellation.begin(pairs.count());
         if self.dense_join_uses_tree(pairs, metric) {
-            return self.join_by_tree(pool, pairs, metric, threshold, sink, watch);
+            return self.join_by_tree(pool, pairs, metric, threshold, sink, cancellation);
         }
-        let prepare = |level| install(pool, || DenseJoin::new(level, pairs, metric, threshold, watch));
+        let prepare = |level| install(pool, || DenseJoin::new(level, pairs, metric, threshold, cancellation));
         let join = self.simd().map(prepare);
         let (left, right) = (pairs.left.rows(), pairs.right.rows());
         let task = |task: usize| {
             let rows = task * TASK_ROWS..((task + 1) * TASK_ROWS).min(left);
             let found = match &join {
                 Some(join) => join.pairs_of(rows.clone()),
-                None => scalar::dense_join::pairs_of(pairs, rows.clone(), metric, threshold, watch),
+                None => scalar::dense_join::pairs_of(pairs, rows.clone(), metric, threshold, cancellation),
             };
-            watch.advance(rows.map(|row| (right - pairs.first_partner(row)) as u64).sum());
+            cancellation.advance(rows.map(|row| (right - pairs.first_partner(row)) as u64).sum());
             found
         };
         let tasks = left.div_ceil(TASK_ROWS);
@@ -66,7 +66,7 @@ impl Engine {
         for first in (0..tasks).step_by(round) {
             let tasks = (first..(first + round).min(tasks)).into_par_iter();
             let batches: Vec<_> = install(pool, || tasks.map(task).collect());
-            if watch.is_cancelled() {
+            if cancellation.is_cancelled() {
                 break;
             }
             if batches.iter().filter(|batch| !batch.is_empty()).any(|batch| sink(batch).is_break()) {
@@ -87,10 +87,10 @@ impl Engine {
         metric: Metric,
         threshold: Threshold,
         sink: Sink<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<ControlFlow<()>, KernelError> {
         if metric == Metric::L2 {
-            return Ok(self.join_by_distance(pool, pairs, threshold, sink, watch));
+            return Ok(self.join_by_distance(pool, pairs, threshold, sink, cancellation));
         }
         let right = cosine::units(pairs.right, threshold);
         let left = (!pairs.triangle).then(|| cosine::units(pairs.left, threshold));
@@ -101,7 +101,7 @@ impl Engine {
             if found.is_empty() { ControlFlow::Continue(()) } else { sink(&found) }
         };
         let units = DensePairs { left, right, ..pairs };
-        Ok(self.join_by_distance(pool, units, cosine::radius(threshold)?, decide, watch))
+        Ok(self.join_by_distance(pool, units, cosine::radius(threshold)?, decide, cancellation))
     }
 
     fn join_by_distance(
@@ -110,11 +110,11 @@ impl Engine {
         pairs: DensePairs<'_>,
         radius: Threshold,
         sink: Sink<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> ControlFlow<()> {
-        let mut join = install(pool, || TreeJoin::new(self.simd(), pairs, radius, watch));
+        let mut join = install(pool, || TreeJoin::new(self.simd(), pairs, radius, cancellation));
         while let Some(found) = install(pool, || join.as_mut()?.next_round()) {
-            for batch in found.chunks(1 << 16).take_while(|_| !watch.is_cancelled()) {
+            for batch in found.chunks(1 << 16).take_while(|_| !cancellation.is_cancelled()) {
                 sink(batch)?;
             }
         }
@@ -125,10 +125,10 @@ impl Engine {
         &self,
         pairs: DensePairs<'_>,
         metric: Metric,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Vec<T> {
         let (count, threads) = (pairs.left.rows() * pairs.right.rows(), rayon::current_num_threads());
-        watch.begin(count as u64);
+        cancellation.begin(count as u64);
         let (level, mut all) = (self.simd(), zeroed_vec(count));
         // Each strip transposes all right rows, so strips are tall while threads can still share them evenly.
         let is_mirrored = is_mirrored(pairs);
@@ -144,7 +144,7 @@ impl Engine {
                 first,
                 first_right: if is_mirrored { first } else { 0 },
                 scores,
-                watch,
+                cancellation,
             };
             match level {
                 Some(level) => simd::score_matrix::fill(level, strip),
@@ -152,7 +152,7 @@ impl Engine {
             }
         });
         if is_mirrored {
-            mirror(&mut all, pairs.right.rows(), 0, height, watch);
+            mirror(&mut all, pairs.right.rows(), 0, height, cancellation);
         }
         all
     }
@@ -164,18 +164,18 @@ impl Engine {
         pairs: &Pairs<'_>,
         options: &SparseJoinOptions,
         at_least: Decimal,
-        watch: &Watch,
+        cancellation: &Cancellation,
         give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         let Some(level) = self.simd() else {
-            return watch.rows(pairs.left().rows()).try_for_each(|row| {
+            return cancellation.rows(pairs.left().rows()).try_for_each(|row| {
                 if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
                     return ControlFlow::Continue(());
                 }
                 give(scalar::sparse_join::of_row(pairs, row, options.similarity, at_least))
             });
         };
-        let join = install(pool, || sparse_join::Join::new(level, pairs, options, at_least, watch));
+        let join = install(pool, || sparse_join::Join::new(level, pairs, options, at_least, cancellation));
         in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), &mut |chunk| give(chunk))
     }
 
@@ -184,20 +184,20 @@ impl Engine {
         pairs: &Pairs<'_>,
         options: &SparseJoinOptions,
         at_least: Decimal,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Option<SparseJoinExplanation> {
-        self.simd().map(|level| sparse_join::explain(level, pairs, options, at_least, watch))
+        self.simd().map(|level| sparse_join::explain(level, pairs, options, at_least, cancellation))
     }
 
     pub(crate) fn conflicting_pairs(
         &self,
         input: &ConflictInput<'_>,
         thresholds: &Thresholds,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Vec<ConflictPair> {
         let filtered = self.simd().and_then(|level| match &input.comparison {
-            AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, watch),
-            AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, watch),
+            AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, cancellation),
+            AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, cancellation),
         });
         filtered.unwrap_or_else(|| {
             let (sender, receiver) = std::sync::mpsc::channel();
@@ -207,7 +207,7 @@ impl Engine {
                 if sent.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             };
             // It breaks only if the call is cancelled, which discards the result.
-            let _ = self.conflict_rows(input, thresholds, &sink, watch);
+            let _ = self.conflict_rows(input, thresholds, &sink, cancellation);
             let mut found: Vec<_> = receiver.try_iter().flatten().collect();
             found.sort_unstable();
             found

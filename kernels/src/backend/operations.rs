@@ -12,26 +12,26 @@ use crate::platform::isa::Isa;
 use crate::run::BackendKind;
 use crate::simd::variant::Explanation;
 use crate::types::{
-    ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,
-    Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure, Metric,
-    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchSpec,
-    SearchStats, Similarity, SparseBatch, Threshold, Thresholds, Watch,
+    Cancellation, ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook,
+    CosineRows, Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure,
+    Metric, Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchSpec,
+    SearchStats, Similarity, SparseBatch, Threshold, Thresholds,
 };
 use crate::{scalar, simd};
 
 /// Makes each entry a method of [`Engine`], and of [`Backend`] for the two public backends.
 ///
-/// An entry has the trait's parameters, then `; watch` if it can be cancelled, and the match arms of the built-in
-/// engines. The trait has no parameter for the watch, so it is lent to a custom backend, and a public one claims it.
+/// An entry has the trait's parameters, then `; cancellation` if it can be cancelled, and the match arms of the built-in
+/// engines. The trait has no parameter for it, so it is lent to a custom backend, and a public one claims it.
 macro_rules! operations {
-    ($(fn $name:ident($($arg:ident: $ty:ty),* $(; $watch:ident)?) $(-> $result:ty)? {
+    ($(fn $name:ident($($arg:ident: $ty:ty),* $(; $cancellation:ident)?) $(-> $result:ty)? {
         $($engine:pat => $call:expr,)+
     })*) => {
         impl Engine {$(
-            pub(crate) fn $name(&self, $($arg: $ty,)* $($watch: &Watch)?) $(-> $result)? {
+            pub(crate) fn $name(&self, $($arg: $ty,)* $($cancellation: &Cancellation)?) $(-> $result)? {
                 match *self {
                     Custom(ref backend) => {
-                        $(let _loan = $watch.lend();)?
+                        $(let _loan = $cancellation.lend();)?
                         backend.$name($($arg),*)
                     }
                     $($engine => $call,)+
@@ -41,24 +41,24 @@ macro_rules! operations {
 
         impl Backend for ScalarBackend {
             $(fn $name(&self, $($arg: $ty),*) $(-> $result)? {
-                $(let $watch = &Watch::claim();)?
-                Scalar.$name($($arg,)* $($watch)?)
+                $(let $cancellation = &Cancellation::claim();)?
+                Scalar.$name($($arg,)* $($cancellation)?)
             })*
 
-            // It reads no row, so it leaves the watch to a search that follows.
+            // It reads no row, so it leaves the cancellation to a search that follows.
             fn corpus<'a>(&self, rows: SearchRows<'a>) -> Corpus<'a> {
-                Scalar.corpus(rows, Watch::NONE)
+                Scalar.corpus(rows, Cancellation::NONE)
             }
         }
 
         impl Backend for SimdBackend {
             $(fn $name(&self, $($arg: $ty),*) $(-> $result)? {
-                $(let $watch = &Watch::claim();)?
-                Simd(self.level).$name($($arg,)* $($watch)?)
+                $(let $cancellation = &Cancellation::claim();)?
+                Simd(self.level).$name($($arg,)* $($cancellation)?)
             })*
 
             fn corpus<'a>(&self, rows: SearchRows<'a>) -> Corpus<'a> {
-                Simd(self.level).corpus(rows, &Watch::claim())
+                Simd(self.level).corpus(rows, &Cancellation::claim())
             }
         }
     };
@@ -91,21 +91,21 @@ operations! {
         Simd(level) => level.cpu_level(),
     }
 
-    fn conflict_matrix(input: &ConflictInput<'_>, at: &Thresholds; watch) -> ConflictList {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_matrix(job, at, watch)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_matrix(level, job, at, watch)),
+    fn conflict_matrix(input: &ConflictInput<'_>, at: &Thresholds; cancellation) -> ConflictList {
+        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_matrix(job, at, cancellation)),
+        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_matrix(level, job, at, cancellation)),
     }
 
-    fn conflict_counts(input: &ConflictInput<'_>, at: &Thresholds; watch) -> ConflictCounts {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_counts(job, at, watch)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_counts(level, job, at, watch)),
+    fn conflict_counts(input: &ConflictInput<'_>, at: &Thresholds; cancellation) -> ConflictCounts {
+        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_counts(job, at, cancellation)),
+        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_counts(level, job, at, cancellation)),
     }
 
     fn conflict_rows(
-        input: &ConflictInput<'_>, at: &Thresholds, sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync); watch
+        input: &ConflictInput<'_>, at: &Thresholds, sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync); cancellation
     ) -> ControlFlow<()> {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_rows(job, at, sink, watch)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_rows(level, job, at, sink, watch)),
+        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_rows(job, at, sink, cancellation)),
+        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_rows(level, job, at, sink, cancellation)),
     }
 
     fn explain_conflicts(input: &ConflictInput<'_>) -> Option<Explanation> {
@@ -113,28 +113,28 @@ operations! {
         Simd(level) => Some(with_job!(input, |job| simd::conflict_matrix::explain(level, job))),
     }
 
-    fn cosine_classes(rows: CosineRows<'_>, at: &Thresholds, out: &mut ClassMatrix; watch) {
-        Scalar | Portable => scalar::cosine_classes::cosine_classes(rows, at, out, watch),
-        Simd(level) => simd::cosine_classes::cosine_classes(level, rows, at, out, watch),
+    fn cosine_classes(rows: CosineRows<'_>, at: &Thresholds, out: &mut ClassMatrix; cancellation) {
+        Scalar | Portable => scalar::cosine_classes::cosine_classes(rows, at, out, cancellation),
+        Simd(level) => simd::cosine_classes::cosine_classes(level, rows, at, out, cancellation),
     }
 
-    fn cosine_conflicts(rows: CosineRows<'_>, at: &Thresholds; watch) -> ConflictList {
+    fn cosine_conflicts(rows: CosineRows<'_>, at: &Thresholds; cancellation) -> ConflictList {
         Scalar | Portable => {
             let mut matrix = ClassMatrix::of(rows.rows());
-            scalar::cosine_classes::cosine_classes(rows, at, &mut matrix, watch);
+            scalar::cosine_classes::cosine_classes(rows, at, &mut matrix, cancellation);
             matrix.to_list()
         },
-        Simd(level) => simd::cosine_classes::cosine_conflicts(level, rows, at, watch),
+        Simd(level) => simd::cosine_classes::cosine_conflicts(level, rows, at, cancellation),
     }
 
-    fn all_pairs(pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal; watch) -> Vec<ScoredPair> {
-        Scalar | Portable => scalar::all_pairs::all_pairs(pairs, similarity, at_least, watch),
-        Simd(level) => simd::all_pairs::all_pairs(level, pairs, similarity, at_least, watch),
+    fn all_pairs(pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal; cancellation) -> Vec<ScoredPair> {
+        Scalar | Portable => scalar::all_pairs::all_pairs(pairs, similarity, at_least, cancellation),
+        Simd(level) => simd::all_pairs::all_pairs(level, pairs, similarity, at_least, cancellation),
     }
 
-    fn all_pairs_scores(pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]; watch) {
-        Scalar | Portable => scalar::all_pairs_scores::all_pairs_scores(pairs, similarity, scores, watch),
-        Simd(level) => simd::all_pairs_scores::all_pairs_scores(level, pairs, similarity, scores, watch),
+    fn all_pairs_scores(pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]; cancellation) {
+        Scalar | Portable => scalar::all_pairs_scores::all_pairs_scores(pairs, similarity, scores, cancellation),
+        Simd(level) => simd::all_pairs_scores::all_pairs_scores(level, pairs, similarity, scores, cancellation),
     }
 
     fn explain_all_pairs(pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
@@ -182,24 +182,24 @@ operations! {
         Simd(level) => simd::half::narrow(level, rows, kind),
     }
 
-    fn search(corpus: &Corpus<'_>, queries: SearchRows<'_>, options: &SearchOptions<'_>; watch) -> Vec<Vec<Neighbor>> {
-        ref engine => engine.search_to_spec(corpus, queries, options.into(), watch).0,
+    fn search(corpus: &Corpus<'_>, queries: SearchRows<'_>, options: &SearchOptions<'_>; cancellation) -> Vec<Vec<Neighbor>> {
+        ref engine => engine.search_to_spec(corpus, queries, options.into(), cancellation).0,
     }
 
     fn search_with_stats(
-        corpus: &Corpus<'_>, queries: SearchRows<'_>, metric: Metric, k: Option<usize>, threshold: Option<Threshold>; watch
+        corpus: &Corpus<'_>, queries: SearchRows<'_>, metric: Metric, k: Option<usize>, threshold: Option<Threshold>; cancellation
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        ref engine => engine.search_to_spec(corpus, queries, SearchSpec::new(metric, k, threshold), watch),
+        ref engine => engine.search_to_spec(corpus, queries, SearchSpec::new(metric, k, threshold), cancellation),
     }
 
-    fn quantize(book: &Codebook, rows: DenseView<'_>; watch) -> Vec<Option<Neighbor>> {
-        Scalar => scalar::quantize::quantize(book, rows, watch),
+    fn quantize(book: &Codebook, rows: DenseView<'_>; cancellation) -> Vec<Option<Neighbor>> {
+        Scalar => scalar::quantize::quantize(book, rows, cancellation),
         Portable => {
             let nearest = SearchSpec::new(book.metric(), Some(1), None);
-            let (found, _) = simd::search::float::portable::search(book.view().into(), rows.into(), nearest, watch);
+            let (found, _) = simd::search::float::portable::search(book.view().into(), rows.into(), nearest, cancellation);
             found.into_iter().map(|found| found.first().copied()).collect()
         },
-        Simd(level) => simd::quantize::quantize(level, book, rows, watch),
+        Simd(level) => simd::quantize::quantize(level, book, rows, cancellation),
     }
 
     fn quantize_deltas(book: &ConsensusCodebook, deltas: &DeltaBatch, metric: Metric) -> Vec<Option<Neighbor>> {
@@ -207,9 +207,9 @@ operations! {
         Simd(level) => simd::quantize::quantize_deltas(level, book, deltas, metric),
     }
 
-    fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; watch) -> Result<KMeans, KernelError> {
+    fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; cancellation) -> Result<KMeans, KernelError> {
         ref engine => {
-            let points = engine.kmeans_points(DensePoints::new(rows, options.metric)?, watch);
+            let points = engine.kmeans_points(DensePoints::new(rows, options.metric)?, cancellation);
             fit(&*points, rows.dim(), &options.into(), &[])
         },
     }

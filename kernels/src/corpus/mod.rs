@@ -9,7 +9,7 @@ use crate::simd::search::int8::PackedRows;
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
-use crate::types::{SearchRows, Watch};
+use crate::types::{Cancellation, SearchRows};
 
 /// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
 ///
@@ -41,8 +41,8 @@ impl<'a> Corpus<'a> {
     }
 
     /// Packs the rows for repeated search.
-    pub(crate) fn pack(level: Level, rows: SearchRows<'a>, watch: &Watch) -> Self {
-        let pack = || PackedRows::new(level, rows, rayon::current_num_threads(), watch);
+    pub(crate) fn pack(level: Level, rows: SearchRows<'a>, cancellation: &Cancellation) -> Self {
+        let pack = || PackedRows::new(level, rows, rayon::current_num_threads(), cancellation);
         Self::new(rows, Cache::new(true, (1..DIM_LIMIT).contains(&rows.dim()).then(pack).flatten()))
     }
 

@@ -18,9 +18,9 @@ use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
-    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Threshold, Thresholds, Watch,
+    Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
+    DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows,
+    Similarity, Threshold, Thresholds,
 };
 
 impl Accelerator for Gpu {
@@ -72,12 +72,12 @@ impl Accelerator for Gpu {
         queries: SearchRows<'_>,
         options: &SearchOptions<'_>,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        let watch = Watch::claim();
+        let cancellation = Cancellation::claim();
         search::is_for_gpu(self.options().least_pairs, corpus, queries, options.wanted)?;
         let level = level()?;
         self.answer(|gpu| {
             gpu.first_use().search.pass(|| first_use::search(gpu, level))?;
-            search::search(gpu, level, corpus, queries, options, &watch)
+            search::search(gpu, level, corpus, queries, options, &cancellation)
         })
     }
 
@@ -98,24 +98,24 @@ impl Accelerator for Gpu {
     }
 
     fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
-        let watch = Watch::claim();
+        let cancellation = Cancellation::claim();
         nearest::is_for_gpu(self.options().least_pairs, rows.rows(), options.k.min(rows.rows()), rows.dim())?;
         let level = level()?;
         let trained = self.answer(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            kmeans::dense::kmeans(gpu, level, rows, options, watch)
+            kmeans::dense::kmeans(gpu, level, rows, options, cancellation)
         })?;
         // Invalid input is for the CPU to report.
         trained.map_err(|_| Fallback::NoVersion)
     }
 
     fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        let watch = Watch::claim();
+        let cancellation = Cancellation::claim();
         self.accepts_task(&Task::Quantize(book, rows))?;
         let level = level()?;
         self.answer(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize(gpu, level, book, rows, &watch)
+            quantize::quantize(gpu, level, book, rows, &cancellation)
         })
     }
 
@@ -162,12 +162,12 @@ impl Accelerator for Gpu {
         skip_empty_rows: bool,
     ) -> Result<JoinChunks<'a>, Fallback> {
         sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
-        let watch = Watch::claim();
+        let cancellation = Cancellation::claim();
         let mut join = self.answer(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
             sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
         })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&watch)).transpose())))
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&cancellation)).transpose())))
     }
 
     fn dense_join<'a>(
@@ -176,14 +176,14 @@ impl Accelerator for Gpu {
         metric: Metric,
         threshold: Threshold,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        let watch = Watch::claim();
+        let cancellation = Cancellation::claim();
         self.accepts_task(&Task::DenseJoin(pairs))?;
         let level = level()?;
         let mut join = self.answer(|gpu| {
             gpu.first_use().dense_pairs.pass(|| first_use::dense_pairs(gpu, level))?;
             dense_join::Join::new(self, level, pairs.for_metric(metric), metric, threshold)
         })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&watch)).transpose())))
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&cancellation)).transpose())))
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {

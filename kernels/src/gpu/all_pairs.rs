@@ -3,7 +3,7 @@
 use super::device::Gpu;
 use super::fault::Fault;
 use super::sparse_join::Join;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, Watch};
+use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity};
 
 /// The pairs whose score is `at_least`, ascending: the answer of every backend.
 pub(super) fn all_pairs(
@@ -13,7 +13,7 @@ pub(super) fn all_pairs(
     at_least: Decimal,
 ) -> Result<Vec<ScoredPair>, Fault> {
     let (mut join, mut found) = (Join::new(gpu, pairs, similarity, at_least, false)?, Vec::new());
-    while let Some((_, chunk)) = join.next_chunk(Watch::NONE)? {
+    while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
         found.extend(chunk);
     }
     Ok(found)

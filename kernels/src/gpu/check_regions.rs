@@ -12,7 +12,7 @@ use super::pair_lists::{Chunk, PairLists, Rule};
 use super::unit_rows::{self, LEAST_COSINE};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region, entry_cone};
-use crate::types::{ConsensusCodebook, Decimal, Watch};
+use crate::types::{Cancellation, ConsensusCodebook, Decimal};
 
 /// Most entries that are proposed for one point. A filter that leaves more saves little.
 const MOST_CANDIDATES: usize = 256;
@@ -56,7 +56,7 @@ pub(super) fn candidates(gpu: &Gpu, searches: &[Search<'_>], checks: usize) -> R
             LEAST_COSINE
         })?;
         let mut lists = PairLists::new(gpu, Rule::Cosine, left, Some(right));
-        while let Some(Chunk { pairs, .. }) = lists.next_chunk(Watch::NONE)? {
+        while let Some(Chunk { pairs, .. }) = lists.next_chunk(Cancellation::NONE)? {
             for of_point in pairs.chunk_by(|a, b| a.0 == b.0) {
                 let (check, ..) = points[of_point[0].0 as usize];
                 candidates[check] = of_point.iter().take(MOST_CANDIDATES).map(|&(_, id)| id).collect();

@@ -22,7 +22,7 @@ use crate::run::Fallback;
 use crate::simd::coding::row_coder::{Extent, RowCoder};
 use crate::simd::coding::sample;
 use crate::simd::dense_join::{Scorer, Space};
-use crate::types::{DensePairs, Metric, ScoredPair, SearchRows, Threshold, Watch};
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};
 
 const MOST_DIMENSIONS: usize = 1 << 14;
 /// The greatest length of a row in steps. Rounding each component adds at most √dim / 2.
@@ -77,11 +77,14 @@ impl<'a> Join<'a> {
     }
 
     /// The number of left rows done, and the pairs of those that no earlier call covered.
-    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
-        let Some(Chunk { end, pairs }) = self.lists.next_chunk(watch)? else { return Ok(None) };
+    pub(super) fn next_chunk(
+        &mut self,
+        cancellation: &Cancellation,
+    ) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
+        let Some(Chunk { end, pairs }) = self.lists.next_chunk(cancellation)? else { return Ok(None) };
         let of_row = |pairs: &[(u32, u32)]| (pairs[0].0 as usize, pairs.iter().map(|pair| pair.1).collect());
         let score = |pairs: &[(u32, u32)]| {
-            self.scorer.pairs_among(pairs.chunk_by(|a, b| a.0 == b.0).map(of_row), watch)
+            self.scorer.pairs_among(pairs.chunk_by(|a, b| a.0 == b.0).map(of_row), cancellation)
         };
         Ok(Some((end, pairs.par_chunks(TASK_PAIRS).map(score).collect::<Vec<_>>().concat())))
     }
@@ -95,7 +98,7 @@ struct Coding {
 
 impl Coding {
     fn new(level: Level, pairs: DensePairs<'_>, metric: Metric, threshold: Threshold) -> Self {
-        let space = Space::new(level, pairs.right, metric, threshold, Watch::NONE);
+        let space = Space::new(level, pairs.right, metric, threshold, Cancellation::NONE);
         let mut coder = RowCoder::new(level, pairs.right.dim());
         let [left, right] = [pairs.left, pairs.right].map(|rows| {
             let step = |index| {
@@ -149,8 +152,8 @@ mod tests {
         values[0] = 1e30;
         let pairs = DensePairs::of(DenseView::new(&values, rows, dim).unwrap());
         let join = || Join::new(&gpu, level, pairs, Metric::L2, "5.5".parse().unwrap()).unwrap();
-        let listed = join().lists.next_chunk(Watch::NONE).unwrap().unwrap().pairs.len();
-        let found = join().next_chunk(Watch::NONE).unwrap().unwrap().1.len();
+        let listed = join().lists.next_chunk(Cancellation::NONE).unwrap().unwrap().pairs.len();
+        let found = join().next_chunk(Cancellation::NONE).unwrap().unwrap().1.len();
         assert!(found > 50 && listed < 2 * found + rows, "{listed} listed, {found} found");
     }
 }

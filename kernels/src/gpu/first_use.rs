@@ -10,8 +10,8 @@ use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs,
-    SearchOptions, SearchRows, Similarity, SparseBatch, Wanted, Watch,
+    ByteView, Cancellation, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError,
+    Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
@@ -40,8 +40,11 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
                     let options = SearchOptions::new(metric, wanted);
                     // Few queries have a scan of their own.
                     for queries in [view, view.view_of(&few).into()] {
-                        let found = search::search(gpu, level, &corpus, queries, &options, Watch::NONE)?;
-                        if found != scalar::search::search(view, queries, (&options).into(), Watch::NONE).0 {
+                        let found =
+                            search::search(gpu, level, &corpus, queries, &options, Cancellation::NONE)?;
+                        if found
+                            != scalar::search::search(view, queries, (&options).into(), Cancellation::NONE).0
+                        {
                             return Ok(false);
                         }
                     }
@@ -77,8 +80,8 @@ pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
-            let found = quantize::quantize(gpu, level, &book, asked, Watch::NONE)?;
-            if found != scalar::quantize::quantize(&book, asked, Watch::NONE) {
+            let found = quantize::quantize(gpu, level, &book, asked, Cancellation::NONE)?;
+            if found != scalar::quantize::quantize(&book, asked, Cancellation::NONE) {
                 return Ok(false);
             }
         }
@@ -123,7 +126,9 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
             let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
-            if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least, Watch::NONE) {
+            if found
+                != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least, Cancellation::NONE)
+            {
                 return Ok(false);
             }
         }
@@ -145,7 +150,12 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
             let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
             if found
-                != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least, Watch::NONE)
+                != scalar::all_pairs::all_pairs(
+                    &Pairs::of(&batch),
+                    Similarity::Cosine,
+                    at_least,
+                    Cancellation::NONE,
+                )
             {
                 return Ok(false);
             }
@@ -164,10 +174,10 @@ pub(super) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
             let threshold = Decimal::from_ten_thousandths(threshold).into();
             let mut join = dense_join::Join::new(gpu, level, pairs, metric, threshold)?;
             let mut found = Vec::new();
-            while let Some((_, chunk)) = join.next_chunk(Watch::NONE)? {
+            while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
                 found.extend(chunk);
             }
-            if found != scalar::dense_join::pairs_of(pairs, 0..rows, metric, threshold, Watch::NONE) {
+            if found != scalar::dense_join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE) {
                 return Ok(false);
             }
         }

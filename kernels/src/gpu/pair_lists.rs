@@ -17,7 +17,7 @@ use super::staged::Staged;
 use super::submit::Dispatch;
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::accelerator::host::Phase;
-use crate::types::{Decimal, Watch};
+use crate::types::{Cancellation, Decimal};
 
 /// Most tiles of a strip.
 const STRIP_TILES: usize = 64;
@@ -106,9 +106,9 @@ impl<'a> PairLists<'a> {
     }
 
     /// The next chunk, or `None` after the last left row. It lacks pairs if the call is cancelled.
-    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<Chunk>, Fault> {
+    pub(super) fn next_chunk(&mut self, cancellation: &Cancellation) -> Result<Option<Chunk>, Fault> {
         while let Some((strip, tiles)) = self.pending.pop() {
-            let Some(mut pairs) = self.pairs_of(strip, &tiles, watch)? else {
+            let Some(mut pairs) = self.pairs_of(strip, &tiles, cancellation)? else {
                 self.pending.extend(halves(&tiles).into_iter().rev().map(|tiles| (strip, tiles)));
                 continue;
             };
@@ -127,12 +127,12 @@ impl<'a> PairLists<'a> {
         &self,
         strip: usize,
         tiles: &Range<usize>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
         let (left, mut found) = (&self.left[strip], Vec::new());
         for right in self.right.as_deref().unwrap_or(&self.left[strip..]) {
             let mut regions = vec![Region { left: tiles.clone(), right: right.tiles() }];
-            while let Some(region) = regions.pop().filter(|_| !watch.is_cancelled()) {
+            while let Some(region) = regions.pop().filter(|_| !cancellation.is_cancelled()) {
                 match self.list(left, right, &region)? {
                     Some(listed) => found.extend(listed),
                     None => regions.extend(region.halves()),

@@ -10,8 +10,8 @@ use crate::search::{Context, Job};
 use crate::simd;
 use crate::simd::search::listed::Listed;
 use crate::types::{
-    Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted,
-    Watch,
+    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions,
+    SearchRows, Wanted,
 };
 
 /// The nearest entry of each row: the answer of every backend, unless the call is cancelled.
@@ -20,14 +20,14 @@ pub(super) fn quantize(
     level: Level,
     book: &Codebook,
     rows: DenseView<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Result<Vec<Option<Neighbor>>, Fault> {
     let filter = Filter::new(gpu, level, book.metric(), Source::Dense(book.view()));
     let entries = filter.entries(Source::Dense(book.view()))?;
     let mut candidates = Vec::with_capacity(rows.rows());
-    watch.begin(rows.rows() as u64);
+    cancellation.begin(rows.rows() as u64);
     for range in filter.parts(rows.rows(), book.len()) {
-        if watch.is_cancelled() {
+        if cancellation.is_cancelled() {
             return Ok(Vec::new());
         }
         let lists = filter.shortlists(&filter.part(Source::Dense(rows), range)?, &entries)?;
@@ -35,7 +35,7 @@ pub(super) fn quantize(
             let ids = list.ids().unwrap_or_default();
             Listed { rows: ids.iter().map(|&id| (id, f32::INFINITY)).collect(), likely: ids.len() }
         }));
-        watch.advance(lists.len() as u64);
+        cancellation.advance(lists.len() as u64);
     }
     let (corpus, options) =
         (Corpus::unpacked(book.view()), SearchOptions::new(book.metric(), Wanted::Top(1)));
@@ -66,7 +66,12 @@ pub(super) fn on_cpu(
         return Vec::new();
     }
     let rows = SearchRows::from(rows);
-    simd::quantize::quantize(level, book, rows.view_of(&rows.gather(some.iter().copied())), Watch::NONE)
+    simd::quantize::quantize(
+        level,
+        book,
+        rows.view_of(&rows.gather(some.iter().copied())),
+        Cancellation::NONE,
+    )
 }
 
 /// The nearest entry of each delta: the answer of every backend.

@@ -22,7 +22,7 @@ use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::search::{Context, Job};
 use crate::simd::search::listed::Listed;
-use crate::types::{Neighbor, SearchOptions, SearchRows, Wanted, Watch};
+use crate::types::{Cancellation, Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// The greatest dimension: products stay within ±2³⁰.
 const MOST_DIMENSIONS: usize = 1 << 16;
@@ -69,7 +69,7 @@ pub(super) fn search(
     corpus: &Corpus<'_>,
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Result<Vec<Vec<Neighbor>>, Fault> {
     let (rows, metric) = (corpus.rows(), options.metric);
     let job = Job::new(Context::of(level), corpus.source(), queries, options.into());
@@ -78,14 +78,14 @@ pub(super) fn search(
         level,
         job,
         options,
-        watch,
+        cancellation,
         nearest: vec![Vec::new(); queries.rows()],
         crowded: Vec::new(),
     };
-    watch.begin(rows.rows() as u64 * queries.rows() as u64);
+    cancellation.begin(rows.rows() as u64 * queries.rows() as u64);
     match Phase::Coding.run(|| ResidentRows::of(gpu, level, corpus, metric)) {
         Err(Fault::OverCap { .. }) if queries.rows() >= FEW_QUERIES => {
-            for range in ResidentRows::pieces(gpu, rows).take_while(|_| !watch.is_cancelled()) {
+            for range in ResidentRows::pieces(gpu, rows).take_while(|_| !cancellation.is_cancelled()) {
                 search.add(&Phase::Coding.run(|| ResidentRows::piece(gpu, level, rows, range, metric))?)?;
             }
         }
@@ -100,7 +100,7 @@ struct Search<'a> {
     level: Level,
     job: Job<'a>,
     options: &'a SearchOptions<'a>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
     /// For each query the wanted ones of the rows so far.
     nearest: Vec<Vec<Neighbor>>,
     /// The queries that are left to the CPU, ascending.
@@ -127,9 +127,9 @@ impl Search<'_> {
         queries: &[u32],
         progress: usize,
     ) -> Result<Vec<u32>, Fault> {
-        let (all, watch, mut overflowed) = (self.job.queries, self.watch, Vec::new());
+        let (all, cancellation, mut overflowed) = (self.job.queries, self.cancellation, Vec::new());
         let mut waiting = Vec::new();
-        for batch in queries.chunks(scan.batch()).take_while(|_| !watch.is_cancelled()) {
+        for batch in queries.chunks(scan.batch()).take_while(|_| !cancellation.is_cancelled()) {
             // The CPU ranks one batch while the device scans for the next.
             let mut ranked = Ok(());
             let lists = scan.ask(all, batch, || ranked = self.rank(std::mem::take(&mut waiting)))?;
@@ -140,7 +140,7 @@ impl Search<'_> {
                     None => overflowed.push(query),
                 }
             }
-            watch.advance(batch.len() as u64 * progress as u64);
+            cancellation.advance(batch.len() as u64 * progress as u64);
         }
         self.rank(waiting).map(|()| overflowed)
     }
@@ -172,8 +172,10 @@ impl Search<'_> {
     fn finish(mut self) -> Vec<Vec<Neighbor>> {
         if !self.crowded.is_empty() {
             let crowded = || self.crowded.iter().map(|&query| query as usize);
-            let (values, context) =
-                (self.job.queries.gather(crowded()), Context { watch: self.watch, ..self.job.context });
+            let (values, context) = (
+                self.job.queries.gather(crowded()),
+                Context { cancellation: self.cancellation, ..self.job.context },
+            );
             let found =
                 Job { context, queries: self.job.queries.view_of(&values).into(), ..self.job }.run_unforced();
             crowded().zip(found.nearest).for_each(|(query, found)| self.nearest[query] = found);

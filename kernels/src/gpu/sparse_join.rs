@@ -16,7 +16,7 @@ use super::unit_rows::{self, LEAST_COSINE};
 use crate::accelerator::{FOLDED_COLUMNS, is_folded};
 use crate::run::Fallback;
 use crate::scalar::sparse_join::scored;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch, Watch};
+use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// Whether the device supports a join, and it has enough pairs.
 pub(super) fn is_for_gpu(
@@ -66,8 +66,13 @@ impl<'a> Join<'a> {
     }
 
     /// The number of left rows done, and the pairs of those that no earlier call covered.
-    pub(super) fn next_chunk(&mut self, watch: &Watch) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
-        let Some(Chunk { end, pairs: listed }) = self.lists.next_chunk(watch)? else { return Ok(None) };
+    pub(super) fn next_chunk(
+        &mut self,
+        cancellation: &Cancellation,
+    ) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
+        let Some(Chunk { end, pairs: listed }) = self.lists.next_chunk(cancellation)? else {
+            return Ok(None);
+        };
         let Self { pairs, similarity, at_least, .. } = *self;
         let decide = |&(i, j): &(u32, u32)| scored(&pairs, i as usize, j as usize, similarity, at_least);
         let found: Vec<_> = listed.par_iter().filter_map(decide).collect();

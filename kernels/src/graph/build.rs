@@ -80,14 +80,14 @@ fn distinct_codes(
     let (dim, blocks) = (coder.centre.len(), blocks(coder.centre.len()));
     let mut bytes = allocate::<ByteBlock>(rows.len() * blocks)?;
     let encode = |coded: &mut Coded, (row, out): (&&[f32], &mut [ByteBlock])| {
-        (!context.watch.is_cancelled() && coder.encode(context.simd, row, coded)).then(|| {
+        (!context.cancellation.is_cancelled() && coder.encode(context.simd, row, coded)).then(|| {
             out.copy_from_slice(coded.code().bytes);
             coded.code().terms.step
         })
     };
     let steps: Vec<Option<f32>> =
         rows.par_iter().zip(bytes.par_chunks_mut(blocks)).map_init(|| Coded::new(dim), encode).collect();
-    context.watch.check()?;
+    context.cancellation.check()?;
 
     let (mut known, mut firsts) = (HashMap::with_capacity(rows.len()), Vec::new());
     let node = |(code, step): (_, Option<f32>)| {
@@ -110,26 +110,26 @@ fn distinct_codes(
 
 /// [`DEGREE`] edges for each node.
 fn link(context: Context<'_>, codes: &Codes) -> Result<AlignedBuf<u32>, KernelError> {
-    let (level, watch, nodes) = (context.simd.map(Level::narrowed), context.watch, codes.len());
+    let (level, cancellation, nodes) = (context.simd.map(Level::narrowed), context.cancellation, codes.len());
     let (mut edges, mut finished) = (allocate::<u32>(nodes * STRIDE)?, allocate::<u32>(nodes * DEGREE)?);
     let pruner = || Pruner { level, codes: codes.view(), candidates: Vec::new(), rivals: Vec::new() };
-    watch.begin(nodes as u64);
+    cancellation.begin(nodes as u64);
     let mut linked = 1;
     while linked < nodes {
         let batch = (linked / BATCH_FRACTION + 1).min(nodes - linked);
         let (old, new) = edges[..(linked + batch) * STRIDE].split_at_mut(linked * STRIDE);
         let network = Network { level, codes: codes.view(), edges: old, stride: STRIDE };
         let join = |(walker, pruner): &mut (Walker, Pruner<'_>), (at, own): (usize, &mut [u32])| {
-            if !watch.is_cancelled() {
+            if !cancellation.is_cancelled() {
                 let node = (linked + at) as u32;
                 walker.walk(network, codes.get(node), BEAM, &[]);
                 std::mem::swap(&mut pruner.candidates, &mut walker.trail);
                 pruner.choose(node, own);
-                watch.advance(1);
+                cancellation.advance(1);
             }
         };
         new.par_chunks_mut(STRIDE).enumerate().for_each_init(|| (Walker::default(), pruner()), join);
-        watch.check()?;
+        cancellation.check()?;
 
         // Each new edge gets one back. A node takes those in ascending order, whichever thread it is on.
         let sources = (linked as u32..).zip(new.chunks(STRIDE));
@@ -140,7 +140,7 @@ fn link(context: Context<'_>, codes: &Codes) -> Result<AlignedBuf<u32>, KernelEr
         old.par_chunks_mut(part * STRIDE).enumerate().for_each_init(pruner, |pruner, (at, edges)| {
             let [first, end] =
                 [at, at + 1].map(|at| back.partition_point(|edge| (edge.0 as usize) < at * part));
-            for &(node, end) in back[first..end].iter().take_while(|_| !watch.is_cancelled()) {
+            for &(node, end) in back[first..end].iter().take_while(|_| !cancellation.is_cancelled()) {
                 let own = &mut edges[(node as usize - at * part) * STRIDE..][..STRIDE];
                 let degree = used(node, own).len();
                 own[degree] = end;
@@ -153,12 +153,12 @@ fn link(context: Context<'_>, codes: &Codes) -> Result<AlignedBuf<u32>, KernelEr
     }
     let lists = edges.par_chunks_mut(STRIDE).zip(finished.par_chunks_mut(DEGREE)).enumerate();
     lists.for_each_init(pruner, |pruner, (node, (own, out))| {
-        if used(node as u32, own).len() > DEGREE && !watch.is_cancelled() {
+        if used(node as u32, own).len() > DEGREE && !cancellation.is_cancelled() {
             pruner.prune(node as u32, own);
         }
         out.copy_from_slice(&own[..DEGREE]);
     });
-    watch.check().map(|()| finished)
+    cancellation.check().map(|()| finished)
 }
 
 /// The edges of a node that lead to others.

@@ -54,16 +54,16 @@ impl BeamRecall {
             ladder.take_while(|&beam| beam < widest).chain(last).map(|beam| beam as u32).collect();
         let zeros = || vec![0; beams.len() * max_k];
         let count = |mut found: Vec<u32>, answer| {
-            if !context.watch.is_cancelled() {
+            if !context.cancellation.is_cancelled() {
                 graph.searcher(context.simd).count_found(answer, &beams, &mut found);
-                context.watch.advance(1);
+                context.cancellation.advance(1);
             }
             found
         };
         let add = |a: Vec<u32>, b: Vec<u32>| a.iter().zip(b).map(|(a, b)| a + b).collect();
-        context.watch.begin(answers.len() as u64);
+        context.cancellation.begin(answers.len() as u64);
         let mut found = answers.par_iter().fold(zeros, count).reduce(zeros, add);
-        context.watch.check()?;
+        context.cancellation.check()?;
         for counts in found.chunks_mut(max_k.max(1)) {
             (1..counts.len()).for_each(|k| counts[k] += counts[k - 1]);
         }

@@ -76,14 +76,14 @@ pub(super) fn write(
             let piece = WRITTEN_AT_ONCE.div_ceil(block_bytes);
             for first in (0..blocks).step_by(piece) {
                 let mut out = AlignedBuf::zeroed(piece.min(blocks - first) * block_bytes);
-                encoder.encode(first, &mut out, context.watch);
-                context.watch.check().map_err(io::Error::other)?;
+                encoder.encode(first, &mut out, context.cancellation);
+                context.cancellation.check().map_err(io::Error::other)?;
                 write_blocks(&out)?;
             }
             Bytes::map(file, start, blocks as u64 * block_bytes as u64)
         };
-        made = Some(prepared.encode(level, rows, None, store, context.watch)?);
-        context.watch.check().map_err(io::Error::other)?;
+        made = Some(prepared.encode(level, rows, None, store, context.cancellation)?);
+        context.cancellation.check().map_err(io::Error::other)?;
     }
     let mut tables: Vec<&[u8]> =
         vec![cast_slice(&crcs), cast_slice(&members.sizes), cast_slice(&members.rows)];

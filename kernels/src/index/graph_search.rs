@@ -127,7 +127,7 @@ impl<'a> GraphSearch<'a> {
             let (mut searcher, mut scratch) = (self.graph.searcher(context.simd), queries.scratch());
             let mut walked = Walked::default();
             let mut listed = Vec::from_iter(self.uncovered.iter().map(|_| Vec::with_capacity(wanted.beam)));
-            for at in range.take_while(|_| !context.watch.is_cancelled()) {
+            for at in range.take_while(|_| !context.cancellation.is_cancelled()) {
                 let query = queries.row(at, &mut scratch);
                 match searcher.nodes(query, wanted) {
                     Some(nodes) => self.list_rows(nodes, &mut listed),
@@ -135,12 +135,12 @@ impl<'a> GraphSearch<'a> {
                 }
                 walked.nearest.push(self.rank(context.simd, query, spec, &listed));
                 walked.stats.scored += listed.iter_mut().map(|rows| rows.drain(..).len() as u64).sum::<u64>();
-                context.watch.advance(1);
+                context.cancellation.advance(1);
             }
             walked.stats.candidates = searcher.met as u64 + walked.stats.scored;
             walked
         };
-        context.watch.begin(count as u64);
+        context.cancellation.begin(count as u64);
         let walked = context.on_threads(costs::walking(count, wanted.first_beam, queries.dim()), |threads| {
             if threads == 1 {
                 return task(0..count);
@@ -148,7 +148,7 @@ impl<'a> GraphSearch<'a> {
             let ranges = (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
             map_tasks(threads, ranges, task).into_iter().fold(Walked::default(), Walked::followed_by)
         });
-        context.watch.finish().map(|()| walked)
+        context.cancellation.finish().map(|()| walked)
     }
 
     /// Lists by segment the rows of the nodes, and the uncovered ones where they are few.

@@ -123,7 +123,7 @@ fn ranks(
     let list_of = |id: &u64| lists[ids.partition_point(|other| other < id)];
     let (mut ranks, mut rank_of) = (Vec::new(), vec![0; centroids.book.len()]);
     for queries in queries.chunks(RANKED_AT_ONCE) {
-        context.watch.check()?;
+        context.cancellation.check()?;
         let values: Vec<f32> = queries.iter().flat_map(|query| query.vector).copied().collect();
         let vectors = DenseView::from_checked(&values, queries.len(), index.dim());
         for (query, order) in queries.iter().zip(centroids.nearest(context, vectors.into(), rank_of.len())) {

@@ -3,7 +3,7 @@
 use super::{Hit, Index};
 use crate::exact::ScoreError;
 use crate::scalar;
-use crate::types::{DenseView, Metric, SearchSpec, Watch};
+use crate::types::{Cancellation, DenseView, Metric, SearchSpec};
 
 /// One query, and how far the scores of its results can be from the exact ones.
 pub(super) struct Merge<'a> {
@@ -67,7 +67,7 @@ impl<'a> Merge<'a> {
         let rows = DenseView::from_checked(&values, hits.len(), self.query.len());
         let query = DenseView::from_checked(self.query, 1, self.query.len());
         let all = SearchSpec::new(self.spec.metric, None, None);
-        let (ranked, _) = scalar::search::search(rows.into(), query.into(), all, Watch::NONE);
+        let (ranked, _) = scalar::search::search(rows.into(), query.into(), all, Cancellation::NONE);
         let ranked: Vec<Hit> = ranked.iter().flatten().map(|near| hits[near.row as usize]).collect();
         hits.copy_from_slice(&ranked);
     }

@@ -321,7 +321,7 @@ impl Index {
                 let found = segment.hits(found);
                 if known.is_empty() {
                     *known = found;
-                } else if !found.is_empty() && !context.watch.is_cancelled() {
+                } else if !found.is_empty() && !context.cancellation.is_cancelled() {
                     *known = merges[query].join(known, &found);
                 }
             };
@@ -330,7 +330,7 @@ impl Index {
             stats += found.value.stats;
             info = info.or(Some(found.info));
         }
-        context.watch.finish()?;
+        context.cancellation.finish()?;
         stats.returned = known.iter().map(|hits| hits.len() as u64).sum();
         let own = kernels.ran(Answers { nearest: known, stats, probing: None }, start);
         Ok(Run { info: RunInfo { elapsed: own.info.elapsed, ..info.unwrap_or(own.info) }, ..own })

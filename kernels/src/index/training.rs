@@ -304,16 +304,17 @@ impl Index {
         let rows = Vec::from_iter(self.segments.ascending());
         let answers = Vec::from_iter(calibration.queries.iter().map(Measured::answer));
         let copies = answers.iter().flat_map(|answer| answer.copies).copied().collect();
-        let build = |engine: &Engine, watch: &_| {
+        let build = |engine: &Engine, cancellation: &_| {
             let graph = Graph::build(
-                engine.context(watch),
+                engine.context(cancellation),
                 options.metric,
                 self.dim(),
                 &rows,
                 &copies,
                 options.seed,
             )?;
-            let recall = BeamRecall::measure(engine.context(watch), &graph, &answers, calibration.max_k)?;
+            let recall =
+                BeamRecall::measure(engine.context(cancellation), &graph, &answers, calibration.max_k)?;
             Ok(Structure::Graph(Box::new(graph), recall))
         };
         kernels.run_watched(build)?.value

@@ -33,9 +33,9 @@ pub(crate) fn fit(
     let own_bytes = points.rows().saturating_mul(48).saturating_add(k.saturating_mul(dim).saturating_mul(16));
     require_memory("k-means", own_bytes.saturating_add(points.working_bytes(k)))?;
     // A unit of progress is one centroid that is chosen or moved.
-    let watch = points.watch();
+    let cancellation = points.cancellation();
     let units = (k as u64).saturating_mul((options.max_iterations as u64).saturating_add(1));
-    watch.begin(units.saturating_mul(runs as u64));
+    cancellation.begin(units.saturating_mul(runs as u64));
     let limit = (options.tolerance > 0.0).then(|| options.tolerance * variance(points, dim, options.weights));
     let is_settled =
         |old: &[f32], new: &[f32]| limit.is_some_and(|limit| squared_distance(old, new) <= limit);
@@ -57,8 +57,8 @@ pub(crate) fn fit(
         let found = first.len() / dim;
         let mut trained =
             lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
-        watch.check()?;
-        watch.advance((k as u64).saturating_mul((options.max_iterations - trained.iterations) as u64));
+        cancellation.check()?;
+        cancellation.advance((k as u64).saturating_mul((options.max_iterations - trained.iterations) as u64));
         let inertia = total(&points.deviations(&trained.centroids, &trained.assignments), options.weights);
         if run == 0 || inertia < best.inertia {
             if trained.converged && !is_given && trained.sizes.contains(&0) {

@@ -46,10 +46,10 @@ pub(crate) fn iterate<P: Points + ?Sized>(
         return trained;
     }
     trained.assignments = assignments.unwrap_or_else(|| points.assign(&trained.centroids));
-    let watch = points.watch();
+    let cancellation = points.cancellation();
     let (mut rounds, mut sizes) = (points.rounds(k), sizes(&trained.assignments, k));
     let (mut previous, mut checkpoint) = (Vec::new(), Vec::new());
-    while !trained.converged && trained.iterations < max_iterations && !watch.is_cancelled() {
+    while !trained.converged && trained.iterations < max_iterations && !cancellation.is_cancelled() {
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
         let refills = fill_empty(&mut sizes, &mut trained.assignments, deviations);
         previous.clone_from(&trained.centroids);
@@ -67,7 +67,7 @@ pub(crate) fn iterate<P: Points + ?Sized>(
         if trained.iterations.is_power_of_two() {
             std::mem::swap(&mut checkpoint, &mut previous);
         }
-        watch.advance(k as u64);
+        cancellation.advance(k as u64);
     }
     Trained { sizes, ..trained }
 }

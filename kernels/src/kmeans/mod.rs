@@ -35,7 +35,7 @@ pub(crate) use seeding::{
 pub(crate) use sparse::SparsePoints;
 pub(crate) use weighted_seeding::{draw_by_mass, float_seeds};
 
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Rows of f32, dense or sparse, on any backend.
 pub(crate) type FloatPoints<'a> = dyn Points<Value = f32, Deviation = f64> + 'a;
@@ -54,8 +54,8 @@ pub(crate) trait Points {
     fn gather(&self, rows: &[usize]) -> Vec<Self::Value>;
 
     /// The call's cancellation and progress. Once it is cancelled, operations return anything of the right shape.
-    fn watch(&self) -> Watch {
-        Watch::default()
+    fn cancellation(&self) -> Cancellation {
+        Cancellation::default()
     }
 
     /// The memory that training `k` centroids takes beyond the driver's own, in bytes.

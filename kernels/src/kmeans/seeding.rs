@@ -113,9 +113,9 @@ pub(crate) fn seed_rows<P: SeedDistances>(points: &P, k: usize, seed: u64) -> Ve
     // A row count is at most 2^32 and fits both types.
     let mut chosen = vec![draws.below(rows as u64) as usize];
     search.choose_from(&chosen);
-    let watch = points.watch();
-    while chosen.len() < k && !watch.is_cancelled() {
-        watch.advance(1);
+    let cancellation = points.cancellation();
+    while chosen.len() < k && !cancellation.is_cancelled() {
+        cancellation.advance(1);
         let Some(candidates) = draw_rows(&mut draws, &search.nearest, &search.sums, trials(k)) else { break };
         let winner = search.choose_from(&candidates);
         chosen.push(candidates[winner]);

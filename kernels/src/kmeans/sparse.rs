@@ -14,7 +14,7 @@ use super::fit::weight_of;
 use super::nearest::squared_distance;
 use super::{BLOCK, Clusters, Points, SeedDistances, Seeds, TASK, float_seeds, potentials};
 use crate::exact::Dyadic;
-use crate::types::{Metric, SparseBatch, Watch};
+use crate::types::{Cancellation, Metric, SparseBatch};
 
 /// The columns and values of a row.
 type Row<'r> = (&'r [u32], &'r [f32]);
@@ -27,7 +27,7 @@ pub(crate) struct SparsePoints<'a> {
     weights: Option<&'a [f32]>,
     /// As in [`DensePoints::scaled`](super::DensePoints::scaled).
     factors: [f32; 2],
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl<'a> SparsePoints<'a> {
@@ -37,7 +37,7 @@ impl<'a> SparsePoints<'a> {
         kept: &[usize],
         metric: Metric,
         weights: Option<&'a [f32]>,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
         let prepare = |&row: &usize| {
             let (columns, values) = batch.row(row);
@@ -49,7 +49,7 @@ impl<'a> SparsePoints<'a> {
         };
         let rows: Vec<_> = kept.iter().map(prepare).collect();
         let factors = factors_for(rows.iter().flat_map(|(_, values)| values.iter()));
-        Self { rows, dim: batch.dim() as usize, metric, weights, factors, watch }
+        Self { rows, dim: batch.dim() as usize, metric, weights, factors, cancellation }
     }
 
     fn row(&self, row: usize) -> Row<'_> {
@@ -113,8 +113,8 @@ impl Points for SparsePoints<'_> {
         dense
     }
 
-    fn watch(&self) -> Watch {
-        self.watch.clone()
+    fn cancellation(&self) -> Cancellation {
+        self.cancellation.clone()
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
@@ -129,7 +129,7 @@ impl Points for SparsePoints<'_> {
         // 2 Σ|xᵢcᵢ| ≤ ‖x‖² + ‖c‖². This is twice the error that follows.
         let gamma = (self.dim + 8) as f64 * f64::EPSILON;
         let nearest = |dots: &mut Vec<f64>, row: usize| {
-            if self.watch.is_cancelled() {
+            if self.cancellation.is_cancelled() {
                 return 0;
             }
             let norm = index.dots(entries(self.row(row)), dots);

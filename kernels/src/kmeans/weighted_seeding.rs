@@ -22,13 +22,13 @@ fn weighted_rows(
     k: usize,
     seed: u64,
 ) -> Vec<usize> {
-    let (rows, watch) = (points.rows(), points.watch());
+    let (rows, cancellation) = (points.rows(), points.cancellation());
     let mut draws = Draws::new(seed);
     let mut nearest = vec![f32::INFINITY; rows];
     nearest.resize(rows.next_multiple_of(BLOCK), 0.0);
     let (mut chosen, mut distances) = (Vec::new(), Vec::new());
     let mut candidates = draw_by_mass(&mut draws, rows, |row| weights[row].into(), 1);
-    while chosen.len() < k && !candidates.is_empty() && !watch.is_cancelled() {
+    while chosen.len() < k && !candidates.is_empty() && !cancellation.is_cancelled() {
         let count = candidates.len();
         distances.resize(nearest.len() * count, 0.0);
         points.distances(&candidates, &nearest, &mut distances, &mut vec![0.0; rows.div_ceil(TASK) * count]);
@@ -45,7 +45,7 @@ fn weighted_rows(
             *nearest = nearest.min(distance(row, winner));
         }
         chosen.push(candidates[winner]);
-        watch.advance(1);
+        cancellation.advance(1);
         let mass = |row: usize| f64::from(weights[row]) * f64::from(nearest[row]);
         candidates = draw_by_mass(&mut draws, rows, mass, trials(k));
     }

@@ -4,15 +4,15 @@ use std::ops::ControlFlow;
 
 use crate::exact::{Comparison, ExactRows, classify};
 use crate::types::sparse_score::intersect;
-use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds, Watch};
+use crate::types::{Cancellation, ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.
 pub(crate) fn conflict_matrix<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ConflictList {
-    let pairs = rows(job, thresholds, watch).flatten().collect();
+    let pairs = rows(job, thresholds, cancellation).flatten().collect();
     job.list(pairs)
 }
 
@@ -20,10 +20,10 @@ pub(crate) fn conflict_matrix<B: ExactRows>(
 pub(crate) fn conflict_counts<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ConflictCounts {
     let mut counts = ConflictCounts::new(job.pairs());
-    rows(job, thresholds, watch).for_each(|pairs| counts.extend(&pairs));
+    rows(job, thresholds, cancellation).for_each(|pairs| counts.extend(&pairs));
     counts
 }
 
@@ -32,19 +32,19 @@ pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ControlFlow<()> {
-    rows(job, thresholds, watch).filter(|pairs| !pairs.is_empty()).try_for_each(|pairs| sink(&pairs))
+    rows(job, thresholds, cancellation).filter(|pairs| !pairs.is_empty()).try_for_each(|pairs| sink(&pairs))
 }
 
 /// The pairs of each left row that are not orthogonal.
 fn rows<'a, B: ExactRows>(
     job: &'a Comparison<'a, B>,
     thresholds: &'a Thresholds,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 ) -> impl Iterator<Item = Vec<ConflictPair>> + use<'a, B> {
     let classifier = ExactClassifier::new(job, thresholds);
-    watch.rows(job.left.rows()).map(move |i| {
+    cancellation.rows(job.left.rows()).map(move |i| {
         let first = if job.triangle { i + 1 } else { 0 };
         (first..job.right.rows()).filter_map(|j| classifier.verdict(i, j)).collect()
     })

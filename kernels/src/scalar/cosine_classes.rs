@@ -1,18 +1,18 @@
 //! Classes of all pairs by direction alone: one dot product a pair.
 
 use crate::exact::Directions;
-use crate::types::{ClassMatrix, CosineRows, Thresholds, Watch};
+use crate::types::{Cancellation, ClassMatrix, CosineRows, Thresholds};
 
 /// The class of every pair.
 pub(crate) fn cosine_classes(
     rows: CosineRows<'_>,
     thresholds: &Thresholds,
     matrix: &mut ClassMatrix,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) {
     let judge = Directions::new(rows);
     let shape = matrix.shape();
-    for i in watch.rows(rows.rows()) {
+    for i in cancellation.rows(rows.rows()) {
         for j in i + 1..rows.rows() {
             matrix.rules_mut()[shape.position(i, j)] = judge.rule(i, j, thresholds);
         }

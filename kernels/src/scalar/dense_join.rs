@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::exact::Refiner;
-use crate::types::{DensePairs, Metric, ScoredPair, Threshold, Watch};
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, Threshold};
 
 /// The pairs within the threshold that have one of these left rows, in ascending order.
 pub(crate) fn pairs_of(
@@ -11,13 +11,14 @@ pub(crate) fn pairs_of(
     rows: Range<usize>,
     metric: Metric,
     threshold: Threshold,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
     let (mut left_room, mut right_room) = (pairs.left.scratch(), pairs.right.scratch());
     let mut found = Vec::new();
-    for left in rows.take_while(|_| !watch.is_cancelled()) {
+    for left in rows.take_while(|_| !cancellation.is_cancelled()) {
         let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));
-        let partners = (pairs.first_partner(left)..pairs.right.rows()).take_while(|_| !watch.is_cancelled());
+        let partners =
+            (pairs.first_partner(left)..pairs.right.rows()).take_while(|_| !cancellation.is_cancelled());
         let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_room));
         found.extend(refiner.pairs_within(left as u32, candidates, threshold));
     }

@@ -3,12 +3,12 @@
 use crate::kmeans::{
     BLOCK, Clusters, DensePoints, Points, SeedDistances, Seeds, TASK, float_seeds, nearest, potentials,
 };
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
 pub(crate) struct Rows<'a> {
     pub(crate) points: DensePoints<'a>,
-    watch: Watch,
+    cancellation: Cancellation,
 }
 
 impl Points for Rows<'_> {
@@ -23,8 +23,8 @@ impl Points for Rows<'_> {
         rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
     }
 
-    fn watch(&self) -> Watch {
-        self.watch.clone()
+    fn cancellation(&self) -> Cancellation {
+        self.cancellation.clone()
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
@@ -33,8 +33,9 @@ impl Points for Rows<'_> {
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         let ids = || (0..).take(centroids.len() / self.points.dim());
-        let id =
-            |row| if self.watch.is_cancelled() { 0 } else { nearest(self.points.row(row), centroids, ids()) };
+        let id = |row| {
+            if self.cancellation.is_cancelled() { 0 } else { nearest(self.points.row(row), centroids, ids()) }
+        };
         (0..self.rows()).map(id).collect()
     }
 
@@ -56,7 +57,7 @@ impl SeedDistances for Rows<'_> {
     type Weight = f32;
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        for row in (0..self.rows()).take_while(|_| !self.watch.is_cancelled()) {
+        for row in (0..self.rows()).take_while(|_| !self.cancellation.is_cancelled()) {
             for (trial, &candidate) in candidates.iter().enumerate() {
                 let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
                 out[slot] = self.fused_squared_distance(row, candidate);
@@ -71,8 +72,8 @@ impl SeedDistances for Rows<'_> {
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) const fn new(points: DensePoints<'a>, watch: Watch) -> Self {
-        Self { points, watch }
+    pub(crate) const fn new(points: DensePoints<'a>, cancellation: Cancellation) -> Self {
+        Self { points, cancellation }
     }
 
     /// D² in f32: one chain of fused multiply-adds of (x − c), in ascending dimension.

@@ -2,13 +2,19 @@
 
 use super::search::search;
 use crate::exact::DeltaRow;
-use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchSpec, Watch};
+use crate::types::{
+    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchSpec,
+};
 
 /// The nearest entry of each row by the codebook's metric, the lowest id among equals; `row` is the
 /// entry's id. `None` where the codebook is empty.
-pub(crate) fn quantize(book: &Codebook, rows: DenseView<'_>, watch: &Watch) -> Vec<Option<Neighbor>> {
+pub(crate) fn quantize(
+    book: &Codebook,
+    rows: DenseView<'_>,
+    cancellation: &Cancellation,
+) -> Vec<Option<Neighbor>> {
     let spec = SearchSpec::new(book.metric(), Some(1), None);
-    let (nearest, _) = search(book.view().into(), rows.into(), spec, watch);
+    let (nearest, _) = search(book.view().into(), rows.into(), spec, cancellation);
     nearest.into_iter().map(|found| found.first().copied()).collect()
 }
 

@@ -1,7 +1,7 @@
 //! The reference search: scores every row, then sorts.
 
 use crate::exact::{Candidate, Refiner};
-use crate::types::{Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
+use crate::types::{Cancellation, Neighbor, SearchRows, SearchSpec, SearchStats};
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each
 /// stage. Cost: queries × rows × dim.
@@ -9,7 +9,7 @@ pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
@@ -19,7 +19,7 @@ pub(crate) fn search(
         let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         let rows = (0..corpus.rows() as u32).filter(|&row| spec.allows(row as usize));
-        let rows = rows.take_while(|_| !watch.is_cancelled());
+        let rows = rows.take_while(|_| !cancellation.is_cancelled());
         let candidates: Vec<Candidate> = rows.map(|row| refiner.candidate(row, &mut scratch)).collect();
         scored += candidates.len() as u64;
         let nearest = refiner.nearest(candidates, spec.goal);
@@ -27,7 +27,7 @@ pub(crate) fn search(
         nearest
     };
     let asked = queries.view_of(&asked);
-    let answers: Vec<_> = watch.rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
+    let answers: Vec<_> = cancellation.rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
     let stats = SearchStats { candidates: scored, scored, exact, ..SearchStats::of(corpus.rows(), &answers) };
     (answers, stats)
 }

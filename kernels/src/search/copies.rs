@@ -2,7 +2,7 @@
 //! row, so all but the first `k` of a group can be left out of a search.
 
 use crate::simd::coding::sample;
-use crate::types::{RowMask, SearchRows, SearchSpec, Watch};
+use crate::types::{Cancellation, RowMask, SearchRows, SearchSpec};
 
 /// A group that has a hundredth of the rows is nearly always drawn three times.
 const SAMPLE_ROWS: usize = 512;
@@ -14,7 +14,7 @@ pub(super) struct Copies(Vec<Vec<u32>>);
 
 impl Copies {
     /// Reads only a sample, unless that has such a group.
-    pub(super) fn find(rows: SearchRows<'_>, watch: &Watch) -> Option<Self> {
+    pub(super) fn find(rows: SearchRows<'_>, cancellation: &Cancellation) -> Option<Self> {
         let drawn = (0..SAMPLE_ROWS.min(rows.rows() / 16)).map(|index| sample::nth(rows.rows(), index));
         let mut drawn: Vec<_> = drawn.map(|row| (hash(rows.stored(row)), row)).collect();
         drawn.sort_unstable();
@@ -26,7 +26,7 @@ impl Copies {
             .filter(|group| group.len() >= MIN_DRAWS);
         let samples: Vec<_> = groups.map(|group| (middle(group[0].1), group[0].1)).collect();
         let mut groups = vec![Vec::new(); samples.len()];
-        for row in (0..rows.rows()).take_while(|_| !samples.is_empty() && !watch.is_cancelled()) {
+        for row in (0..rows.rows()).take_while(|_| !samples.is_empty() && !cancellation.is_cancelled()) {
             let own = middle(row);
             if let Some(group) =
                 samples.iter().position(|&(middle, other)| middle == own && rows.are_identical(row, other))
@@ -34,7 +34,7 @@ impl Copies {
                 groups[group].push(row as u32);
             }
         }
-        (!watch.is_cancelled()).then_some(Self(groups))
+        (!cancellation.is_cancelled()).then_some(Self(groups))
     }
 
     /// The rows that the search allows, without the surplus copies; `None` if there are hardly any.

@@ -12,7 +12,7 @@ use crate::platform::pool::map_tasks;
 use crate::simd::bands::{CodedCentroids, Located, MAX_DIM, Probe};
 use crate::simd::search::Search;
 use crate::simd::{kmeans, nearest};
-use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, SearchSpec, Watch};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows, SearchSpec};
 
 /// Rows for each centroid, and rounds of k-means, where lists only order the rows.
 const ROUGH_SAMPLE: usize = 16;
@@ -54,7 +54,7 @@ pub(crate) fn fit_on_cpu(
     options: &KMeansFitOptions<'_>,
 ) -> Result<KMeans, KernelError> {
     let points = DensePoints::in_place(sample, dim, options.metric);
-    fit(&*kmeans::points(context.level, points, context.watch), dim, options, &[])
+    fit(&*kmeans::points(context.level, points, context.cancellation), dim, options, &[])
 }
 
 impl Centroids {
@@ -76,7 +76,7 @@ impl Centroids {
     ) -> Vec<Vec<u32>> {
         let (cache, spec) = (Cache::default(), SearchSpec::new(self.book.metric(), Some(count), None));
         let job = Job::new(
-            Context { watch: Watch::NONE, ..context },
+            Context { cancellation: Cancellation::NONE, ..context },
             Source::new(self.book.view().into(), &cache),
             queries,
             spec,
@@ -141,7 +141,7 @@ impl Centroids {
                 self.book.view().into(),
                 SearchSpec::new(self.book.metric(), None, None),
                 1,
-                Watch::NONE,
+                Cancellation::NONE,
             );
             lists.extend(prefix(search.rank(query, &edge).iter().map(|near| near.row), weights, need));
         }
@@ -199,22 +199,22 @@ impl Centroids {
     ) -> Result<Vec<u32>, KernelError> {
         let (mut lists, mut values) = (Vec::with_capacity(count), Vec::new());
         let batch = ASSIGNED_VALUES.div_ceil(self.book.dim());
-        context.watch.begin(count as u64);
+        context.cancellation.begin(count as u64);
         for first in (0..count).step_by(batch) {
-            context.watch.check()?;
+            context.cancellation.check()?;
             values.clear();
             (first..count.min(first + batch)).for_each(|row| rows(row, &mut values));
             let view = SearchRows::from(self.book.view()).view_of(&values);
             let on_cpu = || match context.simd {
                 Some(level) => {
-                    nearest::labels(level, self.book.metric(), self.book.view(), view, Watch::NONE)
+                    nearest::labels(level, self.book.metric(), self.book.view(), view, Cancellation::NONE)
                 }
                 None => self.nearest(context, view.into(), 1).concat(),
             };
             lists.extend(
                 context.offload.map_or_else(on_cpu, |offload| offload.labels(&self.book, view, &on_cpu)),
             );
-            context.watch.advance(view.rows() as u64);
+            context.cancellation.advance(view.rows() as u64);
         }
         Ok(lists)
     }

@@ -13,7 +13,7 @@ use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
-use crate::types::{Bytes, Metric, SearchMethod, SearchRows, SearchSpec, Watch};
+use crate::types::{Bytes, Cancellation, Metric, SearchMethod, SearchRows, SearchSpec};
 
 /// How a segment of an index is prepared for one metric.
 #[derive(Clone, Copy, Default)]
@@ -59,15 +59,16 @@ impl Prepared {
         rows: SearchRows<'_>,
         projection: Option<&Arc<Projection>>,
         store: impl FnOnce(&Encoder<'_>) -> Result<Bytes, E>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<Codes, E> {
         let (centroids, members) = (self.centroids.coded(), &self.members);
-        let projection =
-            projection.cloned().unwrap_or_else(|| Arc::new(Projection::fit(level, centroids, rows, watch)));
-        watch.begin(rows.rows() as u64);
+        let projection = projection
+            .cloned()
+            .unwrap_or_else(|| Arc::new(Projection::fit(level, centroids, rows, cancellation)));
+        cancellation.begin(rows.rows() as u64);
         let blocks = store(&Encoder { level, rows, centroids, members, projection: &projection })?;
         let codes = Codes { projection, profile: Profile::TYPICAL, blocks };
-        Ok(Codes { profile: Profile::measure(level, rows, self.banded(&codes), watch), ..codes })
+        Ok(Codes { profile: Profile::measure(level, rows, self.banded(&codes), cancellation), ..codes })
     }
 
     pub(super) fn banded<'a>(&'a self, codes: &'a Codes) -> Banded<'a> {
@@ -121,20 +122,21 @@ impl<'a> Source<'a> {
     /// Adds bands to the cache. Unless they are `forced` or the index is trained, they are dropped again if their trial
     /// shows that they do not even help a single query.
     pub(super) fn build_bands(&self, context: Context<'_>, metric: Metric, is_forced: bool) {
-        let (slot, rows, watch) = (self.cache.slot(metric), self.rows.for_metric(metric), context.watch);
+        let (slot, rows, cancellation) =
+            (self.cache.slot(metric), self.rows.for_metric(metric), context.cancellation);
         let encode = |prepared: &Prepared| {
             let mut blocks = AlignedBuf::try_zeroed(
                 Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim()),
             )?;
             let store = |encoder: &Encoder<'_>| {
-                encoder.encode(0, &mut blocks, watch);
-                watch.check().map(|()| Bytes::Memory(blocks))
+                encoder.encode(0, &mut blocks, cancellation);
+                cancellation.check().map(|()| Bytes::Memory(blocks))
             };
             let projection = self.preparation.and_then(|preparation| preparation.projection);
             prepared
-                .encode(context.simd?, rows, projection, store, watch)
+                .encode(context.simd?, rows, projection, store, cancellation)
                 .ok()
-                .filter(|_| !watch.is_cancelled())
+                .filter(|_| !cancellation.is_cancelled())
         };
         let codes =
             context.in_pool(|_| match self.preparation.and_then(|preparation| preparation.centroids) {
@@ -156,7 +158,7 @@ impl<'a> Source<'a> {
             Some(codes) if self.would_choose_bands(context, metric, codes.profile, 256) => {
                 *self.cache.packed() = None
             }
-            None if !watch.is_cancelled() => _ = slot.declined.set(()),
+            None if !cancellation.is_cancelled() => _ = slot.declined.set(()),
             _ => {}
         }
     }

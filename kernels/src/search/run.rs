@@ -21,7 +21,7 @@ use crate::simd::search::int8::{PackedRows, WithinLists};
 use crate::simd::search::listed::Listed;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
-    Answers, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats, Watch,
+    Answers, Cancellation, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats,
 };
 
 /// What a kernel returns.
@@ -99,7 +99,10 @@ impl<'a> Job<'a> {
 
     fn carry_out(&self, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
         let reads_all = plan.method != Bands || shape.bands != Ready;
-        if is_trivial(shape) || self.context.watch.is_cancelled() || reads_all && !self.source.is_sound() {
+        if is_trivial(shape)
+            || self.context.cancellation.is_cancelled()
+            || reads_all && !self.source.is_sound()
+        {
             return Answers::exact(shape.rows, vec![Vec::new(); shape.queries]);
         }
         if plan.method == Bands && shape.bands != Ready {
@@ -171,13 +174,13 @@ impl<'a> Job<'a> {
         let may_read = guard.is_none() || plan.method != Bands;
         let pays =
             plan.method != Tree && shape.level != CpuLevel::Scalar && shape.allowed >= costs::MIN_KEPT_ROWS;
-        let find = || (is_repaid && may_read).then(|| Copies::find(rows, self.context.watch))?;
+        let find = || (is_repaid && may_read).then(|| Copies::find(rows, self.context.cancellation))?;
         pays.then(|| get_or_make(&cache.copies, find))??.thinned(shape.rows, &self.spec)
     }
 
     fn by(&self, method: SearchMethod, threads: usize) -> Found {
         let Self {
-            context: Context { simd, watch, .. },
+            context: Context { simd, cancellation, .. },
             source: Source { rows, cache, guard, .. },
             queries,
             spec,
@@ -191,8 +194,8 @@ impl<'a> Job<'a> {
             (Tree, ..) => {
                 let own = Default::default();
                 let slot = if spec.only.is_none() && cache.keeps { &cache.tree } else { &own };
-                let tree = get_or_make(slot, || kd_tree::Tree::new(rows, spec.only, watch));
-                tree.map(|tree| tree.search(simd, rows, queries, spec.goal, threads, watch))
+                let tree = get_or_make(slot, || kd_tree::Tree::new(rows, spec.only, cancellation));
+                tree.map(|tree| tree.search(simd, rows, queries, spec.goal, threads, cancellation))
                     .unwrap_or_default()
             }
             (Bands, Some(level), _)
@@ -222,15 +225,15 @@ impl<'a> Job<'a> {
             }
             (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
             (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),
-            (Direct, None, _) => scalar::search::search(rows, queries, spec, watch),
+            (Direct, None, _) => scalar::search::search(rows, queries, spec, cancellation),
             (_, Some(level), _) => with(level, &|search| search.by_floats(queries)),
-            (_, None, _) => portable::search(rows, queries, spec, watch),
+            (_, None, _) => portable::search(rows, queries, spec, cancellation),
         }
     }
 
     fn search(&self, level: Level, threads: usize) -> Search<'a> {
-        self.context.watch.begin(self.queries.rows() as u64 * self.source.rows.rows() as u64);
-        Search::new(level, self.source.rows, self.spec, threads, self.context.watch)
+        self.context.cancellation.begin(self.queries.rows() as u64 * self.source.rows.rows() as u64);
+        Search::new(level, self.source.rows, self.spec, threads, self.context.cancellation)
     }
 
     /// The packed rows, if they are to be kept.
@@ -238,7 +241,8 @@ impl<'a> Job<'a> {
         let Source { rows, cache, .. } = self.source;
         let kept = cache.packed().clone();
         kept.or_else(|| {
-            let packed = cache.keeps.then(|| PackedRows::new(level, rows, threads, self.context.watch))??;
+            let packed =
+                cache.keeps.then(|| PackedRows::new(level, rows, threads, self.context.cancellation))??;
             Some(cache.packed().get_or_insert(Arc::new(packed)).clone())
         })
     }
@@ -248,11 +252,13 @@ impl<'a> Job<'a> {
         let found = map_tasks(threads, probes.iter().enumerate(), |(query, probe)| {
             let rows = probe.lists.iter().flat_map(|&list| members.of(list)).map(|&row| row as usize);
             let mask = RowMask::of(members.rows.len(), rows.filter(|&row| self.spec.allows(row)));
-            if mask.count() == 0 || self.context.watch.is_cancelled() {
+            if mask.count() == 0 || self.context.cancellation.is_cancelled() {
                 return Found::default();
             }
-            let (values, context) =
-                (self.queries.gather(query..query + 1), Context { watch: Watch::NONE, ..self.context });
+            let (values, context) = (
+                self.queries.gather(query..query + 1),
+                Context { cancellation: Cancellation::NONE, ..self.context },
+            );
             let spec = SearchSpec {
                 only: Some(&mask),
                 limits: self.spec.limits.get(query..=query).unwrap_or_default(),

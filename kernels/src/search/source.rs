@@ -15,7 +15,7 @@ use crate::platform::pool::install;
 use crate::simd::bands::{Guard, Profile};
 use crate::simd::search::Search;
 use crate::types::SearchMethod::Bands;
-use crate::types::{Goal, Neighbor, Query, RowMask, SearchRows, SearchSpec, Watch};
+use crate::types::{Cancellation, Goal, Neighbor, Query, RowMask, SearchRows, SearchSpec};
 
 /// The processor and the threads of a call.
 #[derive(Clone, Copy)]
@@ -26,14 +26,20 @@ pub(crate) struct Context<'a> {
     pub(crate) pool: Option<&'a ThreadPool>,
     /// Present if there is an accelerator.
     pub(crate) offload: Option<&'a dyn Offload>,
-    pub(crate) watch: &'a Watch,
+    pub(crate) cancellation: &'a Cancellation,
 }
 
 impl Context<'_> {
     /// For a caller that is in its pool, and is not to be cancelled.
     #[cfg(any(test, feature = "gpu"))]
     pub(crate) const fn of(level: Level) -> Self {
-        Self { level: level.cpu_level(), simd: Some(level), pool: None, offload: None, watch: Watch::NONE }
+        Self {
+            level: level.cpu_level(),
+            simd: Some(level),
+            pool: None,
+            offload: None,
+            cancellation: Cancellation::NONE,
+        }
     }
 
     /// Runs work that takes about `time` nanoseconds, and passes it the thread count. Short work stays on the caller's
@@ -89,7 +95,7 @@ impl<'a> Source<'a> {
             }
         }
         let mut nearest = if let Some(level) = level {
-            Search::new(level.narrowed(), self.rows, spec, 1, Watch::NONE).rank(query, rows)
+            Search::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE).rank(query, rows)
         } else {
             let (refiner, mut scratch) = (Refiner::new(spec.metric, self.rows, query), self.rows.scratch());
             refiner.nearest(rows.iter().map(|&row| refiner.candidate(row, &mut scratch)).collect(), spec.goal)

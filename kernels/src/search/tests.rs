@@ -12,8 +12,8 @@ use crate::platform::isa::Level;
 use crate::scalar;
 use crate::simd::search::float::portable;
 use crate::types::{
-    Answers, Decimal, DenseView, Metric, Neighbor, SearchMethod, SearchOptions, SearchRows, SearchSpec,
-    Wanted, Watch,
+    Answers, Cancellation, Decimal, DenseView, Metric, Neighbor, SearchMethod, SearchOptions, SearchRows,
+    SearchSpec, Wanted,
 };
 
 mod hard;
@@ -59,16 +59,16 @@ fn agreed_in(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    let (spec, watch) = (options.into(), Watch::NONE);
+    let (spec, cancellation) = (options.into(), Cancellation::NONE);
     let (expected, (mut portable, _)) =
-        (reference(corpus, queries, spec), portable::search(corpus, queries, spec, watch));
+        (reference(corpus, queries, spec), portable::search(corpus, queries, spec, cancellation));
     options.metric.clamp_lists(&mut portable);
     assert_eq!(bits(&portable), bits(&expected), "{options:?} on portable");
     // The PCA of wide rows takes long.
     let methods =
         SearchMethod::ALL.iter().filter(|&&method| method != SearchMethod::Bands || corpus.dim() <= 128);
     for level in levels() {
-        let (plain, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus, watch));
+        let (plain, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus, cancellation));
         let ways = [(&plain, None), (&packed, None), (&packed, Some(SearchMethod::Int8))];
         for (corpus, method) in ways.into_iter().chain(methods.clone().map(|&method| (&plain, Some(method))))
         {
@@ -96,7 +96,7 @@ fn search(
 }
 
 fn reference(corpus: SearchRows<'_>, queries: SearchRows<'_>, spec: SearchSpec<'_>) -> Vec<Vec<Neighbor>> {
-    let (mut expected, _) = scalar::search::search(corpus, queries, spec, Watch::NONE);
+    let (mut expected, _) = scalar::search::search(corpus, queries, spec, Cancellation::NONE);
     spec.metric.clamp_lists(&mut expected);
     expected
 }

@@ -136,7 +136,7 @@ mod tests {
     }
 
     fn quantize(book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-        scalar::quantize::quantize(book, rows, crate::types::Watch::NONE)
+        scalar::quantize::quantize(book, rows, crate::types::Cancellation::NONE)
     }
 
     #[test]

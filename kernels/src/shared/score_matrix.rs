@@ -7,7 +7,7 @@ use rayon::prelude::*;
 
 use crate::exact::cosine_score;
 use crate::platform::aligned::AlignedBuf;
-use crate::types::{DensePairs, Metric, SearchRows, Watch};
+use crate::types::{Cancellation, DensePairs, Metric, SearchRows};
 
 /// Right rows side by side: enough independent sums to hide the latency of an addition.
 pub(crate) const LANES: usize = 32;
@@ -55,7 +55,7 @@ pub(crate) struct Strip<'a, T> {
     /// Scores with lower right rows are left out. A multiple of 32.
     pub(crate) first_right: usize,
     pub(crate) scores: &'a mut [T],
-    pub(crate) watch: &'a Watch,
+    pub(crate) cancellation: &'a Cancellation,
 }
 
 /// Computes the dot products, or squared distances, of a group of left rows with each lane of a panel.
@@ -91,7 +91,8 @@ impl<T: Score> Strip<'_, T> {
 
     #[inline(always)] // so that it is compiled for the level of the caller
     pub(crate) fn fill_by(self, kernel: impl GroupSums) {
-        let Self { pairs: DensePairs { left, right, .. }, metric, first, first_right, scores, watch } = self;
+        let Self { pairs: DensePairs { left, right, .. }, metric, first, first_right, scores, cancellation } =
+            self;
         let (dim, width) = (right.dim(), right.rows());
         let height = scores.len() / width;
         let (mut groups, mut squares) = (vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim], Vec::new());
@@ -104,9 +105,9 @@ impl<T: Score> Strip<'_, T> {
         let panel = panel.as_chunks_mut::<BAND>().0;
         // After rows that were too close for dot products, the next ones probably are too.
         let mut pause = 0_usize;
-        watch.advance((height * first_right) as u64);
+        cancellation.advance((height * first_right) as u64);
         for start in (first_right..width).step_by(LANES) {
-            if watch.is_cancelled() {
+            if cancellation.is_cancelled() {
                 return;
             }
             let (lanes, mut lane_squares) = (LANES.min(width - start), [0.0; LANES]);
@@ -154,7 +155,7 @@ impl<T: Score> Strip<'_, T> {
                     store(&sums, &mut scores[row * width + start..][..lanes]);
                 }
             }
-            watch.advance((height * lanes) as u64);
+            cancellation.advance((height * lanes) as u64);
         }
     }
 }
@@ -255,15 +256,21 @@ pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
 
 /// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first`
 /// on.
-pub(crate) fn mirror<T: Score>(scores: &mut [T], width: usize, first: usize, height: usize, watch: &Watch) {
+pub(crate) fn mirror<T: Score>(
+    scores: &mut [T],
+    width: usize,
+    first: usize,
+    height: usize,
+    cancellation: &Cancellation,
+) {
     let rows = scores.len() / width;
-    if rows <= height || watch.is_cancelled() {
+    if rows <= height || cancellation.is_cancelled() {
         return;
     }
     let half = (rows / 2).next_multiple_of(height);
     let (upper, lower) = scores.split_at_mut(half * width);
     lower.par_chunks_mut(LANES * width).enumerate().for_each(|(task, lower)| {
-        for start in (0..half).step_by(BAND).take_while(|_| !watch.is_cancelled()) {
+        for start in (0..half).step_by(BAND).take_while(|_| !cancellation.is_cancelled()) {
             for (row, scores) in (first + half + task * LANES..).zip(lower.chunks_exact_mut(width)) {
                 for (at, score) in (start..).zip(&mut scores[first + start..][..BAND]) {
                     *score = upper[at * width + row];
@@ -272,7 +279,7 @@ pub(crate) fn mirror<T: Score>(scores: &mut [T], width: usize, first: usize, hei
         }
     });
     rayon::join(
-        || mirror(upper, width, first, height, watch),
-        || mirror(lower, width, first + half, height, watch),
+        || mirror(upper, width, first, height, cancellation),
+        || mirror(lower, width, first + half, height, cancellation),
     );
 }

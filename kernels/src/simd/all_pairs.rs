@@ -2,7 +2,7 @@
 
 use super::sparse_join::Join;
 use crate::platform::isa::Level;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions, Watch};
+use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
 
 /// The pairs whose score is `at_least`, ascending.
 pub(crate) fn all_pairs(
@@ -10,8 +10,8 @@ pub(crate) fn all_pairs(
     pairs: &Pairs<'_>,
     similarity: Similarity,
     at_least: Decimal,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
-    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, watch);
+    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, cancellation);
     join.run(0..join.tasks())
 }

@@ -10,7 +10,7 @@ use super::pairs::{Consumer, index, row_lens, scan};
 use super::stream;
 use super::variant::Wants;
 use crate::platform::isa::Level;
-use crate::types::{Pairs, Similarity, SparseBatch, Watch};
+use crate::types::{Cancellation, Pairs, Similarity, SparseBatch};
 
 /// From this many scores on they are written past the caches.
 const STREAMED: usize = 1 << 20;
@@ -23,7 +23,7 @@ pub(crate) fn all_pairs_scores(
     pairs: &Pairs<'_>,
     similarity: Similarity,
     scores: &mut [f32],
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) {
     let wants = match similarity {
         Similarity::Cosine => Cosines::WANTS,
@@ -45,7 +45,7 @@ pub(crate) fn all_pairs_scores(
             let start = |range: Range<usize>, scores| Cosines {
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, watch, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, done);
         }
         Similarity::Jaccard => {
             let lens = row_lens(pairs.right());
@@ -54,7 +54,7 @@ pub(crate) fn all_pairs_scores(
                 left: pairs.left(),
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, watch, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, done);
         }
     }
 }

@@ -11,7 +11,7 @@ use super::variant::{Explanation, Wants};
 use crate::exact::{Comparison, ExactRows, PairView, classify, pairs_of_zero_rows, with_zero_rows};
 use crate::platform::isa::Level;
 use crate::types::{
-    ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds, Watch,
+    Cancellation, ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds,
 };
 
 pub(super) const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
@@ -22,9 +22,10 @@ pub(crate) fn conflict_matrix<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ConflictList {
-    let Ok(found) = run::<B, true, _, Infallible>(level, job, thresholds, watch, |found| Ok(found.sorted()));
+    let Ok(found) =
+        run::<B, true, _, Infallible>(level, job, thresholds, cancellation, |found| Ok(found.sorted()));
     job.list(with_zero_rows(job, found.concat()))
 }
 
@@ -33,9 +34,10 @@ pub(crate) fn conflict_counts<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ConflictCounts {
-    let Ok(found) = run::<B, false, _, Infallible>(level, job, thresholds, watch, |found| Ok(found.counts));
+    let Ok(found) =
+        run::<B, false, _, Infallible>(level, job, thresholds, cancellation, |found| Ok(found.counts));
     let mut counts = ConflictCounts::new(job.pairs());
     pairs_of_zero_rows(job).for_each(|pairs| counts.extend(&pairs));
     found.iter().fold(counts, ConflictCounts::plus)
@@ -47,10 +49,10 @@ pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ControlFlow<()> {
     let give = |pairs: &[ConflictPair]| match pairs {
-        _ if watch.is_cancelled() => ControlFlow::Break(()),
+        _ if cancellation.is_cancelled() => ControlFlow::Break(()),
         [] => ControlFlow::Continue(()),
         _ => sink(pairs),
     };
@@ -59,7 +61,7 @@ pub(crate) fn conflict_rows<B: ExactRows>(
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(()),
     };
-    match run::<B, true, _, ()>(level, job, thresholds, watch, finish) {
+    match run::<B, true, _, ()>(level, job, thresholds, cancellation, finish) {
         Ok(_) => ControlFlow::Continue(()),
         Err(()) => ControlFlow::Break(()),
     }
@@ -77,13 +79,13 @@ fn run<B: ExactRows, const LISTS: bool, R: Send, E: Send>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
     finish: impl Fn(Found<'_, B, LISTS>) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
     let classifier = PairClassifier::new(job, thresholds);
     let (left, right) = classifier.sides();
     let index = Index::new(level, WANTS, &left, right.as_ref());
-    scan(level, &index, job.left.rows(), watch, |_| (), |_, ()| Found::new(&classifier), finish)
+    scan(level, &index, job.left.rows(), cancellation, |_| (), |_, ()| Found::new(&classifier), finish)
 }
 
 /// What decides pairs.

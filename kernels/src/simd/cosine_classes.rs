@@ -23,7 +23,9 @@ use self::units::{Dot2, Fused, Units};
 use super::tile::{DIM_LIMIT, SIDE};
 use crate::exact::Directions;
 use crate::platform::isa::Level;
-use crate::types::{CLASS_BLOCK, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds, Watch};
+use crate::types::{
+    CLASS_BLOCK, Cancellation, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds,
+};
 
 /// Blocks of 32 rows in a task, which are multiplied with a panel while it is in a near cache: few enough that each
 /// thread gets several tasks, and that a list of pairs takes little room.
@@ -41,9 +43,9 @@ pub(crate) fn cosine_classes(
     rows: CosineRows<'_>,
     thresholds: &Thresholds,
     matrix: &mut ClassMatrix,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) {
-    begin(rows, watch);
+    begin(rows, cancellation);
     let shape = matrix.shape();
     let step = shape.blocks() / (8 * rayon::current_num_threads());
     let mut rest = matrix.rules_mut();
@@ -55,13 +57,13 @@ pub(crate) fn cosine_classes(
     }
     if fills_tiles(rows) {
         let write_strip = filtered(level, rows, thresholds);
-        strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules, watch));
+        strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules, cancellation));
     } else {
         let judge = Directions::new(rows);
         strips.into_par_iter().for_each(|(blocks, rules)| {
             let first = shape.start(blocks.start);
             for i in blocks.start * SIDE..(blocks.end * SIDE).min(rows.rows()) {
-                for j in partners(rows, i, watch) {
+                for j in partners(rows, i, cancellation) {
                     rules[shape.position(i, j) - first] = judge.rule(i, j, thresholds);
                 }
             }
@@ -74,14 +76,15 @@ pub(crate) fn cosine_conflicts(
     level: Level,
     rows: CosineRows<'_>,
     thresholds: &Thresholds,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> ConflictList {
-    begin(rows, watch);
+    begin(rows, cancellation);
     let shape = ClassShape::new(rows.rows());
     if !fills_tiles(rows) {
         let judge = Directions::new(rows);
-        let of_row =
-            |i| partners(rows, i, watch).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>();
+        let of_row = |i| {
+            partners(rows, i, cancellation).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>()
+        };
         let found: Vec<_> = (0..rows.rows()).into_par_iter().map(of_row).collect();
         return shape.conflict_list(found.concat());
     }
@@ -89,15 +92,15 @@ pub(crate) fn cosine_conflicts(
     let found: Vec<_> = tasks(shape, *BLOCKS_PER_TASK.start())
         .into_par_iter()
         .map_init(Vec::new, |rules, blocks| {
-            if watch.is_cancelled() {
+            if cancellation.is_cancelled() {
                 return Vec::new();
             }
             // All rows that exist are written; behind the last one nothing of the task before may be left.
             rules.clear();
             rules.resize(strip_len(shape, &blocks), 0);
-            write_strip(blocks.clone(), rules, watch);
+            write_strip(blocks.clone(), rules, cancellation);
             let mut pairs = Vec::new();
-            if !watch.is_cancelled() {
+            if !cancellation.is_cancelled() {
                 shape.list(blocks, rules, &mut pairs);
             }
             pairs
@@ -107,15 +110,15 @@ pub(crate) fn cosine_conflicts(
 }
 
 /// Progress counts pairs.
-fn begin(rows: CosineRows<'_>, watch: &Watch) {
+fn begin(rows: CosineRows<'_>, cancellation: &Cancellation) {
     let rows = rows.rows() as u64;
-    watch.begin(rows * rows.saturating_sub(1) / 2);
+    cancellation.begin(rows * rows.saturating_sub(1) / 2);
 }
 
 /// The rows behind row `i`, counted as progress; none once the call is cancelled.
-fn partners(rows: CosineRows<'_>, i: usize, watch: &Watch) -> Range<usize> {
-    let partners = if watch.is_cancelled() { 0..0 } else { i + 1..rows.rows() };
-    watch.advance(partners.len() as u64);
+fn partners(rows: CosineRows<'_>, i: usize, cancellation: &Cancellation) -> Range<usize> {
+    let partners = if cancellation.is_cancelled() { 0..0 } else { i + 1..rows.rows() };
+    cancellation.advance(partners.len() as u64);
     partners
 }
 

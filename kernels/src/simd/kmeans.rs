@@ -24,15 +24,23 @@ use super::scores::LabelledRows;
 use crate::kmeans::{Clusters, DensePoints, FloatPoints, Move, Plain, Points, Rounds, Seeds, TASK};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::types::{DenseView, Metric, Watch};
+use crate::types::{Cancellation, DenseView, Metric};
 
 /// Dense rows, prepared for the k-means of a level.
-pub(crate) fn points<'a>(level: CpuLevel, points: DensePoints<'a>, watch: &Watch) -> Box<FloatPoints<'a>> {
-    let watch = watch.clone();
+pub(crate) fn points<'a>(
+    level: CpuLevel,
+    points: DensePoints<'a>,
+    cancellation: &Cancellation,
+) -> Box<FloatPoints<'a>> {
+    let cancellation = cancellation.clone();
     match Level::open(level) {
-        Some(level) if points.dim() <= super::coding::MAX_DIM => Box::new(Rows::new(level, points, watch)),
-        None if level != CpuLevel::Portable => Box::new(crate::scalar::kmeans::Rows::new(points, watch)),
-        _ => Box::new(portable::Rows::new(points, watch)),
+        Some(level) if points.dim() <= super::coding::MAX_DIM => {
+            Box::new(Rows::new(level, points, cancellation))
+        }
+        None if level != CpuLevel::Portable => {
+            Box::new(crate::scalar::kmeans::Rows::new(points, cancellation))
+        }
+        _ => Box::new(portable::Rows::new(points, cancellation)),
     }
 }
 
@@ -41,12 +49,12 @@ pub(crate) struct Rows<'a> {
     level: Level,
     points: DensePoints<'a>,
     frame: Frame,
-    watch: Watch,
+    cancellation: Cancellation,
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) fn new(level: Level, points: DensePoints<'a>, watch: Watch) -> Self {
-        Self { level, frame: Frame::around(points.view(), points.exponent()), points, watch }
+    pub(crate) fn new(level: Level, points: DensePoints<'a>, cancellation: Cancellation) -> Self {
+        Self { level, frame: Frame::around(points.view(), points.exponent()), points, cancellation }
     }
 
     #[cfg(feature = "gpu")]
@@ -71,8 +79,8 @@ impl Points for Rows<'_> {
         rows.iter().map(|&row| self.points.row(row)).collect::<Vec<_>>().concat()
     }
 
-    fn watch(&self) -> Watch {
-        self.watch.clone()
+    fn cancellation(&self) -> Cancellation {
+        self.cancellation.clone()
     }
 
     fn working_bytes(&self, k: usize) -> usize {
@@ -92,7 +100,13 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        nearest::labels(self.level, Metric::L2, self.view_of(centroids), self.points.view(), &self.watch)
+        nearest::labels(
+            self.level,
+            Metric::L2,
+            self.view_of(centroids),
+            self.points.view(),
+            &self.cancellation,
+        )
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
@@ -105,7 +119,7 @@ impl Points for Rows<'_> {
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
         let (centroids, mut deviations) = (self.view_of(centroids), vec![0.0; assignments.len()]);
         let tasks = deviations.par_chunks_mut(TASK).zip(assignments.par_chunks(TASK)).enumerate();
-        tasks.filter(|_| !self.watch.is_cancelled()).for_each(|(task, (out, labels))| {
+        tasks.filter(|_| !self.cancellation.is_cancelled()).for_each(|(task, (out, labels))| {
             let rows = self.points.view().slice(task * TASK, labels.len());
             LabelledRows { rows, centroids, labels }.squared_distances(self.level, out);
         });

@@ -1,4 +1,4 @@
-//! Cancellation and progress: the caller holds a [`Control`], and the loops of a call read it through a [`Watch`].
+//! Cancellation and progress: the caller holds a [`Control`], and the loops of a call read it through a [`Cancellation`].
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -79,13 +79,13 @@ impl Control {
 /// A loop that sees [`is_cancelled`](Self::is_cancelled) skips its remaining work and returns anything. The flag is
 /// never cleared, so the [`check`](Self::check) after the call discards that result. Nothing partial may be cached.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Watch(Option<Control>);
+pub(crate) struct Cancellation(Option<Control>);
 
 thread_local! {
-    static LENT: Cell<Watch> = const { Cell::new(Watch(None)) };
+    static LENT: Cell<Cancellation> = const { Cell::new(Cancellation(None)) };
 }
 
-impl Watch {
+impl Cancellation {
     /// For work that must run to its end, or that is a part of a call and must not restart its progress.
     pub(crate) const NONE: &Self = &Self(None);
 
@@ -142,14 +142,14 @@ impl Watch {
         Ok(())
     }
 
-    /// Passes this watch to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no
+    /// Passes it to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no
     /// parameter for it, until the result is dropped.
     ///
     /// The method must [`claim`](Self::claim) it before it starts parallel work: a waiting pool thread runs the jobs of
     /// other calls, and they must not find it.
     #[must_use]
     pub(crate) fn lend(&self) -> Option<impl Drop> {
-        /// Takes the watch back from a backend that did not claim it, even one that panics.
+        /// Takes the cancellation back from a backend that did not claim it, even one that panics.
         struct Loan;
         impl Drop for Loan {
             fn drop(&mut self) {
@@ -162,7 +162,7 @@ impl Watch {
         })
     }
 
-    /// The watch that was [lent](Self::lend) to this call, or one that is never cancelled.
+    /// The one that was [lent](Self::lend) to this call, or one that is never cancelled.
     pub(crate) fn claim() -> Self {
         LENT.take()
     }

@@ -57,7 +57,7 @@ pub use codebook::Codebook;
 pub use conflict::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Rule};
 pub use consensus_codebook::ConsensusCodebook;
 pub(crate) use consensus_codebook::MAX_ENTRIES;
-pub(crate) use control::Watch;
+pub(crate) use control::Cancellation;
 pub use control::{Control, Progress};
 pub use cosine_rows::CosineRows;
 pub use delta_batch::DeltaBatch;

@@ -11,8 +11,8 @@ use crate::kmeans::KMeansCodesOptions;
 use crate::platform::pool::install;
 use crate::run::{Class, Fallback};
 use crate::types::{
-    ByteView, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity,
-    SparseBatch, Thresholds, Wanted, Watch,
+    ByteView, Cancellation, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions,
+    Similarity, SparseBatch, Thresholds, Wanted,
 };
 
 /// Numbers of rows; searches and k-means, which do not compare all rows with all, take eight times as many.
@@ -110,18 +110,20 @@ impl Both<'_> {
     }
 
     fn on_cpu(self, request: &Request<'_>) {
-        let (engine, watch) = (self.engine, Watch::NONE);
+        let (engine, cancellation) = (self.engine, Cancellation::NONE);
         install(self.pool, || match *request {
             Request::ConflictMatrices(inputs, thresholds) => {
-                inputs.iter().for_each(|input| drop(engine.conflict_matrix(input, thresholds, watch)));
+                inputs.iter().for_each(|input| drop(engine.conflict_matrix(input, thresholds, cancellation)));
             }
             Request::CosineConflicts(rows, thresholds) => {
-                drop(engine.cosine_conflicts(rows, thresholds, watch))
+                drop(engine.cosine_conflicts(rows, thresholds, cancellation))
             }
-            Request::Search(corpus, queries, options) => drop(engine.search(corpus, queries, options, watch)),
+            Request::Search(corpus, queries, options) => {
+                drop(engine.search(corpus, queries, options, cancellation))
+            }
             Request::KMeansCodes(codes, dim, options) => drop(engine.kmeans_codes(codes, dim, options)),
             Request::AllPairs(pairs, similarity, at_least) => {
-                drop(engine.all_pairs(pairs, similarity, at_least, watch))
+                drop(engine.all_pairs(pairs, similarity, at_least, cancellation))
             }
         });
     }
@@ -160,7 +162,7 @@ impl Both<'_> {
             Class::SearchFew | Class::SearchMany => {
                 let (rows, queries) = (rows * MORE_ROWS, if class == Class::SearchFew { 1 } else { 64 });
                 let codes = codes(rows);
-                let corpus = self.engine.corpus(ByteView::new(&codes, rows, DIM)?.into(), Watch::NONE);
+                let corpus = self.engine.corpus(ByteView::new(&codes, rows, DIM)?.into(), Cancellation::NONE);
                 let queries = ByteView::new(&codes[..queries * DIM], queries, DIM)?;
                 let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
                 run(&Request::Search(&corpus, queries.into(), &options))

@@ -15,7 +15,7 @@ use crate::kmeans::{
 };
 use crate::platform::isa::Level;
 use crate::simd::kmeans::Rows as CpuRows;
-use crate::types::{Codebook, DenseView, KernelError, Metric, Watch};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric};
 
 /// Clusters the rows: the answer of every backend. The inner error is the call's own: invalid input, or cancellation.
 pub(in crate::gpu) fn kmeans(
@@ -23,7 +23,7 @@ pub(in crate::gpu) fn kmeans(
     level: Level,
     rows: DenseView<'_>,
     options: &KMeansFitOptions<'_>,
-    watch: Watch,
+    cancellation: Cancellation,
 ) -> Result<Result<KMeans, KernelError>, Fault> {
     let given = options.init.centroids().map_or(Ok(Vec::new()), |given| for_metric(given, options.metric));
     let (points, given) = match (DensePoints::new(rows, options.metric), given) {
@@ -34,9 +34,10 @@ pub(in crate::gpu) fn kmeans(
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
     let filter = Filter::new(gpu, level, Metric::L2, source);
     let k = options.k.min(points.rows()).max(given.len() / dim);
-    let ranges = filter.parts(points.rows(), k).take_while(|_| !watch.is_cancelled());
+    let ranges = filter.parts(points.rows(), k).take_while(|_| !cancellation.is_cancelled());
     let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;
-    let rows = Rows { level, cpu: CpuRows::new(level, points, watch), filter, parts, fault: OnceLock::new() };
+    let rows =
+        Rows { level, cpu: CpuRows::new(level, points, cancellation), filter, parts, fault: OnceLock::new() };
     let trained = fit(&rows, dim, options, &given);
     rows.fault.into_inner().map_or(Ok(trained), Err)
 }
@@ -64,7 +65,7 @@ impl Rows<'_> {
         };
         let mut found = Vec::with_capacity(rows.rows());
         for part in &self.parts {
-            if self.watch().is_cancelled() {
+            if self.cancellation().is_cancelled() {
                 break;
             }
             let lists = self.filter.shortlists(part, &entries)?;
@@ -78,7 +79,7 @@ impl Rows<'_> {
             }
             found.extend(ids.into_iter().flatten());
         }
-        if self.watch().is_cancelled() {
+        if self.cancellation().is_cancelled() {
             return Ok(None);
         }
         let sample = Secret::sample(rows.rows());
@@ -103,8 +104,8 @@ impl Points for Rows<'_> {
         self.cpu.gather(rows)
     }
 
-    fn watch(&self) -> Watch {
-        self.cpu.watch()
+    fn cancellation(&self) -> Cancellation {
+        self.cpu.cancellation()
     }
 
     fn working_bytes(&self, k: usize) -> usize {

@@ -55,7 +55,7 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
     ];
     for (buffer, at, word) in forgotten {
         let corpus = Corpus::unpacked(view);
-        let ask = || search(&gpu, level, &corpus, queries.into(), &options, Watch::NONE);
+        let ask = || search(&gpu, level, &corpus, queries.into(), &options, Cancellation::NONE);
         ask().unwrap();
         let resident = ResidentRows::of(&gpu, level, &corpus, options.metric).unwrap();
         let buffer = buffer(&resident.parts[0]);

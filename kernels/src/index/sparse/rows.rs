@@ -61,8 +61,8 @@ impl Sparse {
                 }
             };
             kernels
-                .run_watched(|engine, watch| {
-                    engine.search_sparse(corpus, queries, 0..queries.rows(), goal, watch)
+                .run_watched(|engine, cancellation| {
+                    engine.search_sparse(corpus, queries, 0..queries.rows(), goal, cancellation)
                 })?
                 .transpose()
         })

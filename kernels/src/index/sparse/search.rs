@@ -106,11 +106,11 @@ fn merge_runs(
     start: Instant,
     merge: impl Fn(usize, &[&[Neighbor]]) -> Vec<Hit> + Sync,
 ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-    let merged = kernels.run_watched(|_, watch| {
-        watch.begin(queries as u64);
+    let merged = kernels.run_watched(|_, cancellation| {
+        cancellation.begin(queries as u64);
         let hits = |query: usize| {
-            watch.check()?;
-            watch.advance(1);
+            cancellation.check()?;
+            cancellation.advance(1);
             Ok(merge(query, &runs.iter().map(|run| &run.value[query][..]).collect::<Vec<_>>()))
         };
         (0..queries).into_par_iter().map(hits).collect::<Result<Vec<_>, KernelError>>()

@@ -5,7 +5,9 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::{METRICS, agreed, bits, levels, reference, search};
 use crate::corpus::Corpus;
-use crate::types::{DenseView, Metric, SearchMethod, SearchSpec, SearchStats, Threshold, Wanted, Watch};
+use crate::types::{
+    Cancellation, DenseView, Metric, SearchMethod, SearchSpec, SearchStats, Threshold, Wanted,
+};
 
 const ROWS: usize = 3_000;
 const QUERIES: usize = 3;
@@ -65,7 +67,7 @@ fn split(data: &[f32], dim: usize) -> (DenseView<'_>, DenseView<'_>) {
 pub(super) fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpec<'_>) -> Vec<SearchStats> {
     let (expected, method) = (reference(rows.into(), queries.into(), spec), Some(SearchMethod::Int8));
     let on_level = |level| {
-        let corpus = Corpus::pack(level, rows.into(), Watch::NONE);
+        let corpus = Corpus::pack(level, rows.into(), Cancellation::NONE);
         let found = search(level, &corpus, queries.into(), SearchSpec { method, ..spec }).unwrap();
         assert_eq!(bits(&found.nearest), bits(&expected), "{spec:?}");
         found.stats
@@ -124,7 +126,7 @@ fn copies_are_ranked_without_big_integers() {
 fn finds_rows_at_their_scores(rows: DenseView<'_>, query: &[f32], case: &str) {
     for (level, metric) in levels().flat_map(|level| METRICS.map(|metric| (level, metric))) {
         let (corpus, spec) =
-            (Corpus::pack(level, rows.into(), Watch::NONE), SearchSpec::new(metric, Some(48), None));
+            (Corpus::pack(level, rows.into(), Cancellation::NONE), SearchSpec::new(metric, Some(48), None));
         let (queries, short) = (query.repeat(48), if metric == Metric::L2 { 1e-14 } else { -1e-14 });
         let queries = DenseView::new(&queries, 48, query.len()).unwrap();
         let expected = reference(rows.into(), queries.slice(0, 1).into(), spec).remove(0);

@@ -3,7 +3,7 @@
 //! Equal coordinates stay on one side of a cut, so all copies of a point end in one leaf, however many they are.
 
 use super::{MAX_DIM, Point, point};
-use crate::types::{RowMask, SearchRows, Watch};
+use crate::types::{Cancellation, RowMask, SearchRows};
 
 /// The most rows of a leaf, unless they are all equal.
 pub(super) const LEAF: usize = 32;
@@ -54,13 +54,17 @@ struct Entry {
 
 impl Tree {
     /// The tree of all rows, or those of a mask. `None` if the call is cancelled.
-    pub(crate) fn new(rows: SearchRows<'_>, only: Option<&RowMask>, watch: &Watch) -> Option<Self> {
+    pub(crate) fn new(
+        rows: SearchRows<'_>,
+        only: Option<&RowMask>,
+        cancellation: &Cancellation,
+    ) -> Option<Self> {
         let allowed = (0..rows.rows()).filter(|&row| only.is_none_or(|mask| mask.allows(row)));
         let mut entries = Vec::with_capacity(if only.is_none() { rows.rows() } else { 0 });
         entries.extend(allowed.map(|row| Entry { point: point(rows, row), row: row as u32 }));
-        let root = Node::new(&mut entries, 0, watch);
+        let root = Node::new(&mut entries, 0, cancellation);
         let column = |axis: usize| entries.iter().map(|entry| entry.point[axis]).chain([0.0; LEAF]).collect();
-        (!watch.is_cancelled()).then(|| Self {
+        (!cancellation.is_cancelled()).then(|| Self {
             depth: root.depth(),
             root,
             columns: (0..rows.dim().max(2)).map(column).collect(),
@@ -95,7 +99,7 @@ impl Split {
 }
 
 impl Node {
-    fn new(entries: &mut [Entry], start: usize, watch: &Watch) -> Self {
+    fn new(entries: &mut [Entry], start: usize, cancellation: &Cancellation) -> Self {
         let (mut low, mut high) = ([f32::INFINITY; MAX_DIM], [f32::NEG_INFINITY; MAX_DIM]);
         for Entry { point, .. } in &*entries {
             for axis in 0..MAX_DIM {
@@ -105,7 +109,7 @@ impl Node {
             }
         }
         let mut node = Self { low, high, start: start as u32, len: entries.len() as u32, split: None };
-        if entries.len() <= LEAF || watch.is_cancelled() {
+        if entries.len() <= LEAF || cancellation.is_cancelled() {
             return node;
         }
         if low == high {
@@ -117,7 +121,7 @@ impl Node {
         let (is_large, at) = (entries.len() >= PARALLEL_ROWS, cut(entries, axis));
         let (lower, upper) = entries.split_at_mut(at);
         let (mut lower, mut upper) =
-            (|| Self::new(lower, start, watch), || Self::new(upper, start + at, watch));
+            (|| Self::new(lower, start, cancellation), || Self::new(upper, start + at, cancellation));
         let halves = if is_large { rayon::join(lower, upper) } else { (lower(), upper()) };
         node.split = Some(Box::new(Split {
             axis,

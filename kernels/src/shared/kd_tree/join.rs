@@ -11,7 +11,7 @@ use super::build::Tree;
 use super::walk::Walk;
 use super::{MAX_DIM, TASK, by_place, points_of, row_of};
 use crate::platform::isa::Level;
-use crate::types::{DensePairs, Goal, Metric, ScoredPair, Threshold, Watch};
+use crate::types::{Cancellation, DensePairs, Goal, Metric, ScoredPair, Threshold};
 
 /// A scan of fewer rows takes no longer than a walk.
 pub(super) const MIN_ROWS: usize = 512;
@@ -40,7 +40,7 @@ pub(crate) struct TreeJoin<'a> {
     tree: Tree,
     pairs: DensePairs<'a>,
     goal: Goal,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
     /// Left rows that are done.
     done: usize,
     /// Left rows of the next round.
@@ -53,15 +53,15 @@ impl<'a> TreeJoin<'a> {
         level: Option<Level>,
         pairs: DensePairs<'a>,
         threshold: Threshold,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Option<Self> {
         let goal = Goal { k: None, threshold: Some(threshold) };
         Some(Self {
             level,
-            tree: Tree::new(pairs.right, None, watch)?,
+            tree: Tree::new(pairs.right, None, cancellation)?,
             pairs,
             goal,
-            watch,
+            cancellation,
             done: 0,
             round: FIRST_ROWS,
         })
@@ -73,7 +73,7 @@ impl<'a> TreeJoin<'a> {
         while self.done < pairs.left.rows() {
             let rows = self.done..pairs.left.rows().min(self.done + self.round.max(least));
             let found = self.pairs_of(rows.clone(), if rows.len() > least { MOST_PAIRS } else { usize::MAX });
-            self.watch.check().ok()?;
+            self.cancellation.check().ok()?;
             let Some(found) = found else {
                 self.round = rows.len() / 8;
                 continue;
@@ -81,7 +81,8 @@ impl<'a> TreeJoin<'a> {
             self.done = rows.end;
             self.round = rows.len().saturating_mul((MOST_PAIRS / 2 / (found.len() + 1)).min(8));
             self.round = self.round.max(rows.len() / 2).min(MOST_PAIRS);
-            self.watch.advance(rows.map(|row| (pairs.right.rows() - pairs.first_partner(row)) as u64).sum());
+            self.cancellation
+                .advance(rows.map(|row| (pairs.right.rows() - pairs.first_partner(row)) as u64).sum());
             return Some(found);
         }
         None
@@ -95,7 +96,7 @@ impl<'a> TreeJoin<'a> {
                 (Walk::new(self.level, &self.tree, self.pairs.right, self.goal), Vec::new());
             let mut counted = 0;
             for (&entry, query) in task.iter().zip(points_of(self.pairs.left, task)) {
-                if total.load(Relaxed) > most || self.watch.is_cancelled() {
+                if total.load(Relaxed) > most || self.cancellation.is_cancelled() {
                     return None;
                 }
                 let left = row_of(entry);

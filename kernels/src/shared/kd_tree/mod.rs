@@ -19,7 +19,7 @@ pub(crate) use self::build::Tree;
 use self::walk::Walk;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::types::{Goal, Neighbor, SearchRows, SearchStats, Watch};
+use crate::types::{Cancellation, Goal, Neighbor, SearchRows, SearchStats};
 
 /// Beyond this, a query reaches too many boxes.
 pub(crate) const MAX_DIM: usize = 4;
@@ -45,9 +45,9 @@ impl Tree {
         queries: SearchRows<'_>,
         goal: Goal,
         threads: usize,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        watch.begin(queries.rows() as u64);
+        cancellation.begin(queries.rows() as u64);
         let order = match queries.rows() {
             few @ ..=TASK => (0..few as u64).collect(),
             many => by_place(self, queries, 0..many),
@@ -59,9 +59,9 @@ impl Tree {
             let task = |task: &[u64]| {
                 let mut walk = Walk::new(level, self, rows, goal);
                 let points = points_of(queries, task);
-                let points = points.iter().take_while(|_| !watch.is_cancelled());
+                let points = points.iter().take_while(|_| !cancellation.is_cancelled());
                 let lists: Vec<_> = points.map(|query| walk.nearest(query)).collect();
-                watch.advance(task.len() as u64);
+                cancellation.advance(task.len() as u64);
                 (lists, walk.stats)
             };
             let found = map_tasks(threads, round.chunks(TASK), task);

@@ -159,7 +159,7 @@ fn sums_that_round_apart_decide_nothing() {
     let (up, down) = ((1.01 * u).sqrt(), (0.99 * u).sqrt());
     let values = [down, -1.0, down, down, -1.0, up, up, 0.0];
     let rows = DenseView::new(&values, 2, 4).unwrap().into();
-    let tree = Tree::new(rows, None, &Watch::default()).unwrap();
+    let tree = Tree::new(rows, None, &Cancellation::default()).unwrap();
     let goal = SearchSpec::new(Metric::L2, Some(1), None).goal;
     let found = Walk::new(None, &tree, rows, goal).nearest(&[1.001 * u, 0.999 * u, 0.0, 0.0]);
     assert_eq!(found, [Neighbor { row: 1, score: 1.0 + 2.0 * f64::EPSILON }]);
@@ -175,6 +175,7 @@ fn a_query_beside_a_line_reads_few_rows() {
 }
 
 fn rows_read(rows: SearchRows<'_>, queries: SearchRows<'_>) -> u64 {
-    let (tree, goal) = (Tree::new(rows, None, Watch::NONE).unwrap(), Goal { k: Some(5), threshold: None });
-    tree.search(None, rows, queries, goal, 1, Watch::NONE).1.candidates
+    let (tree, goal) =
+        (Tree::new(rows, None, Cancellation::NONE).unwrap(), Goal { k: Some(5), threshold: None });
+    tree.search(None, rows, queries, goal, 1, Cancellation::NONE).1.candidates
 }

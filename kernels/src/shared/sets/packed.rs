@@ -11,7 +11,7 @@ use super::search::Queries;
 use crate::platform::bit_count::{count_ones, word_of};
 use crate::platform::isa::Level;
 use crate::platform::memory;
-use crate::types::{BitMetric, BitView, Neighbor, ScoredPair, Watch};
+use crate::types::{BitMetric, BitView, Cancellation, Neighbor, ScoredPair};
 
 /// The fewest queries that repay making planes, and the fewest rows that fill them well enough.
 const PLANE_QUERIES: usize = 40;
@@ -56,17 +56,17 @@ pub(crate) fn search(
     corpus: BitView<'_>,
     queries: BitView<'_>,
     goal: Goal<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Vec<Vec<Neighbor>> {
     let part = (PART_BYTES / (corpus.width() + ROW_BYTES)).next_power_of_two();
     let part = if queries.rows() < PLANE_QUERIES { usize::MAX } else { part };
     let (all, mut results) = (Vec::from_iter(0..queries.rows() as u32), vec![Vec::new(); queries.rows()]);
     let sign = if goal.threshold.metric() == BitMetric::Hamming { 1.0 } else { -1.0 };
-    watch.begin(queries.rows() as u64 * corpus.rows().div_ceil(part) as u64);
-    for first in (0..corpus.rows()).step_by(part).take_while(|_| !watch.is_cancelled()) {
+    cancellation.begin(queries.rows() as u64 * corpus.rows().div_ceil(part) as u64);
+    for first in (0..corpus.rows()).step_by(part).take_while(|_| !cancellation.is_cancelled()) {
         let rows = corpus.slice(first..corpus.rows().min(first + part));
-        let found = Search::new(level, rows, queries, goal, watch).run(&all, |nearest| {
-            watch.advance(1);
+        let found = Search::new(level, rows, queries, goal, cancellation).run(&all, |nearest| {
+            cancellation.advance(1);
             nearest.into_neighbors()
         });
         for (result, found) in results.iter_mut().zip(found) {
@@ -86,7 +86,7 @@ pub(crate) struct Search<'a> {
     queries: BitView<'a>,
     goal: Goal<'a>,
     planes: Option<Planes>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl<'a> Search<'a> {
@@ -95,11 +95,11 @@ impl<'a> Search<'a> {
         corpus: BitView<'a>,
         queries: BitView<'a>,
         goal: Goal<'a>,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
-        let planes =
-            uses_planes(corpus, queries.rows()).then(|| Planes::of_bits(level, corpus, goal.triangle, watch));
-        Self { level, corpus, queries, goal, planes, watch }
+        let planes = uses_planes(corpus, queries.rows())
+            .then(|| Planes::of_bits(level, corpus, goal.triangle, cancellation));
+        Self { level, corpus, queries, goal, planes, cancellation }
     }
 
     /// The pairs of some queries, ascending.
@@ -126,7 +126,7 @@ impl<'a> Search<'a> {
         };
         match &self.planes {
             Some(planes) => {
-                planes.search(self.level, (&self.queries, chosen), self.goal, self.watch, &finish)
+                planes.search(self.level, (&self.queries, chosen), self.goal, self.cancellation, &finish)
             }
             None if chosen.len() <= PLANE_QUERIES => scan(chosen).collect(),
             None => chosen.par_chunks(PLANE_QUERIES).flat_map_iter(scan).collect(),
@@ -135,7 +135,7 @@ impl<'a> Search<'a> {
 
     /// Each query with its nearest among some rows; nothing if the call is cancelled.
     fn scan(&self, chosen: &[u32], rows: Range<usize>) -> Vec<(&'a [u8], Nearest)> {
-        if self.watch.is_cancelled() {
+        if self.cancellation.is_cancelled() {
             return Vec::new();
         }
         if rows.len() * self.corpus.width() > TASK_BYTES {

@@ -9,7 +9,7 @@ use crate::platform::plane::Plane;
 use crate::platform::vectors::prefetch_all;
 use crate::shared::buckets::Buckets;
 use crate::shared::columns::Vocabulary;
-use crate::types::{BitView, SparseBatch, Watch};
+use crate::types::{BitView, Cancellation, SparseBatch};
 
 /// Rows are sorted by size within segments of at most this many blocks, which are gathered from the cache.
 const SEGMENT_BLOCKS: usize = 128;
@@ -67,7 +67,7 @@ impl Planes {
         rows: &SparseBatch<'_>,
         vocabulary: &Vocabulary,
         triangle: bool,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Self {
         let (entries, starts, columns) = (vocabulary.entries(rows), rows.indptr(), vocabulary.len());
         let row = |row: usize| &entries[starts[row]..starts[row + 1]];
@@ -75,10 +75,15 @@ impl Planes {
             let sets: Vec<_> = members.iter().map(|member| row(member.row as usize)).collect();
             Block::of_sparse(members, &sets, columns)
         };
-        Self::new((rows.rows(), columns), triangle, &|at| row(at).len() as u32, &block, watch)
+        Self::new((rows.rows(), columns), triangle, &|at| row(at).len() as u32, &block, cancellation)
     }
 
-    pub(super) fn of_bits(level: Option<Level>, rows: BitView<'_>, triangle: bool, watch: &Watch) -> Self {
+    pub(super) fn of_bits(
+        level: Option<Level>,
+        rows: BitView<'_>,
+        triangle: bool,
+        cancellation: &Cancellation,
+    ) -> Self {
         let size = |row| {
             compiled_for(
                 level,
@@ -93,7 +98,7 @@ impl Planes {
                 || Block::of_bits(members, rows),
             )
         };
-        Self::new((rows.rows(), 8 * rows.width()), triangle, &size, &block, watch)
+        Self::new((rows.rows(), 8 * rows.width()), triangle, &size, &block, cancellation)
     }
 
     fn new(
@@ -101,7 +106,7 @@ impl Planes {
         triangle: bool,
         size: &(dyn Fn(usize) -> u32 + Sync),
         block: &(dyn Fn(&[Member]) -> Block + Sync),
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Self {
         // A self-join skips the segments before a row's own, so it gains from having several.
         let blocks = if triangle { (2 * rows / Plane::ROWS).isqrt() } else { SEGMENT_BLOCKS };
@@ -110,14 +115,14 @@ impl Planes {
             let sizes: Vec<u32> = (first..rows).take(segment).map(size).collect();
             by_size(first as u32, &sizes)
                 .par_chunks(Plane::ROWS)
-                .filter(|_| !watch.is_cancelled())
+                .filter(|_| !cancellation.is_cancelled())
                 .map(block)
                 .collect()
         };
         let segments: Vec<_> = (0..rows)
             .into_par_iter()
             .step_by(segment)
-            .filter(|_| !watch.is_cancelled())
+            .filter(|_| !cancellation.is_cancelled())
             .map(of_segment)
             .collect();
         let mut blocks: Vec<_> = segments.into_iter().flatten().enumerate().collect();

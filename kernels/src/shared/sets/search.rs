@@ -11,7 +11,7 @@ use crate::platform::isa::Level;
 use crate::platform::plane::{Logic, Plane, WithLogic};
 use crate::shared::columns::Vocabulary;
 use crate::shared::task_len;
-use crate::types::{SparseBatch, Watch};
+use crate::types::{Cancellation, SparseBatch};
 
 /// The most queries of a task, and about the most of their elements.
 const TASK_QUERIES: usize = 2_048;
@@ -52,15 +52,17 @@ impl Planes {
         level: Option<Level>,
         (queries, chosen): (&dyn Queries, &[u32]),
         goal: Goal<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
         finish: impl Fn(Nearest) -> T + Sync,
     ) -> Vec<T> {
         let sized: Vec<_> = chosen.iter().map(|&query| (query, queries.size(query))).collect();
         let mean_size = sized.iter().map(|query| query.1 as usize).sum::<usize>() / sized.len().max(1);
         let most = (TASK_ELEMENTS / (mean_size + 1)).clamp(1, TASK_QUERIES);
-        let tasks = sized.par_chunks(task_len(sized.len(), most)).filter(|_| !watch.is_cancelled());
+        let tasks = sized.par_chunks(task_len(sized.len(), most)).filter(|_| !cancellation.is_cancelled());
         tasks
-            .flat_map_iter(|task| self.task(level, queries, task, goal, watch).into_iter().map(&finish))
+            .flat_map_iter(|task| {
+                self.task(level, queries, task, goal, cancellation).into_iter().map(&finish)
+            })
             .collect()
     }
 
@@ -70,7 +72,7 @@ impl Planes {
         source: &dyn Queries,
         sized: &[(u32, u32)],
         goal: Goal<'_>,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Vec<Nearest> {
         // In order of size, the lengths of all loops are predictable.
         let mut order: Vec<_> = sized.iter().copied().enumerate().collect();
@@ -90,7 +92,7 @@ impl Planes {
         let (steps, counts) = (columns.as_chunks().0, &mut Counts::new());
         let first_row = queries.iter().map(|query| query.nearest.first_row).min().unwrap_or(0);
         for block in self.blocks.iter().filter(|block| block.last_row >= first_row) {
-            if watch.is_cancelled() {
+            if cancellation.is_cancelled() {
                 return Vec::new();
             }
             let (queries, planes) = (&mut queries[..], &block.planes[..]);

@@ -11,7 +11,7 @@ use crate::exact::SparseRefiner;
 use crate::shared::columns::Vocabulary;
 use crate::shared::sets::Planes;
 use crate::types::sparse_score::magnitude;
-use crate::types::{KernelError, SparseBatch, SparseMetric, Watch};
+use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
 
 /// Sparse rows prepared for search by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
@@ -82,23 +82,23 @@ impl<'a> SparseCorpus<'a> {
         })
     }
 
-    pub(super) fn lists(&self, watch: &Watch) -> Result<&InvertedLists, KernelError> {
-        get_or_build(&self.lists, || InvertedLists::new(self, watch))
+    pub(super) fn lists(&self, cancellation: &Cancellation) -> Result<&InvertedLists, KernelError> {
+        get_or_build(&self.lists, || InvertedLists::new(self, cancellation))
     }
 
     pub(super) fn sweep_index(
         &self,
         metric: SparseMetric,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<&SweepIndex, KernelError> {
         let is_cosine = metric == SparseMetric::Cosine;
-        get_or_build(&self.sweeps[usize::from(is_cosine)], || SweepIndex::new(self, is_cosine, watch))
+        get_or_build(&self.sweeps[usize::from(is_cosine)], || SweepIndex::new(self, is_cosine, cancellation))
     }
 
-    pub(super) fn planes(&self, watch: &Watch) -> Result<&Planes, KernelError> {
+    pub(super) fn planes(&self, cancellation: &Cancellation) -> Result<&Planes, KernelError> {
         get_or_build(&self.planes, || {
-            let planes = Planes::of_sparse(self.rows, &self.vocabulary, false, watch);
-            watch.check().map(|()| planes)
+            let planes = Planes::of_sparse(self.rows, &self.vocabulary, false, cancellation);
+            cancellation.check().map(|()| planes)
         })
     }
 

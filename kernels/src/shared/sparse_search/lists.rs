@@ -3,7 +3,7 @@
 use super::bounds::fixed;
 use super::corpus::SparseCorpus;
 use crate::shared::buckets::{Buckets, Scatter};
-use crate::types::{KernelError, Watch};
+use crate::types::{Cancellation, KernelError};
 
 /// Shorter lists are always read: skipping them would widen the bounds and save little.
 pub(super) const MIN_SKIPPED_LIST: usize = 64;
@@ -29,7 +29,7 @@ pub(super) struct InvertedLists {
 }
 
 impl InvertedLists {
-    pub(super) fn new(corpus: &SparseCorpus<'_>, watch: &Watch) -> Result<Self, KernelError> {
+    pub(super) fn new(corpus: &SparseCorpus<'_>, cancellation: &Cancellation) -> Result<Self, KernelError> {
         let (rows, counts, norms) = (corpus.rows(), &corpus.vocabulary.counts, &corpus.norms().of_rows);
         let (lists, common_len) =
             (corpus.vocabulary.entries(rows), (rows.rows() / COMMON).max(MIN_SKIPPED_LIST));
@@ -37,7 +37,7 @@ impl InvertedLists {
         let mut common_shares = Vec::with_capacity(rows.rows());
         let mut scatter = Scatter::new(&mut postings);
         for (row, &norm) in norms.iter().enumerate() {
-            watch.check()?;
+            cancellation.check()?;
             let (values, mut common_square) = (rows.row(row).1, 0.0);
             for (&list, &value) in lists[rows.indptr()[row]..].iter().zip(values) {
                 scatter.put(ranges.place(list), Posting { row: row as u32, value: fixed(value, norm) });

@@ -32,7 +32,9 @@ use crate::platform::i16x16::WithI16x16;
 use crate::platform::isa::Level;
 use crate::platform::vectors::prefetch_all;
 use crate::types::sparse_score::Row;
-use crate::types::{BitMetric, KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
+use crate::types::{
+    BitMetric, Cancellation, KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold,
+};
 
 /// The most queries in one task.
 const SCANNED: usize = 16;
@@ -65,7 +67,7 @@ pub(crate) fn search(
     queries: &SparseBatch<'_>,
     range: Range<usize>,
     goal: Goal<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
     if let Some(got) = range.clone().map(|query| queries.row(query).0.len()).find(|&len| len > MAX_QUERY_LEN)
     {
@@ -74,8 +76,8 @@ pub(crate) fn search(
     if goal.k == 0 || corpus.rows().rows() == 0 {
         return Ok(vec![Vec::new(); range.len()]);
     }
-    watch.begin(range.len() as u64);
-    let search = Search { level, corpus, queries, goal, watch };
+    cancellation.begin(range.len() as u64);
+    let search = Search { level, corpus, queries, goal, cancellation };
     let mut results = vec![None; range.len()];
     let chosen = plan::exhaustive_queries(corpus, queries, range.clone(), goal);
     if !chosen.is_empty() {
@@ -97,12 +99,12 @@ struct Search<'a> {
     corpus: &'a SparseCorpus<'a>,
     queries: &'a SparseBatch<'a>,
     goal: Goal<'a>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl Search<'_> {
     fn count(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
-        let Self { level, corpus, queries, goal: Goal { k, threshold, only, .. }, watch } = *self;
+        let Self { level, corpus, queries, goal: Goal { k, threshold, only, .. }, cancellation } = *self;
         let goal = sets::Goal {
             k,
             threshold: SetThreshold::new(BitMetric::Jaccard, threshold),
@@ -110,35 +112,35 @@ impl Search<'_> {
             triangle: false,
         };
         let queries = sets::SparseQueries(queries, &corpus.vocabulary);
-        Ok(corpus.planes(watch)?.search(level, (&queries, chosen), goal, watch, |nearest| {
-            watch.advance(1);
+        Ok(corpus.planes(cancellation)?.search(level, (&queries, chosen), goal, cancellation, |nearest| {
+            cancellation.advance(1);
             Some(nearest.into_neighbors())
         }))
     }
 
     fn sweep(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
-        let Self { level, corpus, goal, watch, .. } = *self;
-        let (index, vocabulary) = (corpus.sweep_index(goal.metric, watch)?, &corpus.vocabulary);
+        let Self { level, corpus, goal, cancellation, .. } = *self;
+        let (index, vocabulary) = (corpus.sweep_index(goal.metric, cancellation)?, &corpus.vocabulary);
         let task = |chosen: &[u32]| {
             let queries: Vec<_> = chosen.iter().map(|&query| self.queries.row(query as usize)).collect();
             let candidates = corpus.sums.lend(Sums::new, |sums| {
-                Sweep { index, vocabulary, queries: &queries, goal, sums, watch }.run(level)
+                Sweep { index, vocabulary, queries: &queries, goal, sums, cancellation }.run(level)
             });
-            let open = queries.into_iter().zip(candidates).take_while(|_| !watch.is_cancelled());
+            let open = queries.into_iter().zip(candidates).take_while(|_| !cancellation.is_cancelled());
             open.map(|(query, rows)| Some(self.refine(query, &rows?)))
         };
-        let tasks = chosen.par_chunks(task_len(chosen.len(), SWEPT)).filter(|_| !watch.is_cancelled());
+        let tasks = chosen.par_chunks(task_len(chosen.len(), SWEPT)).filter(|_| !cancellation.is_cancelled());
         Ok(tasks.flat_map_iter(task).collect())
     }
 
     /// Fills in the missing results of the queries from `first` on.
     fn scan(&self, first: usize, results: &mut [Found]) -> Result<(), KernelError> {
-        let Self { corpus, queries, goal, watch, .. } = *self;
-        let (lists, new) = (corpus.lists(watch)?, || Accumulator::new(corpus.rows().rows()));
+        let Self { corpus, queries, goal, cancellation, .. } = *self;
+        let (lists, new) = (corpus.lists(cancellation)?, || Accumulator::new(corpus.rows().rows()));
         results.par_chunks_mut(SCANNED).enumerate().for_each(|(task, results)| {
             corpus.accumulators.lend(new, |accumulator| {
                 for (query, result) in (first + task * SCANNED..).zip(results) {
-                    if result.is_none() && !watch.is_cancelled() {
+                    if result.is_none() && !cancellation.is_cancelled() {
                         let query = queries.row(query);
                         let rows = Scan::new(corpus, lists, accumulator, query, goal).candidates();
                         *result = Some(self.refine(query, &rows));
@@ -156,7 +158,7 @@ impl Search<'_> {
             prefetch_all(columns);
             prefetch_all(values);
         }
-        self.watch.advance(1);
+        self.cancellation.advance(1);
         SparseRefiner::new(metric, rows, query).nearest(candidates, k, threshold)
     }
 }

@@ -40,8 +40,13 @@ fn skipped_lists_lose_no_row() {
                 (query, [1, 3, 10, 2_000][query % 4], threshold, (query % 5 < 2).then_some(&mask))
             }) {
                 let goal = Goal { metric, k, threshold, only };
-                let search =
-                    Search { level: None, corpus: &corpus, queries: &rows, goal, watch: Watch::NONE };
+                let search = Search {
+                    level: None,
+                    corpus: &corpus,
+                    queries: &rows,
+                    goal,
+                    cancellation: Cancellation::NONE,
+                };
                 let mut found = [None];
                 search.scan(query, &mut found).unwrap();
                 assert_eq!(
@@ -63,7 +68,7 @@ fn top_k_without_a_threshold_reads_a_fraction_of_the_postings() {
     for query in (0..100).map(|row| rows.row(row)) {
         let mut scan = Scan::new(
             &corpus,
-            corpus.lists(Watch::NONE).unwrap(),
+            corpus.lists(Cancellation::NONE).unwrap(),
             &mut accumulator,
             query,
             Goal::new(SparseMetric::Cosine, Some(3), None),
@@ -89,7 +94,8 @@ fn sweeps_and_planes_lose_no_row() {
                 Goal { metric, k: [1, 10, 70, usize::MAX][query % 4], threshold, only: masks.get(query % 5) };
             let expected = ranked(&rows, rows.row(query), goal);
             for level in [None, Level::all().last()] {
-                let search = Search { level, corpus: &corpus, queries: &rows, goal, watch: Watch::NONE };
+                let search =
+                    Search { level, corpus: &corpus, queries: &rows, goal, cancellation: Cancellation::NONE };
                 let method = if metric == Jaccard { Search::count } else { Search::sweep };
                 if let Some(found) = &method(&search, &[0, query as u32]).unwrap()[1] {
                     assert_eq!(found, &expected, "{factors:?} {metric} query {query}");
@@ -107,7 +113,9 @@ fn an_index_is_built_once_doing_without_has_cost_as_much() {
     let queries = SparseBatch::view(DIM, &[0, 0, 2], &[0, 1], &[1.0; 2]).unwrap();
     for (metric, method) in [(SparseMetric::Dot, "16-bit sweep"), (SparseMetric::Jaccard, "bit planes")] {
         let (corpus, goal) = (SparseCorpus::new(&rows), Goal::new(metric, Some(10), None));
-        let run = |query, goal| search(None, &corpus, &queries, query..query + 1, goal, Watch::NONE).unwrap();
+        let run = |query, goal| {
+            search(None, &corpus, &queries, query..query + 1, goal, Cancellation::NONE).unwrap()
+        };
         run(0, Goal { metric: SparseMetric::L2, ..goal });
         let first = run(1, goal);
         assert_eq!(corpus.methods_used(), ["inverted index"]);
@@ -122,8 +130,14 @@ fn a_cancelled_search_keeps_no_partial_index() {
     let corpus = SparseCorpus::new(&rows);
     control.cancel();
     for metric in [SparseMetric::Cosine, SparseMetric::Jaccard, SparseMetric::L2] {
-        let found =
-            search(None, &corpus, &rows, 0..2_000, Goal::new(metric, Some(10), None), &Watch::of(&control));
+        let found = search(
+            None,
+            &corpus,
+            &rows,
+            0..2_000,
+            Goal::new(metric, Some(10), None),
+            &Cancellation::of(&control),
+        );
         assert_eq!((found, corpus.methods_used()), (Err(KernelError::Cancelled), vec![]));
     }
 }

@@ -11,7 +11,7 @@ use super::{BAND, CodedCentroids, Members, Projection};
 use crate::platform::isa::Level;
 use crate::simd::coding::{PANEL, fetch};
 use crate::simd::f32x8::Cpu;
-use crate::types::{SearchRows, Watch};
+use crate::types::{Cancellation, SearchRows};
 
 /// The offset of a row without a bound. Its negative is that of a lane without a row.
 const UNBOUNDED: f32 = 1e38;
@@ -26,9 +26,9 @@ pub(crate) struct Encoder<'a> {
 
 impl Encoder<'_> {
     /// Writes the blocks from `first` on to zeros that start on a cache line. Progress counts rows.
-    pub(crate) fn encode(&self, first: usize, out: &mut [u8], watch: &Watch) {
+    pub(crate) fn encode(&self, first: usize, out: &mut [u8], cancellation: &Cancellation) {
         let blocks = out.par_chunks_exact_mut(Codes::block_bytes(self.rows.dim())).enumerate();
-        blocks.filter(|_| !watch.is_cancelled()).for_each(|(block, out)| {
+        blocks.filter(|_| !cancellation.is_cancelled()).for_each(|(block, out)| {
             let mut panel = ((first + block) * BLOCK) as u32;
             let end = self.members.panels().min(panel + BLOCK as u32);
             while panel < end {
@@ -40,7 +40,7 @@ impl Encoder<'_> {
                     #[inline(always)]
                     || self.encode_panels(list, rows, panel % BLOCK as u32, cast_slice_mut(out)),
                 );
-                watch.advance(rows.len() as u64);
+                cancellation.advance(rows.len() as u64);
                 panel += rows.len().div_ceil(PANEL) as u32;
             }
         });

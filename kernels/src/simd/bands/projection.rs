@@ -14,7 +14,7 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::coding::{SEGMENT, fetch, principal, sample, wide};
 use crate::simd::f32x8::Cpu;
-use crate::types::{SearchRows, Watch};
+use crate::types::{Cancellation, SearchRows};
 
 /// Columns of a band.
 pub(crate) const BAND: usize = SEGMENT;
@@ -42,12 +42,17 @@ pub(crate) struct Projection {
 
 impl Projection {
     /// Fits a sample of at least one row.
-    pub(crate) fn fit(level: Level, centroids: &CodedCentroids, rows: SearchRows<'_>, watch: &Watch) -> Self {
+    pub(crate) fn fit(
+        level: Level,
+        centroids: &CodedCentroids,
+        rows: SearchRows<'_>,
+        cancellation: &Cancellation,
+    ) -> Self {
         // Short vectors count as padded with zeros, so that there are enough orthonormal directions.
         let (dim, depth) = (rows.dim(), bands(rows.dim()) * BAND);
-        let covariance = covariance(level, centroids, rows, dim.max(depth), watch);
+        let covariance = covariance(level, centroids, rows, dim.max(depth), cancellation);
         let mut directions =
-            principal::directions(level, &covariance, (dim.max(depth), depth), ITERATIONS, watch);
+            principal::directions(level, &covariance, (dim.max(depth), depth), ITERATIONS, cancellation);
         directions.chunks_exact_mut(BAND * wide::padded(dim.max(depth))).for_each(mix);
         Self::round(dim, &directions)
     }
@@ -110,11 +115,11 @@ fn covariance(
     centroids: &CodedCentroids,
     rows: SearchRows<'_>,
     width: usize,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> AlignedBuf<f64> {
     let (dim, count, mut scratch) = (rows.dim(), SAMPLE_ROWS.min(rows.rows()), rows.scratch());
     let mut columns = vec![Vec::with_capacity(count); dim];
-    for index in (0..count).take_while(|_| !watch.is_cancelled()) {
+    for index in (0..count).take_while(|_| !cancellation.is_cancelled()) {
         let (values, _) =
             centroids.place(fetch::row(level, rows, sample::nth(rows.rows(), index), &mut scratch));
         let inverse = dot(&values, &values).sqrt().recip() as f32;
@@ -129,7 +134,7 @@ fn covariance(
     let stride = wide::padded(width);
     let mut covariance = AlignedBuf::zeroed(width * stride);
     let tasks = covariance.par_chunks_mut(16 * stride).zip(columns.par_chunks(16));
-    tasks.filter(|_| !watch.is_cancelled()).for_each(|(out, own)| {
+    tasks.filter(|_| !cancellation.is_cancelled()).for_each(|(out, own)| {
         for (out, products) in
             out.chunks_exact_mut(stride).zip(matrix.times(Cpu::of(level), 1.0, &Vec::from_iter(own)))
         {

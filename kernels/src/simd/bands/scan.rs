@@ -164,7 +164,7 @@ impl<'a> Scan<'a> {
             }
             worker.finish()
         });
-        search.watch.advance((self.queries.len() * search.rows.rows()) as u64);
+        search.cancellation.advance((self.queries.len() * search.rows.rows()) as u64);
         search.nearest_among(self.queries, merge(shortlists).into_iter().map(Shortlist::into_rows))
     }
 }

@@ -9,7 +9,7 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::samples::{real_square, view};
 use crate::simd::search::Search;
-use crate::types::{Bytes, Codebook, DenseView, Metric, SearchSpec, Watch};
+use crate::types::{Bytes, Cancellation, Codebook, DenseView, Metric, SearchSpec};
 
 /// Codes the rows as one list, whose centroid has this value in every column.
 fn with_bands<T>(
@@ -24,13 +24,14 @@ fn with_bands<T>(
         Codebook::new(Metric::L2, 2, dim, [vec![centroid; dim], vec![-centroid; dim]].concat()).unwrap();
     let (centroids, members) =
         (&CodedCentroids::new(&book), &Members::new(vec![count, 0], (0..count).collect()));
-    let projection =
-        Arc::new(projection.unwrap_or_else(|| Projection::fit(level, centroids, rows.into(), Watch::NONE)));
+    let projection = Arc::new(
+        projection.unwrap_or_else(|| Projection::fit(level, centroids, rows.into(), Cancellation::NONE)),
+    );
     let mut blocks = AlignedBuf::zeroed(Codes::blocks_for(members) * Codes::block_bytes(dim));
     Encoder { level, rows: rows.into(), centroids, members, projection: &projection }.encode(
         0,
         &mut blocks,
-        Watch::NONE,
+        Cancellation::NONE,
     );
     let codes = &Codes { projection, profile: Profile::TYPICAL, blocks: Bytes::Memory(blocks) };
     test(Banded { centroids, members, codes, guard: None })
@@ -55,7 +56,7 @@ fn a_row_is_found_at_exactly_its_distance() {
             let spec = SearchSpec { limits: &limits, ..SearchSpec::new(Metric::L2, None, None) };
             let found =
                 with_bands(level, view(&row, dim), centroid, Some(Projection::round(dim, &axes)), |banded| {
-                    Search::new(level, view(&row, dim).into(), spec, 1, Watch::NONE).by_bands(
+                    Search::new(level, view(&row, dim).into(), spec, 1, Cancellation::NONE).by_bands(
                         view(&queries, dim).into(),
                         banded,
                         None,
@@ -76,7 +77,7 @@ fn a_query_that_is_too_short_for_fixed_point_finds_its_row() {
         let spec = SearchSpec { limits: &limits, ..SearchSpec::new(Metric::L2, None, None) };
         let (query, row) = (view(&query, BAND), view(&row, BAND));
         let found = with_bands(level, row, 0.0, Some(Projection::round(BAND, &axes)), |banded| {
-            Search::new(level, row.into(), spec, 1, Watch::NONE).by_bands(query.into(), banded, None)
+            Search::new(level, row.into(), spec, 1, Cancellation::NONE).by_bands(query.into(), banded, None)
         });
         assert_eq!(found[0].len(), 1, "2^-{exponent}");
     }
@@ -101,7 +102,7 @@ fn a_falling_spectrum_needs_few_columns_and_a_flat_one_all() {
             Vec::from_iter((0..8_000 * 256).map(|at| (draws.unit() - 0.5) as f32 * decay.powi(at % 256)));
         let rows = view(&values, 256);
         let profile = with_bands(level, rows, 0.0, None, |banded| {
-            Profile::measure(level, rows.into(), banded, Watch::NONE)
+            Profile::measure(level, rows.into(), banded, Cancellation::NONE)
         });
         assert!(
             depths.contains(&profile.depth) && depths.contains(&Profile::guess(rows.into()).depth),

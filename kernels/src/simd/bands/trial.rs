@@ -10,7 +10,7 @@ use super::{Banded, bands};
 use crate::platform::isa::Level;
 use crate::simd::coding::{PANEL, sample};
 use crate::simd::search::Search;
-use crate::types::{SearchRows, SearchSpec, Watch};
+use crate::types::{Cancellation, SearchRows, SearchSpec};
 
 const QUERIES: usize = 48;
 /// The number of four-row samples from which the spectrum is estimated.
@@ -46,11 +46,16 @@ impl Profile {
     }
 
     /// Searches for a sample of the rows.
-    pub(crate) fn measure(level: Level, rows: SearchRows<'_>, banded: Banded<'_>, watch: &Watch) -> Self {
+    pub(crate) fn measure(
+        level: Level,
+        rows: SearchRows<'_>,
+        banded: Banded<'_>,
+        cancellation: &Cancellation,
+    ) -> Self {
         // Other rows than the directions were fitted to. Each finds itself too.
         let values = rows.gather((0..QUERIES).map(|index| sample::nth(rows.rows(), (1 << 16) + index)));
         let spec = SearchSpec::new(banded.centroids.metric, Some(11), None);
-        let search = Search::new(level, rows, spec, rayon::current_num_threads(), watch);
+        let search = Search::new(level, rows, spec, rayon::current_num_threads(), cancellation);
         search.by_bands(rows.view_of(&values).into(), banded, None);
         let [read, survivors] = [&search.counts.bands, &search.counts.candidates]
             .map(|count| count.load(Relaxed) as f32 / QUERIES as f32);

@@ -61,7 +61,7 @@ impl<'a> Worker<'a> {
         let mut blocks = panels.start as usize / BLOCK..(panels.end as usize).div_ceil(BLOCK);
         let is_sound =
             banded.guard.is_none_or(|guard| blocks.all(|block| guard.is_sound_block(banded.codes, block)));
-        if is_sound && !self.scan.search.watch.is_cancelled() { panels } else { 0..0 }
+        if is_sound && !self.scan.search.cancellation.is_cancelled() { panels } else { 0..0 }
     }
 
     /// Takes one query through some lists.

@@ -9,7 +9,7 @@ use super::quantizer::{SEGMENT, Segment};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::{BytePanels, DIM_LIMIT};
-use crate::types::{DenseView, Watch};
+use crate::types::{Cancellation, DenseView};
 
 /// Vectors of a panel.
 pub(in crate::simd) const PANEL: usize = 16;
@@ -38,11 +38,11 @@ impl CodedRows {
     }
 
     /// Codes all rows, in parallel.
-    pub(crate) fn new(level: Level, frame: &Frame, rows: DenseView<'_>, watch: &Watch) -> Self {
+    pub(crate) fn new(level: Level, frame: &Frame, rows: DenseView<'_>, cancellation: &Cancellation) -> Self {
         let mut coded = Self::zeroed(rows.rows(), rows.dim());
         let (stride, len) = (coded.stride, TASK_VALUES.div_ceil(rows.dim()));
         let tasks = coded.segments.par_chunks_mut(len * stride).zip(coded.terms.par_chunks_mut(len));
-        tasks.enumerate().filter(|_| !watch.is_cancelled()).for_each(|(task, (segments, terms))| {
+        tasks.enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, (segments, terms))| {
             let mut coder = Coder::new(level, frame);
             for ((row, out), terms) in (task * len..).zip(segments.chunks_exact_mut(stride)).zip(terms) {
                 *terms = coder.encode(rows.row(row), out);

@@ -12,7 +12,7 @@ use rayon::prelude::*;
 use super::wide;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Directions that share one pass over the sample.
 const GROUP: usize = 8;
@@ -23,16 +23,18 @@ pub(crate) fn directions(
     sample: &[f64],
     (dim, count): (usize, usize),
     iterations: usize,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> AlignedBuf<f64> {
     let stride = wide::padded(dim);
     let mut directions = AlignedBuf::<f64>::zeroed(count * stride);
     directions.copy_from_slice(&sample[..count * stride]);
     for _ in 0..iterations {
-        directions.par_chunks_mut(GROUP * stride).filter(|_| !watch.is_cancelled()).for_each(|group| {
-            level.dispatch(Multiply { sample, stride, group });
-        });
-        for index in (0..count).take_while(|_| !watch.is_cancelled()) {
+        directions.par_chunks_mut(GROUP * stride).filter(|_| !cancellation.is_cancelled()).for_each(
+            |group| {
+                level.dispatch(Multiply { sample, stride, group });
+            },
+        );
+        for index in (0..count).take_while(|_| !cancellation.is_cancelled()) {
             let (before, rest) = directions.split_at_mut(index * stride);
             level.dispatch(Orthonormalise { before, direction: &mut rest[..stride], dim });
         }

@@ -6,13 +6,13 @@ use super::*;
 use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
 use crate::simd::samples::{KINDS, Kind, real_square, sample, view};
-use crate::types::{DenseView, Watch};
+use crate::types::{Cancellation, DenseView};
 
 fn both_sides(level: Level, frame: &Frame, rows: DenseView<'_>) -> (CodedRows, Panels) {
     let mut panels = Panels::zeroed(rows.rows(), rows.dim());
     panels.update(level, frame, &|row| Some(rows.row(row)));
     panels.add_tiles(level);
-    (CodedRows::new(level, frame, rows, Watch::NONE), panels)
+    (CodedRows::new(level, frame, rows, Cancellation::NONE), panels)
 }
 
 fn quads(rows: &CodedRows, row: usize) -> Vec<i32> {

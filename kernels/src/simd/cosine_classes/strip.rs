@@ -9,7 +9,7 @@ use crate::exact::Directions;
 use crate::platform::isa::Level;
 use crate::simd::stream::prefetch_lines;
 use crate::simd::tile::{self, SIDE};
-use crate::types::{ClassShape, CosineRows, Rule, Thresholds, Watch};
+use crate::types::{Cancellation, ClassShape, CosineRows, Rule, Thresholds};
 
 /// Bytes of the panels that stay in the second-level cache while the blocks of a strip pass.
 const PANELS_BYTES: usize = 512 << 10;
@@ -33,7 +33,7 @@ pub(super) trait Filter: Sync {
 }
 
 /// Writes the rules of all pairs of some blocks of rows with the rows behind them.
-pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8], &Watch) + Sync + 'a>;
+pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8], &Cancellation) + Sync + 'a>;
 
 /// Strips of these rows, by a filter that holds them.
 pub(super) fn through<'a>(
@@ -44,12 +44,12 @@ pub(super) fn through<'a>(
 ) -> WriteStrip<'a> {
     let (shape, judge) = (ClassShape::new(rows.rows()), Directions::new(rows));
     let scan = Scan { of: rows, rows: rows.rows(), shape, judge, thresholds };
-    Box::new(move |blocks, rules, watch| {
+    Box::new(move |blocks, rules, cancellation| {
         let _tiles = tile::prepare(level);
         level.dispatch(Pass {
             filter: &filter,
             strip: Strip { scan: &scan, blocks, rules, open: Vec::new() },
-            watch,
+            cancellation,
         });
     })
 }
@@ -95,7 +95,7 @@ impl Strip<'_> {
 struct Pass<'a, F> {
     filter: &'a F,
     strip: Strip<'a>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl<F: Filter> WithSimd for Pass<'_, F> {
@@ -103,13 +103,15 @@ impl<F: Filter> WithSimd for Pass<'_, F> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
-        let Self { filter, mut strip, watch } = self;
+        let Self { filter, mut strip, cancellation } = self;
         let (together, panels) = ((PANELS_BYTES / filter.panel_bytes()).max(1), strip.scan.shape.blocks());
-        for start in (strip.blocks.start..panels).step_by(together).take_while(|_| !watch.is_cancelled()) {
+        for start in
+            (strip.blocks.start..panels).step_by(together).take_while(|_| !cancellation.is_cancelled())
+        {
             for block in strip.blocks.clone() {
                 filter.tiles(&mut strip, block, start.max(block)..panels.min(start + together));
             }
-            watch.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
+            cancellation.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
         }
         strip.judge();
     }

@@ -9,7 +9,7 @@ use crate::types::{DenseView, ThresholdsBuilder};
 fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
     let rows = CosineRows::F32(DenseView::new(values, values.len() / dim, dim).unwrap());
     let mut expected = ClassMatrix::of(rows.rows());
-    scalar::cosine_classes::cosine_classes(rows, thresholds, &mut expected, Watch::NONE);
+    scalar::cosine_classes::cosine_classes(rows, thresholds, &mut expected, Cancellation::NONE);
     for level in Level::all() {
         let filters = [
             ("chosen", filtered(level, rows, thresholds)),

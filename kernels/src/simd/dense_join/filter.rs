@@ -76,7 +76,7 @@ impl Coded {
         pick: &(dyn Fn(usize) -> usize + Sync),
     ) -> Self {
         let (blocks, panels, terms) = pack_both_sides(count, basis.depth(), 1, |block, codes, stride| {
-            if space.watch.is_cancelled() {
+            if space.cancellation.is_cancelled() {
                 return Terms::default();
             }
             let selected = block.map(pick).collect();

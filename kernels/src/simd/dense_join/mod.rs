@@ -20,7 +20,7 @@ pub(crate) use self::space::Space;
 use super::coding::{sample, wide};
 use crate::platform::isa::Level;
 use crate::simd::tile::SIDE;
-use crate::types::{DensePairs, Metric, ScoredPair, Threshold, Watch};
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, Threshold};
 
 /// The numbers of principal directions that are tried.
 const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
@@ -44,7 +44,7 @@ pub(crate) struct Join<'a> {
     right: Option<Coded>,
     level: Level,
     scorer: Scorer<'a>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl<'a> Join<'a> {
@@ -54,9 +54,10 @@ impl<'a> Join<'a> {
         pairs: DensePairs<'a>,
         metric: Metric,
         threshold: Threshold,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
-        let (space, dim) = (Space::new(level, pairs.right, metric, threshold, watch), pairs.right.dim());
+        let (space, dim) =
+            (Space::new(level, pairs.right, metric, threshold, cancellation), pairs.right.dim());
         // These levels multiply whole cache lines of codes, whatever the depth.
         let step = if level.lacks_vnni() { 16 } else { 64 };
         let depths = DEPTHS.into_iter().filter(|&depth| depth <= dim / 2 && depth % step == 0);
@@ -77,13 +78,13 @@ impl<'a> Join<'a> {
         let right =
             (!pairs.triangle).then(|| Coded::new(space, basis, pairs.right, pairs.right.rows(), &|row| row));
         let scorer = Scorer::new(space.level, pairs, space.metric, space.threshold);
-        Self { pairs, left, right, level: space.level, scorer, watch: space.watch }
+        Self { pairs, left, right, level: space.level, scorer, cancellation: space.cancellation }
     }
 
     /// The pairs within the threshold that have one of these left rows, in ascending order. The rows start at a
     /// multiple of 32.
     pub(crate) fn pairs_of(&self, rows: Range<usize>) -> Vec<ScoredPair> {
-        self.scorer.pairs_among(rows.clone().zip(self.candidates(rows)), self.watch)
+        self.scorer.pairs_among(rows.clone().zip(self.candidates(rows)), self.cancellation)
     }
 
     /// For each of these left rows, the partners that the filter cannot rule out, in ascending order.
@@ -92,7 +93,7 @@ impl<'a> Join<'a> {
         let panels = self.pairs.first_partner(rows.start) / SIDE..self.pairs.right.rows().div_ceil(SIDE);
         let step = (CACHED_BYTES / right.panel_bytes()).max(1);
         let mut lists = vec![Vec::new(); rows.len()];
-        for first in panels.clone().step_by(step).take_while(|_| !self.watch.is_cancelled()) {
+        for first in panels.clone().step_by(step).take_while(|_| !self.cancellation.is_cancelled()) {
             let panels = first..(first + step).min(panels.end);
             self.left.filter(self.level, rows.start, right, panels, &mut lists);
         }
@@ -133,7 +134,7 @@ fn trial_cost(space: &Space<'_>, pairs: DensePairs<'_>, basis: Basis<'_>) -> f64
         Coded::new(space, basis, rows, TRIAL_ROWS, &|index| sample::nth(rows.rows(), (draw << 16) + index))
     });
     let mut lists = vec![Vec::new(); TRIAL_ROWS];
-    for panel in (0..TRIAL_ROWS / SIDE).take_while(|_| !space.watch.is_cancelled()) {
+    for panel in (0..TRIAL_ROWS / SIDE).take_while(|_| !space.cancellation.is_cancelled()) {
         left.filter(space.level, 0, &right, panel..panel + 1, &mut lists);
     }
     let scoring = lists.iter().map(Vec::len).sum::<usize>() * SCORING_COST * pairs.right.dim();
@@ -158,14 +159,14 @@ mod tests {
 
     #[test]
     fn principal_directions_keep_every_pair_and_rule_out_most_others() {
-        let (values, watch) = (rows(), Watch::default());
+        let (values, cancellation) = (rows(), Cancellation::default());
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for (metric, threshold) in [(Metric::Cosine, "0.99"), (Metric::L2, "0.15"), (Metric::Dot, "1.8")] {
             let threshold = threshold.parse().unwrap();
-            let expected = scalar::dense_join::pairs_of(pairs, 0..ROWS, metric, threshold, &watch);
+            let expected = scalar::dense_join::pairs_of(pairs, 0..ROWS, metric, threshold, &cancellation);
             assert!(!expected.is_empty(), "{metric}");
             for level in Level::all() {
-                let space = Space::new(level, pairs.right, metric, threshold, &watch);
+                let space = Space::new(level, pairs.right, metric, threshold, &cancellation);
                 let directions = space.directions(pairs.right, 12);
                 let join = Join::with_basis(&space, pairs, Basis::Directions(12, &directions));
                 assert_eq!(join.pairs_of(0..ROWS), expected, "{metric}, {}", level.cpu_level());
@@ -177,10 +178,11 @@ mod tests {
 
     #[test]
     fn a_trial_chooses_enough_directions_and_no_more() {
-        let (values, watch) = (rows(), Watch::default());
+        let (values, cancellation) = (rows(), Cancellation::default());
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for level in Level::all() {
-            let space = Space::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &watch);
+            let space =
+                Space::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &cancellation);
             let directions = space.directions(pairs.right, 32);
             assert_eq!(cheapest_basis(&space, pairs, &directions, [1, 20, 32].into_iter()).depth(), 20);
         }

@@ -13,7 +13,7 @@ use crate::simd::coding::row_coder::RowCoder;
 use crate::simd::coding::sample::{Sample, median};
 use crate::simd::coding::selection::RowSelection;
 use crate::simd::coding::{principal, wide};
-use crate::types::{Metric, SearchRows, Threshold, Watch};
+use crate::types::{Cancellation, Metric, SearchRows, Threshold};
 
 /// The most rows, and the most components, from which the centre is taken.
 const SAMPLE_ROWS: usize = 255;
@@ -29,7 +29,7 @@ pub(crate) struct Space<'a> {
     pub(super) level: Level,
     pub(super) metric: Metric,
     pub(super) threshold: Threshold,
-    pub(super) watch: &'a Watch,
+    pub(super) cancellation: &'a Cancellation,
     /// A typical length of centred rows. The filter measures in this unit to stay within the range of f32.
     pub(super) unit: f64,
     centre: AlignedBuf<f64>,
@@ -44,12 +44,12 @@ impl<'a> Space<'a> {
         rows: SearchRows<'_>,
         metric: Metric,
         threshold: Threshold,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
         let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
         let (centre, gamma) = (wide::vector(dim), wide::gamma(dim));
         let mut space =
-            Self { level, metric, threshold, watch, unit: 1.0, centre, centre_square: 0.0, gamma };
+            Self { level, metric, threshold, cancellation, unit: 1.0, centre, centre_square: 0.0, gamma };
         // The medians of all rows would take a small join longer than its products.
         let count = (rows.rows() / 16).clamp(15, SAMPLE_ROWS).min((SAMPLE_VALUES / stride).max(1));
         let vectors = space.sample(rows, count.min(rows.rows()));
@@ -66,7 +66,7 @@ impl<'a> Space<'a> {
     pub(super) fn directions(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
         let most = DIRECTION_ROWS.min(DIRECTION_VALUES / wide::padded(rows.dim()));
         let sample = self.sample(rows, (rows.rows() / 16).max(2 * count).min(most));
-        principal::directions(self.level, &sample, (rows.dim(), count), ITERATIONS, self.watch)
+        principal::directions(self.level, &sample, (rows.dim(), count), ITERATIONS, self.cancellation)
     }
 
     /// Some centred rows, one padded vector after the other.

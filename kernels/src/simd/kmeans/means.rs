@@ -68,7 +68,7 @@ impl<'a> Means<'a> {
         let list = |(part, labels)| members(labels, part * len, &is_open);
         let parts: Vec<_> = labels.par_chunks(len).enumerate().map(list).collect();
         let clusters = self.clusters.par_iter_mut().zip(centroids.par_chunks_exact_mut(dim)).enumerate();
-        clusters.filter(|&(id, _)| is_open[id] && !rows.watch.is_cancelled()).for_each(
+        clusters.filter(|&(id, _)| is_open[id] && !rows.cancellation.is_cancelled()).for_each(
             |(id, (cluster, centroid))| {
                 let members = parts.iter().map(|part| &part[id][..]).collect::<Vec<_>>().concat();
                 cluster.sum_afresh(rows, &members, centroid);

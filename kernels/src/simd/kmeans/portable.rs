@@ -15,7 +15,7 @@ use crate::kmeans::{
 use crate::scalar;
 use crate::simd::coding::Rounding;
 use crate::simd::portable::{CodeDistance, Distance, GROUP, Group, Padded, depth};
-use crate::types::{KernelError, Watch};
+use crate::types::{Cancellation, KernelError};
 
 /// The result of the scalar `kmeans_codes`.
 ///
@@ -33,16 +33,16 @@ pub(crate) fn kmeans_codes(
 pub(crate) struct Rows<'a>(scalar::kmeans::Rows<'a>);
 
 impl<'a> Rows<'a> {
-    pub(crate) const fn new(points: DensePoints<'a>, watch: Watch) -> Self {
-        Self(scalar::kmeans::Rows::new(points, watch))
+    pub(crate) const fn new(points: DensePoints<'a>, cancellation: Cancellation) -> Self {
+        Self(scalar::kmeans::Rows::new(points, cancellation))
     }
 
     /// Calls `take(first, group)` with the scaled `rows`, a group at a time.
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, Distance>)) {
-        let (points, watch) = (&self.0.points, self.watch());
+        let (points, cancellation) = (&self.0.points, self.cancellation());
         let mut scratch = Padded::scratch(points.dim());
-        for first in rows.clone().step_by(GROUP).take_while(|_| !watch.is_cancelled()) {
+        for first in rows.clone().step_by(GROUP).take_while(|_| !cancellation.is_cancelled()) {
             take(first, scratch.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
         }
     }
@@ -69,8 +69,8 @@ impl Points for Rows<'_> {
         self.0.gather(rows)
     }
 
-    fn watch(&self) -> Watch {
-        self.0.watch()
+    fn cancellation(&self) -> Cancellation {
+        self.0.cancellation()
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {

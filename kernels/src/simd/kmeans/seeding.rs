@@ -59,8 +59,8 @@ pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
     };
     while !candidates.is_empty() {
         chosen.push(search.choose(&candidates, chosen.len() as u32));
-        rows.watch.advance(1);
-        if chosen.len() == k || rows.watch.is_cancelled() {
+        rows.cancellation.advance(1);
+        if chosen.len() == k || rows.cancellation.is_cancelled() {
             break;
         }
         candidates = search.draw(&mut draws, trials(k));
@@ -68,7 +68,7 @@ pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
     let (mut labels, centroids) = (search.labels, rows.gather(&chosen));
     drop(search.shards);
     decide_rest(rows.points.view(), &mut labels, |rest| {
-        nearest::labels(rows.level, Metric::L2, rows.view_of(&centroids), rest, &rows.watch)
+        nearest::labels(rows.level, Metric::L2, rows.view_of(&centroids), rest, &rows.cancellation)
     });
     Seeds { rows: chosen, assignments: Some(labels) }
 }

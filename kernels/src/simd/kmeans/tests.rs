@@ -13,7 +13,7 @@ pub(super) fn at_every_level<'a>(
     weights: Option<&'a [f32]>,
 ) -> impl Iterator<Item = Rows<'a>> {
     let points = move || DensePoints::new(view(values, dim), Metric::L2).unwrap().weighted(weights);
-    Level::all().map(move |level| Rows::new(level, points(), Watch::default()))
+    Level::all().map(move |level| Rows::new(level, points(), Cancellation::default()))
 }
 
 /// Positive weights over thirty powers of ten.
@@ -41,10 +41,10 @@ fn check_runs(count: usize, dim: usize, k: usize, first_variant: usize) {
         let points =
             || DensePoints::new(view(&values, dim), options.metric).unwrap().weighted(options.weights);
         let expected =
-            fit(&scalar::kmeans::Rows::new(points(), Watch::default()), dim, &options, &[]).unwrap();
+            fit(&scalar::kmeans::Rows::new(points(), Cancellation::default()), dim, &options, &[]).unwrap();
         for level in Level::all() {
             let got = pool
-                .install(|| fit(&Rows::new(level, points(), Watch::default()), dim, &options, &[]))
+                .install(|| fit(&Rows::new(level, points(), Cancellation::default()), dim, &options, &[]))
                 .unwrap();
             let is_same =
                 got == expected && bits(got.codebook.centroids()) == bits(expected.codebook.centroids());
@@ -92,7 +92,7 @@ fn running_means_are_those_of_fresh_sums() {
         ]) {
             let points =
                 DensePoints::new(view(&values, dim), metric).unwrap().weighted(weights.map(Vec::as_slice));
-            let rows = Rows::new(level, points, Watch::default());
+            let rows = Rows::new(level, points, Cancellation::default());
             let (mut means, mut draws) = (Means::new(&rows, k), Draws::new(1));
             let mut labels = Vec::from_iter((0..count).map(|_| draws.below(3) as u32));
             let (mut centroids, mut expected) = (vec![1.0; k * dim], vec![1.0; k * dim]);
@@ -132,8 +132,11 @@ fn roundings_that_all_go_one_way_are_allowed_for() {
 fn a_centroid_stays_when_the_directions_of_its_members_come_to_cancel() {
     let values = [[0.6, 0.8], [-0.6, -0.8]].repeat(41).concat();
     for level in Level::all() {
-        let rows =
-            Rows::new(level, DensePoints::new(view(&values, 2), Metric::Cosine).unwrap(), Watch::default());
+        let rows = Rows::new(
+            level,
+            DensePoints::new(view(&values, 2), Metric::Cosine).unwrap(),
+            Cancellation::default(),
+        );
         let (mut means, mut labels, mut centroids) = (Means::new(&rows, 2), [0; 82], [0.0; 4]);
         labels[1] = 1;
         means.update(&labels, &mut centroids);

@@ -55,8 +55,9 @@ impl<'a> Yinyang<'a> {
     pub(super) fn new(rows: &'a Rows<'a>, centroids: &[f32]) -> Self {
         let (view, centroids) = (rows.points.view(), rows.view_of(centroids));
         let (count, dim, k) = (view.rows(), view.dim(), centroids.rows());
-        let codes = (!costs::rounds_in_f32(rows.level, dim, k))
-            .then(|| (CodedRows::new(rows.level, &rows.frame, view, &rows.watch), Panels::zeroed(k, dim)));
+        let codes = (!costs::rounds_in_f32(rows.level, dim, k)).then(|| {
+            (CodedRows::new(rows.level, &rows.frame, view, &rows.cancellation), Panels::zeroed(k, dim))
+        });
         let mut most = max_groups(count, dim).min(k.div_ceil(PANEL));
         // Under a memory limit, leave enough for the lists of moves and the deviations.
         while most > 1 && !is_available(count * (4 * most + 48)) {
@@ -107,7 +108,7 @@ impl<'a> Yinyang<'a> {
             .zip(bounds)
             .enumerate()
             .with_max_len(8)
-            .filter(|_| !rows.watch.is_cancelled());
+            .filter(|_| !rows.cancellation.is_cancelled());
         let scan = || -> Box<dyn Scan> {
             match &filter {
                 Filter::Narrow(centroids) => {

@@ -22,7 +22,7 @@ use super::search::Search;
 use crate::exact::Refiner;
 use crate::kmeans::nearest;
 use crate::platform::isa::Level;
-use crate::types::{DenseView, Metric, SearchRows, SearchSpec, Wanted, Watch};
+use crate::types::{Cancellation, DenseView, Metric, SearchRows, SearchSpec, Wanted};
 
 /// With more candidates than this, and than a quarter of the centroids, the general search is faster.
 const MANY: usize = 16;
@@ -35,11 +35,11 @@ pub(crate) fn labels(
     metric: Metric,
     centroids: DenseView<'_>,
     rows: DenseView<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Vec<u32> {
     let (nearest, mut labels) = (Nearest::new(level, metric, centroids, rows), vec![0; rows.rows()]);
     let len = nearest.task_rows();
-    let tasks = labels.par_chunks_mut(len).enumerate().filter(|_| !watch.is_cancelled());
+    let tasks = labels.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled());
     tasks.for_each(|(task, out)| nearest.label(rows.slice(task * len, out.len()), out));
     labels
 }
@@ -97,7 +97,7 @@ impl<'a> Nearest<'a> {
         }
         decide_rest(rows, out, |rest| {
             let spec = SearchSpec::new(self.metric, Some(1), None);
-            let search = Search::new(self.level, self.centroids.into(), spec, 1, Watch::NONE);
+            let search = Search::new(self.level, self.centroids.into(), spec, 1, Cancellation::NONE);
             // Many rows are left where a few columns dominate, which the int8 scan splits off.
             let are_many = rest.rows() > MANY && rest.dim() < super::tile::DIM_LIMIT;
             let found = if are_many {

@@ -12,10 +12,10 @@ fn check(centroids: &[f32], rows: &[f32], dim: usize) -> f64 {
     for metric in [Metric::L2, Metric::Dot, Metric::Cosine] {
         let book = Codebook::new(metric, centroids.len() / dim, dim, centroids.to_vec()).unwrap();
         let expected: Vec<u32> =
-            quantize(&book, rows, Watch::NONE).iter().map(|near| near.unwrap().row).collect();
+            quantize(&book, rows, Cancellation::NONE).iter().map(|near| near.unwrap().row).collect();
         for level in Level::all() {
             let case = format!("{}, {metric}, {} × {dim}", level.cpu_level(), book.len());
-            assert_eq!(labels(level, metric, book.view(), rows, Watch::NONE), expected, "{case}");
+            assert_eq!(labels(level, metric, book.view(), rows, Cancellation::NONE), expected, "{case}");
             let lookup = Lookup::new(level, &book).unwrap();
             let found =
                 rows.iter().zip(&expected).filter_map(|(x, &expected)| Some((lookup.nearest(x)?, expected)));

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Most left rows of one task, and least.
 const ROWS_PER_TASK: (usize, usize) = (128, 8);
@@ -25,14 +25,14 @@ pub(crate) struct Tasks {
 
 impl Tasks {
     /// Also restarts the progress.
-    pub(crate) fn begin(rows: usize, entries: usize, triangle: bool, watch: &Watch) -> Self {
+    pub(crate) fn begin(rows: usize, entries: usize, triangle: bool, cancellation: &Cancellation) -> Self {
         let step = if is_small(rows, entries) {
             ROWS_PER_TASK.0
         } else {
             rows.div_ceil(TASKS).clamp(ROWS_PER_TASK.1, ROWS_PER_TASK.0)
         };
         let tasks = Self { rows, step, triangle };
-        watch.begin(tasks.work_from(0));
+        cancellation.begin(tasks.work_from(0));
         tasks
     }
 
@@ -45,10 +45,10 @@ impl Tasks {
     }
 
     /// Counts a task as done, unless it was cancelled.
-    pub(crate) fn finish(&self, task: usize, watch: &Watch) {
-        if !watch.is_cancelled() {
+    pub(crate) fn finish(&self, task: usize, cancellation: &Cancellation) {
+        if !cancellation.is_cancelled() {
             let rows = self.rows(task);
-            watch.advance(self.work_from(rows.start) - self.work_from(rows.end));
+            cancellation.advance(self.work_from(rows.start) - self.work_from(rows.end));
         }
     }
 
@@ -56,11 +56,11 @@ impl Tasks {
     pub(crate) fn together<T>(
         &self,
         tasks: Range<usize>,
-        watch: &Watch,
+        cancellation: &Cancellation,
         run: impl FnOnce(Range<usize>) -> T,
     ) -> T {
         let result = run(tasks.start * self.step..(tasks.end * self.step).min(self.rows));
-        tasks.for_each(|task| self.finish(task, watch));
+        tasks.for_each(|task| self.finish(task, cancellation));
         result
     }
 

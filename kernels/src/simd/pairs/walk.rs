@@ -8,7 +8,7 @@ use super::index::{Block, Index};
 use super::{CHUNK, Tasks, Wants, lists, sums};
 use crate::platform::isa::Level;
 use crate::simd::variant::Variant;
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Accumulators of the left rows that share a pass over the tile and the masks of a block.
 const GROUP: usize = 65_536;
@@ -47,7 +47,7 @@ pub(crate) fn scan<C, P, R, E>(
     level: Level,
     index: &Index,
     rows: usize,
-    watch: &Watch,
+    cancellation: &Cancellation,
     parts: impl FnMut(Range<usize>) -> P,
     start: impl Fn(Range<usize>, P) -> C + Sync,
     finish: impl Fn(C) -> Result<R, E> + Sync,
@@ -58,13 +58,13 @@ where
     R: Send,
     E: Send,
 {
-    let cut = Tasks::begin(rows, index.entries, index.triangle, watch);
+    let cut = Tasks::begin(rows, index.entries, index.triangle, cancellation);
     let mut parts = parts;
     let tasks: Vec<_> = (0..cut.count()).map(|task| (task, parts(cut.rows(task)))).collect();
     let run = |scratch: &mut Scratch, (task, part): (usize, P)| {
         let mut consumer = start(cut.rows(task), part);
-        walk(level, index, cut.rows(task), watch, scratch, &mut consumer);
-        cut.finish(task, watch);
+        walk(level, index, cut.rows(task), cancellation, scratch, &mut consumer);
+        cut.finish(task, cancellation);
         finish(consumer)
     };
     if tasks.len() <= 1 {
@@ -78,11 +78,11 @@ pub(crate) fn walk(
     level: Level,
     index: &Index,
     rows: Range<usize>,
-    watch: &Watch,
+    cancellation: &Cancellation,
     scratch: &mut Scratch,
     consumer: &mut impl Consumer,
 ) {
-    level.dispatch(Task { level, index, rows, scratch, consumer, watch });
+    level.dispatch(Task { level, index, rows, scratch, consumer, cancellation });
 }
 
 struct Task<'a, C> {
@@ -91,7 +91,7 @@ struct Task<'a, C> {
     rows: Range<usize>,
     scratch: &'a mut Scratch,
     consumer: &'a mut C,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
@@ -101,7 +101,7 @@ impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
     fn with_simd<S: pulp::Simd>(mut self, simd: S) {
         let index = self.index;
         for block in &index.blocks {
-            if self.watch.is_cancelled() {
+            if self.cancellation.is_cancelled() {
                 return;
             }
             if index.triangle && block.first() + block.rows() <= self.rows.start + 1 {

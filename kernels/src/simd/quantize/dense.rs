@@ -5,7 +5,7 @@ use rayon::prelude::*;
 use crate::platform::isa::Level;
 use crate::simd::nearest::Nearest;
 use crate::simd::scores::LabelledRows;
-use crate::types::{Codebook, DenseView, Neighbor, Watch};
+use crate::types::{Cancellation, Codebook, DenseView, Neighbor};
 
 /// The nearest entry of each row by the codebook's metric, the lowest id among equals; `row` is the
 /// entry's id. `None` where the codebook is empty.
@@ -13,16 +13,16 @@ pub(crate) fn quantize(
     level: Level,
     book: &Codebook,
     rows: DenseView<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> Vec<Option<Neighbor>> {
     let mut found = vec![None; rows.rows()];
     if book.is_empty() || found.is_empty() {
         return found;
     }
-    watch.begin(rows.rows() as u64);
+    cancellation.begin(rows.rows() as u64);
     let nearest = Nearest::new(level, book.metric(), book.view(), rows);
     let len = nearest.task_rows();
-    found.par_chunks_mut(len).enumerate().filter(|_| !watch.is_cancelled()).for_each(|(task, out)| {
+    found.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, out)| {
         let rows = rows.slice(task * len, out.len());
         let (mut labels, mut scores) = (vec![0; out.len()], vec![0.0; out.len()]);
         nearest.label(rows, &mut labels);
@@ -34,7 +34,7 @@ pub(crate) fn quantize(
         for (out, (row, score)) in out.iter_mut().zip(labels.into_iter().zip(scores)) {
             *out = Some(Neighbor { row, score });
         }
-        watch.advance(out.len() as u64);
+        cancellation.advance(out.len() as u64);
     });
     found
 }

@@ -6,8 +6,8 @@ use super::{quantize, quantize_deltas};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor, SearchSpec, SparseVec,
-    Watch,
+    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor,
+    SearchSpec, SparseVec,
 };
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
@@ -43,7 +43,7 @@ fn by_search(book: &ConsensusCodebook, deltas: &DeltaBatch, metric: Metric) -> V
         entries.into(),
         rows.into(),
         SearchSpec::new(metric, Some(1), None),
-        Watch::NONE,
+        Cancellation::NONE,
     );
     found.into_iter().map(|found| found.first().copied()).collect()
 }
@@ -107,10 +107,10 @@ proptest! {
         let book = Codebook::new(metric, entries.len(), dim, values(&entries)).unwrap();
         let data = values(&rows);
         let view = DenseView::new(&data, rows.len(), dim).unwrap();
-        let expected = scalar::quantize::quantize(&book, view, Watch::NONE);
+        let expected = scalar::quantize::quantize(&book, view, Cancellation::NONE);
         prop_assert!(expected.iter().all(|found| found.is_some() != entries.is_empty()));
         for level in levels() {
-            prop_assert_eq!(bits(&quantize(level, &book, view, Watch::NONE)), bits(&expected));
+            prop_assert_eq!(bits(&quantize(level, &book, view, Cancellation::NONE)), bits(&expected));
         }
     }
 }

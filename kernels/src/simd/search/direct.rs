@@ -12,7 +12,7 @@ const TASK_SCORES: usize = 1 << 21;
 
 impl Search<'_> {
     pub(crate) fn by_scores(&self, all: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
-        let (selection, metric, watch) = (self.selection(), self.spec.metric, self.watch);
+        let (selection, metric, cancellation) = (self.selection(), self.spec.metric, self.cancellation);
         let copy = self.spec.only.map(|_| self.rows.gather(selection.iter()));
         let right = copy.as_ref().map_or(self.rows, |values| self.rows.view_of(values).into());
         let pairs = DensePairs { left: all, right, triangle: false };
@@ -21,7 +21,7 @@ impl Search<'_> {
         let most = (TASK_SCORES / right.rows()).clamp(GROUP, TASK_QUERIES);
         self.in_plain_batches(all, GROUP..=most, &|queries, _| {
             let (first, mut scores) = (queries[0].index, vec![0.0; queries.len() * right.rows()]);
-            let strip = Strip { pairs, metric, first, first_right: 0, scores: &mut scores, watch };
+            let strip = Strip { pairs, metric, first, first_right: 0, scores: &mut scores, cancellation };
             score_matrix::fill(self.level, strip);
             let (mut sorter, mut ranking) = (Sorter::new(self), Ranking { found: Vec::new(), greatest });
             let answer = |(query, scores): (_, &[f64])| {

@@ -25,7 +25,7 @@ use super::coding::selection::RowSelection;
 use super::coding::{PANEL, fetch};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::types::{Metric, Neighbor, SearchRows, SearchSpec, SearchStats, Threshold, Watch};
+use crate::types::{Cancellation, Metric, Neighbor, SearchRows, SearchSpec, SearchStats, Threshold};
 
 /// The candidates that one batch of queries should not exceed.
 const BATCH_CANDIDATES: usize = 1 << 21;
@@ -39,7 +39,7 @@ pub(crate) struct Search<'a> {
     /// With one thread, no pool is used.
     pub(super) threads: usize,
     /// Progress counts pairs of a query and a row.
-    pub(super) watch: &'a Watch,
+    pub(super) cancellation: &'a Cancellation,
     pub(super) counts: Counts,
     /// If rows keep their sums of squares: the bits of each, or 0 until it has been computed.
     pub(crate) squares: &'a [AtomicU64],
@@ -80,12 +80,12 @@ impl<'a> Search<'a> {
         rows: SearchRows<'a>,
         mut spec: SearchSpec<'a>,
         threads: usize,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
         let (rows, (counts, squares, listed, met_non_finite)) =
             (rows.for_metric(spec.metric), Default::default());
-        Self { level, rows, spec, threads, watch, counts, squares, listed, met_non_finite }
+        Self { level, rows, spec, threads, cancellation, counts, squares, listed, met_non_finite }
     }
 
     pub(crate) fn stats(&self) -> SearchStats {
@@ -141,7 +141,7 @@ impl<'a> Search<'a> {
         let size = if size > PANEL { size.next_multiple_of(PANEL) } else { size };
         let answers = map_tasks(self.threads, (0..total).step_by(size), |first| {
             let (range, mut scratch) = (first..total.min(first + size), Vec::new());
-            if self.watch.is_cancelled() {
+            if self.cancellation.is_cancelled() {
                 return Vec::new();
             }
             let values = fetch::rows(self.level, queries, range.clone(), &mut scratch);

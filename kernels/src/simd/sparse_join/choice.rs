@@ -16,8 +16,8 @@ use crate::shared::sets::Planes;
 use crate::simd::pairs::{Index, LANES, Side};
 use crate::simd::variant::{Explanation, Wants};
 use crate::types::{
-    Decimal, KernelError, Metric, Pairs, PrefixFilterEstimate, Similarity, SparseBatch,
-    SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions, Watch,
+    Cancellation, Decimal, KernelError, Metric, Pairs, PrefixFilterEstimate, Similarity, SparseBatch,
+    SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions,
 };
 
 /// Ranking and sorting one entry of a row, to index or to probe it.
@@ -90,7 +90,7 @@ pub(super) fn choose<'a>(
     pairs: &Pairs<'a>,
     options: &SparseJoinOptions,
     at_least: Decimal,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> (Choice<'a>, Estimates) {
     let (right, entries) = (pairs.right(), pairs.size().1);
     let considers = |method, may_win: bool| options.method.map_or(may_win, |requested| requested == method);
@@ -99,8 +99,8 @@ pub(super) fn choose<'a>(
 
     let are_long_sets = right.dim() as usize > Planes::MAX_COLUMNS && right.nnz() >= LONG_SET * right.rows();
     if considers(SparseJoinMethod::Signatures, is_jaccard && are_long_sets) {
-        let filter = Box::new(SignatureFilter::new(level, pairs, at_least, watch));
-        best_ns = estimates.signatures.insert(estimate_signatures(level, pairs, &filter, watch)).ns;
+        let filter = Box::new(SignatureFilter::new(level, pairs, at_least, cancellation));
+        best_ns = estimates.signatures.insert(estimate_signatures(level, pairs, &filter, cancellation)).ns;
         best = Choice::Signatures(filter);
         // The other methods have yet to number the columns.
         best_ns -= NUMBERING_NS * entries as f64;
@@ -124,8 +124,8 @@ pub(super) fn choose<'a>(
     let gain = LEAST_GAIN.min(1.0 + 10.0 * (1.0 - at_least.to_f64()));
     let may_win = may_pay(expected_ns(scan), entries) && best_ns > gain * ENTRY_NS * entries as f64;
     if considers(SparseJoinMethod::PrefixFilter, may_win) {
-        let filter = PrefixFilter::new(&comparison(pairs), options.similarity, at_least, watch);
-        if estimates.prefix_filter.insert(estimate(level, &filter, watch)).ns < best_ns {
+        let filter = PrefixFilter::new(&comparison(pairs), options.similarity, at_least, cancellation);
+        if estimates.prefix_filter.insert(estimate(level, &filter, cancellation)).ns < best_ns {
             best = Choice::Prefix(filter);
         }
     }
@@ -138,10 +138,10 @@ pub(crate) fn explain(
     pairs: &Pairs<'_>,
     options: &SparseJoinOptions,
     at_least: Decimal,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> SparseJoinExplanation {
     let (choice, Estimates { scan, prefix_filter, signatures, bit_planes_ns }) =
-        choose(level, pairs, options, at_least, watch);
+        choose(level, pairs, options, at_least, cancellation);
     let (scan, factor) = scan.map_or_else(|| sample_scan(level, pairs), |scan| (scan, 1));
     SparseJoinExplanation {
         method: match choice {
@@ -205,10 +205,10 @@ fn estimate_signatures(
     level: Level,
     pairs: &Pairs<'_>,
     filter: &SignatureFilter<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> PrefixFilterEstimate {
     let (left, mut probe, mut candidates, mut merged) = (pairs.left(), SignatureProbe::default(), 0, 0);
-    for i in sample(left.rows()).take_while(|_| !watch.is_cancelled()) {
+    for i in sample(left.rows()).take_while(|_| !cancellation.is_cancelled()) {
         let found = filter.candidates(level, &mut probe, i).len();
         (candidates, merged) = (candidates + found, merged + found * left.row_len(i));
     }
@@ -243,10 +243,14 @@ pub(super) fn may_pay(scan_ns: f64, entries: usize) -> bool {
 }
 
 /// The work of probing all left rows and scoring their candidates.
-pub(super) fn estimate(level: Level, filter: &PrefixFilter<'_>, watch: &Watch) -> PrefixFilterEstimate {
+pub(super) fn estimate(
+    level: Level,
+    filter: &PrefixFilter<'_>,
+    cancellation: &Cancellation,
+) -> PrefixFilterEstimate {
     let rows = filter.left().rows();
     let (mut probe, mut entries, mut candidates, mut scored) = (Probe::default(), 0, 0, 0);
-    for i in sample(rows).take_while(|_| !watch.is_cancelled()) {
+    for i in sample(rows).take_while(|_| !cancellation.is_cancelled()) {
         let found = probe.candidates(level, filter, i);
         entries += filter.left().row_len(i);
         candidates += found.len();

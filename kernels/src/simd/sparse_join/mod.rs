@@ -33,7 +33,7 @@ use super::pairs::{Index, Scratch, Tasks, index, is_small, walk};
 use super::stream::prefetch;
 use crate::platform::isa::Level;
 use crate::types::{
-    BitMetric, Decimal, Pairs, ScoredPair, Similarity, SparseBatch, SparseJoinOptions, Watch,
+    BitMetric, Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseBatch, SparseJoinOptions,
 };
 
 /// A prepared join. Its tasks are consecutive left rows, and can be run a few at a time.
@@ -44,7 +44,7 @@ pub(crate) struct Join<'a> {
     /// The empty right rows, if they are to be paired with empty left rows.
     empty_rows: Vec<u32>,
     tasks: Tasks,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 enum Method<'a> {
@@ -80,7 +80,7 @@ impl<'a> Join<'a> {
         pairs: &'a Pairs<'a>,
         options: &SparseJoinOptions,
         at_least: Decimal,
-        watch: &'a Watch,
+        cancellation: &'a Cancellation,
     ) -> Self {
         let (rows, entries) = pairs.size();
         // Small joins run on the caller's thread, and choosing would take as long as the scan.
@@ -92,25 +92,28 @@ impl<'a> Join<'a> {
             };
             Method::Filter(Box::new(source), judge)
         };
-        let method =
-            match if is_scan { Choice::Scan } else { choose(level, pairs, options, at_least, watch).0 } {
-                Choice::Scan => judged(Source::Scan(index(level, pairs, judge::wants(options.similarity)))),
-                Choice::Prefix(filter) => judged(Source::Prefix(filter)),
-                Choice::Signatures(filter) => judged(Source::Signatures(filter)),
-                Choice::Planes(vocabulary) => {
-                    let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), watch);
-                    Method::Planes(
-                        planes,
-                        vocabulary,
-                        SetThreshold::new(BitMetric::Jaccard, Some(at_least.into())),
-                    )
-                }
-            };
+        let method = match if is_scan {
+            Choice::Scan
+        } else {
+            choose(level, pairs, options, at_least, cancellation).0
+        } {
+            Choice::Scan => judged(Source::Scan(index(level, pairs, judge::wants(options.similarity)))),
+            Choice::Prefix(filter) => judged(Source::Prefix(filter)),
+            Choice::Signatures(filter) => judged(Source::Signatures(filter)),
+            Choice::Planes(vocabulary) => {
+                let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), cancellation);
+                Method::Planes(
+                    planes,
+                    vocabulary,
+                    SetThreshold::new(BitMetric::Jaccard, Some(at_least.into())),
+                )
+            }
+        };
         let pairs_empty_rows = options.similarity == Similarity::Jaccard && !options.skip_empty_rows;
         let empty_rows =
             empty_rows(pairs.right(), 0..if pairs_empty_rows { pairs.right().rows() } else { 0 }).collect();
-        let tasks = Tasks::begin(rows, entries, pairs.is_triangle(), watch);
-        Self { level, pairs, method, empty_rows, tasks, watch }
+        let tasks = Tasks::begin(rows, entries, pairs.is_triangle(), cancellation);
+        Self { level, pairs, method, empty_rows, tasks, cancellation }
     }
 
     /// The number of tasks.
@@ -122,17 +125,20 @@ impl<'a> Join<'a> {
     pub(crate) fn run(&self, tasks: Range<usize>) -> Vec<ScoredPair> {
         match &self.method {
             Method::Filter(source, judge) => self.filter(source, judge, tasks),
-            Method::Planes(planes, vocabulary, threshold) => self.tasks.together(tasks, self.watch, |rows| {
-                let (left, goal) = (self.pairs.left(), Goal::join(*threshold, self.pairs.is_triangle()));
-                let has_partners = |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
-                let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();
-                let queries = SparseQueries(left, vocabulary);
-                planes
-                    .search(Some(self.level), (&queries, &chosen), goal, self.watch, |found| {
-                        found.into_pairs()
-                    })
-                    .concat()
-            }),
+            Method::Planes(planes, vocabulary, threshold) => {
+                self.tasks.together(tasks, self.cancellation, |rows| {
+                    let (left, goal) = (self.pairs.left(), Goal::join(*threshold, self.pairs.is_triangle()));
+                    let has_partners =
+                        |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
+                    let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();
+                    let queries = SparseQueries(left, vocabulary);
+                    planes
+                        .search(Some(self.level), (&queries, &chosen), goal, self.cancellation, |found| {
+                            found.into_pairs()
+                        })
+                        .concat()
+                })
+            }
         }
     }
 
@@ -145,7 +151,7 @@ impl<'a> Join<'a> {
             };
             self.add_empty_rows(rows, &mut found);
             found.sort_by_key(|pair| (pair.left, pair.right));
-            self.tasks.finish(task, self.watch);
+            self.tasks.finish(task, self.cancellation);
             found
         };
         match tasks.len() {
@@ -164,16 +170,18 @@ impl<'a> Join<'a> {
     ) -> Vec<ScoredPair> {
         let mut found = Found::new(judge, &mut buffers.spread);
         match source {
-            Source::Scan(index) => walk(self.level, index, rows, self.watch, &mut buffers.scan, &mut found),
+            Source::Scan(index) => {
+                walk(self.level, index, rows, self.cancellation, &mut buffers.scan, &mut found)
+            }
             Source::Signatures(filter) => {
-                for i in rows.take_while(|_| !self.watch.is_cancelled()) {
+                for i in rows.take_while(|_| !self.cancellation.is_cancelled()) {
                     let candidates = filter.candidates(self.level, &mut buffers.signatures, i);
                     candidates.iter().for_each(|&j| found.judge(i, j as usize, None));
                 }
             }
             Source::Prefix(filter) => {
                 let right = self.pairs.right();
-                for i in rows.take_while(|_| !self.watch.is_cancelled()) {
+                for i in rows.take_while(|_| !self.cancellation.is_cancelled()) {
                     let candidates = buffers.probe.candidates(self.level, filter, i);
                     // Candidates lie anywhere in memory: request them all before waiting for the first.
                     for &j in candidates {
@@ -190,7 +198,7 @@ impl<'a> Join<'a> {
 
     /// Two empty rows have the Jaccard index 1, though they share no column.
     fn add_empty_rows(&self, rows: Range<usize>, found: &mut Vec<ScoredPair>) {
-        for left in empty_rows(self.pairs.left(), rows).take_while(|_| !self.watch.is_cancelled()) {
+        for left in empty_rows(self.pairs.left(), rows).take_while(|_| !self.cancellation.is_cancelled()) {
             let first = self.pairs.first_partner(left as usize);
             let partners = &self.empty_rows[self.empty_rows.partition_point(|&j| (j as usize) < first)..];
             found.extend(partners.iter().map(|&right| ScoredPair { left, right, score: 1.0 }));

@@ -16,7 +16,7 @@ use rayon::prelude::*;
 use crate::exact::{Comparison, ExactRows};
 use crate::shared::columns::Columns;
 use crate::simd::pairs::LANES;
-use crate::types::{Decimal, Similarity, Watch};
+use crate::types::{Cancellation, Decimal, Similarity};
 
 /// Taken off the threshold: 256 u, for u = 2⁻²⁴. Every bound is at most 1 relative to the rows' norms or lengths. It is
 /// made of f64 sums of fewer than 2³² terms (8 u each), one f32 sum of at most 64 terms (64 u), and a few roundings.
@@ -95,21 +95,21 @@ impl<'a> PrefixFilter<'a> {
         job: &Comparison<'a, B>,
         similarity: Similarity,
         at_least: Decimal,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Self {
         let (left, right, lists) = rank(job);
         let at_least = at_least.to_f64() - SLACK;
         let mut filter = Self { similarity, at_least, right, left, starts: Vec::new(), blocks: Vec::new() };
         let tasks = (0..filter.right.rows().div_ceil(ROWS_PER_TASK)).into_par_iter();
         let postings: Vec<_> =
-            tasks.filter(|_| !watch.is_cancelled()).map(|task| filter.postings(task)).collect();
+            tasks.filter(|_| !cancellation.is_cancelled()).map(|task| filter.postings(task)).collect();
 
         let mut starts = vec![0u32; lists + 1];
         postings.iter().flatten().for_each(|posting| starts[posting.rank as usize + 1] += 1);
         (0..lists).for_each(|rank| starts[rank + 1] += starts[rank]);
         let mut blocks = vec![Block::default(); (starts[lists] as usize).div_ceil(LANES)];
         let mut ends = starts.clone();
-        for posting in postings.into_iter().take_while(|_| !watch.is_cancelled()).flatten() {
+        for posting in postings.into_iter().take_while(|_| !cancellation.is_cancelled()).flatten() {
             let end = &mut ends[posting.rank as usize];
             let (block, lane) = (&mut blocks[*end as usize / LANES], *end as usize % LANES);
             (block.row[lane], block.head[lane], block.rest[lane]) = (posting.row, posting.head, posting.rest);
@@ -118,7 +118,7 @@ impl<'a> PrefixFilter<'a> {
             *end += 1;
         }
         // A cancelled call leaves postings unwritten, so its lists are made empty.
-        if watch.is_cancelled() {
+        if cancellation.is_cancelled() {
             starts.fill(0);
         }
         (filter.starts, filter.blocks) = (starts, blocks);

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::platform::aligned::AlignedBuf;
 use crate::shared::buckets::{Buckets, Scatter};
 use crate::simd::stream::prefetch;
-use crate::types::Watch;
+use crate::types::Cancellation;
 
 /// Postings that are read at once. Most lookups need no more, which makes their branches predictable.
 const WINDOW: usize = 8;
@@ -47,14 +47,14 @@ pub(super) struct Lookup {
 
 impl PrefixTable {
     /// The prefix of row i is `columns[starts[i]..starts[i + 1]]`.
-    pub(super) fn new(columns: &[u32], starts: &[usize], watch: &Watch) -> Self {
+    pub(super) fn new(columns: &[u32], starts: &[usize], cancellation: &Cancellation) -> Self {
         let (rows, bucket_count) = (starts.len() - 1, columns.len() / 4 + 1);
         let row_bits = ((rows as u64).next_power_of_two() - 1) as u32;
         let mut buckets =
             Buckets::of_keys(bucket_count, columns.iter().map(|&column| hash(column, bucket_count)));
         let mut postings = AlignedBuf::zeroed(WINDOW + columns.len());
         let mut scatter = Scatter::new(&mut postings[WINDOW..]);
-        for row in (0..rows).take_while(|_| !watch.is_cancelled()) {
+        for row in (0..rows).take_while(|_| !cancellation.is_cancelled()) {
             for &column in &columns[starts[row]..starts[row + 1]] {
                 scatter.put(buckets.place(hash(column, bucket_count)), tag(column, row_bits) | row as u32);
             }

@@ -11,7 +11,7 @@ use super::prefix_table::{Lookup, PrefixTable, hash};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::{Level, compiled_for};
 use crate::simd::stream::prefetch;
-use crate::types::{Decimal, Pairs, SparseBatch, Watch};
+use crate::types::{Cancellation, Decimal, Pairs, SparseBatch};
 
 /// One row in this many is sampled.
 const SAMPLE: usize = 16;
@@ -92,7 +92,7 @@ impl<T: bytemuck::Pod + Send> Ragged<T> {
         rows: &SparseBatch<'_>,
         len: impl Fn(usize) -> usize,
         fill: impl Fn(&[u32], &mut [T]) + Sync,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Self {
         let mut starts = vec![0; rows.rows() + 1];
         (0..rows.rows()).for_each(|row| starts[row + 1] = starts[row] + len(rows.row(row).0.len()));
@@ -100,7 +100,8 @@ impl<T: bytemuck::Pod + Send> Ragged<T> {
         let mut rest = &mut items[..];
         let slices: Vec<_> =
             starts.windows(2).filter_map(|row| rest.split_off_mut(..row[1] - row[0])).collect();
-        let slices = slices.into_par_iter().enumerate().with_min_len(PART).filter(|_| !watch.is_cancelled());
+        let slices =
+            slices.into_par_iter().enumerate().with_min_len(PART).filter(|_| !cancellation.is_cancelled());
         slices.for_each(|(row, slice)| fill(rows.row(row).0, slice));
         Self { starts, items }
     }
@@ -162,7 +163,12 @@ pub(super) struct SignatureProbe {
 }
 
 impl<'a> SignatureFilter<'a> {
-    pub(super) fn new(level: Level, pairs: &Pairs<'a>, at_least: Decimal, watch: &Watch) -> Self {
+    pub(super) fn new(
+        level: Level,
+        pairs: &Pairs<'a>,
+        at_least: Decimal,
+        cancellation: &Cancellation,
+    ) -> Self {
         let (at_least, frequencies) =
             (AtLeast(at_least.ten_thousandths() as u64), Frequencies::of(pairs.right()));
         let prefix = |columns: &[u32], prefix: &mut [u32]| frequencies.write_prefix(columns, prefix);
@@ -174,11 +180,11 @@ impl<'a> SignatureFilter<'a> {
             )
         };
         let sketches = |rows| Sketches {
-            prefixes: Ragged::of(rows, |size| at_least.prefix_len(size), prefix, watch),
-            signatures: Ragged::of(rows, |size| at_least.signature_words(size), signature, watch),
+            prefixes: Ragged::of(rows, |size| at_least.prefix_len(size), prefix, cancellation),
+            signatures: Ragged::of(rows, |size| at_least.signature_words(size), signature, cancellation),
         };
         let (left, right) = ((!pairs.is_triangle()).then(|| sketches(pairs.left())), sketches(pairs.right()));
-        let table = PrefixTable::new(&right.prefixes.items, &right.prefixes.starts, watch);
+        let table = PrefixTable::new(&right.prefixes.items, &right.prefixes.starts, cancellation);
         Self { pairs: *pairs, at_least, right, left, table }
     }
 

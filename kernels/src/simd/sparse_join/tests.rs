@@ -218,17 +218,20 @@ fn a_method_that_cannot_join_the_rows_is_refused() {
 fn conflicting_pairs_are_those_of_the_conflict_matrix() {
     let (batch, thresholds) = (rows(200, 6, 60, 1), Thresholds::default());
     let job = Comparison { left: &batch, right: &batch, triangle: true, keys: None };
-    let mut expected =
-        crate::scalar::conflict_matrix::conflict_matrix(&job, &thresholds, Watch::NONE).pairs().to_vec();
+    let mut expected = crate::scalar::conflict_matrix::conflict_matrix(&job, &thresholds, Cancellation::NONE)
+        .pairs()
+        .to_vec();
     expected.retain(|pair| pair.class == ConflictClass::Conflicting);
     let rules: std::collections::BTreeSet<_> = expected.iter().map(|pair| pair.rule.number()).collect();
     assert_eq!(Vec::from_iter(rules), [4, 5, 7]);
-    let (input, watch) = (ConflictInput::all_pairs((&batch).into(), None).unwrap(), Watch::default());
+    let (input, cancellation) =
+        (ConflictInput::all_pairs((&batch).into(), None).unwrap(), Cancellation::default());
     for kernels in every_backend() {
         assert!(kernels.conflicting_pairs(&input, &thresholds).unwrap().value == expected, "{kernels:?}");
         if let Some(level) = Level::open(kernels.isa()) {
-            let filters = conflicts::filters(&job, &thresholds, &watch);
-            let found = kernels.install(|| conflicts::classify(level, &job, &thresholds, &filters, &watch));
+            let filters = conflicts::filters(&job, &thresholds, &cancellation);
+            let found =
+                kernels.install(|| conflicts::classify(level, &job, &thresholds, &filters, &cancellation));
             assert!(found == expected, "{kernels:?}");
         }
     }

@@ -9,7 +9,7 @@ use super::super::corpus::SparseCorpus;
 use super::{GROUP, SEGMENT};
 use crate::platform::aligned::AlignedBuf;
 use crate::shared::buckets::{Buckets, Scatter};
-use crate::types::{KernelError, Watch};
+use crate::types::{Cancellation, KernelError};
 
 /// The code of a column's greatest magnitude in a posting.
 pub(super) const POSTING_STEPS: f64 = 32_767.0;
@@ -132,7 +132,7 @@ impl SweepIndex {
     pub(in super::super) fn new(
         corpus: &SparseCorpus<'_>,
         is_normalised: bool,
-        watch: &Watch,
+        cancellation: &Cancellation,
     ) -> Result<Self, KernelError> {
         let rows = corpus.rows().rows();
         let ranges: Vec<_> =
@@ -140,7 +140,7 @@ impl SweepIndex {
         // Magnitudes are in the order of their bits.
         let mut greatest = vec![0_u64; corpus.vocabulary.len()];
         for range in &ranges {
-            watch.check()?;
+            cancellation.check()?;
             for_each_entry(corpus, range.clone(), is_normalised, |_, column, value| {
                 greatest[column as usize] = greatest[column as usize].max(value.abs().to_bits());
             });
@@ -165,7 +165,7 @@ impl SweepIndex {
             index.columns.iter().copied().filter(|column| index.common.contains(&column.list)).collect();
         let starts = corpus.rows().indptr();
         let most = ranges.iter().map(|rows| starts[rows.end] - starts[rows.start]).max().unwrap_or(0);
-        let ranges = ranges.into_par_iter().filter(|_| !watch.is_cancelled());
+        let ranges = ranges.into_par_iter().filter(|_| !cancellation.is_cancelled());
         let (segments, rare): (Vec<_>, Vec<_>) = ranges
             .map_init(
                 || AlignedBuf::zeroed(most + POSTINGS),
@@ -179,7 +179,7 @@ impl SweepIndex {
         for (column, posting) in rare.into_iter().flatten() {
             index.rare_postings[index.rare_lists.place(column)] = posting;
         }
-        watch.check().map(|()| index)
+        cancellation.check().map(|()| index)
     }
 
     /// The byte of 0, and the steps from there to a column's greatest magnitude.

@@ -19,7 +19,7 @@ pub(super) use self::sums::Sums;
 use super::Goal;
 use crate::platform::i16x16::{I16x16, WithI16x16};
 use crate::shared::columns::Vocabulary;
-use crate::types::Watch;
+use crate::types::Cancellation;
 use crate::types::sparse_score::Row;
 
 /// Rows whose sums stay in the first-level cache.
@@ -36,21 +36,21 @@ pub(super) struct Sweep<'a> {
     pub(super) queries: &'a [Row<'a>],
     pub(super) goal: Goal<'a>,
     pub(super) sums: &'a mut Sums,
-    pub(super) watch: &'a Watch,
+    pub(super) cancellation: &'a Cancellation,
 }
 
 impl WithI16x16 for Sweep<'_> {
     type Output = Vec<Option<Vec<u32>>>;
 
     fn with_lanes(self, simd: impl I16x16) -> Self::Output {
-        let Self { index, vocabulary, queries, goal, sums, watch } = self;
+        let Self { index, vocabulary, queries, goal, sums, cancellation } = self;
         let spare = (SPARE_HITS / queries.len()).min(index.segments.len() * SEGMENT / 8);
         let prepare = |&row| {
             let query = Query::new(index, vocabulary, row)?;
             Some((Hits::new(&query, goal, spare)?, query))
         };
         let mut states: Vec<Option<(Hits, Query)>> = queries.iter().map(prepare).collect();
-        for segment in index.segments.iter().take_while(|_| !watch.is_cancelled()) {
+        for segment in index.segments.iter().take_while(|_| !cancellation.is_cancelled()) {
             for state in &mut states {
                 let Some((hits, query)) = state else { continue };
                 sums.add_postings(segment, query);

@@ -28,7 +28,9 @@ pub(super) struct Codes<'a> {
 impl<'a> Codes<'a> {
     pub(super) fn new(rows: &'a Rows<'a>, view: DenseView<'a>, weights: Option<&[f32]>) -> Self {
         let mut panels = Panels::zeroed(view.rows(), view.dim());
-        panels.update(rows.level, &rows.frame, &|row| (!rows.watch.is_cancelled()).then(|| view.row(row)));
+        panels.update(rows.level, &rows.frame, &|row| {
+            (!rows.cancellation.is_cancelled()).then(|| view.row(row))
+        });
         let weights = GainWeights::new(view, weights, 0..view.rows(), view.rows().next_multiple_of(PANEL));
         Self { rows, view, panels, weights, reached: Vec::new(), is_backwards: false }
     }
@@ -36,7 +38,7 @@ impl<'a> Codes<'a> {
 
 impl Filter for Codes<'_> {
     fn bound_gains(&mut self, candidates: &[&[f32]], squares: &[f32]) -> Vec<f64> {
-        let Rows { level, ref frame, ref points, ref watch } = *self.rows;
+        let Rows { level, ref frame, ref points, ref cancellation } = *self.rows;
         let (mut coder, mut coded) =
             (Coder::new(level, frame), CodedRows::zeroed(candidates.len(), frame.dim()));
         candidates.iter().enumerate().for_each(|(trial, values)| coded.set(&mut coder, trial, values));
@@ -50,7 +52,7 @@ impl Filter for Codes<'_> {
         self.is_backwards ^= true;
         let (reached, squares, runs) =
             (&mut self.reached[..], squares.as_chunks::<8>().0, count.div_ceil(RUN));
-        for run in (0..runs).take_while(|_| !watch.is_cancelled()) {
+        for run in (0..runs).take_while(|_| !cancellation.is_cancelled()) {
             let first = RUN * if self.is_backwards { runs - 1 - run } else { run };
             cpu.run(
                 #[inline(always)]
@@ -100,7 +102,8 @@ impl Filter for Codes<'_> {
         cpu.run(
             #[inline(always)]
             || {
-                for first in (0..out.len()).step_by(8).take_while(|_| !self.rows.watch.is_cancelled()) {
+                for first in (0..out.len()).step_by(8).take_while(|_| !self.rows.cancellation.is_cancelled())
+                {
                     let row = |at: usize| view.row(out[(first + at).min(out.len() - 1)].row as usize);
                     let (rows, next) =
                         (EightRows::new(view.dim(), row), EightRows::new(view.dim(), |at| row(at + 8)));

@@ -97,14 +97,17 @@ impl<'a> Group<'a> {
     }
 
     fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
-        let (&Search { level, rows: corpus, watch, .. }, selection) = (self.search, self.search.selection());
+        let (&Search { level, rows: corpus, cancellation, .. }, selection) =
+            (self.search, self.search.selection());
         let block = (BLOCK_BYTES / (4 * corpus.dim())).clamp(1, BLOCK_ROWS).next_multiple_of(24);
         let (order, next) = (Vec::from_iter(spread(selection.len().div_ceil(block))), AtomicUsize::new(0));
         let scan = |_| {
             let (mut progress, mut scratch) = (self.start(), Vec::new());
-            while let Some(index) = order.get(next.fetch_add(1, Relaxed)).filter(|_| !watch.is_cancelled()) {
+            while let Some(index) =
+                order.get(next.fetch_add(1, Relaxed)).filter(|_| !cancellation.is_cancelled())
+            {
                 let rows = index * block..((index + 1) * block).min(selection.len());
-                watch.advance((self.queries.len() * rows.len()) as u64);
+                cancellation.advance((self.queries.len() * rows.len()) as u64);
                 let shared = if self.queries.len() > 1 { rows.clone() } else { 0..0 };
                 let values = fetch::rows(level, corpus, selection.part(shared).iter(), &mut scratch);
                 level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });

@@ -11,7 +11,7 @@ use crate::exact::Refiner;
 use crate::simd::half::widen_f16;
 use crate::simd::portable::{GROUP, Group, Padded, Product, depth};
 use crate::simd::search::shortlist::{Shortlist, merge};
-use crate::types::{HalfKind, Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
+use crate::types::{Cancellation, HalfKind, Neighbor, SearchRows, SearchSpec, SearchStats};
 
 /// Queries that share one pass over the corpus.
 const BATCH: usize = 64;
@@ -24,10 +24,10 @@ pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
-    watch: &Watch,
+    cancellation: &Cancellation,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let (corpus, queries) = (corpus.for_metric(spec.metric), queries.for_metric(spec.metric));
-    watch.begin(queries.rows() as u64 * corpus.rows() as u64);
+    cancellation.begin(queries.rows() as u64 * corpus.rows() as u64);
     // An empty corpus may have any dimension.
     if spec.goal.k == Some(0) || corpus.rows() == 0 {
         let answers = vec![Vec::new(); queries.rows()];
@@ -40,7 +40,7 @@ pub(crate) fn search(
         let first = batch * BATCH;
         let fill = |query, out: &mut [f32]| widen(queries, first + query, out);
         let queries = Padded::new(BATCH.min(queries.rows() - first), corpus.dim(), fill);
-        Batch { corpus, queries, spec, watch }.answer(parts)
+        Batch { corpus, queries, spec, cancellation }.answer(parts)
     };
     let (answers, counts): (Vec<_>, Vec<_>) = (0..batches).into_par_iter().flat_map_iter(answer).unzip();
     let mut stats = SearchStats::of(corpus.rows(), &answers);
@@ -88,7 +88,7 @@ struct Batch<'a> {
     corpus: SearchRows<'a>,
     queries: Padded<Product>,
     spec: SearchSpec<'a>,
-    watch: &'a Watch,
+    cancellation: &'a Cancellation,
 }
 
 impl Batch<'_> {
@@ -111,7 +111,7 @@ impl Batch<'_> {
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();
         let (epsilon, mut scratch) = (epsilon(dim, depth(dim)), Padded::scratch(dim));
-        for first in rows.clone().step_by(STRETCH).take_while(|_| !self.watch.is_cancelled()) {
+        for first in rows.clone().step_by(STRETCH).take_while(|_| !self.cancellation.is_cancelled()) {
             let stretch = first..(first + STRETCH).min(rows.end);
             for first in stretch.clone().step_by(GROUP) {
                 let group = self.group(first..stretch.end, &mut scratch);
@@ -131,7 +131,7 @@ impl Batch<'_> {
             for (query, list) in lists.iter_mut().enumerate().filter(|(_, list)| list.is_crowded()) {
                 list.settle(|rows| self.rank(query, &rows).0.iter().map(|near| near.row).collect());
             }
-            self.watch.advance((stretch.len() * self.queries.rows()) as u64);
+            self.cancellation.advance((stretch.len() * self.queries.rows()) as u64);
         }
         lists
     }
@@ -151,7 +151,7 @@ impl Batch<'_> {
     fn rank(&self, query: usize, rows: &[u32]) -> (Vec<Neighbor>, SearchStats) {
         let refiner = Refiner::new(self.spec.metric, self.corpus, self.queries.row(query));
         let mut scratch = self.corpus.scratch();
-        let asked = rows.iter().take_while(|_| !self.watch.is_cancelled());
+        let asked = rows.iter().take_while(|_| !self.cancellation.is_cancelled());
         let nearest =
             refiner.nearest(asked.map(|&row| refiner.candidate(row, &mut scratch)).collect(), self.spec.goal);
         let (scored, exact) = (rows.len() as u64, refiner.exact_rows());

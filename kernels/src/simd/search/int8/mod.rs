@@ -166,14 +166,14 @@ impl Scan<'_> {
             let mut selectors = Vec::from_iter(queries.chunks(PANEL).zip(&coded.terms).map(selector));
             let (mut multiplier, mut chunk) = (Multiplier::new(self.level, &coded.panels), Chunk::default());
             while let Some(&number) =
-                chunks.get(next.fetch_add(1, Relaxed)).filter(|_| !search.watch.is_cancelled())
+                chunks.get(next.fetch_add(1, Relaxed)).filter(|_| !search.cancellation.is_cancelled())
             {
                 self.load(search.selection().part(number * len..(number + 1) * len), &mut chunk);
                 match &coded.few[..] {
                     [] => self.multiply(&chunk, &mut multiplier, &mut selectors),
                     few => self.multiply_few(&chunk, few, &mut selectors[0]),
                 }
-                search.watch.advance((queries.len() * chunk.rows.len()) as u64);
+                search.cancellation.advance((queries.len() * chunk.rows.len()) as u64);
             }
             selectors
         });

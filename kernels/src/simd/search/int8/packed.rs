@@ -17,7 +17,7 @@ use crate::simd::coding::selection::RowSelection;
 use crate::simd::coding::{Quantized, Quantizer, SEGMENT, Segment, fetch, wide};
 use crate::simd::search::Search;
 use crate::simd::search::float::bounds;
-use crate::types::{Metric, SearchRows, Watch};
+use crate::types::{Cancellation, Metric, SearchRows};
 
 /// Values that one task codes.
 const TASK_VALUES: usize = 1 << 17;
@@ -53,26 +53,33 @@ pub(crate) struct PackedRows {
 
 impl PackedRows {
     /// `None` if that is cancelled, or there is no memory for it. Progress counts rows.
-    pub(crate) fn new(level: Level, rows: SearchRows<'_>, threads: usize, watch: &Watch) -> Option<Self> {
+    pub(crate) fn new(
+        level: Level,
+        rows: SearchRows<'_>,
+        threads: usize,
+        cancellation: &Cancellation,
+    ) -> Option<Self> {
         let (stride, len) = (rows.dim().div_ceil(SEGMENT), TASK_VALUES.div_ceil(rows.dim()));
         let mut segments = AlignedBuf::try_zeroed(rows.rows() * stride)?;
         let (frame, mut coded) =
             (HeadFrame::find(level, rows, RowSelection::all(rows.rows())), vec![Coded::UNKNOWN; rows.rows()]);
-        watch.begin(rows.rows() as u64);
+        cancellation.begin(rows.rows() as u64);
         let tasks = segments.chunks_mut(len * stride).zip(coded.chunks_mut(len)).enumerate();
         map_tasks(threads, tasks, |(task, (segments, coded))| {
             let mut encoder = Encoder::new(level, &frame, rows);
-            let outs =
-                segments.chunks_exact_mut(stride).zip(&mut *coded).take_while(|_| !watch.is_cancelled());
+            let outs = segments
+                .chunks_exact_mut(stride)
+                .zip(&mut *coded)
+                .take_while(|_| !cancellation.is_cancelled());
             (task * len..)
                 .zip(outs)
                 .for_each(|(row, (out, coded))| *coded = encoder.encode(rows, row, out).1);
-            watch.advance(coded.len() as u64);
+            cancellation.advance(coded.len() as u64);
         });
         // Short rows are squared faster than a square is fetched, and the values of bytes depend on the metric.
         let kept = if rows.dim() < 192 || matches!(rows, SearchRows::Bytes(_)) { 0 } else { rows.rows() };
         let squares = (0..kept).map(|_| AtomicU64::new(0)).collect();
-        (!watch.is_cancelled()).then(|| Self {
+        (!cancellation.is_cancelled()).then(|| Self {
             level,
             frame,
             segments,

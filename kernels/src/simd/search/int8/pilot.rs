@@ -31,7 +31,8 @@ impl Scan<'_> {
         // The sample's share of the wanted rows, and three standard deviations.
         let (sample, rank) = (RowMask::of(rows.rows(), drawn), k / STRIDE + (9 * k / STRIDE).isqrt() + 3);
         let pilot = SearchSpec { only: Some(&sample), ..SearchSpec::new(spec.metric, Some(rank), None) };
-        let pilot = Scan { search: &Search::new(level, rows, pilot, threads, self.search.watch), ..*self };
+        let pilot =
+            Scan { search: &Search::new(level, rows, pilot, threads, self.search.cancellation), ..*self };
         let coded = self.code(queries);
         let keys =
             pilot.select(queries, &coded, shares).into_iter().flat_map(|panel| panel.estimated_keys(rank));

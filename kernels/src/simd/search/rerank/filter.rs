@@ -34,7 +34,7 @@ impl Search<'_> {
         cpu.run(
             #[inline(always)]
             || {
-                for (at, pair) in pairs.iter().enumerate().take_while(|_| !self.watch.is_cancelled()) {
+                for (at, pair) in pairs.iter().enumerate().take_while(|_| !self.cancellation.is_cancelled()) {
                     let query = &queries[pair.query as usize];
                     let row = fetch::row(self.level, self.rows, pair.row as usize, &mut scratch);
                     let next = self.rows.stored(pairs.get(at + AHEAD).unwrap_or(pair).row as usize);

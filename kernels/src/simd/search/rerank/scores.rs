@@ -40,7 +40,8 @@ impl Search<'_> {
             Some(bounds).filter(|bounds| !bounds.is_empty())
         };
         let mut filtered = Vec::new();
-        for pairs in pairs.chunks(16 * BLOCK * self.threads).take_while(|_| !self.watch.is_cancelled()) {
+        for pairs in pairs.chunks(16 * BLOCK * self.threads).take_while(|_| !self.cancellation.is_cancelled())
+        {
             let tasks = pairs.chunks(BLOCK).map(|pairs| {
                 let len = close.iter().take_while(|pair| pair.row <= pairs[pairs.len() - 1].row).count();
                 (pairs, close.split_off(..len).unwrap_or_default())

@@ -52,7 +52,7 @@ impl<'a> Sorter<'a> {
     pub(crate) fn order(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) {
         let (search, sign, error) = (self.search, self.sign, self.error(query, ranking));
         let (k, threshold) = (search.spec.goal.k.unwrap_or(usize::MAX), search.threshold());
-        if search.watch.is_cancelled() {
+        if search.cancellation.is_cancelled() {
             return ranking.found.clear();
         }
         if let Some(limit) = if ranking.found.len() > k.saturating_mul(2).max(SHORT / 2) {
