@@ -129,23 +129,33 @@ impl Layout {
     /// Some rows as they lie on the device, filled up to whole groups of interleaved rows.
     pub(super) fn pack(self, rows: CodedRows<'_>, range: Range<usize>) -> Vec<u8> {
         let mut packed = vec![0; range.len().next_multiple_of(INTERLEAVED) * self.row_bytes()];
-        let plane = self.code_chunks * CHUNK;
         let groups = packed.par_chunks_mut((INTERLEAVED * self.row_bytes()).max(1)).enumerate();
-        groups.for_each(|(group, bytes)| {
+        groups.for_each_with(vec![[0; CHUNK]; self.row_chunks()], |chunks, (group, bytes)| {
+            let out = bytes.as_chunks_mut::<CHUNK>().0.as_chunks_mut::<INTERLEAVED>().0;
             for (slot, row) in (range.start + group * INTERLEAVED..range.end).take(INTERLEAVED).enumerate() {
-                let at = |byte: usize| (byte / CHUNK * INTERLEAVED + slot) * CHUNK + byte % CHUNK;
-                for Component { position, high, low } in rows.components(row) {
-                    bytes[at(position)] = high.cast_unsigned();
-                    if self.planes == 2 {
-                        bytes[at(plane + position)] = low.cast_unsigned();
-                    }
-                    if self.bit_chunks > 0 {
-                        bytes[at(self.planes * plane + position / 8)] |= 1 << (position % 8);
-                    }
-                }
+                self.write(rows, row, chunks.as_flattened_mut());
+                out.iter_mut().zip(&*chunks).for_each(|(out, chunk)| out[slot] = *chunk);
             }
         });
         packed
+    }
+
+    /// The planes and bits of one row, one after the other.
+    fn write(self, rows: CodedRows<'_>, row: usize, bytes: &mut [u8]) {
+        bytes.fill(0);
+        let (positions, codes) = match rows {
+            CodedRows::Deltas(rows) => rows.row(row),
+            CodedRows::Bytes(rows) => {
+                return bytes[..rows.dim()].copy_from_slice(bytemuck::cast_slice(rows.row(row)));
+            }
+        };
+        let (highs, rest) = bytes.split_at_mut(self.code_chunks * CHUNK);
+        let (lows, bits) = rest.split_at_mut(highs.len());
+        for (&position, &code) in positions.iter().zip(codes) {
+            let Component { position, high, low } = Component::of_code(position, code);
+            (highs[position], lows[position]) = (high.cast_unsigned(), low.cast_unsigned());
+            bits[position / 8] |= 1 << (position % 8);
+        }
     }
 }
 

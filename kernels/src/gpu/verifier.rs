@@ -19,7 +19,7 @@ use crate::platform::isa::compiled_for;
 use crate::platform::vectors::prefetch;
 
 /// Pairs that are weighed and compared together, while their sums are in the first-level cache.
-const BLOCK: usize = 64;
+const BLOCK: usize = 128;
 /// Prefetch distance, in bytes.
 const AHEAD: usize = 2_048;
 
@@ -48,12 +48,12 @@ impl Verifier {
         let weights: Vec<_> = (0..right.rows()).map(|_| draws.next_u64().cast_signed()).collect();
         let mut sums = vec![(0, 0); right.dim()];
         for (row, &weight) in weights.iter().enumerate() {
-            for component in right.components(row) {
+            right.components(row).for_each(|component| {
                 // Fewer than 2³² terms below 2⁷⁹.
                 let (codes, present) = &mut sums[component.position];
                 *codes += i128::from(weight) * i128::from(component.code());
                 *present += i128::from(weight);
-            }
+            });
         }
         let roots = (0..right.rows()).map(|row| root(right.squared_norm(row))).collect();
         let positions = (0..right.rows()).map(|row| right.positions(row) as u32).collect();
@@ -88,13 +88,7 @@ impl Verifier {
                     answer.weight = answer.weight.wrapping_add(weigh(sums, &self.weights[first..]));
                     let (roots, positions) =
                         (&self.roots[first..][..sums.len()], &self.positions[first..][..sums.len()]);
-                    // Nearly all pairs are orthogonal, so a loop without a branch counts them first.
-                    let mut orthogonal = 0;
-                    for at in 0..sums.len() {
-                        orthogonal +=
-                            usize::from(passes(sums[at], left, roots[at], positions[at], structural));
-                    }
-                    if orthogonal < sums.len() {
+                    if !all_clearly_pass(sums, *left, roots, positions, structural) {
                         let others = (0..sums.len())
                             .filter(|&at| !passes(sums[at], left, roots[at], positions[at], structural));
                         answer.partners.extend(others.map(|at| (first + at) as u32));
@@ -119,6 +113,21 @@ fn weigh(sums: &[[u32; 2]], weights: &[i64]) -> i128 {
     terms.fold(0, i128::wrapping_add)
 }
 
+/// A sufficient test for [`passes`] in 32-bit lanes, which nearly every block satisfies.
+///
+/// If h is the high word of a number, or its complement if that is negative, then |dot| · 2¹³ ≤ (h + 1) · 2³¹. The limit
+/// for h is rounded down, and where it wraps, for a zero row, it only gets smaller.
+#[inline(always)]
+fn all_clearly_pass(sums: &[[u32; 2]], left: Row, roots: &[u32], positions: &[u32], structural: u32) -> bool {
+    let (reach, factor, mut failed) = (left.reach >> 15, 10_000 + structural, 0);
+    for ((&[low, high], &root), &positions) in sums.iter().zip(roots).zip(positions) {
+        let magnitude = (high ^ (high.cast_signed() >> 31).cast_unsigned()) + 1;
+        failed |= u32::from(magnitude >= reach.wrapping_mul(root >> 16));
+        failed |= u32::from(low % (1 << SHARED_BITS) * factor >= left.positions + structural * positions);
+    }
+    failed == 0
+}
+
 /// Whether a pair is surely orthogonal, given the terms of its right row.
 #[inline(always)]
 fn passes(words: [u32; 2], left: &Row, root: u32, positions: u32, structural: u32) -> bool {
@@ -129,4 +138,28 @@ fn passes(words: [u32; 2], left: &Row, root: u32, positions: u32, structural: u3
         &right,
         10_000 + structural,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_test_in_lanes_passes_only_what_the_exact_one_passes(
+            reach in 100u32..1 << 14, root in 100u32..1 << 12, shared in 9u32..12, sign in prop::sample::select(&[-1i64, 1][..]),
+        ) {
+            // Nothing is lost in rounding these terms, so the two tests are as close as they get.
+            let (left, root) = (Row { reach: reach << 15, positions: 5_000 * 16, ..Row::default() }, root << 16);
+            let limit = (i64::from(left.reach) * i64::from(root)) >> 13;
+            for (below, is_clear) in [(-1, false), (0, false), (1, false), (1 << 19, true)] {
+                let number = (sign * (limit - below)) << SHARED_BITS | i64::from(shared);
+                let words = [number as u32, (number >> 32) as u32];
+                prop_assert_eq!(passes(words, &left, root, 17, 5_000), below > 0 && shared < 11);
+                prop_assert_eq!(all_clearly_pass(&[words], left, &[root], &[17], 5_000), is_clear && shared < 11);
+            }
+        }
+    }
 }
