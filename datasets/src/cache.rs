@@ -1,5 +1,5 @@
-//! Where fetched data sets are kept: a folder outside any repository, one file a data set, and beside each
-//! the digest it had when it was made, as `sha256sum` writes it, so that `sha256sum -c` checks it too.
+//! The cache of downloaded data sets: a folder outside the repository with one file per data set. Each file has its
+//! digest beside it, in a format that `sha256sum -c` can check.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};

@@ -6,7 +6,8 @@ use crate::matching::RowsView;
 
 /// A column is coarse if its error exceeds this share of its range.
 const COARSE: f32 = 0.01;
-/// From this many unnamed columns on, rows are taken for embeddings. Models leave a few columns near zero, which carry nothing.
+/// From this many unnamed columns on, rows are taken for embeddings. Models leave a few columns near zero, which carry
+/// nothing.
 const EMBEDDING_DIM: usize = 64;
 /// Columns that get a warning of their own.
 const MAX_WARNINGS: usize = 3;

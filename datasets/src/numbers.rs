@@ -3,10 +3,12 @@
 /// The most characters between two parts of one number, as in `(555) 1234` or `2 x 4`.
 const MAX_GAP: usize = 3;
 
-/// Calls `visit` with each number of a folded text that has a sign or several parts, in one spelling. That keeps the sign
-/// and the order of the parts, and tells a decimal from a fraction. Other separators are alike: `555-1234` is `555 1234`.
+/// Calls `visit` with each number of a folded text that has a sign or several parts, in one spelling. That keeps the
+/// sign and the order of the parts, and tells a decimal from a fraction. Other separators are alike: `555-1234` is
+/// `555 1234`.
 ///
-/// With `by_trigrams`, it also visits plain numbers that their trigrams do not identify, such as `1000100` and `1001000`.
+/// With `by_trigrams`, it also visits plain numbers that their trigrams do not identify, such as `1000100` and
+/// `1001000`.
 pub(crate) fn for_each_number(text: &str, by_trigrams: bool, mut visit: impl FnMut(&str)) {
     let (mut end, mut number) = (0, String::new());
     while let Some(start) = text[end..].find(char::is_numeric).map(|offset| end + offset) {

@@ -1,4 +1,4 @@
-//! One way to data, whatever they are: a name out of the list or a path.
+//! Opens data by the name of a built-in data set, or by path.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -70,7 +70,7 @@ pub enum OpenError {
 
 /// Reads a fetched data set, by its name, or a file, by its path, into memory.
 ///
-/// What is a [`Name`] is taken as one; `./mnist` is the file of that name.
+/// A valid [`Name`] means a built-in data set. Write `./mnist` for a file of that name.
 ///
 /// # Errors
 /// A name that has not been fetched or whose file has changed since; whatever [`files::read`] refuses.

@@ -49,7 +49,7 @@ impl fmt::Debug for Sha256 {
     }
 }
 
-/// A text that is no digest.
+/// A string that is not a valid digest.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{got:?} is not a SHA-256 in 64 hexadecimal digits")]
 pub struct BadSha256 {

@@ -31,21 +31,21 @@ pub struct ShingleOptions {
 }
 
 impl ShingleOptions {
-    /// Shingles of so many words, with their accents, on all cores.
+    /// Shingles of this many words, with their accents, on all cores.
     #[must_use]
     pub const fn new(words: NonZeroUsize) -> Self {
         Self { words, fold_accents: false, threads: Threads::Auto }
     }
 }
 
-/// A row for each text, with a 1 in the column of each of its shingles: its runs of so many consecutive words.
+/// A row for each text, with a 1 in the column of each of its shingles: its runs of this many consecutive words.
 ///
-/// Words are those of [`Terms`](crate::Terms), except that each character of a script without spaces counts as one. A text
-/// with too few words is one shingle, and a text without any gives an empty row. A negative number is one more
+/// Words are those of [`Terms`](crate::Terms), except that each character of a script without spaces counts as one. A
+/// text with too few words is one shingle, and a text without any gives an empty row. A negative number is one more
 /// element, and with shingles of one word, so is a number of several parts.
 ///
-/// A column is the XXH3-64 hash of the words' own XXH3-64 hashes, in little-endian order, modulo 2³² − 1. So a row depends
-/// on neither the other texts nor the machine. Two shingles whose columns collide count as the same.
+/// A column is the XXH3-64 hash of the words' own XXH3-64 hashes, in little-endian order, modulo 2³² − 1. So a row
+/// depends on neither the other texts nor the machine. Two shingles whose columns collide count as the same.
 ///
 /// ```
 /// use tensor_datasets::{ShingleOptions, shingles};

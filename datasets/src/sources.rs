@@ -120,7 +120,7 @@ impl Format {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Package {
-    /// Who fetches it.
+    /// The package manager that downloads it.
     pub client: Client,
     /// Its name.
     pub name: String,

@@ -1,7 +1,8 @@
 //! Words that say nothing about the topic of a text.
 
 /// English articles, pronouns, prepositions, conjunctions and auxiliary verbs, for
-/// [`TermOptions::stop_words`](crate::TermOptions::stop_words). The list never changes, so that a seed keeps its clusters.
+/// [`TermOptions::stop_words`](crate::TermOptions::stop_words). The list never changes, so that a seed keeps its
+/// clusters.
 pub const ENGLISH_STOP_WORDS: &str = "\
     a an the this that these those each every some any all both either neither no other such \
     i me my we us our you your he him his she her it its they them their who whom whose which what \

@@ -35,7 +35,8 @@ pub struct TermOptions {
     pub whole_numbers: bool,
     /// A text whose words are not counted, such as [`ENGLISH_STOP_WORDS`](crate::ENGLISH_STOP_WORDS).
     pub stop_words: String,
-    /// Each row is made of one consecutive text for each weight, whose terms count so many times. From 0.001 to 1,000.
+    /// Each row is made of one consecutive text for each weight, whose terms count this many times. From 0.001 to
+    /// 1,000.
     pub weights: Vec<f32>,
 }
 

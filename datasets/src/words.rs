@@ -26,7 +26,8 @@ pub(crate) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
     }
 }
 
-/// Calls `visit` with the parts of a word: each character of a script without spaces with its marks, and what lies between.
+/// Calls `visit` with the parts of a word: each character of a script without spaces with its marks, and what lies
+/// between.
 pub(crate) fn split_unspaced(word: &str, mut visit: impl FnMut(&str)) {
     if word.is_ascii() {
         return visit(word);

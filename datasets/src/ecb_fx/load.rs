@@ -1,6 +1,6 @@
 //! Reads the bank's zip: one CSV, newest day first, a column per currency, `N/A` in gaps.
 //!
-//! Nothing is trusted: what is inflated and counted is bounded, every date and rate is checked.
+//! The input is not trusted: its decompressed size and counts are bounded, and every date and rate is validated.
 
 use std::io::{Cursor, Read};
 use std::ops::Range;

@@ -1,7 +1,7 @@
 //! The European Central Bank's daily euro reference rates since 1999, embedded in the binary.
 //!
-//! The deltas made of them are what the demo chain carries: naturally sparse, ordered in time, and
-//! everyone can check the answers against what they remember of the news.
+//! The demo uses their daily changes as deltas. These are naturally sparse and ordered in time, and the results can be
+//! checked against well-known events.
 
 mod load;
 

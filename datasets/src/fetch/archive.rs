@@ -1,4 +1,4 @@
-//! Files out of an archive, in memory: nothing is unpacked to the disk, so no path in one is ever followed.
+//! Extracts files from an archive in memory. Nothing is unpacked to disk, so paths in the archive are never followed.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
@@ -15,7 +15,7 @@ const MAX_FILE: u64 = 256 << 20;
 /// Most bytes an archive may inflate to.
 const MAX_ARCHIVE: u64 = 1 << 30;
 
-/// The files that are used of a package, in the order of the list, each held against its digest.
+/// Extracts the listed files of a package in order, and checks each against its digest.
 pub(super) fn files(package: &Package, download: &Download) -> Result<Vec<Vec<u8>>, FetchError> {
     let unpack = |error| FetchError::Unpack { package: package.name.clone(), error };
     let open = || File::open(&download.archive).map(BufReader::new).map_err(unpack);

@@ -1,5 +1,4 @@
-//! The clients of the registries, as child processes. They are asked for data only: no package's scripts
-//! run, nothing is installed.
+//! Runs package managers as child processes. They only download: nothing is installed, and no package scripts run.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! What can go wrong on the way from a package to the cache.
+//! Errors in downloading and converting a data set.
 
 use std::io;
 

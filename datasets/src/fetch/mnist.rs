@@ -1,4 +1,4 @@
-//! MNIST: images in the idx format, big-endian lengths before one byte a pixel.
+//! MNIST: images in the idx format, big-endian lengths before one byte per pixel.
 
 use tensor_kernels::{AlignedBuf, DenseRows};
 

@@ -1,7 +1,7 @@
-//! From a registry's package to rows in the cache.
+//! Downloads a package from its registry, and converts it to rows in the cache.
 //!
-//! The registry's ordinary client fetches, so that mirrors, proxies and credentials are whatever the user
-//! has set up. What is used of a package is held against its digest, and so is what is made of it.
+//! The registry's usual client does the download, so the user's mirrors, proxies and credentials apply. Both the files
+//! taken from the package and the converted rows are checked against their digests.
 
 mod archive;
 mod client;

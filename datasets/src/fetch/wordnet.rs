@@ -1,4 +1,4 @@
-//! WordNet: one synset a line, its gloss behind a bar; a licence in indented lines before them.
+//! Parses WordNet's data files: an indented licence header, then one synset per line with its gloss after a `|`.
 
 use super::FetchError;
 use super::error::content;

@@ -27,8 +27,8 @@ impl Arrays {
         Self { vectors: vectors.map(str::to_owned), others }
     }
 
-    /// Adds the other arrays of the `.npz` at `path` to the archive `to`, in their own types. Those with an entry for each
-    /// row keep the entries that are true in `keep`. Returns the names of the arrays that it cannot copy.
+    /// Adds the other arrays of the `.npz` at `path` to the archive `to`, in their own types. Those with an entry for
+    /// each row keep the entries that are true in `keep`. Returns the names of the arrays that it cannot copy.
     pub fn append(&self, path: &Path, keep: &[bool], to: File) -> io::Result<Vec<&str>> {
         let mut left_out: Vec<&str> = self.others.iter().map(String::as_str).collect();
         let source = Source::new(path, &Dialect::default(), &mut Vec::new()).ok();

@@ -119,7 +119,8 @@ impl BitRows {
         Ok(bits)
     }
 
-    /// The rows as the kernels take them. Unpacked rows are filled up to whole bytes with zeros, as by `numpy.packbits`.
+    /// The rows as the kernels take them. Unpacked rows are filled up to whole bytes with zeros, as by
+    /// `numpy.packbits`.
     #[must_use]
     pub fn view(&self) -> BitView<'_> {
         let width = self.layout.width(self.columns);

@@ -1,7 +1,8 @@
-//! What a format cannot hold of a column. A copied cell comes out as it went in, or one of these warnings names its column.
+//! What a format cannot hold of a column. A copied cell comes out as it went in, or one of these warnings names its
+//! column.
 //!
-//! The readers mark each cell whose text and type do not say everything about it. A [`Heading`] collects the marks of its
-//! cells, and [`changes`] says what they mean in the format of the output.
+//! The readers mark each cell whose text and type do not say everything about it. A [`Heading`] collects the marks of
+//! its cells, and [`changes`] says what they mean in the format of the output.
 
 use std::ops::BitOrAssign;
 

@@ -355,7 +355,7 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
 }
 
 /// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position, which
-/// has so many elements.
+/// has this many elements.
 pub(super) fn read_row_arrays(
     arrays: &[NamedArray],
     rows: usize,

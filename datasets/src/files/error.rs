@@ -1,4 +1,4 @@
-//! What can be wrong with a file of vectors. Each variant carries what was got and what was expected.
+//! Errors in reading a file of vectors. Each variant carries the actual and the expected value.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -353,7 +353,7 @@ pub(super) fn items(list: &str) -> Vec<&str> {
     serde_json::from_str::<Vec<&RawValue>>(list).unwrap_or_default().into_iter().map(RawValue::get).collect()
 }
 
-/// Serializes a cell as the type of its column. What is no value of that type, such as `NaN`, is null.
+/// Serializes a cell as the type of its column. A value that does not fit that type, such as `NaN`, is null.
 pub(super) struct Typed<'a>(pub(super) Type, pub(super) Option<&'a str>);
 
 impl Serialize for Typed<'_> {

@@ -47,8 +47,8 @@ const WARNINGS: [&str; 3] = [
 impl Gaps {
     /// Looks at the next row. `is_unknown` says that its file marks a cell as an error or as not computed.
     ///
-    /// The first column is taken to identify a row, as a name does. A city alone must not make two rows equal, but a name
-    /// without a second line of the address can.
+    /// The first column is taken to identify a row, as a name does. A city alone must not make two rows equal, but a
+    /// name without a second line of the address can.
     pub fn add_row(&mut self, row: usize, cells: &[impl AsRef<str>], is_unknown: bool) -> io::Result<()> {
         let texts = || cells.iter().map(|cell| cell.as_ref().trim());
         let is_blank = |text: &str| !text.contains(char::is_alphanumeric);

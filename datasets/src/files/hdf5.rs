@@ -13,7 +13,7 @@ use super::elements::{Class, Element};
 use super::error::{Fault, without_panic};
 use super::{Context, Rows, memory};
 
-/// A file of so many groups is refused, which also ends a loop of links.
+/// A file of this many groups is refused, which also ends a loop of links.
 const MAX_GROUPS: usize = 1_000;
 /// What the library may take beside an array, for its cache of chunks.
 const CACHE_BYTES: u64 = 64 << 20;

@@ -126,7 +126,8 @@ fn below_ulimit() -> Option<u64> {
     [("Max address space", "VmSize:"), ("Max data size", "VmData:")].iter().filter_map(room).min()
 }
 
-/// A cgroup's limit less its anonymous memory and its files on a tmpfs. The page cache does not count, because it is reclaimed.
+/// A cgroup's limit less its anonymous memory and its files on a tmpfs. The page cache does not count, because it is
+/// reclaimed.
 fn room(group: &Path, limit: &str, [anonymous, shared]: [&str; 2]) -> Option<u64> {
     let limit: u64 = fs::read_to_string(group.join(limit)).ok()?.trim().parse().ok()?;
     let used = fs::read_to_string(group.join("memory.stat")).ok()?;

@@ -133,10 +133,12 @@ pub struct ReadOptions {
     pub scaling: Option<Scaling>,
     /// What the file does not say about itself.
     pub dialect: Dialect,
-    /// A directory for a temporary file that takes dense rows as they are read, so that they need not fit in memory. Many
-    /// are then [`Rows::Mapped`]. Arrays in column order, `skip_missing` and scaling still need all rows in memory.
+    /// A directory for a temporary file that takes dense rows as they are read, so that they need not fit in memory.
+    /// Many are then [`Rows::Mapped`]. Arrays in column order, `skip_missing` and scaling still need all rows in
+    /// memory.
     pub spill: Option<PathBuf>,
-    /// Read [`Rows::Bits`] that the file stores in this layout, and refuse other values (`--packed`, `--metric hamming`).
+    /// Read [`Rows::Bits`] that the file stores in this layout, and refuse other values (`--packed`,
+    /// `--metric hamming`).
     pub bits: Option<BitLayout>,
 }
 

@@ -3,7 +3,8 @@
 use super::error::Fault;
 use super::memory;
 
-/// A text with numbers of the same length in place of these words, so that a strict parser finds each value where it is.
+/// A text with numbers of the same length in place of these words, so that a strict parser finds each value where it
+/// is.
 pub(super) struct Masked<'a> {
     original: &'a str,
     copy: Option<String>,

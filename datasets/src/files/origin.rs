@@ -1,6 +1,7 @@
 //! What an index remembers of the file that it was built from: the names of its columns, and its ids.
 //!
-//! This is the index's attachment: [`MAGIC`], a line of JSON, the end of each id as a little-endian u64, and the ids in UTF-8.
+//! This is the index's attachment: [`MAGIC`], a line of JSON, the end of each id as a little-endian u64, and the ids in
+//! UTF-8.
 
 use serde::{Deserialize, Serialize};
 

@@ -26,8 +26,8 @@ pub struct Dialect {
     pub sheet: Option<String>,
     /// The character between the cells of CSV, or `tab` (`--delimiter`).
     pub delimiter: Option<String>,
-    /// The order of the files of a folder or a pattern (`--part-order`). By default it is natural, with a warning where the
-    /// orders differ.
+    /// The order of the files of a folder or a pattern (`--part-order`). By default it is natural, with a warning where
+    /// the orders differ.
     pub part_order: Option<PartOrder>,
 }
 

@@ -1,5 +1,5 @@
-//! From a seed to numbers. The mapping is ours, so that a new version of a random-number crate cannot
-//! change the data behind a published measurement.
+//! Seeded random numbers. The mapping is ours, so that a new version of a random-number crate cannot change the data
+//! behind a published measurement.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};

@@ -15,7 +15,7 @@ use crate::numbers::have_other_numbers;
 
 /// So many rows are joined at once, however many pairs they have.
 const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
-/// With about so many pairs for each row, listing them costs more than preparing the rows for two joins.
+/// With about this many pairs for each row, listing them costs more than preparing the rows for two joins.
 const CROWDED_PAIRS_PER_ROW: usize = if cfg!(test) { 1 } else { 32 };
 
 /// For each row, the row that is kept in its place.
@@ -58,8 +58,8 @@ impl Duplicates {
 
     /// Drops the duplicates among rows that no earlier row has dropped.
     ///
-    /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs abound, the
-    /// first half is thinned out first, and only what is left of it meets the second half.
+    /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs
+    /// abound, the first half is thinned out first, and only what is left of it is compared with the second half.
     fn thin_out<J: Joiner>(
         &mut self,
         joiner: &mut J,
@@ -105,8 +105,8 @@ impl Duplicates {
         Ok(())
     }
 
-    /// Gives each duplicate in a finished block without chains the nearest of all kept rows, instead of the first. A tie
-    /// goes to the lower row.
+    /// Gives each duplicate in a finished block without chains the nearest of all kept rows, instead of the first. A
+    /// tie goes to the lower row.
     pub fn assign_nearest<J: Joiner>(
         &mut self,
         joiner: &mut J,

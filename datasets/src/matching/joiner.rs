@@ -11,7 +11,8 @@ pub type Pair<'a> = dyn FnMut(usize, usize, f64) + 'a;
 pub trait Joiner {
     type Error;
 
-    /// Gives all pairs in ascending order. Without `right`, the rows of `left` are paired with each other, the lower first.
+    /// Gives all pairs in ascending order. Without `right`, the rows of `left` are paired with each other, the lower
+    /// first.
     fn pairs(
         &mut self,
         left: RowsView<'_>,

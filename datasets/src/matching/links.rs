@@ -21,8 +21,8 @@ impl Links {
         Ok(())
     }
 
-    /// Takes the best pair whose rows are both still free, until none is left. A tie goes to the lower left row, and then
-    /// to the lower right row. The result is sorted by its left rows.
+    /// Takes the best pair whose rows are both still free, until none is left. A tie goes to the lower left row, and
+    /// then to the lower right row. The result is sorted by its left rows.
     #[must_use]
     pub fn one_to_one(self, metric: RowMetric) -> Vec<Link> {
         let mut links = self.0;

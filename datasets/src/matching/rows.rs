@@ -106,8 +106,8 @@ impl<'a> RowsView<'a> {
         selected.map(Some).map_err(io::Error::other)
     }
 
-    /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with each
-    /// other takes quadratic time. Returns each removed row with the last equal row that stays.
+    /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
+    /// each other takes quadratic time. Returns each removed row with the last equal row that stays.
     pub fn set_copies_aside(self, rows: &mut Vec<u32>, keep: usize) -> io::Result<Vec<(u32, u32)>> {
         check_memory(40 * rows.len() as u64)?;
         let (state, mut bits) = (foldhash::fast::RandomState::default(), Vec::new());

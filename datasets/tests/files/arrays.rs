@@ -1,5 +1,5 @@
-//! Files that numpy and scipy wrote, files that we write, and files that are cut, altered or made up:
-//! nothing panics, and nothing takes more memory than a fixed multiple of the file.
+//! Reads array files from NumPy, SciPy and our own writers, and truncated, corrupted and random ones. Nothing may
+//! panic, and memory use must stay within a fixed multiple of the file's size.
 
 use std::io::{Cursor, Read, Write};
 
@@ -227,7 +227,7 @@ proptest! {
         check(&Folder::new(), &bytes, &[extension]);
     }
 
-    /// Lengths of 2, 4 and 8 bytes that nothing backs, wherever one may stand.
+    /// Writes false lengths of 2, 4 and 8 bytes at every position where a length could be.
     #[test]
     fn declared_lengths_reserve_nothing(
         sample in 0..7_usize,

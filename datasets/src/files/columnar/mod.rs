@@ -1,5 +1,5 @@
-//! Decodes Arrow batches into vectors, ids and cells. Arrow and Parquet files both come through here, so one table gives
-//! the same rows from either.
+//! Decodes Arrow batches into vectors, ids and cells. Arrow and Parquet files both come through here, so one table
+//! gives the same rows from either.
 
 mod ids;
 mod leaf;

@@ -118,8 +118,8 @@ impl ParquetFile {
         }
     }
 
-    /// The columns that [`read`](super::read) takes whatever their names are, since it can neither warn nor be told: the
-    /// only list of floats, or all columns but a pandas index if they hold nothing but floats.
+    /// The columns that [`read`](super::read) takes whatever their names are, since it can neither warn nor be told:
+    /// the only list of floats, or all columns but a pandas index if they hold nothing but floats.
     fn plain_floats(&self, columns: &[Column]) -> Option<Vec<usize>> {
         let floats = || (0..columns.len()).filter(|&at| self.leaves[at].value_type().is_floating());
         let is_list = |at: usize| matches!(columns[at].kind, Kind::Vector { .. }) && !columns[at].on_request;

@@ -14,8 +14,8 @@ use arrow_schema::{DataType, Field, FieldRef, Fields, Schema, TimeUnit};
 
 use crate::files::columnar::{Leaf, Split, extension};
 
-/// The metadata for the library's Arrow reader. With its own choice of types, that would refuse text that is not UTF-8, drop
-/// the months of an interval, and overflow on INT96 timestamps after the year 2262.
+/// The metadata for the library's Arrow reader. With its own choice of types, that would refuse text that is not UTF-8,
+/// drop the months of an interval, and overflow on INT96 timestamps after the year 2262.
 pub(super) fn for_arrow(stored: &ParquetMetaData) -> Result<ArrowReaderMetadata> {
     let (schema, properties) =
         (stored.file_metadata().schema_descr(), stored.file_metadata().key_value_metadata());

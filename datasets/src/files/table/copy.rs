@@ -18,7 +18,8 @@ impl Table {
         self.copy_with_warnings(keep, file, format).map(drop)
     }
 
-    /// Like [`copy`](Self::copy), and returns warnings that name each column whose cells do not come out as they went in.
+    /// Like [`copy`](Self::copy), and returns warnings that name each column whose cells do not come out as they went
+    /// in.
     pub fn copy_with_warnings(
         &self,
         keep: &dyn Fn(usize) -> bool,

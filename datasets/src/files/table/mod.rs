@@ -160,8 +160,8 @@ impl Table {
         warnings.chain(range_index).collect()
     }
 
-    /// The same table, in which a struct, a map or a list of structs is one column of JSON. By default, Parquet and Arrow
-    /// have a column for each field.
+    /// The same table, in which a struct, a map or a list of structs is one column of JSON. By default, Parquet and
+    /// Arrow have a column for each field.
     #[must_use]
     pub fn with_nesting(mut self) -> Self {
         self.parts.iter_mut().for_each(|part| part.source.keeps_nesting = true);
@@ -233,7 +233,8 @@ impl Table {
         Ok(names)
     }
 
-    /// Returns the columns, with their types if that is the purpose. The warnings were given when the table was first read.
+    /// Returns the columns, with their types if that is the purpose. The warnings were given when the table was first
+    /// read.
     fn scan(
         &self,
         names: &[String],

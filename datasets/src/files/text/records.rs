@@ -1,4 +1,4 @@
-//! The records of a CSV file, and whether its quotes are quotes.
+//! Splits a CSV file into records, and detects whether `"` is used for quoting.
 
 use std::io::{self, BufRead, Read};
 

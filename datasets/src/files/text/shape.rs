@@ -1,4 +1,4 @@
-//! Where the rows of a CSV file are. Vectors, texts and copies all find them here, so they number them alike.
+//! Locates the data rows of a CSV file. Vectors, texts and copies all use this, so their row numbers agree.
 
 use std::borrow::Cow;
 

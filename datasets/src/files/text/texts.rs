@@ -1,4 +1,5 @@
-//! Texts from CSV and from plain lines. No number shows where the header ends, so the options' names do.
+//! Reads texts from CSV and from plain lines. There are no numbers to show where the header ends, so it is recognised
+//! by the column names in the options.
 
 use std::borrow::Cow;
 use std::fs::File;

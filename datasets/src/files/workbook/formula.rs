@@ -4,8 +4,8 @@
 const POSITIONAL_FUNCTIONS: [&str; 8] =
     ["ROW", "COLUMN", "COLUMNS", "OFFSET", "INDIRECT", "CELL", "SHEET", "SHEETS"];
 
-/// The formula of a cell in `row`, for a copy that has only these `columns`, in pieces between which the new row's number
-/// belongs. `None` if it may depend on anything else: another row, another sheet, a table or a name.
+/// The formula of a cell in `row`, for a copy that has only these `columns`, in pieces between which the new row's
+/// number belongs. `None` if it may depend on anything else: another row, another sheet, a table or a name.
 pub(super) fn movable(formula: &str, row: u32, columns: &[u32]) -> Option<Vec<String>> {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '$' | '_' | '.' | ':');
     let (mut rest, mut pieces, mut piece) = (formula, Vec::new(), String::new());

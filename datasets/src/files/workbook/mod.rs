@@ -1,5 +1,5 @@
-//! Excel workbooks. A sheet is written as CSV, in which the header, the columns and the vectors are found by the usual rules.
-//! Its cells stay in memory with their types and formats, for texts and copies.
+//! Excel workbooks. A sheet is written as CSV, in which the header, the columns and the vectors are found by the usual
+//! rules. Its cells stay in memory with their types and formats, for texts and copies.
 
 mod cell;
 mod formula;

@@ -15,7 +15,8 @@ use crate::files::write_npy;
 
 /// Writes a matrix of f32.
 ///
-/// A `.npz` holds the arrays `vectors` and `ids`. A table has the columns `id` and `vector`. A `.npy` has no room for ids.
+/// A `.npz` holds the arrays `vectors` and `ids`. A table has the columns `id` and `vector`. A `.npy` has no room for
+/// ids.
 ///
 /// # Errors
 /// An I/O error, or a number of ids other than the number of rows.
