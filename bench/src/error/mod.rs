@@ -64,7 +64,7 @@ pub enum BenchError {
     /// The file system refused an operation.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// A file that was asked for could not be written.
+    /// A file that was requested could not be written.
     #[error("{path}: {source}")]
     Write {
         /// The file.
@@ -103,7 +103,7 @@ pub enum BenchError {
     /// A committer panicked.
     #[error("a committer panicked")]
     Panicked,
-    /// The GPU that was asked for cannot be used.
+    /// The GPU that was requested cannot be used.
     #[error("device gpu: {reason}")]
     NoGpu {
         /// Why.

@@ -64,7 +64,8 @@ pub fn points(rows: usize, dim: usize) -> Result<Dense, GenerateError> {
     Ok(Dense::copy(all.view()?.iter(), dim))
 }
 
-/// Sparse rows whose components are present with probability `density`: `sparse-even`, `sparse-one-pair` and `sparse-small-batch`.
+/// Sparse rows whose components are present with probability `density`: `sparse-even`, `sparse-one-pair` and
+/// `sparse-small-batch`.
 ///
 /// # Errors
 /// A density outside 0..=1, sizes that no batch can hold.

@@ -18,7 +18,7 @@ use crate::record::timing::interleaved;
 use crate::record::work::Work;
 use crate::record::{Case, Record, Roof};
 
-/// One run of the program: what was asked for, and what has been measured so far.
+/// One run of the program: what was requested, and what has been measured so far.
 #[derive(Debug)]
 pub struct Bench {
     /// The command line.
@@ -117,8 +117,8 @@ impl Bench {
         self.skipped += &format!("SKIPPED: this machine has no {what}\n");
     }
 
-    /// Whether a buffer of `bytes` for a piece of work fits into half of this machine's memory. Where it does not, that is
-    /// noted loudly: the allocation would end the process, and with it all other cases.
+    /// Whether a buffer of `bytes` for a piece of work fits into half of this machine's memory. Where it does not, that
+    /// is noted loudly: the allocation would end the process, and with it all other cases.
     pub fn fits(&mut self, work: &Work, bytes: f64) -> bool {
         let memory = self.record.environment.memory as f64;
         // 0 where the system does not tell.

@@ -1,7 +1,7 @@
 //! Finds regressions by comparing two records of the same machine case by case.
 //!
-//! The least processor time of each case is compared, because it is the figure that other work on the
-//! machine disturbs least; where there is none, as of a fail-over, the least time. A case is a regression where it needs more than the tolerance over before.
+//! The minimum CPU time of each case is compared, because other load disturbs it least. Cases without a CPU time, such
+//! as failover, use the minimum wall-clock time. A case has regressed if its time grew by more than the tolerance.
 
 use std::fmt::Write;
 

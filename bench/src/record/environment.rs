@@ -84,7 +84,7 @@ pub(crate) fn peak_memory() -> Option<u64> {
     field("/proc/self/status", "VmHWM").and_then(|text| kib(&text))
 }
 
-/// Starts counting anew. Where the system does not offer this, peaks are those of the whole process.
+/// Starts counting again. Where the system does not offer this, peaks are those of the whole process.
 pub(crate) fn forget_peak_memory() {
     let _ = std::fs::write("/proc/self/clear_refs", "5");
 }

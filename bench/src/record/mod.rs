@@ -42,11 +42,11 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Case {
-    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`. Files, and records read from them, hold the alias of a
-    /// name that has one, such as `w1`, which programs rely on.
+    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`. Files, and records read from them, hold the
+    /// alias of a name that has one, such as `w1`, which programs rely on.
     #[serde(serialize_with = "names::write_alias")]
     pub workload: String,
-    /// Who computed it: `tensor-kernels`, or a peer's package name and version.
+    /// The implementation: `tensor-kernels`, or a peer's package name and version.
     #[serde(rename = "impl")]
     pub implementation: String,
     /// Sizes and kind of the input, e.g. `1 x 100000 x 768 f32, cosine, top 10`.
@@ -58,8 +58,8 @@ pub struct Case {
     /// Wall-clock seconds of each run. Of a cluster under load a run is a request, and of many requests these are a
     /// thousand, evenly spread over all in their order.
     pub wall_s: Vec<f64>,
-    /// Processor seconds of each run, all threads of the process together; of a request to a cluster the mean, nodes and
-    /// clients together.
+    /// Processor seconds of each run, all threads of the process together; of a request to a cluster the mean, nodes
+    /// and clients together.
     pub cpu_s: Vec<f64>,
     /// What is counted, e.g. `rows`; throughput is in these a second.
     pub unit: String,

@@ -9,8 +9,9 @@ use crate::record::{Case, Record};
 pub(crate) const LEAST_RECALL: f64 = 0.99;
 
 /// The time of a case that comparisons use: at one thread the median processor time, which other work on the
-/// machine disturbs less; at several the median wall-clock time, because waiting for each other counts. Medians, because
-/// the luckiest run says little of the next. Of a cluster under load the time in which it does as much as one request asks.
+/// machine disturbs less; at several the median wall-clock time, because waiting for each other counts. Medians,
+/// because the luckiest run says little of the next. Of a cluster under load the time in which it does as much as one
+/// request asks.
 #[must_use]
 pub fn time(case: &Case) -> f64 {
     if case.params.contains_key("clients") {
@@ -20,7 +21,8 @@ pub fn time(case: &Case) -> f64 {
 }
 
 /// Whether an answer is good enough to be compared: within what rounding f32 costs. A code may be one off where a
-/// peer multiplies by the reciprocal of the scale. A baseline counts with any error, provided that its result is well-formed.
+/// peer multiplies by the reciprocal of the scale. A baseline counts with any error, provided that its result is
+/// well-formed.
 #[must_use]
 pub fn counts(case: &Case) -> bool {
     if case.params.contains_key(BASELINE) {

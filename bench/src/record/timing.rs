@@ -1,7 +1,7 @@
 //! Measures the wall-clock and CPU time of whole runs and computes statistics of the samples.
 //!
-//! Processor time is that of the process, all its threads together; on a machine that others use too
-//! its least value is the steadiest figure there is, which is why comparisons use it.
+//! CPU time is summed over all threads of the process. On a shared machine its minimum is the most stable statistic, so
+//! comparisons use it.
 
 use std::time::{Duration, Instant};
 
@@ -25,9 +25,8 @@ pub fn samples<T>(budget: Budget, mut operation: impl FnMut() -> T) -> Samples {
     taken.pop().unwrap_or_default()
 }
 
-/// Times several operations in turns, A B C A B C, so that whatever else the machine does meets all of
-/// them alike. Each runs once to warm up and then until it has the budget's runs and time; slow ones, which
-/// have them first, then leave the turns to the others.
+/// Times several operations interleaved (A B C A B C), so that other load affects them equally. Each runs once to warm
+/// up, and then until it has used the budget's runs and time. Those that finish first drop out.
 pub fn interleaved(budget: Budget, operations: &mut [&mut dyn FnMut()]) -> Vec<Samples> {
     operations.iter_mut().for_each(|operation| operation());
     let mut taken = vec![(Samples::default(), Duration::ZERO); operations.len()];

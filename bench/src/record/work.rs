@@ -1,7 +1,7 @@
 //! Describes a workload and its input, independently of the implementation that runs it.
 //!
-//! The nine rows of the comparison, from search to small sparse batches, have their shapes here and nowhere else, so that our
-//! kernels and every peer are timed on the same thing under the same name.
+//! The shapes of the nine named workloads are defined only here, so that our kernels and every peer are timed on the
+//! same work under the same name.
 
 use std::collections::BTreeMap;
 
@@ -88,8 +88,8 @@ impl Work {
         Self { ops: Some(2.0 * pairs * dim as f64), ..work.with("dim", dim as f64) }
     }
 
-    /// One measure of every pair of sparse rows: `sparse-even`, `sparse-zipf` and `sparse-transactions`. `what` is `cosine`, `jaccard` or
-    /// `classes`; `kind` describes the input.
+    /// One measure of every pair of sparse rows: `sparse-even`, `sparse-zipf` and `sparse-transactions`. `what` is
+    /// `cosine`, `jaccard` or `classes`; `kind` describes the input.
     #[must_use]
     pub fn sparse_pairs(workload: &str, what: &str, rows: usize, dim: u32, density: f64, kind: &str) -> Self {
         let variant = format!("all pairs of {rows} sparse rows, dim {dim}, {kind}, {what}");

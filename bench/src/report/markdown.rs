@@ -8,8 +8,8 @@ use crate::record::names::{CLUSTER, KERNELS, full_name};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
 
-/// Kernels: one line for each workload that we ran at one thread beside a peer, with the ratio at two threads. A cluster:
-/// one line for each load. The scoreboard begins with its summary.
+/// Kernels: one line for each workload that we ran at one thread beside a peer, with the ratio at two threads. A
+/// cluster: one line for each load. The scoreboard begins with its summary.
 #[must_use]
 pub fn markdown(record: &Record) -> String {
     if record.cases.iter().any(|case| case.implementation == CLUSTER) {

@@ -8,7 +8,7 @@ use crate::record::names::{KNN, WORKLOAD};
 use crate::record::timing::median;
 use crate::record::{Case, Record};
 
-/// Throughput over `dim`: one plot for each unit, one line for whoever did the same otherwise.
+/// Throughput against `dim`: one plot per unit, and one line per set of cases that differ only in dimension.
 pub(super) fn over_dimension(record: &Record) -> Option<String> {
     let mut units: Vec<&str> = record.cases.iter().map(|case| case.unit.as_str()).collect();
     units.sort_unstable();
@@ -44,7 +44,7 @@ pub(super) fn roofline(record: &Record) -> Option<String> {
         let most = series.iter().flat_map(|s| &s.points).map(|p| p.0).fold(1.0, f64::max);
         let ceilings = here().filter(|case| case.workload == WORKLOAD);
         series.extend(ceilings.map(|case| {
-            // Memory gives operations in proportion to what is done with each byte; a unit does so many.
+            // A memory limit grows with the operations per byte, whereas a compute limit is constant.
             let at = |x: f64| (x, if case.unit == "B" { x * case.throughput } else { case.throughput });
             Series { name: case.variant.clone(), points: vec![at(0.1), at(most * 2.0)], style: Style::Limit }
         }));
@@ -105,7 +105,7 @@ pub(super) fn spread(record: &Record) -> Option<String> {
     Chart { x: Axis::linear("time / median"), y: Axis::rows(names), series, ..Chart::default() }.svg()
 }
 
-/// Who ran where.
+/// The label of a case's implementation.
 fn who(case: &Case) -> String {
     let isa = if case.isa == "-" { String::new() } else { format!(" {}", case.isa) };
     format!("{}{isa}, {}", case.implementation, text::threads(case.threads))

@@ -26,8 +26,8 @@ fn ours(record: &Record) -> impl Iterator<Item = &Case> {
     record.cases.iter().filter(|case| case.implementation == KERNELS).filter(belongs)
 }
 
-/// Our case with only the runs that alternated with those of `other`, so that both met the same load. A race records our
-/// runs in the order of its peers, one for each of theirs.
+/// Our case with only the runs that alternated with those of `other`, so that both met the same load. A race records
+/// our runs in the order of its peers, one for each of theirs.
 pub(super) fn beside(record: &Record, case: &Case, other: &Case) -> Case {
     let peers = record.cases.iter().filter(|peer| peer.same_work(case) && peer.implementation != KERNELS);
     let start: usize = peers.take_while(|peer| *peer != other).map(|peer| peer.cpu_s.len()).sum();

@@ -1,4 +1,4 @@
-//! The binary as a user meets it: what it refuses, what it leaves behind, what its exit codes say.
+//! End-to-end tests of the program: argument errors, output files and exit codes.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod docs;

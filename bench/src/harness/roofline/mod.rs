@@ -1,8 +1,8 @@
 //! Measures the roofline: the peak compute and memory rates of this machine, which bound every kernel.
 //!
-//! Each limit is a loop that keeps one unit or one level of memory busy, run on every thread at once with
-//! a buffer of its own. Memory behind the last cache is read from buffers of ten times its size where a
-//! sixteenth of main memory allows that; the size is part of the name.
+//! Each limit is measured by a loop that saturates one execution unit or one level of the memory hierarchy. It runs on
+//! all threads at once, each with its own buffer. Main memory is measured with buffers ten times the size of the
+//! last-level cache, if they fit in a sixteenth of the memory. The size is part of the limit's name.
 
 mod limit;
 mod memory;

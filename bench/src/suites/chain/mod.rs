@@ -22,7 +22,7 @@ use crate::record::names::CHAIN;
 use crate::record::timing::{Budget, Samples, samples, timed};
 use crate::record::{Case, Record};
 
-/// How often one committer and many take turns: what is told is the median.
+/// How often the single-committer and many-committer runs alternate. The median is reported.
 const TURNS: u32 = 15;
 /// How many commit at once.
 const MANY: u32 = 64;

@@ -13,7 +13,7 @@ use crate::record::Case;
 use crate::record::names::CLUSTER;
 use crate::record::timing::{Samples, timed};
 
-/// Writes of an entry: what so many clients with one write each share.
+/// Writes per log entry, as if this many clients had sent one each.
 const WRITES: u64 = 256;
 
 /// Applies entries to a chain on disk, one after the other, and records what each took.

@@ -25,7 +25,7 @@ const VECTOR_BYTES: f64 = 4.0 * DIM as f64;
 const BATCH: u64 = 500;
 /// The key and the value of a small write, 24 bytes each.
 const HALF_WRITE: usize = 24;
-/// Each time is the median of so many searches, restarts and new followers.
+/// Each time is the median of this many searches, restarts and new followers.
 const SEARCHES: u64 = 200;
 const STARTS: usize = 3;
 const MIB: f64 = (1 << 20) as f64;
@@ -110,7 +110,7 @@ async fn alone(program: &Path) -> Result<(Nodes, Client), ClusterError> {
     Ok((nodes, client))
 }
 
-/// The same whenever it is asked for.
+/// A vector that depends only on the seed.
 fn vector(seed: u64) -> Vec<f32> {
     let next = |state: &u64| {
         Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407))

@@ -29,13 +29,13 @@ pub(super) trait Connection: Send + Sync {
 /// What the clients do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RequestKind {
-    /// New keys, so many in each request.
+    /// New keys, this many in each request.
     Writes(u64),
-    /// Linearizable reads of one key each, among so many written before.
+    /// Linearizable reads of one key each, among this many written before.
     Reads(u64),
 }
 
-/// So many clients, for so long.
+/// A workload with its number of clients and its duration.
 #[derive(Debug, Clone)]
 pub(super) struct Load {
     pub(super) kind: RequestKind,
@@ -49,8 +49,8 @@ pub(super) struct Load {
 /// The result of a load within its measured time.
 #[derive(Debug, Default)]
 pub(super) struct LoadResult {
-    /// Seconds of each request that was answered after the time had begun: those that were under way at its end, too, or
-    /// none could ever take longer than that.
+    /// The latency, in seconds, of each request that completed after the warm-up. Requests still in flight at the end
+    /// count too, or the slowest ones would be missed.
     pub(super) latency_s: Vec<f64>,
     /// Seconds in all.
     pub(super) seconds: f64,
@@ -202,7 +202,7 @@ impl Request {
     }
 }
 
-/// The value of a key: text that looks random, so that nothing can compress it, and is the same whenever it is asked for.
+/// The value of a key: deterministic, incompressible text.
 pub(super) fn value(key: &str, bytes: usize) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     // FNV-1a for the seed, xorshift64* for the rest.
@@ -221,8 +221,8 @@ pub(super) fn value(key: &str, bytes: usize) -> String {
     String::from_utf8(text).unwrap_or_default() // all of it is ASCII
 }
 
-/// Writes as many keys as there are to read, and waits until they are written: one after the other, so that no cluster has
-/// a burst of writes behind it when it is asked.
+/// Writes the keys that will be read. It writes them one at a time, so that no cluster is measured just after a burst
+/// of writes.
 pub(super) async fn fill(load: &Load, connection: &dyn Connection) -> Result<(), ClusterError> {
     let RequestKind::Reads(keys) = load.kind else { return Ok(()) };
     for number in 0..keys {

@@ -1,8 +1,8 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `windows`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up`, `memory` and `growth` (what only ours is asked).
-//! The table and its targets are in `report`.
+//! `paths`, `validation`, `windows`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up`, `memory` and
+//! `growth` (cases that run only on our cluster). The table and its targets are in `report`.
 
 mod additions;
 mod apply;
@@ -128,7 +128,7 @@ async fn loads(
 ) -> Result<(), BenchError> {
     let mut result = Vec::new();
     let ended = in_rounds(bench, options, program, rounds, peers, &mut result).await;
-    // Those that came to an end before another failed are results all the same.
+    // Keep the results of the loads that finished before one failed.
     bench.record.cases.extend(result.iter().map(|(system, load, result)| case(system, load, result)));
     ended
 }

@@ -22,7 +22,7 @@ use crate::error::ClusterError;
 use crate::harness::disk_folder::disk_folder;
 use crate::record::names::CLUSTER;
 
-/// How long the nodes may take to come to anything.
+/// Timeout for the nodes to reach an expected state.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// A request of 64 writes among those of a thousand clients may wait for long, and no write may be of unknown outcome.
 const PATIENT: ClientConfig = ClientConfig { attempt_timeout: PATIENCE, deadline: PATIENCE };
@@ -37,7 +37,7 @@ const TOKEN: &str = "of this measurement alone";
 #[derive(Debug)]
 pub(super) struct Nodes {
     program: PathBuf,
-    // Before the folder, which goes only when nobody writes to it any more.
+    // Declared before the folder, so that the nodes stop before it is removed.
     nodes: Vec<Node>,
     folder: TempDir,
     /// Set if the API uses TLS. Loads present these credentials.
@@ -54,7 +54,7 @@ pub(super) struct Setup {
     pub(super) device: Option<String>,
     /// Initializes the cluster with this dimension and the dense preset.
     pub(super) dense_dim: Option<u32>,
-    /// Initializes the cluster with so many shards.
+    /// Initializes the cluster with this many shards.
     pub(super) shards: Option<u16>,
     /// Starts only the first node.
     pub(super) is_alone: bool,

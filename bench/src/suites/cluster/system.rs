@@ -16,7 +16,7 @@ pub(super) trait System {
     /// Its processes.
     fn processes(&self) -> Vec<u32>;
 
-    /// Connections for so many clients.
+    /// Connections for this many clients.
     fn connections(&self, clients: usize) -> BoxFuture<'_, Result<Vec<Arc<dyn Connection>>, ClusterError>>;
 
     /// Every key that begins with `prefix`, ascending.

@@ -1,4 +1,4 @@
-//! Transactions that began many deltas ago, against those that begin at the tip.
+//! Compares old transactions, which must be checked against many deltas, with those that begin at the tip.
 
 use std::collections::VecDeque;
 use std::path::Path;

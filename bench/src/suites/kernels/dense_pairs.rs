@@ -1,4 +1,5 @@
-//! `classes`: conflict classes of all pairs of dense rows by their cosine, from f32 rows and (`classes-int8`) from int8 codes.
+//! `classes`: conflict classes of all pairs of dense rows by their cosine, from f32 rows and (`classes-int8`) from int8
+//! codes.
 //!
 //! The oracle classifies the first rows among themselves.
 
@@ -42,8 +43,8 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// The work, if it is asked for and memory holds a byte a pair three times: the answer that was checked first, the one
-/// that is compared with it, and the one that is written while the clock runs.
+/// The work, if it is asked for and memory holds a byte per pair three times: the answer that was checked first, the
+/// one that is compared with it, and the one that is written while the clock runs.
 fn wanted(bench: &mut Bench, work: Work, rows: usize) -> Option<Work> {
     (bench.wants(&work) && bench.fits(&work, 3.0 * pairs(rows))).then_some(work)
 }

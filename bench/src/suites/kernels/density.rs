@@ -1,7 +1,7 @@
 //! Speed against density: the same rows as sparse deltas and as dense f32, over the share of components present.
 //!
-//! Where rows fill up, the tile product of dense rows overtakes the lists of sparse ones; the report marks
-//! the place. Dense rows are classified by cosine alone, sparse ones by all nine rules.
+//! As density rises, the dense matrix product overtakes the sparse inverted lists, and the report marks the crossover.
+//! Dense rows are classified by cosine alone, sparse ones by all nine rules.
 
 use tensor_kernels::{Kernels, SparseBatch, Thresholds};
 

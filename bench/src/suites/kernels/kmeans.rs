@@ -1,7 +1,7 @@
 //! `kmeans-train` and `nearest-centroid`: clustering, and the nearest centroid of every row.
 //!
-//! The oracle clusters a twentieth of the rows, whose whole answer must be the same; all levels and thread
-//! counts must agree on all rows. Of the nearest centroids it finds those of the first 1,000 rows.
+//! A clustering of a twentieth of the rows must match the oracle's exactly, and all levels and thread counts must agree
+//! on the full input. Nearest centroids are checked against the oracle for the first 1,000 rows.
 
 use tensor_kernels::{DenseView, KMeansOptions, Kernels, Metric};
 

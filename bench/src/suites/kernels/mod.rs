@@ -25,7 +25,8 @@ pub enum Family {
     Search,
     /// `classes`, `classes-int8`.
     DensePairs,
-    /// `sparse-even`, `sparse-zipf`, `sparse-transactions`, `sparse-one-pair`, `sparse-small-batch`, speed against density, scaling with the number of rows.
+    /// `sparse-even`, `sparse-zipf`, `sparse-transactions`, `sparse-one-pair`, `sparse-small-batch`, speed against
+    /// density, scaling with the number of rows.
     Sparse,
     /// `kmeans-train`, `nearest-centroid`.
     KMeans,

@@ -1,4 +1,5 @@
-//! `search-one`, `search-batch` and `search-batch-int8`: exact top-10 search, checked against the oracle for eight queries.
+//! `search-one`, `search-batch` and `search-batch-int8`: exact top-10 search, checked against the oracle for eight
+//! queries.
 
 use tensor_kernels::{
     ByteView, CpuLevel, DenseView, Int8Mode, Int8Rows, KernelError, Kernels, Metric, Neighbor, SearchOptions,
@@ -75,7 +76,7 @@ fn in_data(bench: &mut Bench, rows: DenseView<'_>, many: usize, name: &str) -> R
     Ok(())
 }
 
-/// In a corpus that was packed before the clock starts, and in rows as they lie.
+/// Measures search both in a corpus that was packed beforehand and in unpacked rows.
 fn search(
     bench: &mut Bench,
     work: &Work,

@@ -1,4 +1,5 @@
-//! `sparse-even`, `sparse-zipf`, `sparse-transactions` and `sparse-small-batch`: all pairs of sparse rows, and the same over numbers of rows.
+//! `sparse-even`, `sparse-zipf`, `sparse-transactions` and `sparse-small-batch`: all pairs of sparse rows, and the same
+//! over numbers of rows.
 //!
 //! The oracle classifies the first rows against all others; the list must begin with exactly those pairs.
 
@@ -173,7 +174,7 @@ fn streamed_classes(bench: &mut Bench, shape: &Shape<'_>) -> Result<(), BenchErr
     Ok(())
 }
 
-/// What is kept of pairs that are handed on.
+/// A summary of the streamed pairs.
 #[derive(Debug, Default, PartialEq)]
 struct Streamed {
     listed: u64,

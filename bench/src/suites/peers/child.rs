@@ -183,7 +183,7 @@ impl Script {
         let (sender, lines) = channel();
         if let Some(stdout) = child.stdout.take() {
             std::thread::spawn(move || {
-                // A line nobody waits for any more ends the thread.
+                // The thread ends when the receiver is dropped.
                 BufReader::new(stdout).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
             });
         }

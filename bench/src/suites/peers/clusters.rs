@@ -23,8 +23,8 @@ fn rows(quick: bool) -> Result<Dense, BenchError> {
     Ok(points(if quick { 2_000 } else { 100_000 }, DIM)?)
 }
 
-/// The most inertia that counts as a clustering, as a multiple of what the oracle reaches. Good libraries need up to 1.3
-/// times as much after a random start; centroids that are any rows of the input need 3.7 times as much.
+/// The most inertia that counts as a clustering, as a multiple of what the oracle reaches. Good libraries need up to
+/// 1.3 times as much after a random start; centroids that are any rows of the input need 3.7 times as much.
 const MOST_INERTIA: f64 = 1.6;
 
 /// k-means.
@@ -78,8 +78,8 @@ impl Workload for KMeansWork {
         }))))
     }
 
-    /// Seeds differ, so centroids cannot be compared; what counts is the sum of squared distances, which has to be about
-    /// as small as the oracle's.
+    /// Seeds differ, so centroids cannot be compared; what counts is the sum of squared distances, which has to be
+    /// about as small as the oracle's.
     fn check(&self, answer: &[f64]) -> Verdict {
         let centroids: Vec<f32> = answer.iter().map(|&x| x as f32).collect();
         // A centroid that is no number would only never be the nearest.

@@ -16,7 +16,7 @@ use crate::record::work::Work;
 
 const DIM: usize = 768;
 
-/// One row in so many is checked.
+/// One row in this many is checked.
 const STEP: usize = 97;
 
 /// Which way.
@@ -28,7 +28,7 @@ pub enum Direction {
     Dequantize,
 }
 
-/// Rows and what the oracle makes of them.
+/// The input rows and the oracle's results.
 pub struct Int8Work {
     pub(super) direction: Direction,
     pub(super) rows: Dense,

@@ -1,7 +1,8 @@
 //! Self-joins of the user's texts and embeddings by cosine: all pairs above a threshold, or the top ten of each row.
 //!
 //! An answer is a list of (left, right, score). Every pair in it is scored again in f64, and the list is compared with
-//! a reference: brute force for some rows, and our own result for the others. So ours and a peer's must agree everywhere.
+//! a reference: brute force for some rows, and our own result for the others. So ours and a peer's must agree
+//! everywhere.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -182,7 +183,8 @@ impl Workload for JoinWork {
         }))))
     }
 
-    /// The error of a pair that is missing or surplus is its distance from the threshold, or from the score of its rank.
+    /// The error of a pair that is missing or surplus is its distance from the threshold, or from the score of its
+    /// rank.
     fn check(&self, answer: &[f64]) -> Verdict {
         let (triples, []) = answer.as_chunks::<3>() else { return Verdict::WRONG };
         let row = |value| position(value).filter(|&row| row < self.task.rows());

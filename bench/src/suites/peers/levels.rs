@@ -1,4 +1,4 @@
-//! Holds the Python peers to the CPU level that was forced on us, where their libraries have a variable for it.
+//! Restricts the Python peers to the CPU level that was forced on us, if their libraries have a variable for it.
 
 use tensor_kernels::CpuLevel;
 

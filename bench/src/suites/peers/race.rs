@@ -205,7 +205,8 @@ impl<'a> Race<'a> {
 type Turns = Result<(Vec<Sample>, String, Verdict), PeerError>;
 
 /// How long a slow case runs: once it has taken this long, fewer runs than asked for are enough. It is ten times
-/// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to `--runs`.
+/// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to
+/// `--runs`.
 fn time_limit(budget: Budget) -> Duration {
     budget.time.saturating_mul(10).max(Duration::from_secs(5))
 }

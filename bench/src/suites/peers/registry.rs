@@ -12,7 +12,8 @@ use crate::error::BenchError;
 /// Makes the input of a workload when its turn comes.
 pub type Maker = fn(quick: bool) -> Result<Box<dyn Workload>, BenchError>;
 
-/// Every workload that has peers, by the name that scripts and bars use. `quick` makes inputs that show only that everything runs.
+/// Every workload that has peers, by the name that scripts and bars use. `quick` makes inputs that show only that
+/// everything runs.
 pub const WORKLOADS: &[(&str, Maker)] = &[
     ("search-one", |quick| Ok(Box::new(SearchWork::one(quick)?))),
     ("search-batch/128", |quick| Ok(Box::new(SearchWork::many(128, quick)?))),

@@ -1,4 +1,5 @@
-//! `search-one` and `search-batch`: top-10 search by inner product, for one query and for a thousand, on f32 or int8 rows.
+//! `search-one` and `search-batch`: top-10 search by inner product, for one query and for a thousand, on f32 or int8
+//! rows.
 
 use std::io;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! `sparse-even` and `sparse-zipf`: cosine or Jaccard of all pairs of sparse rows, at two shapes: 768 dimensions 5 % full, and
-//! 65,536 dimensions with 64 components a row drawn by Zipf's law.
+//! `sparse-even` and `sparse-zipf`: cosine or Jaccard of all pairs of sparse rows, at two shapes: 768 dimensions 5 %
+//! full, and 65,536 dimensions with 64 components a row drawn by Zipf's law.
 
 use std::cell::RefCell;
 use std::io;

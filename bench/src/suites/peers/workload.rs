@@ -10,14 +10,14 @@ use crate::error::BenchError;
 use crate::record::Case;
 use crate::record::work::Work;
 
-/// How an answer stands to the oracle's.
+/// How a result compares with the oracle's.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Verdict {
     /// The largest absolute difference from the oracle.
     pub max_error: f64,
     /// Whether there is no difference.
     pub exact: bool,
-    /// What is asked of a k-means: its inertia.
+    /// The inertia, for k-means.
     pub inertia: Option<f64>,
     /// Share of the true neighbours that a search found.
     pub recall: Option<f64>,
@@ -58,7 +58,7 @@ impl Verdict {
     }
 }
 
-/// The larger of two errors. What is no number is infinitely wrong, while `f64::max` would pass over it.
+/// The larger of two errors. NaN counts as infinite, whereas `f64::max` would ignore it.
 #[must_use]
 pub fn worse(worst: f64, error: f64) -> f64 {
     if error.is_nan() { f64::INFINITY } else { worst.max(error) }
@@ -118,7 +118,7 @@ pub trait Workload {
         Vec::new()
     }
 
-    /// The largest error that our own answer may have: 0 but for scores that are promised in f32.
+    /// The largest error that our own answer may have: 0, except for scores that are promised in f32.
     fn tolerance(&self) -> f64 {
         0.0
     }

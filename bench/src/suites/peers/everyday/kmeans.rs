@@ -18,7 +18,7 @@ use crate::record::work::Work;
 
 /// When a run has converged: scikit-learn's default.
 const TOLERANCE: f64 = 1e-4;
-/// The inertia is that of one row in so many.
+/// The inertia is that of one row in this many.
 const STRIDE: usize = 13;
 /// Fewer rows are all checked, because a small sample can favour any centroids.
 const LEAST_SAMPLED: usize = 2_000;

@@ -1,4 +1,4 @@
-//! One way to call the dense kernels, and the input that it makes of a data set.
+//! One configuration of a dense kernel call, and how its input is derived from a data set.
 
 use tensor_kernels::{
     ByteView, DenseView, FloatSlice, HalfKind, HalfRows, HalfView, KernelError, Kernels, Metric, SearchRows,
@@ -74,7 +74,7 @@ pub const ONE_ADD: Store = Store::Index(usize::MAX);
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Setting {
     pub task: Task,
-    /// At most so many, from the start of the data.
+    /// At most this many, from the start of the data.
     pub rows: usize,
     /// `None` for that of the data.
     pub dim: Option<usize>,

@@ -1,5 +1,5 @@
-//! What follows a product, block by block: the ten best of each row, the class of each pair, the nearest centroid.
-//! The loops are compiled for the lanes of the processor, as a user's own would be.
+//! Post-processing of a peer's matrix product, block by block: top ten, conflict classes or nearest centroid. The loops
+//! are compiled for the processor's SIMD level, as a user's own would be.
 
 use pulp::Arch;
 

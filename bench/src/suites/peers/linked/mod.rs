@@ -46,7 +46,7 @@ fn keeping<'a, E: Pod, T: 'a>(
     boxed(move || run(&mut out.borrow_mut()), move |rest| answer(&written.borrow(), rest))
 }
 
-/// Who answers `search-one`, `search-batch` and `search-batch-int8`.
+/// The linked peers for `search-one`, `search-batch` and `search-batch-int8`.
 pub fn search(work: &SearchWork, threads: usize) -> Vec<Linked<'_>> {
     let rows = |found: &Vec<u32>| found.iter().map(|&row| f64::from(row)).collect();
     if let Some((corpus, queries)) = &work.codes {
@@ -69,7 +69,7 @@ pub fn search(work: &SearchWork, threads: usize) -> Vec<Linked<'_>> {
     peers
 }
 
-/// Who answers `classes` and `classes-int8`.
+/// The linked peers for `classes` and `classes-int8`.
 pub fn pairs(work: &PairsWork, threads: usize) -> Vec<Linked<'_>> {
     let (rows, count) = (&work.rows, work.rows.rows());
     let answer = move |square: &[u8], &(): &()| work.sampled(|row, at| f64::from(square[row * count + at]));
@@ -87,7 +87,7 @@ pub fn pairs(work: &PairsWork, threads: usize) -> Vec<Linked<'_>> {
     PRODUCTS.into_iter().map(peer).collect()
 }
 
-/// Who answers `sparse-even` and `sparse-zipf`.
+/// The linked peers for `sparse-even` and `sparse-zipf`.
 pub fn sparse(work: &SparseWork, threads: usize) -> Vec<Linked<'_>> {
     let count = work.rows.rows();
     let answer = move |scores: &[f32], &(): &()| {
@@ -102,7 +102,7 @@ pub fn sparse(work: &SparseWork, threads: usize) -> Vec<Linked<'_>> {
     peers
 }
 
-/// Who answers `nearest-centroid`.
+/// The linked peers for `nearest-centroid`.
 pub fn nearest(work: &NearestWork, threads: usize) -> Vec<Linked<'_>> {
     let rows = &work.rows;
     let peer = |(name, product): (&'static str, Product)| -> Linked<'_> {
@@ -112,12 +112,12 @@ pub fn nearest(work: &NearestWork, threads: usize) -> Vec<Linked<'_>> {
     PRODUCTS.into_iter().map(peer).collect()
 }
 
-/// Who answers `int8-convert`.
+/// The linked peers for `int8-convert`.
 pub fn int8(work: &Int8Work, threads: usize) -> Vec<Linked<'_>> {
     vec![numkong::int8(work, threads)]
 }
 
-/// Who answers `sparse-one-pair`.
+/// The linked peers for `sparse-one-pair`.
 pub fn sparse_pair(work: &SparsePairWork) -> Vec<Linked<'_>> {
     let scores = |scores: &Vec<f64>| scores.clone();
     vec![

@@ -25,7 +25,7 @@ pub fn one_query(corpus: &[f32], query: &[f32], threads: usize) -> Vec<u32> {
     top(&scores, K)
 }
 
-/// Rows of codes by so many.
+/// Splits the codes into tensors of `rows` rows.
 fn tensors(codes: &[i8], dim: usize, rows: usize) -> Option<Vec<Tensor<i8>>> {
     let part = |part: &[i8]| Tensor::try_from_slice(part, &[part.len() / dim, dim]).ok();
     codes.chunks(rows * dim).map(part).collect()

@@ -1,4 +1,4 @@
-//! sprs: sparse products on one thread, whatever is asked.
+//! sprs: sparse matrix products, always on one thread.
 
 use sprs::{CsMat, CsVec};
 use tensor_kernels::SparseBatch;

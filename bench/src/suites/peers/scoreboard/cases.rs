@@ -37,7 +37,7 @@ pub enum Call {
     Task,
     /// The same search in a trained index: at this recall, or exactly.
     Indexed(Option<f64>),
-    /// The same search by Hamming distance, in hashes of so many bits.
+    /// The same search by Hamming distance, in hashes of this many bits.
     Hamming(usize),
     NearestCentroid,
     ConflictClasses,

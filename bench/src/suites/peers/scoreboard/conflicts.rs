@@ -1,4 +1,5 @@
-//! The list of the pairs of dense rows that are not orthogonal. An answer has (left, right, whether they conflict) for each.
+//! The list of the pairs of dense rows that are not orthogonal. An answer has (left, right, whether they conflict) for
+//! each.
 
 use std::io;
 use std::path::Path;

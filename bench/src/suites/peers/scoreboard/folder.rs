@@ -1,4 +1,4 @@
-//! Reads the data files that some cases need, and makes each case's workload of them.
+//! Reads the data files that the selected cases need, and builds each case's workload from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

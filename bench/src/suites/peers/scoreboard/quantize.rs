@@ -1,4 +1,5 @@
-//! Quantisation to one byte a component. Libraries choose their scales differently, so an answer is the decoded values.
+//! Quantisation to one byte per component. Libraries choose their scales differently, so an answer is the decoded
+//! values.
 
 use std::io;
 use std::path::Path;
@@ -60,7 +61,8 @@ impl Workload for QuantizeWork {
         }))))
     }
 
-    /// Any answer must be within one step of the input, at the scale of the largest value. The error is that from the oracle.
+    /// Any answer must be within one step of the input, at the scale of the largest value. The error is that from the
+    /// oracle.
     fn check(&self, answer: &[f64]) -> Verdict {
         let values = self.rows.values();
         let distance =

@@ -131,7 +131,8 @@ pub fn bm25(texts: &[String]) -> Result<SparseInput, KernelError> {
     })
 }
 
-/// Rows shaped like those of SPLADE: Zipf-distributed terms of BERT's vocabulary, with exponential weights and uneven norms.
+/// Rows shaped like those of SPLADE: Zipf-distributed terms of BERT's vocabulary, with exponential weights and uneven
+/// norms.
 pub fn learned(rows: usize) -> Result<SparseInput, KernelError> {
     const DIM: u32 = 30_522;
     let row = |row: usize, mean_terms: f64| {
