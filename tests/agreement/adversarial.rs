@@ -22,7 +22,7 @@ fn agreed<T: PartialEq + Debug>(run: impl Fn(&Kernels) -> Result<T, KernelError>
     }
 }
 
-/// A dimension, and so many rows of it.
+/// A dimension, and this many rows of it.
 fn dense(count: usize) -> impl Strategy<Value = (usize, Vec<f32>)> {
     prop_oneof![Just(1usize), 2usize..20, Just(32), Just(65)]
         .prop_flat_map(move |dim| (Just(dim), rows(count, dim)))

@@ -5,8 +5,8 @@ use std::fs;
 use tensor_kernels::{DenseView, Index, IndexError, Kernels, Metric, Query, TrainMethod, TrainOptions};
 use tensor_tests::every_backend_and_portable;
 
-/// Format version 3: the graph of [`small_index`]. Never regenerate it: it shows that old files still open, and that their
-/// answers have not changed.
+/// Format version 3: the graph of [`small_index`]. Never regenerate it: it shows that old files still open, and that
+/// their answers have not changed.
 const FIXTURE: &[u8] = include_bytes!("fixtures/v3.index");
 
 /// Rows from integers alone, whose later columns vary less. Every hundredth is a copy of the one before it.

@@ -1,4 +1,4 @@
-//! `sparse_pair`: identical scores on every backend, for rows that meet in every way.
+//! `sparse_pair`: identical scores on every backend, for every pattern of overlap.
 
 use proptest::prelude::*;
 use tensor_kernels::{Measure, SparseBatch, SparseVec};

@@ -1,7 +1,7 @@
-//! No operation touches memory that it was not lent, at any level, wherever the memory begins or ends.
+//! Tests that no operation accesses memory outside its slices, at any level and alignment.
 //!
-//! Inputs and outputs lie against inaccessible pages; answers are compared with those of the oracle on
-//! ordinary memory. What an operation allocates itself is watched by `tests/asan.sh`.
+//! Inputs and outputs are placed next to guard pages, and results are compared with the oracle's on ordinary memory.
+//! `tests/asan.sh` covers the memory that an operation allocates itself.
 #![cfg(unix)]
 #![deny(unsafe_code)]
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on has failed")]

@@ -1,7 +1,7 @@
-//! Memory beside which nothing may be touched: between two inaccessible pages, filled with poison.
+//! Buffers between two guard pages, padded with poison values.
 //!
-//! A kernel that reads past such a slice ends the process at once instead of passing by luck; one that
-//! reads or writes between the slice and the page meets NaNs, or leaves a trace that the drop finds.
+//! An access that reaches a guard page crashes the process. A read of the padding gets NaNs, and a write to it is
+//! detected when the buffer is dropped.
 
 use std::ops::{Deref, DerefMut};
 use std::ptr::NonNull;
@@ -15,7 +15,7 @@ pub enum Place {
     Ordinary,
     /// So many bytes behind an inaccessible page.
     Behind(usize),
-    /// Ending so many bytes before an inaccessible page.
+    /// Ending this many bytes before an inaccessible page.
     Before(usize),
 }
 

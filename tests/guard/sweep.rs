@@ -1,8 +1,8 @@
-//! Lengths, places and levels, and what is done with each.
+//! Runs a check over slice lengths, offsets and CPU levels.
 //!
-//! By default a sample: every length to 130, then those around multiples of 64, at both ends of a page
-//! and one further distance each. `GUARD_FULL=1` takes every length to 1,100 at every distance. After a
-//! fault, `GUARD_TRACE=1` with `--nocapture --test-threads 1` names the case that did not come back.
+//! By default a sample: every length to 130, then those around multiples of 64, at both ends of a page and one further
+//! distance each. `GUARD_FULL=1` takes every length to 1,100 at every distance. After a fault, `GUARD_TRACE=1` with
+//! `--nocapture --test-threads 1` names the case that crashed.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! How much memory some work holds: an allocator for test binaries that counts bytes per thread.
+//! An allocator for test programs that measures memory use per thread.
 
 #![expect(unsafe_code, reason = "an allocator is an unsafe trait")]
 

@@ -1,4 +1,4 @@
-//! What tests with faults have in common: how often, from which seed, and whether `strace` can help.
+//! Helpers for fault-injection tests: iteration counts, seeds, and the availability of `strace`.
 
 use std::process::Command;
 
@@ -7,17 +7,16 @@ use crate::tell;
 /// How often to do something: as a variable of the environment says, or as the gate has time for.
 ///
 /// # Panics
-/// A variable that is no number.
+/// If the variable is not a number.
 #[must_use]
 pub fn dose(variable: &str, in_the_gate: u32) -> u32 {
     given(variable).unwrap_or(in_the_gate)
 }
 
-/// Where random choices begin: as a variable of the environment says, or afresh. It is printed, since whoever reads of a
-/// failure has to be able to repeat it.
+/// The random seed, from an environment variable or else a new one. It is printed, so that a failure can be reproduced.
 ///
 /// # Panics
-/// A variable that is no number.
+/// If the variable is not a number.
 #[must_use]
 pub fn seed(variable: &str) -> u64 {
     let fresh = || std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0);

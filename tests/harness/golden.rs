@@ -1,5 +1,5 @@
-//! Golden vectors: for each operation the digests of its answers to inputs that seeds make. Every backend on every
-//! machine must reproduce `golden.txt`, so that none drifts together with the oracle it is held to elsewhere.
+//! Golden digests of each operation's results on seeded inputs. Every backend on every machine must reproduce
+//! `golden.txt`. This catches a change that affects a backend and the oracle alike.
 
 use std::fmt::Write as _;
 

@@ -1,5 +1,5 @@
-//! What test binaries share: every backend of this machine, values that are hard on them, a count of the memory they hold,
-//! how faults are tried, reserved ports, and whether a register could have answered so.
+//! Shared test helpers: the available backends, adversarial values, allocation counting, fault injection, reserved
+//! ports and a linearizability checker.
 #![deny(unsafe_code)]
 
 pub mod allocation;

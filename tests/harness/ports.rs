@@ -1,4 +1,4 @@
-//! Loopback ports that stay a test's own while nothing listens on them.
+//! Reserves loopback ports for a test, even while nothing is listening on them.
 //!
 //! Tests run side by side. A port that is merely free, before a node starts or while it is down, can be assigned to
 //! another test's node.

@@ -1,8 +1,8 @@
-//! Whether one register could have answered as its clients were answered: linearizability of the operations on a key.
+//! A linearizability checker for the operations on one key.
 //!
-//! The search of Wing and Gong (1993) with the memory of Lowe (2017): operations are put in order one by one, and what
-//! comes next must have begun before any other ended that is left. A value that was reached before with the same
-//! operations behind it is not looked at twice.
+//! It uses the search of Wing and Gong (1993) with the memoisation of Lowe (2017). Operations are ordered one at a
+//! time, and the next one must have begun before any remaining one ended. A state with the same value and the same set
+//! of ordered operations is visited only once.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -34,9 +34,10 @@ pub enum Effect {
 pub struct Operation {
     /// What it did or saw, if it took effect.
     pub effect: Effect,
-    /// When it was asked for.
+    /// The time of the invocation.
     pub begun: u64,
-    /// When it was answered; `None` where its outcome is unknown: it may have taken effect at any time after it began, or never.
+    /// When it was answered; `None` where its outcome is unknown: it may have taken effect at any time after it began,
+    /// or never.
     pub ended: Option<u64>,
 }
 

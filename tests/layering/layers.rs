@@ -31,7 +31,8 @@ fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
     names
 }
 
-/// A file without its tests and comments, and without the re-exports that keep deprecated items at their released paths.
+/// A file without its tests and comments, and without the re-exports that keep deprecated items at their released
+/// paths.
 fn code(path: &Path) -> String {
     let text = read(path);
     let lines = text.split("mod tests {").next().unwrap_or_default().lines().map(str::trim_start);

@@ -5,9 +5,9 @@
 //! cargo test -p tensor-model --features checker -- --nocapture
 //! ```
 //!
-//! It is written by hand after `chain/core/src/replicated/two_phase` and shares no code with it; `tests/simulation` tests
-//! the code. Raft is assumed: a shard applies one entry at a time and loses none. An entry that was sent may be applied
-//! at any later time, any number of times, or never. That covers lost messages, leader changes, and a crash of the sender
+//! It is modelled on `chain/core/src/replicated/two_phase` and shares no code with it; `tests/simulation` tests the
+//! code. Raft is assumed: a shard applies one entry at a time and loses none. An entry that was sent may be applied at
+//! any later time, any number of times, or never. That covers lost messages, leader changes, and a crash of the sender
 //! at any step. Sessions, deltas, contracts and the order of waiters are not modelled.
 #![forbid(unsafe_code)]
 

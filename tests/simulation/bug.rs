@@ -1,4 +1,4 @@
-//! Bugs that are put in on purpose: a simulation that does not find them proves nothing.
+//! Deliberately injected bugs, which show that the simulation can detect failures.
 
 use crate::disk::DiskBug;
 

@@ -1,5 +1,5 @@
-//! Clients: each has a session, asks one thing after the other, and asks again with the same number until it knows the
-//! outcome or loses patience. Some writes go without a session; those are never sent again. Some are multi-key
+//! Clients: each has a session, sends one request at a time, and retries with the same sequence number until it learns
+//! the outcome or times out. Some writes go without a session; those are never sent again. Some are multi-key
 //! transactions with deltas, and some add to a vector under a contract.
 
 use std::fmt::Display;
@@ -40,7 +40,7 @@ impl Outside {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// The machine of whom an answer names.
+    /// The machine of the leader that a response names.
     pub fn place_of(&self, leader: Option<&Peer>) -> Option<usize> {
         leader.and_then(|leader| self.network.place_of(leader.node))
     }
@@ -50,7 +50,7 @@ pub struct Client {
     number: u64,
     outside: Outside,
     random: Random,
-    /// Whom it asks first.
+    /// The machine that it tries first.
     place: usize,
     /// Its id, once it has one.
     session: Option<u64>,
@@ -111,7 +111,7 @@ impl Client {
         }
     }
 
-    /// A value that nobody writes again.
+    /// A unique value.
     fn value(&mut self) -> Vec<u8> {
         self.sequence += 1;
         format!("{}.{}", self.number, self.sequence).into_bytes()

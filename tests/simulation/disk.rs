@@ -1,8 +1,8 @@
 //! A disk that loses what was not synced when its machine loses power.
 //!
-//! Log, blocks and snapshots are real files, written by the code that is shipped. What is simulated is when a sync ends,
-//! and what a crash takes away: the end of the Raft log and of the block log behind what is durable, or a part of it,
-//! and the writes to the index since it was last flushed, or the later ones of them.
+//! Logs and snapshots are real files, written by the production code. The simulation decides when a sync completes and
+//! what a crash loses: some or all of the unsynced tail of the Raft log and the block log, and a suffix of the index
+//! writes since the last flush.
 
 use std::fs::{self, OpenOptions};
 use std::ops::{ControlFlow, Range};
@@ -30,9 +30,9 @@ const PENDING_ROWS: [&[u8]; 2] = [b"p", b"q"];
 pub enum DiskBug {
     /// It says that a sync has ended before it has begun.
     SyncsNothing,
-    /// Whoever copies the sessions out of the index gets none.
+    /// Exporting the sessions from the index returns none.
     ForgetsSessions,
-    /// Whoever copies them gets all rows but those of pending transactions.
+    /// Exporting them omits the rows of pending transactions.
     ForgetsLocks,
     /// It loses every so-manieth deletion of a value.
     LosesDeletions,
@@ -140,7 +140,7 @@ impl SimulatedDisk {
     /// was lost.
     pub fn lose(&self, random: &mut Random) -> String {
         let mut state = self.state();
-        // A file is gone already because of a change whose sync is said to be under way: it was synced.
+        // A file is gone already because of a change whose sync is said to be in progress: it was synced.
         let is_synced = self.raft_log_start() != state.durable.start;
         let log = self.raft_log().filter(|_| !is_synced);
         let log = log.map_or(0, |file| cut(&file, state.durable.bytes, random));

@@ -1,5 +1,5 @@
-//! What goes wrong and when: drawn from the seed. Every run has some of the kinds of faults and not others, so that over
-//! many runs each meets many companies.
+//! The fault schedule, drawn from the seed. Each run enables a random subset of the kinds of fault, so that many runs
+//! cover many combinations.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +99,7 @@ impl Faults {
         let Some(kind) = self.random.pick(&self.kinds) else { return };
         let random = &mut self.random;
         let lasts = random.of(30..400) * if random.percent(25) { 6 } else { 1 };
-        // A disk that was slow for a moment is nobody's reason to do anything.
+        // A briefly slow disk would trigger no reaction, so this fault lasts longer.
         let lasts = if kind == Kind::SlowDisk { lasts + random.of(500..2_500) } else { lasts };
         let any = random.index(self.machines);
         let victim = leader.filter(|_| random.percent(50)).unwrap_or(any);

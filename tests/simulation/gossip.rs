@@ -154,7 +154,8 @@ impl Writer {
         self.acknowledged.lock().unwrap()
     }
 
-    /// No write counts twice, and one that a machine of `lasting` acknowledged counts once. So a deleted key stays deleted.
+    /// No write counts twice, and one that a machine of `lasting` acknowledged counts once. So a deleted key stays
+    /// deleted.
     pub fn check(&self, gossip: &Gossip, lasting: &BTreeSet<usize>) -> Result<(), String> {
         let acknowledged = self.acknowledged();
         for (number, &change) in self.changes.iter().enumerate() {

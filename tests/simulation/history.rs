@@ -1,4 +1,4 @@
-//! What clients asked and were told, in the order in which it happened.
+//! The history of the clients' requests and responses, in order.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -30,7 +30,7 @@ pub enum Outcome {
     /// It has not happened and never will.
     Failed,
     Committed(Committed),
-    /// A swap was turned down because it found this.
+    /// A compare-and-swap failed because it found this value.
     Found(Value),
     /// A read, at a height of the chain.
     Read {

@@ -1,5 +1,5 @@
-//! What must hold after every tick, by name: the safety properties of Raft and those of a chain on top of it.
-//! `IndexFitsBlocks` shows only when a machine starts, and is held by `disk.rs`.
+//! The invariants that are checked after every tick: the safety properties of Raft and of the chain. `IndexFitsBlocks`
+//! can be observed only when a machine starts, so `disk.rs` checks it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Whether the operations on one key can have happened one at a time, each between its beginning and its end.
+//! Checks that the operations on each key are linearizable.
 
 use std::collections::BTreeMap;
 
@@ -105,7 +105,7 @@ mod tests {
         for seen in [None, Some("a"), Some("b")] {
             check(&[both.to_vec(), vec![read(seen, 3, 7)]].concat()).unwrap();
         }
-        // What is unknown may come late, or never.
+        // A write with an unknown outcome may take effect late, or never.
         let unknown = put("u", (1, None));
         let settled = [put("a", (2, Some(3))), read(Some("a"), 4, 5)];
         check(&[vec![unknown.clone()], settled.to_vec()].concat()).unwrap();

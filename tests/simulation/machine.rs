@@ -1,4 +1,5 @@
-//! A machine: a disk, a wall clock, a runtime of its own whose time is virtual, and the replica and gossip that run on it.
+//! A machine: a disk, a wall clock, a runtime of its own whose time is virtual, and the replica and gossip that run on
+//! it.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;

@@ -1,12 +1,12 @@
-//! The cluster in a simulation: the code that is shipped, with clock, network, random numbers and the durability of the
-//! disk substituted, and nothing else.
+//! Deterministic simulation of a cluster. It runs the production code, and replaces only the clock, the network, random
+//! numbers and the durability of the disk.
 //!
 //! A run is a function of its seed. A tick is a millisecond of virtual time; each run has 10,000 of them with faults:
-//! partitions, lost, late and doubled messages, crashes that lose what was not synced or the whole index, pauses, stepping
-//! clocks, slow disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs purged. After every
-//! tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges what clients were told.
-//! Every machine also runs gossip and takes writes to its CRDT store, and the stores must converge (`gossip.rs`).
-//! `shards/` runs a sharded cluster on the same machines, network and faults.
+//! partitions, lost, late and doubled messages, crashes that lose what was not synced or the whole index, pauses,
+//! stepping clocks, slow disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs
+//! purged. After every tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges
+//! what clients were told. Every machine also runs gossip and takes writes to its CRDT store, and the stores must
+//! converge (`gossip.rs`). `shards/` runs a sharded cluster on the same machines, network and faults.
 //!
 //! ```text
 //! tests/simulation.sh                              12 fresh seeds, and what proves that this finds bugs
@@ -15,9 +15,8 @@
 //! SIM_SEED=42 SIM_TRACE=/tmp/trace tests/simulation.sh fresh_seeds   that one, with all that happened in a file
 //! ```
 //!
-//! There is no simulation library under it. What one offers is a substitute for sockets, which these nodes do not see:
-//! they talk through `PeerLink`. What is left is a loop over the runtimes of machines; with it at hand, machines can be
-//! paused and one process can run many seeds.
+//! No simulation library is used. Such libraries mainly replace sockets, and these nodes already communicate through
+//! `PeerLink`. Our own loop over the machines' runtimes can also pause a machine, and run many seeds in one process.
 #![expect(clippy::unwrap_used, clippy::print_stderr, reason = "a test that cannot go on has failed")]
 
 mod additions;
@@ -154,8 +153,8 @@ fn planted_bugs_are_found() {
     });
 }
 
-/// Finds a bug by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does not
-/// start again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
+/// Finds a bug by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does
+/// not start again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
 #[expect(clippy::panic, reason = "it is the body of tests")]
 fn find<R>(bug: Bug, run: fn(u64, Option<Bug>) -> Result<R, String>) {
     let first = number("SIM_SEED").unwrap_or_else(fresh);
@@ -178,8 +177,8 @@ fn find<R>(bug: Bug, run: fn(u64, Option<Bug>) -> Result<R, String>) {
 #[test]
 fn one_seed() {
     let Some(seed) = number("SIM_ONE") else { return };
-    // Tasks that are numbered before those of the run, as other tests would have them. Their numbers decide in which order a
-    // runtime that ends drops its tasks.
+    // Tasks that are numbered before those of the run, as other tests would have them. Their numbers decide in which
+    // order a runtime that ends drops its tasks.
     let others = machine::runtime();
     (0..number("SIM_TASKS").unwrap_or(0)).for_each(|_| drop(others.spawn(async {})));
     let report = world::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));

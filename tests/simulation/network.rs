@@ -1,8 +1,8 @@
-//! The network between machines, and between clients and machines: messages that take time, overtake each other, come
-//! twice or not at all, and ordered streams that stall and break.
+//! The simulated network between machines and clients. Messages can be delayed, reordered, duplicated or lost, and
+//! ordered streams can stall or break.
 //!
-//! A message is what happens when it arrives. Who waits for the answer to one that is lost is not told before the
-//! connection is found to be dead.
+//! A message is represented by the action that runs on its arrival. If it is lost, the sender learns of that only when
+//! the connection is found to be dead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
@@ -303,8 +303,8 @@ impl Wires {
 
 /// The end of a channel by which a machine owes another an answer, or more frames.
 ///
-/// A machine that goes drops its tasks in an order that no seed decides: tokio sorts them by numbers that all runtimes of
-/// the process draw from. So it is the network that drops such ends, in the order in which they were made.
+/// A machine that goes drops its tasks in an order that no seed decides: tokio sorts them by numbers that all runtimes
+/// of the process draw from. So it is the network that drops such ends, in the order in which they were made.
 struct Owed<T: Send + 'static> {
     network: Network,
     number: u64,
@@ -392,7 +392,7 @@ impl PeerLink for Link {
                     }
                 }
             });
-            // Whoever gives up the answers takes back the requests.
+            // Dropping the response stream cancels the requests.
             let answers = stream::unfold(Some((coming, pump)), move |state| async move {
                 let (mut coming, pump) = state?;
                 match coming.recv().await {

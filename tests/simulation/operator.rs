@@ -35,7 +35,8 @@ pub struct Operator {
     pub deeds: Deeds,
     /// Machines whose nodes were removed; they never come back.
     pub removed: Arc<Mutex<BTreeSet<usize>>>,
-    /// Machines whose removal was requested, whatever came of it. They are not drained, so their CRDT writes may be lost.
+    /// Machines whose removal was requested, whatever came of it. They are not drained, so their CRDT writes may be
+    /// lost.
     pub dismissed: Arc<Mutex<BTreeSet<usize>>>,
 }
 

@@ -1,4 +1,4 @@
-//! Everything that a run decides, from one seed.
+//! The seeded source of all random choices in a run.
 
 use std::ops::Range;
 

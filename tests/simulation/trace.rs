@@ -1,4 +1,4 @@
-//! What happened in a run: all of it as one hash, the notable part as lines.
+//! The trace of a run: a hash of all events, and a log of the notable ones.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -7,14 +7,14 @@ use std::io::{LineWriter, Write};
 
 use sha2::{Digest, Sha256};
 
-/// Lines that are kept for whoever has to explain a failure.
+/// Trace lines that are kept for diagnosing a failure.
 const KEPT: usize = 300;
 
 pub struct Trace {
     hash: Sha256,
     lines: VecDeque<String>,
-    /// Everything, if `SIM_TRACE` names a file. Written line by line: messages under way keep the network alive, so this may
-    /// never be dropped.
+    /// Everything, if `SIM_TRACE` names a file. Written line by line: messages in progress keep the network alive, so
+    /// this may never be dropped.
     file: Option<LineWriter<File>>,
 }
 

@@ -1,5 +1,5 @@
-//! One run: machines, network, clients, an operator and faults, a millisecond of virtual time after the other, and at
-//! the end what must have come of it.
+//! One simulated run: advances the machines, network, clients, operator and faults in steps of a virtual millisecond,
+//! and checks the outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,7 +35,7 @@ const SETTLED_WITHIN: u64 = 20_000;
 /// A run with fewer acknowledged writes has shown nothing.
 const FEWEST_WRITES: usize = 10;
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
     pub trace: String,
@@ -51,7 +51,7 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Result<Report, String> {
     run_as(seed, bug, World::live)
 }
 
-/// Runs a seed in which nothing goes wrong, but for the disk of the leader that becomes slow, or the disks of all.
+/// Runs a seed whose only fault is a slow disk, on the leader or on all nodes.
 pub fn run_on_slow_disks(seed: u64, all: bool) -> Result<Report, String> {
     run_as(seed, None, |world| world.live_on_slow_disks(all))
 }
@@ -178,7 +178,7 @@ impl World {
         self.end()
     }
 
-    /// The faults are over, everybody comes to an end, and it is judged what came of it all.
+    /// Ends the faults, lets the clients finish, and checks the outcome.
     fn end(&mut self) -> Result<(), String> {
         self.calm()?;
         let calm = self.now;

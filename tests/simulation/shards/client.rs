@@ -1,4 +1,5 @@
-//! Clients: each begins a transaction, reads, and sends the commit to any machine until it knows the outcome or gives up.
+//! Clients: each begins a transaction, reads, and sends the commit to any machine until it knows the outcome or gives
+//! up.
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -53,7 +53,8 @@ pub fn sweep(world: &mut World, every: u64) -> Result<(), String> {
     world.end()
 }
 
-/// Runs until a client has sent its commit to the driver. A machine that has just restarted may fail its reads at first.
+/// Runs until a client has sent its commit to the driver. A machine that has just restarted may fail its reads at
+/// first.
 fn begin_commit(world: &mut World, work: &Work) -> Result<(), String> {
     let before = world.history.lock().sent.len();
     let is_sent = |world: &World| world.history.lock().sent.len() > before;
@@ -67,7 +68,7 @@ fn begin_commit(world: &mut World, work: &Work) -> Result<(), String> {
     Err(format!("Liveness: {ATTEMPTS} clients could not read"))
 }
 
-/// Commits, and crashes a role so many ticks later unless the commit has finished. Returns how far it had come.
+/// Commits, and crashes a role this many ticks later unless the commit has finished. Returns how far it had come.
 fn crash(world: &mut World, work: &Work, role: Role, ticks: u64) -> Result<Stage, String> {
     let shards: BTreeSet<ShardId> = work.keys.iter().map(|key| shard_of(key, SHARDS)).collect();
     begin_commit(world, work)?;

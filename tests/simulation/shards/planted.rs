@@ -10,7 +10,8 @@ use super::node::{Node, replicas};
 use crate::bug::Bug;
 use crate::machine::Machine;
 
-/// Ticks after which a participant with [`Bug::TimesOutAlone`] gives up: a little more than a commit without faults takes.
+/// Ticks after which a participant with [`Bug::TimesOutAlone`] gives up: a little more than a commit without faults
+/// takes.
 const TIMEOUT: u64 = 25;
 
 pub struct Planted {

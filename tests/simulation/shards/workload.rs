@@ -36,8 +36,8 @@ pub enum Kind {
     Transfer(i64),
     /// Reads all accounts and writes nothing.
     Audit,
-    /// A doctor goes off call if both of a pair are on call, and otherwise on call. It writes only the doctor's own key,
-    /// so two of them that miss each other leave nobody on call: write skew.
+    /// A doctor goes off call if both of a pair are on call, and otherwise on call. It writes only the doctor's own
+    /// key, so two of them that miss each other leave nobody on call: write skew.
     Shift,
 }
 

@@ -36,7 +36,7 @@ const REBALANCE_EVERY: u64 = 1_500;
 /// Ticks that a cluster without faults has for whatever it is waited for.
 const SETTLED_WITHIN: u64 = 20_000;
 
-/// What a run came to.
+/// The result of a run.
 pub struct Report {
     pub trace: String,
     /// How often each fault took effect, and how transactions ended.
