@@ -39,7 +39,7 @@ async fn send(connection: Connection, request: Request) -> io::Result<Body> {
     })
 }
 
-/// The body, and whether the connection comes back, where a node says this, so many bytes at a time.
+/// Serves `answer` in chunks of `at_a_time` bytes. Returns the body, and whether the connection can be reused.
 async fn heard(answer: &[u8], at_a_time: usize, hangs_up: bool) -> io::Result<(Vec<u8>, bool)> {
     let (connection, _, mut node) = connected().await;
     let answering = async move {

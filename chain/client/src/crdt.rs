@@ -81,8 +81,8 @@ impl Client {
         self.crdt_value(with_query(&path(key), &[("type", Some(kind.to_owned()))])).await
     }
 
-    /// Reads up to `limit` entries of a log (default 1,000) that follow the one with the id `after`, each with its origin
-    /// and time. `None` if the responding node has no such log.
+    /// Reads up to `limit` entries of a log (default 1,000) that follow the one with the id `after`, each with its
+    /// origin and time. `None` if the responding node has no such log.
     pub async fn crdt_log(
         &self,
         key: &str,
@@ -108,8 +108,8 @@ impl Client {
         self.json(&json_body(format!("/v1/crdt-trim/{}", encoded(key)), trim)).await
     }
 
-    /// Lists up to 1,000 changes of keys with a prefix since `after`, which is `next` of an earlier response. Without it
-    /// there are none.
+    /// Lists up to 1,000 changes of keys with a prefix since `after`, which is `next` of an earlier response. Without
+    /// it there are none.
     pub async fn crdt_changes(
         &self,
         prefix: &str,

@@ -98,7 +98,7 @@ impl FromStr for Endpoint {
     }
 }
 
-/// What may stand in a part of an address as it is.
+/// Selects the characters to percent-encode in a URL component.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A part of an address: a key as it has to be written there. A key of dots only is encoded whole, because proxies

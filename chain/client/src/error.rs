@@ -90,7 +90,7 @@ impl AttemptError {
         matches!(self, Self::NotConnected { reason, .. } if reason.starts_with(crate::tls::FAILURE))
     }
 
-    /// What it means for whoever wants the request done.
+    /// The kind of error, which tells the caller whether to retry.
     pub(crate) const fn kind(&self) -> Kind {
         match self {
             Self::NotTried | Self::NotConnected { .. } => Kind::NothingDone,

@@ -93,8 +93,8 @@ impl Exchange {
         Err(attempts.give_up())
     }
 
-    /// Sends a request until an answer begins, which may go on for ever; starts with the endpoint after `failed`, if given.
-    /// Says which node answers.
+    /// Sends a request until an answer begins, which may go on for ever; starts with the endpoint after `failed`, if
+    /// given. Says which node answers.
     pub(crate) async fn open_stream(
         &self,
         request: &Request,

@@ -1,7 +1,7 @@
 //! [`Ledger`] is one blocking handle for a directory or a cluster. The command line and Python use it too.
 //!
-//! Beneath it, [`Client`] is the async HTTP client. It follows the leader, fails over to other nodes, and retries only when that is
-//! safe. Every request ends as applied, not applied, or unknown ([`ClientError::is_unknown`]). In a
+//! Beneath it, [`Client`] is the async HTTP client. It follows the leader, fails over to other nodes, and retries only
+//! when that is safe. Every request ends as applied, not applied, or unknown ([`ClientError::is_unknown`]). In a
 //! [`Session`], writes are applied exactly once. The JSON types are in [`wire`], which the node uses too.
 //! [`Credentials`] holds the CAs for `https://` endpoints and the bearer token.
 #![forbid(unsafe_code)]

@@ -17,7 +17,8 @@ impl Client {
         self.json(&Request::read("/v1/parameters".to_owned())).await
     }
 
-    /// Explains why `batch` was rejected with a [`DeltaConflict`](wire::Problem::DeltaConflict) that names the height `with`.
+    /// Explains why `batch` was rejected with a [`DeltaConflict`](wire::Problem::DeltaConflict) that names the height
+    /// `with`.
     ///
     /// # Errors
     /// The batch's embedding does not conflict with that block; otherwise as [`parameters`](Self::parameters).

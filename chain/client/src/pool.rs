@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::connection::Connection;
 use crate::endpoint::Endpoint;
 
-/// How long a connection is of use that nobody uses: not until the node closes it, which would take 30 s.
+/// Idle timeout of a pooled connection. It is shorter than the node's 30 s.
 const IDLE: Duration = Duration::from_secs(20);
 
 /// Those that were used last are last.

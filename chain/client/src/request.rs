@@ -13,7 +13,7 @@ use crate::wire::{CLIENT_ID_HEADER, IDEMPOTENCY_KEY_HEADER, Problem, SEQUENCE_HE
 /// The routes that can act on one shard, by their first segment after `/v1/`.
 const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook collections conflict contract-check drift height history kv nearest proof similar usage vectors";
 
-/// What is asked.
+/// A request to the API.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
     pub(crate) method: Method,
@@ -31,7 +31,7 @@ pub(crate) struct Request {
     pub(crate) is_read: bool,
     /// Whether to try each node only once, because an unreachable node is itself the result.
     pub(crate) once_per_node: bool,
-    /// Whether a node has to read much of the chain, and does so even if nobody waits any more: it has minutes.
+    /// Whether the request may scan much of the chain, and so gets a timeout of minutes.
     pub(crate) is_search: bool,
     /// Whether it names a state to reach, and succeeds if that is already reached.
     pub(crate) is_goal: bool,

@@ -1,4 +1,4 @@
-//! How much a chain holds, and pruning it.
+//! Requests for storage usage and pruning.
 
 use std::time::Duration;
 

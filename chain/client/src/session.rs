@@ -78,7 +78,7 @@ impl Session {
         self.client.json(&self.numbered(request, 1)).await
     }
 
-    /// The request with the first of as many numbers as it has writes.
+    /// Reserves one sequence number per write, and attaches the first to the request.
     pub(crate) fn numbered(&self, request: Request, writes: u64) -> Request {
         let sequence = self.next.fetch_add(writes, Ordering::Relaxed);
         Request { session: Some((self.id.clone(), sequence)), ..request }

@@ -158,7 +158,7 @@ impl Stream {
     }
 }
 
-/// Cuts bytes into events. Of each only the data matter; a comment, the sign of life, is no event.
+/// Parses server-sent events. It keeps only their data, and skips keep-alive comments.
 #[derive(Debug, Default)]
 struct Events {
     bytes: Vec<u8>,

@@ -106,15 +106,16 @@ async fn try_sweep<S: Store>(
 ) -> Result<wire::Deleted, S::Error> {
     let (at, keys, step) = leftovers(store, name, after, limit).await?;
     if !keys.is_empty() {
-        // Only a write of its own key makes a leftover a document again, so the collection's record is not in the read set.
+        // Only a write of its own key makes a leftover a document again, so the collection's record is not in the read
+        // set.
         let operations = keys.into_iter().map(|key| Operation::Delete { key }).collect();
         store.commit(changeset(Some(&at), None, operations)?, Some(&at)).await?;
     }
     Ok(step)
 }
 
-/// Of the first `limit` keys under a collection's prefix after an id, those that are not documents of the present collection.
-/// Also returns the state that was read, and what deleting them amounts to.
+/// Of the first `limit` keys under a collection's prefix after an id, those that are not documents of the present
+/// collection. Also returns the state that was read, and what deleting them amounts to.
 pub(crate) async fn leftovers<S: Store>(
     store: &S,
     name: &str,

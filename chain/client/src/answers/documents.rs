@@ -1,4 +1,4 @@
-//! Reads of one chain's collections at a height, and the writes that are made of their results.
+//! Reads of one chain's collections at a height, and the writes that are built from their results.
 
 use serde_json::{Value, json};
 use tensor_chain::document::{COLLECTION_KEY_PREFIX, Collection, DocumentQuery, Filter, InvalidDocument};
@@ -132,7 +132,8 @@ pub fn to_delete(
     }
 }
 
-/// The transaction that deletes these keys of a collection, unless one of them or the collection has changed since `begin`.
+/// The transaction that deletes these keys of a collection, unless one of them or the collection has changed since
+/// `begin`.
 pub fn deletion(name: &str, keys: Vec<String>, begin: Height) -> Result<Option<Changeset>, Problem> {
     let (reads, operations) =
         ([record_key(name)?], Vec::from_iter(keys.into_iter().map(|key| Operation::Delete { key })));

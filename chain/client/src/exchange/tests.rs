@@ -6,7 +6,7 @@ fn said(problem: Problem) -> AttemptError {
     AttemptError::Problem { endpoint: "there".to_owned(), problem }
 }
 
-/// How a write in a session ends whose attempts come to this.
+/// The error of a session write whose attempts fail in these ways.
 fn end(attempts: impl IntoIterator<Item = AttemptError>) -> ClientError {
     let endpoint: Endpoint = "http://127.0.0.1:1".parse().unwrap();
     let exchange = Exchange::new(vec![endpoint.clone()], ClientConfig::default()).unwrap();

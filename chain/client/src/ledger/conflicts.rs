@@ -1,4 +1,5 @@
-//! What a user is told about conflicts of deltas: before, if the ledger's rules do not suit them, and after.
+//! Messages about delta conflicts: a warning if the ledger's thresholds do not suit a delta, and the explanation of a
+//! rejection.
 
 use std::num::NonZeroU32;
 
@@ -10,8 +11,8 @@ use super::{Ledger, LedgerError};
 use crate::wire::{Problem, Vector, WriteBatch, WriteOperation};
 
 impl Ledger {
-    /// A warning if a delta with `nnz` non-zero components of `dim` is an embedding, and the ledger has the Jaccard rule.
-    /// A cluster is asked only about an embedding, and one that does not answer gives no warning.
+    /// A warning if a delta with `nnz` non-zero components of `dim` is an embedding, and the ledger has the Jaccard
+    /// rule. A cluster is asked only about an embedding, and one that does not answer gives no warning.
     #[doc(hidden)]
     #[must_use]
     pub fn warning_for_delta(&self, dim: u32, nnz: usize) -> Option<String> {

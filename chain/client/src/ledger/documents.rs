@@ -54,8 +54,8 @@ impl Ledger {
         self.delete_leftovers(name)
     }
 
-    /// Deletes the keys that an interrupted drop has left, and returns their number. If the name has been used again, the
-    /// new collection keeps its documents.
+    /// Deletes the keys that an interrupted drop has left, and returns their number. If the name has been used again,
+    /// the new collection keeps its documents.
     pub fn delete_leftovers(&self, name: &str) -> Result<u64> {
         in_steps(0, |after| self.with_store(async |store| writes::sweep(store, name, after).await))
     }
@@ -83,8 +83,8 @@ impl Ledger {
     }
 
     /// Writes documents by id, in as many transactions as it takes. Only each of those is atomic: for more, put
-    /// [`WriteOperation::Document`](wire::WriteOperation::Document) in a [`commit`](Self::commit). All are checked first,
-    /// and each transaction is applied exactly once even if the leader changes.
+    /// [`WriteOperation::Document`](wire::WriteOperation::Document) in a [`commit`](Self::commit). All are checked
+    /// first, and each transaction is applied exactly once even if the leader changes.
     pub fn put_documents(
         &self,
         collection: &str,
@@ -114,8 +114,8 @@ impl Ledger {
         batches.into_iter().map(write).collect()
     }
 
-    /// Changes the text or the metadata of a document atomically, and keeps its vector. Returns `None` if there is no such
-    /// document.
+    /// Changes the text or the metadata of a document atomically, and keeps its vector. Returns `None` if there is no
+    /// such document.
     pub fn update_document(
         &self,
         collection: &str,
@@ -152,8 +152,8 @@ impl Ledger {
         self.either(local, |client| client.count_documents(collection, selection))
     }
 
-    /// Deletes the documents that pass a filter, in transactions of at most 500, and returns their number. None is deleted
-    /// that has been changed to fail the filter.
+    /// Deletes the documents that pass a filter, in transactions of at most 500, and returns their number. None is
+    /// deleted that has been changed to fail the filter.
     pub fn delete_documents(&self, collection: &str, filter: &Map<String, Value>) -> Result<u64> {
         in_steps(RETRIES, |after| {
             let deletion = wire::DocumentDeletion { filter: filter.clone(), after: after.map(str::to_owned) };

@@ -1,4 +1,4 @@
-//! How much a ledger holds, and pruning it.
+//! Storage usage and pruning of a ledger.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

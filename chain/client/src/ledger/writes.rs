@@ -58,8 +58,8 @@ impl Ledger {
         self.either(|chain| commit_one(chain, swap()), |client| client.located().cas(key, expected, new))
     }
 
-    /// Commits operations atomically, also across shards. `begin` takes the place of the batch's begin height: the commit
-    /// conflicts if a key that it writes, or lists as read, was written since that state.
+    /// Commits operations atomically, also across shards. `begin` takes the place of the batch's begin height: the
+    /// commit conflicts if a key that it writes, or lists as read, was written since that state.
     pub fn commit(&self, mut batch: WriteBatch, begin: Option<&State>) -> Result<TxCommit> {
         if let (None, Some(State::Token(token))) = (self.chain(), begin) {
             let WriteBatch { reads, ops, embedding, .. } = batch;

@@ -1,4 +1,4 @@
-//! How much a chain holds, and what pruning gives up.
+//! Storage usage, and the requests and results of pruning.
 
 use std::fmt;
 
