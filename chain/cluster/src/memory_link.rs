@@ -20,9 +20,9 @@ pub struct MemoryNetwork(Arc<Mutex<Links>>);
 #[derive(Default)]
 struct Links {
     nodes: BTreeMap<NodeId, Arc<dyn PeerService>>,
-    /// From whom to whom nothing gets through, answers included.
+    /// The (sender, receiver) pairs whose messages are dropped, including responses.
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// From whom to whom everything is held up, and what ends that.
+    /// The (sender, receiver) pairs whose messages are held, each with the token that releases them.
     held: BTreeMap<(NodeId, NodeId), CancellationToken>,
 }
 

@@ -183,7 +183,7 @@ fn to_base32(bytes: &[u8]) -> impl Iterator<Item = char> {
 /// The bytes; nothing where letters are missing or the filling is not zero.
 ///
 /// # Errors
-/// Position of a character that is no letter.
+/// The position of an invalid character.
 fn from_base32(letters: &str) -> Result<Option<Vec<u8>>, usize> {
     let (mut bytes, mut bits, mut held) = (Vec::with_capacity(letters.len() * 5 / 8), 0_u32, 0);
     for (position, letter) in letters.bytes().enumerate() {

@@ -1,4 +1,5 @@
-//! Whose write it is. The leader checks that again, because a follower that lags still accepts a revoked token.
+//! Identifies the client behind a forwarded write. The leader authorises it again, because a lagging follower may still
+//! accept a revoked token.
 
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use tensor_chain::hash::{Hash, sha256};

@@ -42,7 +42,7 @@ impl Command {
         self.lock().clone()
     }
 
-    /// The entry, to be applied; decoded anew for whoever asks again.
+    /// Takes the decoded entry to apply it. A later call decodes it again.
     pub(super) fn take(&self) -> Result<Arc<LogEntry>, DecodeError> {
         let kept = self.lock().take();
         kept.map_or_else(|| LogEntry::from_bytes(&self.0.bytes).map(Arc::new), Ok)

@@ -95,10 +95,10 @@ impl ReplicaConfig {
             enable_heartbeat: false,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.keep_entries,
-            // A leader that comes back must be elected anew: by its old vote alone it would answer reads without
-            // knowing what had been committed before it went.
+            // A restarted leader must win a new election. Otherwise it could serve reads without knowing what had been
+            // committed before it stopped.
             enable_leader_restore: Some(false),
-            // A node that was cut off asks before it raises its term, and so unseats nobody when it comes back.
+            // Pre-vote keeps a node that returns from a partition from deposing the leader.
             enable_pre_vote: Some(true),
             ..Config::default()
         };

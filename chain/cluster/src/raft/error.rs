@@ -48,7 +48,7 @@ pub(super) fn is_damaged_block(error: &ChainError) -> bool {
 pub(super) struct FirstFailure(Arc<OnceLock<Arc<ReplicaError>>>);
 
 impl FirstFailure {
-    /// Keeps a failure, unless there was one before, and returns what the library is told of it.
+    /// Records the first failure, and returns the error to pass to openraft.
     pub(super) fn keep(&self, error: ReplicaError) -> io::Error {
         let told = io::Error::other(error.to_string());
         // Those that follow only say that something failed before.

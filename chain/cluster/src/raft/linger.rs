@@ -1,7 +1,7 @@
 //! Lets a busy leader wait for the clients of its last entry before it proposes the next.
 //!
-//! The signature, the fsyncs and the messages of an entry cost the same however few writes it has. Without the wait, the
-//! clients split into groups that each get an entry of their own.
+//! The signature, the fsyncs and the messages of an entry cost the same however few writes it has. Without the wait,
+//! the clients split into groups that each get an entry of their own.
 
 use std::time::Duration;
 

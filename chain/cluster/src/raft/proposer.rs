@@ -34,12 +34,12 @@ use crate::raft::types::{Answer, TypeConfig, peer};
 
 /// Maximum entries in flight: enough to apply one while the next is being written.
 pub(super) const ENTRIES_IN_FLIGHT: usize = 3;
-/// Longest time from one entry to the next while writes wait. When it is over one more goes, whatever is under way: a leader
-/// that has lost its quorum is told so by the log, and then its clients, who can go elsewhere.
+/// The longest interval between entries while writes are queued. After it, another entry is proposed regardless of
+/// those in flight. A leader that has lost its quorum then gets an error, and its clients can fail over.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 /// Writes that are looked at for one batch; no more fit a block.
 const CONSIDERED: usize = 1_000;
-/// Bytes of writes that may wait or be under way.
+/// Maximum bytes of queued and in-flight writes.
 const WAITING_BYTES: usize = 64 << 20;
 /// What a write takes besides its changeset.
 const OVERHEAD_BYTES: usize = 256;
@@ -52,7 +52,7 @@ pub(super) struct Queue {
     sender: mpsc::Sender<Vec<Waiting>>,
     /// Writes that are not proposed yet.
     waiting: Arc<AtomicUsize>,
-    /// What is left of the bytes that may wait.
+    /// The remaining byte budget for queued writes.
     room: Arc<Semaphore>,
     stamps: SharedStamps,
 }
@@ -82,26 +82,26 @@ struct Waiting {
     caller: Caller,
 }
 
-/// Whoever wants to know what became of a write.
+/// The submitter of a write, who waits for its outcome.
 #[derive(Debug)]
 struct Caller {
     answer: oneshot::Sender<WriteResult>,
-    /// What it was asked for with, unless it was alone.
+    /// The request that the write belongs to, if that has several writes.
     request: Option<Arc<Request>>,
     _room: OwnedSemaphorePermit,
 }
 
-/// Writes that were asked for together.
+/// Writes that were submitted together.
 #[derive(Debug, Default)]
 struct Request {
     /// How many of them are in flight.
     in_flight: AtomicUsize,
-    /// Why one of them was not judged.
+    /// The error, if one of them failed without a verdict.
     broken: OnceLock<SubmitError>,
 }
 
 impl Caller {
-    /// Whether a write of the same request is under way, or one was not judged.
+    /// Whether this write is held back, because another of its request is in flight or failed without a verdict.
     fn is_kept(&self) -> bool {
         // In this order: `end` notes that a request is broken before it lowers `in_flight`.
         let is_behind = |request: &Request| request.in_flight.load(Ordering::Acquire) > 0;
@@ -112,14 +112,14 @@ impl Caller {
         self.request.as_ref()?.broken.get()
     }
 
-    /// Notes that the write is under way.
+    /// Marks the write as in flight.
     fn begin(&self) {
         if let Some(request) = &self.request {
             request.in_flight.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Notes what became of the write that was under way, and tells it.
+    /// Records the outcome of an in-flight write, and sends it to the caller.
     fn end(self, outcome: WriteResult) {
         if let Some(request) = &self.request {
             self.note(&outcome);
@@ -128,7 +128,7 @@ impl Caller {
         self.tell(outcome);
     }
 
-    /// What was not judged breaks its request.
+    /// A write that fails without a verdict fails the rest of its request.
     fn note(&self, outcome: &WriteResult) {
         if let (Some(request), Err(error)) = (&self.request, outcome)
             && let Some(error) = error.undecided()
@@ -138,7 +138,7 @@ impl Caller {
     }
 
     fn tell(self, outcome: WriteResult) {
-        // Whoever has given up waiting does not hear it.
+        // The caller may have stopped waiting.
         drop(self.answer.send(outcome));
     }
 }
@@ -163,8 +163,7 @@ impl Queue {
         &self.stamps
     }
 
-    /// Lets the writes of a request wait, from the first on as many as there is room for. The receivers fail only when
-    /// the node stops.
+    /// Queues as many of a request's writes as fit, in order. The receivers fail only when the node stops.
     pub(super) fn push(
         &self,
         writes: Vec<Write>,
@@ -202,7 +201,7 @@ impl Queue {
         self.waiting.load(Ordering::Relaxed) as u64
     }
 
-    /// Share of the bytes that writes may take while they wait or are under way.
+    /// The fraction of the byte budget that queued and in-flight writes use.
     pub(super) fn room_used(&self) -> f64 {
         1.0 - self.room.available_permits() as f64 / WAITING_BYTES as f64
     }
@@ -278,7 +277,8 @@ impl QueueEnd {
     }
 }
 
-/// Moves writes that cannot go before an entry is done to the front of `kept`, where later ones of the same requests are.
+/// Moves writes that cannot go before an entry is done to the front of `kept`, where later ones of the same requests
+/// are.
 fn keep_back(waiting: &mut Vec<Waiting>, kept: &mut Vec<Waiting>) {
     // An entry may be done meanwhile and free its request. Asked from the last to the first, a later write may be kept
     // while an earlier one goes, and never the other way round.
@@ -298,7 +298,7 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Whether an entry of so many writes may go now.
+    /// Whether an entry of this many writes may go now.
     fn may_follow(&self, waiting: usize) -> bool {
         let company = waiting >= self.writes.min(CONSIDERED);
         let least = self.linger.map_or(1, |linger| linger.writes.min(CONSIDERED));
@@ -378,7 +378,7 @@ pub(super) async fn run(
         in_flight.entries.spawn(async move {
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
-            // Each ends: a write that stayed under way would keep the rest of its request for ever.
+            // End every write: one that stayed in flight would block the rest of its request forever.
             callers.into_iter().for_each(|caller| {
                 caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown.into())))
             });
@@ -401,7 +401,7 @@ pub(super) async fn propose_entry(
     }
 }
 
-/// Who leads instead of this node.
+/// The current leader, if it is another node.
 fn other_leader(raft: &Raft<TypeConfig, StateMachine>) -> Option<Peer> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -409,12 +409,12 @@ fn other_leader(raft: &Raft<TypeConfig, StateMachine>) -> Option<Peer> {
     Some(peer(leader, metrics.membership_config.membership().get_node(&leader)?))
 }
 
-/// What each writer of an entry is told.
+/// The result for each write of an entry.
 fn outcomes(result: Option<ClientWriteResult<TypeConfig>>, count: usize) -> Vec<WriteResult> {
     let error = match result.map(|result| result.map(|response| response.data.writes)) {
         Some(Ok(Some(outcomes))) => return outcomes.into_iter().map(outcome).collect(),
         Some(Err(error)) => submit_error(error),
-        // The node stopped with the entry under way.
+        // The node stopped with the entry in progress.
         Some(Ok(None)) | None => SubmitError::Unknown,
     };
     vec![Err(error.into()); count]
@@ -547,7 +547,7 @@ mod tests {
         Write { changeset: Changeset::single(put).unwrap(), session: None }
     }
 
-    /// Of 1,001 writes of one request one is left for a second entry: it goes only when the first has been judged.
+    /// A request of 1,001 writes needs two entries. The second is proposed only after the first has its verdicts.
     #[test]
     fn nothing_of_a_request_goes_before_what_is_before_it_was_judged() {
         for (error, goes) in [(SubmitError::SessionExpired, true), (SubmitError::Retry, false)] {

@@ -49,7 +49,7 @@ pub(super) struct StateMachine {
     counters: Arc<Counters>,
     failure: FirstFailure,
     tokens: watch::Sender<Arc<Tokens>>,
-    /// Last: whoever stops the replica waits for this one, which may be writing a snapshot, as for those that have the log.
+    /// Dropped last, so that shutdown also waits for the state machine, which may be writing a snapshot.
     _in_use: Arc<()>,
 }
 
@@ -217,7 +217,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let draft = draft.map_err(|error| self.machine.snapshot_failed(error))?;
         let chain = Arc::clone(&self.machine.chain);
         let finish = move || {
-            // The blocks that it stands on, and all that the log may forget once it exists.
+            // Sync the snapshot's blocks, and everything else that the purged log could no longer restore.
             chain.sync().map_err(io::Error::other)?;
             draft.finish()
         };

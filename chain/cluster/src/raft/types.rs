@@ -84,8 +84,8 @@ impl From<&Peer> for Addresses {
     }
 }
 
-/// What applying an entry answers to whoever proposed it here; nothing for entries of the library's own. It never
-/// leaves the node.
+/// The result of applying an entry, for its local proposer. It is empty for openraft's own entries, and never leaves
+/// the node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Answer {
     #[serde(skip)]

@@ -26,7 +26,7 @@ impl Answering {
     pub(super) fn begin(&self, exchange: Exchange, stream: MessageStream) {
         let (service, peer) = (Arc::clone(&self.service), self.peer);
         self.tasks.spawn(async move {
-            // Whoever asked knows how the stream ended; here nobody is left to tell.
+            // The peer sees how the stream ended, and there is no local caller to report to.
             let _ = match exchange {
                 Exchange::Call => answer_call(&*service, peer, stream).await,
                 Exchange::Stream => answer_stream(&*service, peer, stream).await,

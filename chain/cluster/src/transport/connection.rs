@@ -27,8 +27,8 @@ use crate::link::MAX_FRAME_BYTES;
 const LONGEST_BYTES: usize = message_cost(MAX_FRAME_BYTES);
 /// Credit is given back in portions, not for every message.
 const CREDIT_PORTION_BYTES: usize = LONGEST_BYTES / 4;
-/// Bytes that may be on their way to one end of a stream, or unread there: a message of the longest, though a portion of
-/// the credit for those before it may not have come back.
+/// Bytes that may be on their way to one end of a stream, or unread there: a message of the longest, though a portion
+/// of the credit for those before it may not have come back.
 pub(super) const WINDOW_BYTES: usize = LONGEST_BYTES + CREDIT_PORTION_BYTES;
 /// Unread bytes that a connection holds for all its streams.
 const BUFFER_BYTES: usize = 8 * LONGEST_BYTES;
@@ -36,7 +36,7 @@ const BUFFER_BYTES: usize = 8 * LONGEST_BYTES;
 pub(super) const MAX_STREAMS: usize = 1_024;
 /// Room made for each read: one record of TLS.
 const READ_BYTES: usize = 16 << 10;
-/// Frames are written together up to so many bytes.
+/// Frames are written together up to this many bytes.
 const WRITE_BYTES: usize = 64 << 10;
 
 /// The streams of a connection, and what they have to say.
@@ -391,7 +391,7 @@ impl Connection {
     }
 }
 
-/// Ends the streams when the connection ends, also where whoever ran it was stopped.
+/// Closes the streams when the connection ends, even if its task is cancelled.
 struct End(Arc<Connection>);
 
 impl Drop for End {

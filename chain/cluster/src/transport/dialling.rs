@@ -154,8 +154,8 @@ impl PeerConnection {
     }
 }
 
-/// The pause after so many failures before: doubled for each, and of that a random part between half and all, so
-/// that nodes that lost the same peer do not return to it together.
+/// Exponential backoff with jitter: the pause doubles with each failure and is scaled by a random factor from 0.5 to 1,
+/// so that nodes that lost the same peer do not all reconnect at once.
 fn pause(config: &TransportConfig, failures: u32) -> Duration {
     let doubled = config.backoff_min.saturating_mul(2_u32.saturating_pow(failures)).min(config.backoff_max);
     let part = getrandom::u32().map_or(1.0, |random| 0.5 + f64::from(random) / f64::from(u32::MAX) / 2.0);

@@ -65,7 +65,7 @@ pub(super) enum Frame {
     End(StreamId),
     /// The sender gives up the stream, both ways.
     Reset(StreamId, ResetReason),
-    /// The addressee may send so many bytes more on the stream.
+    /// Flow-control credit: the recipient may send this many more bytes on the stream.
     Credit(StreamId, u32),
 }
 
@@ -81,7 +81,7 @@ pub(super) enum Exchange {
 /// Why a stream was given up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ResetReason {
-    /// Whoever used it dropped it.
+    /// The stream was dropped by its user.
     #[error("cancelled")]
     Cancelled,
     /// It has more streams, or more unread bytes, than it wants to hold.
@@ -101,7 +101,7 @@ pub(super) enum FrameError {
     /// A header or a payload that is not of its kind.
     #[error("frame: {0}")]
     Malformed(#[from] DecodeError),
-    /// A compressed message that declares more than LZ4 can make of it, or than a message may have.
+    /// A compressed message whose declared length exceeds LZ4's maximum expansion or the message limit.
     #[error("invalid decompressed size: {declared} bytes declared for {compressed} compressed bytes")]
     Inflation { declared: usize, compressed: usize },
     /// A compressed message that is not what was declared.

@@ -1,4 +1,4 @@
-//! What the fuzzer checks of frames and hellos.
+//! Fuzz checks for frames and hello messages.
 
 use bytes::BytesMut;
 use tensor_chain::encoding::{Decode, Encode};

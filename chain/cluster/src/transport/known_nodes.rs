@@ -97,8 +97,8 @@ impl KnownNodes {
         self.0.turned_away.notified().await;
     }
 
-    /// The known nodes that refuse this one as a stranger, which is all that a node learns of a removal that it has missed.
-    /// One that has been unreachable since may only have lagged, so it counts only if nobody accepts this node.
+    /// The known nodes that refuse this one as a stranger, which is all that a node learns of a removal that it has
+    /// missed. One that has been unreachable since may only have lagged, so it counts only if nobody accepts this node.
     #[doc(hidden)]
     #[must_use]
     pub fn refusers(&self) -> Vec<NodeId> {

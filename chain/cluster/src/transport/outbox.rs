@@ -55,7 +55,7 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Queues a frame that is no message.
+    /// Queues a control frame.
     pub(super) fn push_notice(&self, frame: Frame) {
         let mut queue = self.queue();
         queue.frames.push_back(frame);
@@ -89,7 +89,7 @@ impl Outbox {
         Some(frame)
     }
 
-    /// Lets nobody wait for room any more.
+    /// Closes the queue, which wakes all senders that are waiting for space.
     pub(super) fn close(&self) {
         self.room.close();
     }

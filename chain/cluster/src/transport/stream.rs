@@ -108,7 +108,7 @@ pub(super) struct RecvHalf {
     connection: Arc<Connection>,
     inbox: mpsc::UnboundedReceiver<Option<Unread>>,
     fate: Arc<SetOnce<StreamError>>,
-    /// That of the message that was read last. Whoever reads no other yet is still at work on it, and has it in memory.
+    /// The memory permit of the last message. It is held until the next read, while the reader processes that message.
     share: Option<OwnedSemaphorePermit>,
     ended: bool,
 }

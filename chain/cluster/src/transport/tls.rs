@@ -61,7 +61,7 @@ pub(super) fn client_config(identity: &Arc<Identity>, target: NodeId) -> Result<
     Ok(Arc::new(config))
 }
 
-/// Name that a dialer must give and nobody looks at.
+/// A placeholder server name, which TLS requires and the listener ignores.
 pub(super) fn server_name() -> ServerName<'static> {
     ServerName::IpAddress(IpAddr::from(Ipv4Addr::LOCALHOST).into())
 }
@@ -214,7 +214,7 @@ mod tests {
         Arc::new(Identity::from_bytes(&[number; 32]))
     }
 
-    /// Whom each end takes the other for, if they come to terms.
+    /// Runs a handshake and, if it succeeds, returns both authenticated ids.
     async fn shake_hands(client: Arc<ClientConfig>, server: Arc<ServerConfig>) -> Option<(NodeId, NodeId)> {
         let (near, far) = tokio::io::duplex(1 << 14);
         let (client, server) = tokio::join!(
@@ -226,7 +226,7 @@ mod tests {
         Some((of_server, peer_of(server.get_ref().1.peer_certificates()).unwrap()))
     }
 
-    /// What `thief` shows who presents the key of `owner`, which is no secret.
+    /// Credentials with which `thief` presents the public key of `owner`.
     fn stolen(owner: &Identity, thief: &Arc<Identity>) -> Arc<CertifiedKey> {
         let key_info = [&KEY_INFO[..], &owner.public_key_bytes()].concat();
         Arc::new(CertifiedKey::new(vec![key_info.into()], Arc::new(HandshakeKey(Arc::clone(thief)))))

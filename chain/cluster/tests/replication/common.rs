@@ -10,7 +10,7 @@ use tensor_cluster::api::{Committed, Peer, ReplicaStatus, Role, SessionRequest, 
 use tensor_cluster::memory_link::MemoryNetwork;
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
 
-/// Longer than anything here takes on a busy machine; whoever waits for it has found a fault.
+/// A timeout that only a real failure reaches, even on a busy machine.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Heights that are voted on.

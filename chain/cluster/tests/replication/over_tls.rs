@@ -1,4 +1,4 @@
-//! Replicas over real sockets: what holds over a link in memory holds over this one.
+//! Checks that replicas behave over TLS sockets as they do over in-memory links.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

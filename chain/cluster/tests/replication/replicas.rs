@@ -1,4 +1,4 @@
-//! Three replicas in one process: what is acknowledged stays, is applied once, and reads see it.
+//! Three replicas in one process: acknowledged writes are durable, applied once and visible to reads.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -151,7 +151,7 @@ async fn the_only_voter_leads_though_its_learner_is_gone() {
     node.submit(put("key", "value", None)).await.unwrap();
 }
 
-/// Whoever follows the members is not woken by writes: there are several of them on every node.
+/// Writes must not wake membership watchers, since every node has several.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_follows_the_members_rests_while_only_the_log_moves() {
     let mut cluster = Cluster::of(3).await;

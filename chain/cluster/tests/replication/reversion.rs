@@ -1,4 +1,4 @@
-//! A follower whose directory was put back to an earlier copy, when no quorum remains to replace it.
+//! A follower that starts from an old copy of its directory, when no quorum remains to replace it.
 
 use std::process::Command;
 

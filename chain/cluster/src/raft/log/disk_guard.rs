@@ -95,7 +95,7 @@ impl DiskGuard {
         self.backlog.withdraw_from(0);
     }
 
-    /// Whether so many bytes from another member leave the reserve free, once all accepted entries are applied.
+    /// Whether this many bytes from another member leave the reserve free, once all accepted entries are applied.
     pub(in crate::raft) fn admits(&self, bytes: u64, purpose: Purpose) -> bool {
         // Read before the free space, so that an entry which is applied in between is not missed.
         let bytes = bytes.saturating_add(self.backlog.bytes_on_disk());

@@ -40,7 +40,7 @@ impl Durable {
         self.0.next.load(Ordering::Acquire)
     }
 
-    /// Whoever waits looks again: the log was synced, or never will be.
+    /// Wakes the waiters, because the log was synced or has failed.
     pub(in crate::raft) fn moved(&self) {
         self.0.moved.notify_waiters();
     }

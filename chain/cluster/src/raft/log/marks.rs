@@ -1,4 +1,4 @@
-//! Two positions in the log that are known at once. openraft's metrics follow them a moment later.
+//! Two log positions that are updated synchronously, because openraft's metrics lag slightly behind.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

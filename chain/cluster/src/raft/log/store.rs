@@ -61,7 +61,7 @@ const SEND_BYTES: usize = 1 << 20;
 /// Entries that are read at once to be applied.
 const APPLY_ENTRIES: u64 = 64;
 
-/// The log, shared by whoever writes it and everyone who reads it.
+/// The Raft log, shared by its writer and its readers.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct LogStore {
     /// Looks at entries while they are written. First: whoever waits for the log's release waits for this one's, too.
@@ -118,7 +118,7 @@ impl LogStore {
         settle_dir(dir).map_err(io::Error::other)?;
         let has_version = format::check(dir)?;
         let before = file_lengths(dir)?;
-        // What a process that was killed had written is read as if it were on disk, and the leader is told so.
+        // A killed process may have left unsynced entries. Sync them before they are reported to the leader as durable.
         before.iter().try_for_each(|(file, _)| File::open(file)?.sync_all())?;
         let is_small = tensor_chain::uses_small_storage();
         let sized = |bytes| if is_small { SMALL_BYTES } else { bytes };
@@ -232,7 +232,7 @@ impl LogStore {
         }
     }
 
-    /// Whoever keeps it is waited for as if the log were open.
+    /// A guard that counts as an open handle of the log until it is dropped.
     pub(in crate::raft) fn in_use(&self) -> Arc<()> {
         Arc::clone(&self.log.open)
     }
@@ -283,7 +283,7 @@ impl LogStore {
         log.flush(true, Some(synced))
     }
 
-    /// Once the library's writer has failed, changes are told that it is gone; it still knows why.
+    /// After `raft_log`'s writer fails, later changes report only that it is gone. This recovers the cause.
     fn not_written(&self, log: &RaftLog<LogTypes>, error: io::Error) -> io::Error {
         let cause = log.wait_worker_idle().err().unwrap_or(error);
         let told = self.failure.keep(ReplicaError::LogWrite(cause));
@@ -306,7 +306,7 @@ impl LogStore {
         entries.map_err(|error| self.failure.keep(ReplicaError::Log(error)))
     }
 
-    /// Whoever appends waits for one entry at a time: there may be many, and they may have to come from the disk.
+    /// Reads one entry at a time, so that a long read from disk does not block appends.
     fn read_entries(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let (mut entries, mut bytes, mut next) = (Vec::new(), 0_usize, from);
         loop {
@@ -376,10 +376,11 @@ impl Hold {
         Ok(())
     }
 
-    /// Ends the newest file, so that purging up to the returned index removes every entry from the disk. The library ends
-    /// a file only when it is full, so it is filled with the smallest record that changes nothing: the commit index again.
+    /// Ends the newest file, so that purging up to the returned index removes every entry from the disk. The library
+    /// ends a file only when it is full, so it is filled with the smallest record that changes nothing: the commit
+    /// index again.
     pub(in crate::raft) fn end_file(&self) -> io::Result<Option<u64>> {
-        /// Records that whoever appends waits for.
+        /// Records handled in one step, during which appends are blocked.
         const AT_ONCE: usize = 128;
         let Some(log) = self.log.upgrade() else { return Ok(None) };
         let lock = || log.lock().unwrap_or_else(PoisonError::into_inner);
@@ -409,22 +410,21 @@ impl Hold {
         log.wait_worker_idle()
     }
 
-    /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that has
-    /// lost all others applies by it what they had agreed on.
+    /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that
+    /// has lost all others applies by it what they had agreed on.
     pub(in crate::raft) async fn flush_commit_index(self, every: Duration) {
         loop {
             tokio::time::sleep(every).await;
             let Some(log) = self.log.upgrade() else { return };
             let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
-            // Where this fails the next change is told, as after every failure.
+            // A failure here is reported by the next change.
             if self.noted.swap(false, Ordering::Relaxed) && log.flush(false, None).is_err() {
                 return;
             }
         }
     }
 
-    /// Returns when nobody has the log open any more. The library's tasks end one after the other once it has been
-    /// shut down, and say nothing when the last one has.
+    /// Waits until every handle of the log is dropped. openraft does not signal when its last task has ended.
     pub(in crate::raft) async fn released(&self) {
         while self.open.strong_count() > 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -580,8 +580,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.change(|log| log.save_vote(VoteRecord(*vote)).map(drop)).await
     }
 
-    /// Written with the next entries or [a little later](Hold::flush_commit_index), not by itself: it would cost a write for
-    /// each entry, and one that is too old means no more than that the leader tells again.
+    /// Written with the next entries or [a little later](Hold::flush_commit_index), not by itself: it would cost a
+    /// write for each entry, and one that is too old means no more than that the leader tells again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed else { return Ok(()) };
         let place = RecordPosition::from(&committed);

@@ -89,10 +89,10 @@ fn has_hole(file: &File, start: u64) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Whether the record that begins here is sound but for `zeros` bytes, which are too few to tell.
+/// Whether the record that begins here is valid except for `zeros` bytes, which are too few to tell.
 ///
-/// Terms above 65,535 (for a truncation 255) are not found where more bytes are gone: with all of them free some would fit
-/// any checksum.
+/// Terms above 65,535 (for a truncation 255) are not found where more bytes are gone: with all of them free some would
+/// fit any checksum.
 fn lacks_its_start(file: &File, start: u64, zeros: usize, end: u64) -> io::Result<bool> {
     let Some(of_term) = zeros.checked_sub(KIND_BYTES) else { return Ok(false) };
     let of_term = of_term.min(2);

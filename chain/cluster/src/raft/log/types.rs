@@ -65,7 +65,7 @@ pub(in crate::raft) struct Synced {
     pub(in crate::raft) durable: Durable,
 }
 
-/// Who waits for it.
+/// The waiter to notify when a sync completes.
 pub(in crate::raft) enum Waiting {
     Raft(IOFlushed<TypeConfig>),
     Caller(oneshot::Sender<io::Result<()>>),

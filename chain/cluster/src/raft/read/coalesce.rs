@@ -34,8 +34,8 @@ impl<T: Clone> Default for Coalescer<T> {
 }
 
 impl<T: Clone + Send + Sync + 'static> Coalescer<T> {
-    /// The answer to a question that nobody has begun to ask when this is called: `question`, or that of somebody before.
-    /// `None` where the runtime has ended or the question has panicked.
+    /// Returns the result of a round that starts after this call: either `question`, or a round that an earlier caller
+    /// queued. `None` if the runtime has stopped or the round panicked.
     pub(in crate::raft) fn ask(
         &self,
         question: impl Future<Output = T> + Send + 'static,
@@ -53,7 +53,7 @@ impl<T: Clone + Send + Sync + 'static> Coalescer<T> {
                 yield_now().await;
             }
             {
-                // Whoever comes from here on may have seen what this one misses.
+                // Later callers need a new round, because they may have seen a write that this one misses.
                 let mut asked = this.lock().unwrap_or_else(PoisonError::into_inner);
                 asked.last = asked.next.take();
             }

@@ -29,7 +29,7 @@ pub(in crate::raft) struct Sent {
     number: u64,
 }
 
-/// Who has followed this node, and since when.
+/// The followers' confirmations of this node's leadership.
 #[derive(Debug)]
 pub(in crate::raft) struct Confirmations {
     /// Timeout for a quorum to confirm a read.
@@ -99,8 +99,8 @@ impl Confirmations {
         timeout(self.peer_timeout, decided).await.unwrap_or(Err(ReadError::NoQuorum))
     }
 
-    /// Whether a majority of each set of voters has followed the leader since a request, in the term of that. `term` and
-    /// `voters` are those that it knows now.
+    /// Whether a majority of each set of voters has followed the leader since a request, in the term of that. `term`
+    /// and `voters` are those that it knows now.
     fn confirm(
         &self,
         leader: RaftNode,
@@ -123,8 +123,8 @@ impl Confirmations {
     }
 }
 
-/// The applied index, if this node leads a cluster without any other member. A read then needs no round: every write that
-/// was acknowledged or read anywhere has been applied here, and no other node can become the leader.
+/// The applied index, if this node leads a cluster without any other member. A read then needs no round: every write
+/// that was acknowledged or read anywhere has been applied here, and no other node can become the leader.
 pub(in crate::raft) fn index_of_sole_member(
     raft: &Raft<TypeConfig, StateMachine>,
     marks: &Marks,

@@ -63,7 +63,7 @@ impl Replica {
         }
         match self.raft().initialize(members).await {
             Ok(()) => {
-                // Whoever asks next is told of a cluster.
+                // Wait, so that the next request finds an initialised cluster.
                 let (mut status, elected) = (self.watch(), 2 * self.peer_timeout());
                 let _ = tokio::time::timeout(elected, status.until(|status| status.leader.is_some())).await;
                 Ok(())
@@ -237,7 +237,7 @@ impl Replica {
         }
     }
 
-    /// Returns the members once a quorum has confirmed that they are current and that no change of them is under way.
+    /// Returns the members once a quorum has confirmed that they are current and that no change of them is in progress.
     ///
     /// # Errors
     /// This node does not lead, or a change is in progress.
@@ -307,8 +307,8 @@ impl Replica {
     /// Exports a snapshot of everything applied on this node, with its blocks. Needs no quorum.
     ///
     /// # Errors
-    /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more than a
-    /// minute.
+    /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more
+    /// than a minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
         self.export_omitting(HeldLog::default(), MayOmit::Nothing).await
     }
@@ -324,7 +324,7 @@ impl Replica {
         let wanted = self.status().applied.ok_or_else(nothing)?;
         let deadline = Instant::now() + EXPORT_TIMEOUT;
         loop {
-            // Asked again, because it is not begun while another is under way.
+            // Retry, because a snapshot does not start while another is in progress.
             self.snapshot().await?;
             let wait = self.raft().wait(Some(EXPORT_PAUSE));
             let reached = |metrics: &Metrics| {
@@ -348,7 +348,7 @@ impl Replica {
         self.raft().metrics().borrow_watched().clone()
     }
 
-    /// Changes who votes, and notes when, though it may be done only after nobody waits for it any more.
+    /// Changes the voter set and records the time. The change may complete after the caller has stopped waiting.
     async fn change_voters(&self, seen: &Metrics, change: Change, retain: bool) -> Result<(), AdminError> {
         let changed = self.change(seen, change, retain).await;
         if matches!(changed, Ok(()) | Err(AdminError::Unknown)) {
@@ -371,11 +371,11 @@ impl Replica {
         }
         let seen = &seen.membership_config;
         let half_done = seen.membership().get_joint_config().len() > 1;
-        // Who is no voter any more was being removed: nothing else takes a voter away.
+        // A node that is leaving the voter set was being removed, since nothing else demotes a voter.
         let finish = (ChangeMembers::AddVoterIds(BTreeSet::new()), false);
         let (change, retain) = if half_done { finish } else { (change, retain) };
         let as_seen = Precondition::LastMembershipLogId { last_membership_log_id: *seen.log_id() };
-        // In a task of its own, which proposes the second step though nobody waits for it any more.
+        // A separate task proposes the second step even if the caller stops waiting.
         let raft = self.raft().clone();
         let changed = tokio::spawn(async move { raft.change_membership_if(change, retain, [as_seen]).await });
         let changed = tokio::time::timeout(self.write_timeout(), changed).await;

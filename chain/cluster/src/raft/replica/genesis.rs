@@ -93,8 +93,9 @@ fn decode(bytes: &[u8]) -> Option<ChainParams> {
 }
 
 impl Replica {
-    /// Creates a new cluster with these parameters and with this node, `me`, as its only voter. Returns once the genesis
-    /// block exists. If the node stops before that, it is either not initialized or creates the block after its restart.
+    /// Creates a new cluster with these parameters and with this node, `me`, as its only voter. Returns once the
+    /// genesis block exists. If the node stops before that, it is either not initialized or creates the block after its
+    /// restart.
     ///
     /// # Errors
     /// See [`InitError`].

@@ -22,9 +22,9 @@ const ENOUGH_VOTERS: usize = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ClusterView {
     voters: usize,
-    /// Voters that have been heard of lately, the leader among them.
+    /// The number of voters that responded recently, including the leader.
     answering: usize,
-    /// Whether the learner has been heard of lately.
+    /// Whether the learner responded recently.
     answers: bool,
     /// Entries that the learner lacks.
     lag: u64,
@@ -70,8 +70,8 @@ pub(super) fn lag(metrics: &Metrics, node: &RaftNode) -> u64 {
     end(metrics.last_log_index).saturating_sub(end(matched.map(|id| id.index())))
 }
 
-/// Whether a voter may be removed: the change needs a quorum of the voters that there are, and one of those that stay and
-/// do not lag: every write would wait for those that do.
+/// Whether a voter may be removed: the change needs a quorum of the voters that there are, and one of those that stay
+/// and do not lag: every write would wait for those that do.
 ///
 /// # Errors
 /// The rule that the removal breaks.
@@ -93,7 +93,7 @@ pub(super) fn check_removal(
     needs_quorum(staying.len(), staying.iter().filter(|&voter| answers(voter) && keeps_up(voter)).count())
 }
 
-/// Tells who has been heard of lately, this node included, if it leads.
+/// On a leader, returns a predicate for the nodes that responded recently, including this one.
 fn answering(metrics: &Metrics, peer_timeout: Duration) -> Option<impl Fn(&RaftNode) -> bool> {
     let heard = metrics.heartbeat.as_ref().filter(|_| metrics.state == ServerState::Leader)?;
     Some(move |node: &RaftNode| {

@@ -270,7 +270,8 @@ impl Replica {
         members.flatten().map(NodeId::from).collect()
     }
 
-    /// Whether the leader's disk has room for a write. Another node says who leads, however full its own is.
+    /// Whether the leader's disk has room for a write. A follower names the leader instead, even if its own disk is
+    /// full.
     fn check_room(&self) -> Result<(), SubmitError> {
         let leads = || self.inner.raft.metrics().borrow_watched().state == ServerState::Leader;
         self.inner.disk.check().or_else(|full| if leads() { Err(full) } else { Ok(()) })
@@ -376,7 +377,7 @@ impl Replica {
     }
 }
 
-/// Who takes part.
+/// The members of a Raft configuration.
 pub(super) fn members_of(membership: &openraft::Membership<RaftNode, Addresses>) -> Vec<Member> {
     let voters: BTreeSet<RaftNode> = membership.voter_ids().collect();
     let member = |(node, addresses): (&RaftNode, &Addresses)| Member {

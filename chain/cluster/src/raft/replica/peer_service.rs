@@ -37,7 +37,7 @@ const FULL_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(super) struct Service {
     pub(super) raft: Raft<TypeConfig, StateMachine>,
-    /// Gone when the replica is: whoever holds this must not keep the directory in use.
+    /// A weak reference, so that the service does not keep the directory open after the replica is dropped.
     pub(super) chain: Weak<ReplicatedChain>,
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) monitor: Arc<HealthMonitor>,
@@ -49,7 +49,7 @@ pub(super) struct Service {
     pub(super) deadline: Duration,
 }
 
-/// Whether a node speaks for itself: nobody else may use its vote.
+/// Whether the vote belongs to the sender. No node may use another's vote.
 fn speaks_for_itself(from: NodeId, vote: &Vote) -> bool {
     vote.leader_id.voted_for == RaftNode::from(from)
 }

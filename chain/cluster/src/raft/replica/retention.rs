@@ -53,7 +53,8 @@ impl Replica {
     /// Gives up the history below a height, as [`TensorChain::prune`](tensor_chain::TensorChain::prune) does. Only the
     /// leader can, even on a disk that is over its limit, if each voter that responds has the room to finish.
     /// A quorum of the voters first signs the state at that height, which
-    /// takes as long as reading it. On `Ok` the horizon is committed; each node then removes its files in the background.
+    /// takes as long as reading it. On `Ok` the horizon is committed; each node then removes its files in the
+    /// background.
     ///
     /// # Errors
     /// See [`PruneError`].

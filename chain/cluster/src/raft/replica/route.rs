@@ -1,4 +1,4 @@
-//! Who leads, for the forwarder. It asks for every write, so this copies less than the full status.
+//! Looks up the current leader for the forwarder. It runs for every write, so it copies less than the full status.
 
 use openraft::async_runtime::watch::WatchReceiver;
 

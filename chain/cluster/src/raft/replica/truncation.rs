@@ -1,4 +1,4 @@
-//! Tells a Raft log that has lost synced entries from one with a torn tail.
+//! Distinguishes a Raft log that has lost synced entries from one with a torn tail.
 //!
 //! Both just end early. But an entry is applied only once it is on disk, so the chain proves what the log once held. A
 //! node with other voters gets the entries again from its leader. A sole voter would serve an old state as the latest.

@@ -1,4 +1,4 @@
-//! What the fuzzer checks of Raft messages.
+//! Fuzz checks for Raft messages.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

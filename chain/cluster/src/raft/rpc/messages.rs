@@ -47,9 +47,10 @@ pub(in crate::raft) enum Request {
     },
     /// How well the node could lead.
     HealthReport,
-    /// Who takes part, as far as the node knows.
+    /// Requests the membership, as this node knows it.
     Members,
-    /// How much the node has received of the base with this id, which comes with the snapshot. From cluster version 7 on.
+    /// How much the node has received of the base with this id, which comes with the snapshot. From cluster version 7
+    /// on.
     OfferBase {
         id: SnapshotDigest,
     },
@@ -58,7 +59,7 @@ pub(in crate::raft) enum Request {
 }
 
 impl Request {
-    /// What is asked, for people.
+    /// A readable name of the request.
     pub(in crate::raft) const fn name(&self) -> &'static str {
         match self {
             Self::Append(_) => "append",
@@ -113,7 +114,7 @@ pub(in crate::raft) struct HealthReport {
     pub(in crate::raft) height: u64,
     /// What there is on its disk for writes.
     pub(in crate::raft) room: DiskHeadroom,
-    /// What its log takes to reach the disk; `None` where too little was written lately to tell.
+    /// The log's sync latency, or `None` if there were too few recent writes to measure it.
     pub(in crate::raft) sync: Option<SyncLatency>,
 }
 

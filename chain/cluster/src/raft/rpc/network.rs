@@ -139,8 +139,8 @@ impl Connection {
         Timeout { action, id: self.network.node, target: self.target, timeout }
     }
 
-    /// Sends the parts of a snapshot, a piece at a time, and has it installed. What arrived before a connection broke is
-    /// not sent again.
+    /// Sends the parts of a snapshot, a piece at a time, and has it installed. What arrived before a connection broke
+    /// is not sent again.
     async fn send_snapshot(&self, vote: Vote, files: SnapshotFiles) -> Result<Vote, RpcError> {
         let files = Arc::new(files);
         let state = Arc::clone(&files);
@@ -178,7 +178,8 @@ impl Connection {
         Ok(vote)
     }
 
-    /// Sends the chunks of a part from an offset on, until one is empty. They are read away from the threads of the runtime.
+    /// Sends the chunks of a part from an offset on, until one is empty. They are read away from the threads of the
+    /// runtime.
     async fn send_part(
         &self,
         part: Part,
@@ -252,7 +253,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         }
     }
 
-    /// Requests go out as they come, and answers come back in the same order: many are under way at once. The answers
+    /// Requests go out as they come, and answers come back in the same order: many are in progress at once. The answers
     /// end when the requests do.
     fn stream_append<'s, S>(
         &'s mut self,
@@ -277,7 +278,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 .filter_map(std::future::ready);
             let opening = self.network.link.stream(&self.peer, Channel::Urgent, frames.boxed());
             let peer_timeout = self.network.peer_timeout;
-            // One for all requests of the stream: many are under way at once.
+            // One for all requests of the stream: many are in progress at once.
             let span = tracing::debug_span!("replicate", to = %self.peer.node);
             let answers = tokio::time::timeout(peer_timeout, opening).instrument(span.clone()).await;
             let answers =
@@ -375,8 +376,8 @@ impl PendingResponses {
     }
 }
 
-/// The next answer of a stream, with its request; `None` at the end. A follower that owes no answer may be silent for as
-/// long as it likes, and one that begins to owe one while it is waited for has all of its time from then on.
+/// The next answer of a stream, with its request; `None` at the end. A follower that owes no answer may be silent for
+/// as long as it likes, and one that begins to owe one while it is waited for has all of its time from then on.
 async fn next_answer(
     answers: &mut Answers,
     pending: &PendingResponses,

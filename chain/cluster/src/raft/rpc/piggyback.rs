@@ -17,8 +17,7 @@ const WAIT: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// The requests but for those without entries that another one follows soon. A heartbeat, the only one of its stream,
-/// does not wait.
+/// Drops each empty request that is soon followed by another. A heartbeat is alone in its stream, and is not delayed.
 pub(in crate::raft) fn piggybacked(
     requests: impl Stream<Item = Append> + Unpin,
 ) -> impl Stream<Item = Append> {

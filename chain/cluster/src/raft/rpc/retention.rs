@@ -1,5 +1,5 @@
-//! Requests to [`ServiceId::History`]: the voters' clocks, room and signatures for a pruning, and the history that a
-//! node lacks.
+//! Requests to [`ServiceId::History`]: the voters' clocks, free space and signatures for a pruning, and the history
+//! that a node lacks.
 //!
 //! A node that cannot give what is asked refuses, like a release without this service.
 
@@ -68,7 +68,7 @@ pub(in crate::raft) struct History {
     pub(in crate::raft) metrics: OnceLock<openraft::alias::WatchReceiverOf<TypeConfig, Metrics>>,
 }
 
-/// The signatures that other voters have given, of whatever digests they came to.
+/// The other voters' signatures, each over the digest that its signer computed.
 pub(in crate::raft) struct Cosignatures {
     given: Vec<SignedDigest>,
     voters: Vec<BTreeSet<NodeId>>,
@@ -78,7 +78,7 @@ impl Cosignatures {
     /// Adds those of the same digest to this node's signature.
     ///
     /// # Errors
-    /// They are no quorum.
+    /// The signatures do not form a quorum.
     pub(in crate::raft) fn add_to(&self, mut own: SignedDigest) -> Result<SignedDigest, String> {
         for other in &self.given {
             if other.digest == own.digest {

@@ -9,8 +9,8 @@ use crate::raft::types::{LogId, SnapshotMeta, TypeConfig, Vote, position};
 
 /// The highest term and index that are taken: far above what counting comes to, and far from the end of counting.
 const MOST: u64 = u64::MAX / 2;
-/// How far a vote may be ahead of this node's term: so many elections take a century. Without it one message could use up
-/// all terms there are.
+/// How far a vote may be ahead of this node's term: this many elections take a century. Without it one message could
+/// use up all terms there are.
 const MOST_TERMS_AHEAD: u64 = 1 << 32;
 
 fn is_log_id(id: &LogId) -> bool {
@@ -34,7 +34,7 @@ pub(in crate::raft) fn is_snapshot(meta: &SnapshotMeta, vote: &Vote) -> bool {
     terms_fit && are_log_ids(last.into_iter().chain(meta.last_membership.log_id()))
 }
 
-/// Whether the entries follow each other and the one before them, in terms that never fall and that the leader has come to.
+/// Whether the entries continue the previous one without gaps, with terms that never decrease or exceed the leader's.
 fn is_append(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
     // A deposed leader's replication task can read the commit index of its successor (openraft before 0.10.2).
@@ -55,7 +55,7 @@ fn is_append(request: &AppendEntriesRequest<TypeConfig>) -> bool {
 }
 
 impl Request {
-    /// The term of the vote that it carries, if it does: the one in which it is asked.
+    /// The term of the request's vote, if it carries one.
     pub(in crate::raft) fn term(&self) -> u64 {
         let vote = match self {
             Self::Append(request) => &request.vote,

@@ -94,7 +94,7 @@ impl<T: OptionalSend + OptionalSync> WatchSender<OrderedWatch, T> for Sender<T> 
 impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // Asked before looking: what changes in between is told.
+            // Register before checking, so that no change in between is missed.
             let told = self.told.notified();
             match self.value.has_changed() {
                 Ok(true) => {

@@ -86,8 +86,8 @@ impl SnapshotFiles {
         Ok(digest)
     }
 
-    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end. The blocks are those of `chain`,
-    /// and are verified.
+    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end. The blocks are those of
+    /// `chain`, and are verified.
     pub(in crate::raft) fn chunk(
         &self,
         chain: &ReplicatedChain,

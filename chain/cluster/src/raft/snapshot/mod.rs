@@ -102,7 +102,7 @@ impl Snapshots {
         }
     }
 
-    /// A snapshot of what the chain has come to.
+    /// Takes a snapshot of the chain's current state.
     pub(super) fn draft(&self, chain: &ReplicatedChain) -> io::Result<Draft> {
         let snapshot = chain.snapshot().map_err(io::Error::other)?;
         let header = snapshot.header().clone();
@@ -124,8 +124,8 @@ impl Snapshots {
         }
     }
 
-    /// The newest snapshot and the blocks that it stands on as one run of bytes, without what is `held`. `None` before the
-    /// chain begins.
+    /// The newest snapshot and the blocks that it depends on as one byte stream, without what is `held`. `None` before
+    /// the chain begins.
     pub(super) fn export(
         &self,
         chain: &Arc<ReplicatedChain>,
@@ -475,7 +475,8 @@ mod tests {
         let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
         let entry = ReplicatedEntry::Batch(leader.propose(vec![write], 0).unwrap().unwrap());
         [&leader, &chain].into_iter().for_each(|chain| apply(chain, 12, &entry));
-        // The power was lost while the blocks beside the state had been removed and the removal of the state was not on disk.
+        // The power was lost while the blocks beside the state had been removed and the removal of the state was not on
+        // disk.
         let installing = snapshots.dir.join(INSTALLING);
         fs::create_dir(&installing).unwrap();
         fs::copy(&files.state, installing.join(STATE)).unwrap();

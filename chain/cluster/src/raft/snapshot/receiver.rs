@@ -147,8 +147,8 @@ impl Receiving {
         file.write_all(bytes)
     }
 
-    /// Takes a snapshot as received whole, if it is what the sender once wrote: both files durable and sound, the blocks
-    /// as the header says. Otherwise it is dropped, and has to be sent anew. Nothing of it has touched the chain yet.
+    /// Completes a transfer: both files must be durable and intact, and the blocks must match the header. Otherwise the
+    /// snapshot is dropped and must be sent again. The chain has not been changed yet.
     pub(in crate::raft) fn received(
         &self,
         chain: &ReplicatedChain,

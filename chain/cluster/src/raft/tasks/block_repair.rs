@@ -1,8 +1,8 @@
 //! Rereads the block log in the background, reports damage, and repairs it with copies from other members.
 //!
 //! A request to [`ServiceId::Blocks`] is an offset of the block log, as a little-endian u64. The response is the record
-//! that starts there; a node that lacks a sound one refuses, like a release without this service. The response to an empty
-//! request is one byte, which is 1 if the node knows of damage to its own log or base.
+//! that starts there; a node that lacks a sound one refuses, like a release without this service. The response to an
+//! empty request is one byte, which is 1 if the node knows of damage to its own log or base.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

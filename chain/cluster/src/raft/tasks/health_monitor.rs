@@ -110,7 +110,7 @@ mod tests {
             Self { latencies: Histogram::of_durations(), samples: Samples::default() }
         }
 
-        /// Changes that took these milliseconds, and a look with so many entries in the log and on disk.
+        /// Changes that took these milliseconds, and a look with this many entries in the log and on disk.
         fn sample(&mut self, took: &[u64], end: u64, on_disk: u64) -> Option<(u64, u64)> {
             took.iter().for_each(|&ms| self.latencies.took(Duration::from_millis(ms)));
             self.samples.sample(self.latencies.distribution(), end, on_disk, EVERY);

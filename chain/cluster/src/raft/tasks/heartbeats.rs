@@ -6,7 +6,7 @@
 //!
 //! A follower that hears a leader refuses its vote, even to a majority that the leader cannot reach. So a leader
 //! without a quorum is silent half of the time. openraft can do that too, but begins as soon as the lease ends, which
-//! makes an election of every short stall.
+//! turns every short stall into an election.
 
 use std::sync::Arc;
 use std::time::Duration;

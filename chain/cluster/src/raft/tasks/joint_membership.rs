@@ -13,7 +13,8 @@ use openraft::{ChangeMembers, Raft};
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::TypeConfig;
 
-/// Takes the second step whenever this node leads a membership that has been joint for `pause`, until the replica stops.
+/// Takes the second step whenever this node leads a membership that has been joint for `pause`, until the replica
+/// stops.
 pub(in crate::raft) async fn finish_changes(raft: Raft<TypeConfig, StateMachine>, pause: Duration) {
     let mut metrics = raft.server_metrics();
     loop {

@@ -1,4 +1,4 @@
-//! Logs and counts changes of leader, and notes those of the voters, which the next leader has to know of.
+//! Logs and counts leader changes. It also records changes of the voter set, which the next leader needs to know about.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};

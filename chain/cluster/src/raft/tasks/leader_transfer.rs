@@ -38,9 +38,9 @@ const COOL_DOWN: u32 = 30;
 const DAMAGED_COOL_DOWN: u32 = 3;
 /// A log is slow if a sync takes at least 1/`SLOW` of the interval between two looks.
 const SLOW: u32 = 2;
-/// A log is clearly faster than another that takes so many times as long.
+/// One node's log counts as clearly faster if the other's syncs take this many times as long.
 const CLEARLY: u32 = 4;
-/// Entries that a voter may lack: as many as are under way while it is asked.
+/// Entries that a voter may lag by: as many as can be in flight while it is queried.
 const MAX_LAG: u64 = ENTRIES_IN_FLIGHT as u64;
 /// Half way between the same direction and the opposite one.
 const UNKNOWN_NEARNESS: f64 = 0.5;
@@ -87,7 +87,7 @@ struct ClusterView {
 enum Degradation {
     DamagedBlock,
     DiskFull,
-    /// At the best of the last looks it took so long.
+    /// The lowest sync latency among the recent samples.
     SlowLog(Duration),
 }
 
@@ -102,7 +102,7 @@ impl fmt::Display for Degradation {
 }
 
 impl HealthReport {
-    /// What is wrong for certain: no look said otherwise.
+    /// The reason for degradation, if all recent samples agree on one.
     fn degradation(&self, slow: Duration) -> Option<Degradation> {
         match (self.room, self.sync) {
             (DiskHeadroom::None, _) => Some(Degradation::DiskFull),
@@ -129,8 +129,9 @@ impl HealthReport {
 }
 
 impl ClusterView {
-    /// Who should lead instead, and why: of those that are clearly better the one whose state is nearest to the
-    /// leader's, then the one that has most, then the one with the lowest id. `nearness` is of the state at a height.
+    /// Chooses the transfer target, and gives the reason. Among the clearly healthier voters it prefers the most
+    /// similar state, then the most advanced, then the lowest id. `nearness` is the similarity of the state at a
+    /// height.
     fn heir(&self, nearness: impl Fn(Height) -> f64) -> Option<(NodeId, Degradation)> {
         let degradation =
             self.is_damaged.then_some(Degradation::DamagedBlock).or(self.own.degradation(self.slow))?;
@@ -177,7 +178,7 @@ impl LeaderTransfer {
             let is_damaged = self.monitor.counters.stays_damaged.load(Ordering::Relaxed);
             let cool_down = every.saturating_mul(if is_damaged { DAMAGED_COOL_DOWN } else { COOL_DOWN });
             let (own, slow) = (self.monitor.report(&self.raft), every / SLOW);
-            // Nobody is asked for nothing.
+            // Avoid querying the voters needlessly.
             if leads.is_none()
                 || since.elapsed() < cool_down
                 || !is_damaged && own.degradation(slow).is_none()

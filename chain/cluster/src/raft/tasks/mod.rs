@@ -1,4 +1,5 @@
-//! Background loops: heartbeats, checkpoints, health checks, block repair, leadership transfer and the snapshot trigger.
+//! Background loops: heartbeats, checkpoints, health checks, block repair, leadership transfer and the snapshot
+//! trigger.
 
 pub(super) mod block_repair;
 pub(super) mod checkpoints;

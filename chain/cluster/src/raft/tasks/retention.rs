@@ -1,4 +1,4 @@
-//! Brings a node's files to the cluster's horizon: fetches the history that it lacks above, and removes what it has below.
+//! Aligns a node's files with the cluster's horizon: fetches missing history above it, and removes history below it.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(in crate::raft) const FETCHED_AT_ONCE: usize = 16 << 20;
 /// Steps that are left out after a failure, at most. Their number doubles up to here.
 const LONGEST_REST: u32 = 64;
 const REST_WHILE_DAMAGED: u32 = 2;
-/// How often a snapshot or a purge is asked for, and how long each may take: none begins while another is under way.
+/// How often a snapshot or a purge is asked for, and how long each may take: none begins while another is in progress.
 const ATTEMPTS: usize = 60;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 

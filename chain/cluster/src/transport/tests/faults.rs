@@ -50,7 +50,7 @@ fn slow_to_retry() -> TransportConfig {
 #[tokio::test]
 async fn a_peer_that_hangs_holds_up_nobody_else() {
     let (a, b) = (Node::start(1, &[], Echo).await, Node::start(2, &[1], Echo).await);
-    // The system accepts, and then nobody says anything.
+    // The kernel accepts the connection, but nothing ever responds.
     let hanging = std::net::TcpListener::bind(ANYWHERE).unwrap();
     let hanging = peer(3, hanging.local_addr().unwrap());
     tokio::select! {
