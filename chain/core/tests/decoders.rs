@@ -1,5 +1,5 @@
-//! Every public decoder against bytes that were cut, altered or made up: what decodes encodes to the very same
-//! bytes, nothing panics, and nothing takes more memory than a fixed multiple of the input.
+//! Runs every public decoder on truncated, corrupted and random bytes. Whatever decodes must re-encode to the same
+//! bytes, nothing may panic, and memory use must stay within a fixed multiple of the input.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -236,7 +236,7 @@ fn every_altered_byte_is_refused_or_makes_another_value() {
     }
 }
 
-/// Wherever a length may stand, one is declared that no input could keep.
+/// Declares an impossibly large length at every position where a length could be.
 #[test]
 fn declared_lengths_reserve_nothing() {
     for (decoder, bytes) in samples() {

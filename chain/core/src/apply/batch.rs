@@ -2,8 +2,9 @@
 //!
 //! Two changesets can share a block if neither writes a key that the other reads or writes, so their order does not
 //! matter, and their caller-supplied deltas do not conflict. Auto-commits can always share a block because they are
-//! applied in order, unless they write the codebook or the contract. Additions to one key can share a block too, because they merge. If
-//! two cannot share a block, one waits for another. This is only scheduling: `apply` validates every changeset regardless.
+//! applied in order, unless they write the codebook or the contract. Additions to one key can share a block too,
+//! because they merge. If two cannot share a block, one waits for another. This is only scheduling: `apply` validates
+//! every changeset regardless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +21,8 @@ pub(crate) struct BatchLimits {
     pub(crate) transactions: usize,
 }
 
-/// Positions of the waiting changesets that share the next block, ascending. The first one, which has waited longest, is
-/// always among them, so that none waits for ever; and none overtakes another one that has a key in common with it,
+/// Positions of the waiting changesets that share the next block, ascending. The first one, which has waited longest,
+/// is always among them, so that none waits for ever; and none overtakes another one that has a key in common with it,
 /// unless both only add to that key.
 pub(crate) fn choose(
     waiting: &[&Changeset],
@@ -87,7 +88,7 @@ fn fewest_conflicts_first(count: u32, mut conflicts: Vec<(u32, u32)>) -> Vec<u32
     independent_set(count, &conflicts)
 }
 
-/// How many of the waiting, from the first on, one block has room for; at least one.
+/// How many of the queued changesets, taken in order, fit in one block. It is at least one.
 fn count_fitting(waiting: &[&Changeset], limits: BatchLimits) -> usize {
     let (mut transactions, mut bytes) = (0, 0);
     let fits = |changeset: &&&Changeset| {
@@ -125,8 +126,8 @@ fn accesses(changeset: &Changeset) -> impl Iterator<Item = (&str, Access)> {
     changeset.reads().iter().map(|key| (key.as_str(), Access::Read)).chain(writes)
 }
 
-/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook, a contract or a collection: of two the
-/// second follows the first, and has to see it.
+/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook, a contract or a
+/// collection: of two the second follows the first, and has to see it.
 fn goes_in_order(changeset: &Changeset) -> bool {
     changeset.begin_height().is_none() && !changeset.transactions().iter().any(Operation::is_for_all_shards)
 }

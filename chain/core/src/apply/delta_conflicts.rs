@@ -1,4 +1,5 @@
-//! Finds the caller-supplied deltas of a batch that conflict with each other or with recent commits, in one kernel call.
+//! Finds the caller-supplied deltas of a batch that conflict with each other or with recent commits, in one kernel
+//! call.
 
 use std::collections::BTreeMap;
 

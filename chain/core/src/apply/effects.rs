@@ -24,7 +24,8 @@ pub(crate) struct Effects {
     height: Height,
     /// The operations of the block, each as its changeset and its number there.
     operations: Vec<(Changeset, usize)>,
-    /// Of the first `sorted` of them, the last to work on each key. Plain puts never ask, so whoever does adds the others.
+    /// The last writer of each key among the first `sorted` changesets. It is extended lazily, because plain puts never
+    /// need it.
     last: BTreeMap<String, Writes>,
     sorted: usize,
 }
@@ -132,8 +133,8 @@ impl Effects {
         self.last.get(key).copied()
     }
 
-    /// Adds what the index has to write, in this order, for state and history, where the operations end at these bytes of
-    /// the block.
+    /// Adds what the index has to write, in this order, for state and history, where the operations end at these bytes
+    /// of the block.
     pub(crate) fn add_index_ops(&self, ends: &[u32], ops: &mut Vec<IndexOp>) {
         ops.reserve(2 * ends.len() + OPS_OF_A_BLOCK);
         let operations = (0..).map_while(|position| self.operation(position));

@@ -80,7 +80,7 @@ pub(crate) struct Head {
     pub(crate) additions: RecentAdditions,
     pub(crate) codebook: Option<Arc<ActiveCodebook>>,
     pub(crate) contract: Contract,
-    /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
+    /// The tip's state tree, if it is loaded. Applying a block takes it and puts the updated tree back.
     pub(crate) tree: Option<StateTree>,
 }
 

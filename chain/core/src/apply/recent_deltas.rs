@@ -12,7 +12,8 @@ use crate::primitives::ids::Height;
 
 /// The supplied deltas of at most [`BEGIN_WINDOW`] blocks that have any.
 ///
-/// A chain that is opened has none of them in memory. `ledger/store/recall.rs` reads them when a transaction needs them.
+/// A chain that is opened has none of them in memory. `ledger/store/recall.rs` reads them when a transaction needs
+/// them.
 #[derive(Debug, Clone)]
 pub(crate) struct RecentDeltas {
     window: DeltaWindow,

@@ -86,7 +86,8 @@ impl BlockProof {
     /// [layout](TrustedKeys::layout), that holds for their chain only.
     ///
     /// # Errors
-    /// The key belongs to another shard. Otherwise as [`SignedCheckpoint::verify`] and [`check_hashes`](Self::check_hashes).
+    /// The key belongs to another shard. Otherwise as [`SignedCheckpoint::verify`] and
+    /// [`check_hashes`](Self::check_hashes).
     pub fn verify(&self, trusted: &TrustedKeys) -> Result<Statement, AuditError> {
         self.checkpoint.verify(trusted)?;
         let (Evidence::Value { key, .. } | Evidence::Write { key, .. }) = &self.evidence;
@@ -94,8 +95,8 @@ impl BlockProof {
         self.check_hashes()
     }
 
-    /// Checks only that the proof is consistent in itself. Anyone can make such a proof of anything, so the result means
-    /// nothing unless the block hash or the checkpoint is known from elsewhere.
+    /// Checks only that the proof is consistent in itself. Anyone can make such a proof of anything, so the result
+    /// means nothing unless the block hash or the checkpoint is known from elsewhere.
     ///
     /// # Errors
     /// A path does not lead to its root.

@@ -73,7 +73,8 @@ pub fn audit_dir(
     audit_log(open_log(dir.as_ref())?, depth, kernels, trusted, checkpoint)
 }
 
-/// Like [`audit_dir`] for a pruned chain, with the blocks below its horizon from an archive. Its own base is checked too.
+/// Like [`audit_dir`] for a pruned chain, with the blocks below its horizon from an archive. Its own base is checked
+/// too.
 ///
 /// # Errors
 /// The archive lacks blocks. Otherwise the same as [`audit_dir`].

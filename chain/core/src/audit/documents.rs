@@ -6,7 +6,8 @@ use crate::document::split_key;
 use crate::query::proof::KeyProof;
 
 impl TensorChain {
-    /// Checks that a proof of a key does not show a [leftover](Self::is_leftover). Every signed proof passes this check.
+    /// Checks that a proof of a key does not show a [leftover](Self::is_leftover). Every signed proof passes this
+    /// check.
     ///
     /// # Errors
     /// [`AuditError::DroppedDocument`] if it does, or storage cannot be read.

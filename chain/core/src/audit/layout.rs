@@ -1,4 +1,4 @@
-//! Which keys a chain speaks for. Its blocks do not say: shard 0 looks like a chain without shards.
+//! Which shard of the key space a chain covers. Its blocks do not record that: shard 0 looks like an unsharded chain.
 
 use std::fmt;
 use std::str::FromStr;

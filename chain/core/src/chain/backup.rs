@@ -23,7 +23,8 @@ impl TensorChain {
     /// Returns the height of the copy's last block.
     ///
     /// # Errors
-    /// The target directory is not empty, the chain fails [`verify`](Self::verify), or an I/O error occurs on either side.
+    /// The target directory is not empty, the chain fails [`verify`](Self::verify), or an I/O error occurs on either
+    /// side.
     pub fn backup(&self, to: impl AsRef<Path>) -> Result<Height, ChainError> {
         self.verify()?;
         let dir = DataDir::open(to).map_err(StoreError::from)?;

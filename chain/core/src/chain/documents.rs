@@ -22,8 +22,8 @@ impl Collection {
         Operation::Put { key: Self::key_of(self.name()), data: record.to_bytes() }
     }
 
-    /// The operation that drops it, at any size. Its documents are then no longer found, even if the name is used again,
-    /// but their keys keep their values until they are deleted.
+    /// The operation that drops it, at any size. Its documents are then no longer found, even if the name is used
+    /// again, but their keys keep their values until they are deleted.
     #[must_use]
     pub fn drop_operation(&self) -> Operation {
         Operation::Put { key: Self::key_of(self.name()), data: Record::Dropped.to_bytes() }

@@ -176,7 +176,8 @@ impl TensorChain {
         Ok(self.commit_changeset_detailed(changeset)?.receipt)
     }
 
-    /// Like [`commit_changeset`](Self::commit_changeset), with the result of [`commit_detailed`](Self::commit_detailed).
+    /// Like [`commit_changeset`](Self::commit_changeset), with the result of
+    /// [`commit_detailed`](Self::commit_detailed).
     ///
     /// # Errors
     /// Same as [`commit_detailed`](Self::commit_detailed).

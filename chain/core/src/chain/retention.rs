@@ -1,4 +1,4 @@
-//! Pruning: gives up the history below a height. Also how much a chain holds.
+//! Pruning of the history below a height, and storage usage.
 
 mod room;
 
@@ -34,8 +34,8 @@ pub struct Usage {
     pub history_bytes: u64,
     /// The lowest height that can be read; 0 unless the chain has been pruned.
     pub horizon: Height,
-    /// The lowest height that these files have. It is above the horizon while a new node fetches older blocks, and below
-    /// it until a node has removed them.
+    /// The lowest height that these files have. It is above the horizon while a new node fetches older blocks, and
+    /// below it until a node has removed them.
     pub first_height: Height,
     /// Whether the files still hold something below the horizon.
     pub is_pruning: bool,
@@ -123,7 +123,8 @@ impl TensorChain {
         self.store().base().map_or(horizon > Height::GENESIS, is_short)
     }
 
-    /// Says what [`prune`](Self::prune) would do. It reads all values that were live at that height, and changes nothing.
+    /// Says what [`prune`](Self::prune) would do. It reads all values that were live at that height, and changes
+    /// nothing.
     ///
     /// # Errors
     /// The height is above the tip, or storage cannot be read.
@@ -132,7 +133,8 @@ impl TensorChain {
         Ok(self.plan(before)?.0)
     }
 
-    /// Checks that the disk has the room to finish a [planned](Self::plan_pruning) pruning, as [`prune`](Self::prune) does.
+    /// Checks that the disk has the room to finish a [planned](Self::plan_pruning) pruning, as [`prune`](Self::prune)
+    /// does.
     ///
     /// # Errors
     /// It has not, in which case the error names a horizon that would fit; or storage cannot be read.
@@ -166,9 +168,9 @@ impl TensorChain {
     }
 
     /// Gives up the history below a height, which becomes the horizon. Everything at or above it answers as before.
-    /// Reads below it fail with [`MissingHistory`](crate::MissingHistory), and transactions that began there are refused.
-    /// Afterwards no file of the directory has a value that had been replaced or deleted by then, unless a later block
-    /// repeats it. Commits can continue meanwhile.
+    /// Reads below it fail with [`MissingHistory`](crate::MissingHistory), and transactions that began there are
+    /// refused. Afterwards no file of the directory has a value that had been replaced or deleted by then, unless a
+    /// later block repeats it. Commits can continue meanwhile.
     ///
     /// With `archive`, the blocks are first added to that folder. Call it again after a failure or a crash: a height at
     /// or below the horizon only finishes what was left.
@@ -189,8 +191,8 @@ impl TensorChain {
     /// ```
     ///
     /// # Errors
-    /// The height is above the tip; the chain is in memory, read-only or a cluster's; the archive holds other blocks; the
-    /// disk has no room to finish, in which case the error names a horizon that would fit; or an I/O error occurs.
+    /// The height is above the tip; the chain is in memory, read-only or a cluster's; the archive holds other blocks;
+    /// the disk has no room to finish, in which case the error names a horizon that would fit; or an I/O error occurs.
     pub fn prune(&self, before: Height, archive: Option<&Path>) -> Result<Pruning, ChainError> {
         self.refuse_replicated()?;
         let (ledger, store) = (self.ledger()?, self.store());
@@ -221,7 +223,7 @@ impl TensorChain {
         self.clear_history().map(|()| pruning)
     }
 
-    /// Writes the base of a horizon, which must come to the signed digest, and switches to it.
+    /// Writes the base of a horizon, which must match the signed digest, and switches to it.
     pub(crate) fn replace_history(&self, horizon: Height, signed: &SignedDigest) -> Result<(), ChainError> {
         let running = self.running()?;
         let (ledger, files) = (&running.ledger, self.store().files()?);

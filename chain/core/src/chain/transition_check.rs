@@ -24,7 +24,7 @@ pub(crate) struct Codebooks {
     pub(crate) validator: TransitionValidator,
     /// Learned from the log on demand; `None` until then.
     pub(crate) by_prefix: Mutex<Option<PrefixCodebooks>>,
-    /// Whether commits are held against the validator.
+    /// Whether commits are checked by the validator.
     enforced: bool,
 }
 
@@ -49,8 +49,8 @@ impl Codebooks {
         Ok(Self { manager, validator, by_prefix: Mutex::default(), enforced })
     }
 
-    /// Holds the step from one state to another against the global codebook, where the caller asked for that. Local
-    /// ones change with what they are taught and decide nothing.
+    /// Checks a state transition against the global codebook, if enforcement is on. Local codebooks keep adapting, so
+    /// they never decide a commit.
     pub(crate) fn check(&self, from: &SparseVec, to: &SparseVec) -> Result<(), ChainError> {
         if !self.enforced {
             return Ok(());

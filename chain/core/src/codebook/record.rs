@@ -47,7 +47,7 @@ impl Decode for GlobalCodebook {
             false => None,
         };
         let dim = usize::try_from(reader.varint()?).map_err(|_| DecodeError::Varint)?;
-        // Four bytes a component and one for the label of each entry.
+        // Four bytes per component and one for the label of each entry.
         let count = reader.count(dim.saturating_mul(4).saturating_add(1))?;
         let (mut centroids, mut labels) = (Vec::with_capacity(count), Vec::with_capacity(count));
         for _ in 0..count {

@@ -1,8 +1,8 @@
 //! Contracts: geometric rules that every commit must satisfy.
 //!
-//! A [`Rule`] has a name, a key prefix, a [`Subject`] and a [`Shape`]. The rules together are the [`Contract`], which is
-//! stored under [`CONTRACT_KEY`] like any other value, so the state root, snapshots and replay cover it. It applies to
-//! every changeset after the one that writes it. A changeset that breaks a rule is refused with a [`Violation`],
+//! A [`Rule`] has a name, a key prefix, a [`Subject`] and a [`Shape`]. The rules together are the [`Contract`], which
+//! is stored under [`CONTRACT_KEY`] like any other value, so the state root, snapshots and replay cover it. It applies
+//! to every changeset after the one that writes it. A changeset that breaks a rule is refused with a [`Violation`],
 //! which calls such as [`commit_detailed`](crate::TensorChain::commit_detailed) return.
 //!
 //! Rules are decided exactly, on vectors as they are stored: 15-bit codes under one power of two. A vector on a bound

@@ -52,8 +52,8 @@ pub enum Shape {
         /// At least 0.
         limit: f64,
     },
-    /// The nearest entry c of the global codebook explains x: ‖x − s·c‖ ≤ `max_error` · ‖x‖. If the codebook looks up by
-    /// distance, s = 1. If it looks up by cosine, s is the best factor that is not negative.
+    /// The nearest entry c of the global codebook explains x: ‖x − s·c‖ ≤ `max_error` · ‖x‖. If the codebook looks up
+    /// by distance, s = 1. If it looks up by cosine, s is the best factor that is not negative.
     Reconstruction {
         /// From 0 to 1.
         max_error: Decimal,

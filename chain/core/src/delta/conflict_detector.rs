@@ -3,9 +3,9 @@
 //! All comparisons for a block go into one kernel call, so a GPU needs only one submission. The calls are
 //! [verified](ConflictInput::verified): a faulty GPU must not lose a conflict.
 //!
-//! For supplied deltas, keys are not passed to the kernels, because `apply::validate` already rejects key conflicts. The
-//! vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are classified
-//! in full. Both results are exact on every backend.
+//! For supplied deltas, keys are not passed to the kernels, because `apply::validate` already rejects key conflicts.
+//! The vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are
+//! classified in full. Both results are exact on every backend.
 
 use tensor_kernels::{
     ConflictInput, ConflictList, DeltaBatch, DeltaVector, DeltaWindow, KernelError, Kernels, KeySets,

@@ -21,11 +21,13 @@ pub const MAX_FILTER_VALUES: usize = 10_000;
 /// scalar that the field must equal, or an object of the operators `$eq`, `$ne`, `$gt`, `$gte`, `$lt`, `$lte`, `$in`,
 /// `$nin`, `$exists` and `$not`. The names `$and` and `$or` take a list of filters, and `$not` takes one.
 ///
-/// `$contains` passes a string with that substring, and an array with that element. `$empty` asks whether a field is missing,
-/// null, `""` or `[]`. The name `$text` takes `$contains`, and reads each document that passes the other conditions.
+/// `$contains` passes a string with that substring, and an array with that element. `$empty` asks whether a field is
+/// missing, null, `""` or `[]`. The name `$text` takes `$contains`, and reads each document that passes the other
+/// conditions.
 ///
-/// Values of different types are never equal or ordered, and integers and floats are one type. A missing field is not null.
-/// An array passes if one of its elements does. `$ne`, `$nin` and `$not` are plain negations, so a missing field passes them.
+/// Values of different types are never equal or ordered, and integers and floats are one type. A missing field is not
+/// null. An array passes if one of its elements does. `$ne`, `$nin` and `$not` are plain negations, so a missing field
+/// passes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter(pub(crate) Option<Condition>);
 

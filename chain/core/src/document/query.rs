@@ -47,7 +47,8 @@ impl DocumentQuery {
         Self { at: Some(height), ..self }
     }
 
-    /// Says whether the results have their texts and metadata, and their vectors. What they lack is empty, and takes no memory.
+    /// Says whether the results have their texts and metadata, and their vectors. What they lack is empty, and takes no
+    /// memory.
     #[doc(hidden)]
     #[must_use]
     pub fn returning(self, with_contents: bool, with_vectors: bool) -> Self {

@@ -1,4 +1,4 @@
-//! Makes a base from a chain, checks one, and starts an index from one.
+//! Builds a base (a snapshot of the state) from a chain, verifies it, and initialises an index from it.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(crate) struct BaseSpec {
 }
 
 impl BaseSpec {
-    /// The base of a horizon. No transaction can meet its deltas, whatever the rule.
+    /// The base of a horizon. No transaction can conflict with its deltas, whatever the rule.
     pub(crate) const fn of_horizon(horizon: Height) -> Self {
         Self { height: horizon, horizon, window: Window::ForAll }
     }
@@ -173,8 +173,8 @@ pub(crate) fn index_rows(index: &dyn Index, base: &Base, is_state: bool) -> Resu
     Ok(index.write(ops)?)
 }
 
-/// Brings the store's index to its base, from nothing or from an earlier block. A key that is read meanwhile has its old
-/// value or its new one. After a crash the index is one of no block.
+/// Brings the store's index to its base, from nothing or from an earlier block. A key that is read meanwhile has its
+/// old value or its new one. After a crash the index is one of no block.
 pub(crate) fn load(store: &TensorStore, base: &Base) -> Result<Head, ChainError> {
     let (index, block, genesis) = (store.index(), blocks::decode(&base.block)?, base.genesis_frame());
     index.write(vec![tip::remove()])?;

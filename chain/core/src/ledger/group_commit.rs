@@ -56,7 +56,7 @@ struct Forming {
     group: Arc<CommitGroup>,
     /// Its commits, those that have waited longest first.
     waiting: VecDeque<Waiting>,
-    /// Who is given its turn.
+    /// The thread that will write the group.
     leader: Candidate,
 }
 
@@ -80,7 +80,7 @@ struct CommitGroup {
     woken: AtomicUsize,
 }
 
-/// Who may have to lead a group.
+/// A candidate for leading a commit group.
 #[derive(Debug, Clone, Copy, Default)]
 enum Candidate {
     #[default]
@@ -114,7 +114,7 @@ enum Decision {
 }
 
 impl Forming {
-    /// Takes the next seat; the commit waits behind so many others.
+    /// Adds a commit to the group, with `behind` others queued before it.
     fn join(&mut self, behind: usize, due: Instant, changeset: Changeset) -> Slot {
         let seat = self.waiting.len();
         self.waiting.insert(behind, Waiting { seat, due, changeset });
@@ -152,7 +152,7 @@ impl Committer {
         }
     }
 
-    /// A seat for one who arrives; the turn as well where nobody writes.
+    /// Queues a commit. If no write is in progress, the caller also gets the turn to write.
     fn enter(&self, changeset: Changeset) -> Slot {
         let (due, thread) = (Instant::now() + self.window, thread::current().id());
         let mut queue = self.lock();
@@ -186,7 +186,7 @@ impl Committer {
         std::mem::replace(&mut queue.next, Forming { waiting, ..Forming::default() })
     }
 
-    /// Gives the turn to the next group; where nobody waits, to whoever comes first.
+    /// Passes the turn to the next group or, if none is waiting, to the next committer that arrives.
     fn pass_turn(&self) {
         let mut queue = self.lock();
         queue.writing = !queue.next.waiting.is_empty();
@@ -231,7 +231,7 @@ impl Committer {
     }
 }
 
-/// What those learn whose writer did not come to an end.
+/// The outcome for commits whose writer did not finish.
 fn lost() -> Decision {
     Decision::Answer(Err(ChainError::from(TransactionFailure::WriterLost).into()))
 }

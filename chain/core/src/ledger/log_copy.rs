@@ -24,7 +24,8 @@ use crate::storage::log::{
 };
 use crate::storage::tables::blocks;
 
-/// The blocks in a folder. Only one process may change it at a time, and that one removes temporary files that a crash left.
+/// The blocks in a folder. Only one process may change it at a time, and that one removes temporary files that a crash
+/// left.
 ///
 /// A base is named by its height, and 0 stands for none: the log then starts at genesis.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ pub struct LogCopy {
 /// The part of a log that is to be copied.
 pub(crate) struct Source<'s> {
     pub(crate) params: &'s [u8],
-    /// The base that the log stands on, unless the folder has it.
+    /// The base that the log starts from, unless the folder has it.
     pub(crate) base: Option<Arc<Base>>,
     /// The offset of the first block after the base that the folder may lack.
     pub(crate) from: u64,
@@ -57,7 +58,8 @@ impl LogCopy {
         Base::heights_in(&self.dir).unwrap_or_default().pop().unwrap_or_default()
     }
 
-    /// What need not be sent to it of a log that stands on a base. It reads all of that, and stops at any damage.
+    /// The part of a log starting at `base` that the folder already holds. It reads all of it back, and stops at any
+    /// damage.
     #[must_use]
     pub fn held_on(&self, base: Height) -> HeldLog {
         let sound = || {
@@ -72,7 +74,7 @@ impl LogCopy {
         sound().unwrap_or_default()
     }
 
-    /// Adds what it lacks of the log that a snapshot file has from byte `position` on. That log stands on `base`, and
+    /// Adds what it lacks of the log that a snapshot file has from byte `position` on. That log starts from `base`, and
     /// ends as `end` says. Whether the folder then has all of it is for [`check`](Self::check) to say.
     ///
     /// # Errors

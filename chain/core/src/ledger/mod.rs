@@ -54,7 +54,7 @@ pub(crate) struct Ledger {
     clock: Arc<dyn Clock>,
     /// What the next block is validated against. Held while a block is validated and written.
     head: Mutex<Head>,
-    /// Held by whoever waits for `head`, so that one who writes block after block cannot take it back before them.
+    /// Held while waiting for `head`, so that a thread writing block after block cannot starve the waiter.
     next_in_line: Mutex<()>,
     /// Why a block could not be written: no other is then. Changed while `head` is held.
     failure: Mutex<Option<ChainError>>,
@@ -169,7 +169,7 @@ impl Ledger {
             };
             return Err(ChainError::ValidationFailed { height: block.header.height, fault });
         }
-        // A block that is wrong spoils the tree at hand, and must not cost more than reading it again.
+        // An invalid block corrupts the in-memory tree. Save it first, so that recovery only has to reload it.
         self.store.save_tree(&mut head)?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
         self.write_block(&mut head, Applied { block: block.clone(), bytes: block.to_bytes(), ops, tree })
@@ -221,7 +221,7 @@ impl Ledger {
         let tree = self.store.tree(head.tip)?;
         let linked = apply::link(&self.rules, &head, self.store.index(), validated, |_| summary(), tree)?;
         drop(head);
-        // What nobody would append is not handed out either.
+        // Do not return a block that could not be appended.
         let block = linked.block;
         let height = block.header.height;
         block_check::check_contents(&block, &self.rules.params)
@@ -286,7 +286,7 @@ impl Ledger {
         Applied { block, bytes, ops, tree }: Applied,
     ) -> Result<CommitReceipt, ChainError> {
         let tip = Tip::of(&block);
-        // Said beforehand, in case this does not come to an end.
+        // Record the failure in advance, in case this call never completes.
         *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
         let raised = self.store.raise_format(format_of_block(&block));
         let written =
@@ -312,7 +312,7 @@ impl Ledger {
         let tip = self.tip();
         match self.store.log().and_then(BlockLog::tip) == Some(tip.height) {
             true => Ok(self.store.close(tip.hash)?),
-            // A cluster's node that has not come to the end of its own blocks again.
+            // A cluster node that has not yet replayed all of its stored blocks.
             false => Ok(self.store.sync()?),
         }
     }
@@ -448,7 +448,7 @@ mod tests {
                 assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
             }
         });
-        // Nor is anything turned down for what that block would have done.
+        // Nor is a write rejected because of what that block would have changed.
         let outcome = chain.update("absent", "");
         assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
         assert_eq!(chain.height(), Height(1));

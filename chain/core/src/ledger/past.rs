@@ -41,8 +41,8 @@ pub(crate) fn blocks_above(
     })
 }
 
-/// What these writes left, in their order. One at or below the base must be the last of its key up to there, and is left
-/// out if the base has forgotten the key. Long values are read as they are taken.
+/// What these writes left, in their order. One at or below the base must be the last of its key up to there, and is
+/// left out if the base has forgotten the key. Long values are read as they are taken.
 pub(crate) fn rows(
     store: &TensorStore,
     writes: Vec<(String, OpPosition)>,

@@ -1,7 +1,8 @@
 //! The state tree of an earlier height, as far as the proof of one key needs it.
 //!
-//! Only the tip's tree is kept. Shortly after a height, the writes since then are undone on its paths. The tree remembers
-//! the latest writes, and others are read from their blocks. Later, all values of that state are hashed again.
+//! Only the tip's tree is kept. For a recent height, the later writes are undone along the proof's path: the tree has
+//! an undo log of the latest ones, and the others are read from their blocks. For an older height, all values of that
+//! state are hashed again.
 
 use std::collections::BTreeSet;
 

@@ -37,7 +37,8 @@ struct State {
 }
 
 impl ReadLimits {
-    /// Allows `max_bytes` for what grows with the chain: the keys that searches return, and drift's figures for each block.
+    /// Allows `max_bytes` for what grows with the chain: the keys that searches return, and drift's figures for each
+    /// block.
     #[must_use]
     pub fn new(max_bytes: usize) -> Self {
         Self(Arc::new(State { is_cancelled: AtomicBool::new(false), max_bytes, bytes: AtomicUsize::new(0) }))

@@ -54,8 +54,8 @@ pub(crate) fn new_params(config: &ChainConfig) -> Result<ChainParams, ChainError
     }
 }
 
-/// The head of a chain whose log holds a genesis block. The index is brought up to it; not so where a cluster's log does
-/// that, because the index also has what no block says: that log goes on from where it stands.
+/// Loads the head of a chain whose log has a genesis block, and brings the index up to date. On a cluster node the Raft
+/// log does that instead, because the index also holds state that is in no block.
 pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     if store.is_led() {
         return open_replicated_head(store, rules);
@@ -69,8 +69,8 @@ pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
     rebuild(store, rules)
 }
 
-/// The head where the index stands. An index that does not fit the log is of no use, and without it the chain stands
-/// at genesis or its base: a snapshot or the replicated log leads on from there, past the blocks that are in the log already.
+/// Loads the head at the index's height. If the index does not match the log, the chain restarts from genesis or its
+/// base, and a snapshot or the replicated log replays the blocks that are already stored.
 fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     match head_with_tree(store) {
         Ok(Some((head, _))) => return Ok(head),
@@ -102,7 +102,7 @@ fn first_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     Ok(head)
 }
 
-/// Goes on where the index stands; `None` where there is none that fits the log.
+/// Resumes from the index's height. `None` if there is no index that matches the log.
 fn resume(store: &TensorStore, rules: &Rules) -> Result<Option<Head>, ChainError> {
     let Some((mut head, next)) = head_with_tree(store)? else { return Ok(None) };
     catch_up(store, rules, &mut head, store.blocks_from(next))?;

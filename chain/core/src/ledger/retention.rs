@@ -1,7 +1,7 @@
 //! Changes of a ledger's base: pruning, and starting from another node's.
 //!
-//! Renaming the base into place is the one step that changes what the directory holds. All before it can be thrown away
-//! and all after it repeated, so a crash at any point loses nothing.
+//! Renaming the base into place is the commit point. Earlier steps can be discarded and later ones repeated, so a crash
+//! at any point loses nothing.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};

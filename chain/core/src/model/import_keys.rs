@@ -1,4 +1,5 @@
-//! What may be written under [`IMPORT_KEY_PREFIX`]. Contracts and exports leave those keys out, so they must hold no data.
+//! What may be written under [`IMPORT_KEY_PREFIX`]. Contracts and exports leave those keys out, so they must hold no
+//! data.
 //!
 //! This is checked before a changeset is proposed and never when it is applied, so older blocks keep their verdicts.
 
@@ -13,8 +14,8 @@ const FINGERPRINT_DIGITS: usize = 32;
 pub const MAX_IMPORT_TAG_BYTES: usize = 32;
 
 impl Changeset {
-    /// Checks that it only deletes keys under [`IMPORT_KEY_PREFIX`] or writes an import's row counter, and that a supplied
-    /// delta belongs to some other key. Every commit does this.
+    /// Checks that it only deletes keys under [`IMPORT_KEY_PREFIX`] or writes an import's row counter, and that a
+    /// supplied delta belongs to some other key. Every commit does this.
     ///
     /// # Errors
     /// [`ImportKey`](Refusal::ImportKey).

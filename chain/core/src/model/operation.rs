@@ -24,8 +24,8 @@ pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);
 pub const MAX_EMBED_DIM: u32 = 1 << 20;
 /// Maximum dimension of an addition. A dense delta and its result then fit in one block.
 pub const MAX_ADDITION_DIM: u32 = 1 << 17;
-/// Maximum number of blocks between a transaction's begin height and the tip when it commits, if it has a supplied delta
-/// or an addition. In a cluster below version 5 the limit applies to every transaction.
+/// Maximum number of blocks between a transaction's begin height and the tip when it commits, if it has a supplied
+/// delta or an addition. In a cluster below version 5 the limit applies to every transaction.
 pub const BEGIN_WINDOW: u64 = 1_024;
 /// Maximum operations in a block, and therefore in a changeset.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;

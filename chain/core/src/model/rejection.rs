@@ -22,8 +22,8 @@ pub enum Rejection {
         with: Height,
     },
     /// It began too long ago to be checked for conflicts: more than [`BEGIN_WINDOW`] blocks with supplied deltas ago if
-    /// it has one, or more than that many blocks of any kind ago if it has additions. Or it began below the horizon of a
-    /// pruned chain.
+    /// it has one, or more than that many blocks of any kind ago if it has additions. Or it began below the horizon of
+    /// a pruned chain.
     #[error("transaction began at height {begin}, {}", too_old(*begin, *tip))]
     BeginTooOld {
         /// Its begin height.

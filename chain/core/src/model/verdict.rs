@@ -1,4 +1,4 @@
-//! Verdicts in full: why a changeset was refused, or what became of its additions.
+//! Detailed verdicts: why a changeset was refused, or how its additions were merged.
 //!
 //! [`Rejection`] and [`CommitReceipt`] cannot grow without breaking their users. Calls whose names end in `_detailed`
 //! return the types of this module instead.
@@ -67,8 +67,8 @@ pub enum Refusal {
         /// The cluster version.
         cluster: u32,
     },
-    /// A transaction across shards holds a lock that it needs. A session does not cache this refusal, so the same request
-    /// can be sent again.
+    /// A transaction across shards holds a lock that it needs. A session does not cache this refusal, so the same
+    /// request can be sent again.
     #[error("{} is locked by a transaction across shards: retry", locked(key.as_deref()))]
     Locked {
         /// A locked key; `None` if the deltas conflict, or a lock is on the whole shard.

@@ -1,7 +1,8 @@
 //! Checks many signatures of one key faster, with tables of its multiples.
 //!
-//! A chain has few proposers, so the doublings of Ed25519's equation can be done once for each. Batch verification would
-//! be faster still, but accepts other signatures than [`PublicIdentity::verify`] does. This accepts exactly the same.
+//! A chain has few proposers, so the doublings of Ed25519's equation can be done once for each. Batch verification
+//! would be faster still, but accepts some signatures that [`PublicIdentity::verify`] rejects. This module accepts
+//! exactly the same ones.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
@@ -15,7 +16,7 @@ use crate::primitives::identity::PublicIdentity;
 
 /// Keys that are remembered. The table of one takes 640 KiB.
 const REMEMBERED: usize = 16;
-/// A table costs as much as it saves on about so many signatures.
+/// A table costs as much as it saves on about this many signatures.
 const CHECKS_BEFORE_TABLE: u32 = 32;
 /// The largest magnitude of a signed digit in base 256.
 const HALF: usize = 128;

@@ -24,8 +24,8 @@ impl TensorChain {
         Ok(all.into_iter().map(|documents| documents.collection).collect())
     }
 
-    /// The collections whose records have keys that pass `is_wanted`, by name. Each comes with the height of its creation
-    /// and, if `counts`, with the number of its documents.
+    /// The collections whose records have keys that pass `is_wanted`, by name. Each comes with the height of its
+    /// creation and, if `counts`, with the number of its documents.
     #[doc(hidden)]
     pub fn describe_collections(
         &self,
@@ -60,8 +60,8 @@ impl TensorChain {
         all.into_iter().zip(sizes).map(describe).collect()
     }
 
-    /// Whether a key holds a leftover at a height: a document whose collection has been dropped since it was written. Reads
-    /// of documents do not find it, but reads of keys do until it is deleted.
+    /// Whether a key holds a leftover at a height: a document whose collection has been dropped since it was written.
+    /// Reads of documents do not find it, but reads of keys do until it is deleted.
     ///
     /// # Errors
     /// The height is above the tip or below the horizon, or storage cannot be read.

@@ -97,8 +97,8 @@ pub struct ConflictExplanation {
 }
 
 impl TensorChain {
-    /// Explains a [`ConflictCause::Delta`](crate::ConflictCause::Delta), given the rejected delta and the height that the
-    /// error names. `None` if no supplied delta of that block conflicts with `delta`.
+    /// Explains a [`ConflictCause::Delta`](crate::ConflictCause::Delta), given the rejected delta and the height that
+    /// the error names. `None` if no supplied delta of that block conflicts with `delta`.
     ///
     /// # Errors
     /// There is no such block, the delta's dimension differs from the chain's, or storage cannot be read.

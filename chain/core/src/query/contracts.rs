@@ -20,8 +20,8 @@ use crate::storage::tables::state;
 const CACHE_BYTES: usize = 64 << 20;
 
 impl TensorChain {
-    /// Reports what `rules` would have refused in the blocks `from..=to`, and lists the first `max_findings` violations,
-    /// at most [`MAX_FINDINGS`]. The range is empty if `from` is above `to`. Nothing is written.
+    /// Reports what `rules` would have refused in the blocks `from..=to`, and lists the first `max_findings`
+    /// violations, at most [`MAX_FINDINGS`]. The range is empty if `from` is above `to`. Nothing is written.
     ///
     /// Shapes that need a codebook use the one installed now. Each step starts from the vector that the key really
     /// held, even if a rule would have refused that one.

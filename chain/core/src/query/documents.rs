@@ -28,8 +28,8 @@ impl TensorChain {
     /// The first search of a collection builds its index or opens its files. Later ones add only the new blocks.
     ///
     /// # Errors
-    /// As [`collection`](Self::collection); a vector has another dimension; or there are more than [`MAX_QUERIES`] vectors, or
-    /// [`MAX_NEAREST`] results in all.
+    /// As [`collection`](Self::collection); a vector has another dimension; or there are more than [`MAX_QUERIES`]
+    /// vectors, or [`MAX_NEAREST`] results in all.
     pub fn search_documents(
         &self,
         query: &DocumentQuery,

@@ -37,7 +37,8 @@ impl TensorChain {
         Listing::new(self.ledger()?, prefix, height).list(after, limit)
     }
 
-    /// Like [`list_at`](Self::list_at), but it may leave out documents. Passing over one costs far less than reading it.
+    /// Like [`list_at`](Self::list_at), but it may leave out documents. Passing over one costs far less than reading
+    /// it.
     #[doc(hidden)]
     pub fn list_skipping_documents(
         &self,

@@ -75,7 +75,8 @@ impl TensorChain {
         blocks.flatten().collect()
     }
 
-    /// Iterates over all blocks from genesis, or the horizon, to the current tip. Empty before the chain is initialized.
+    /// Iterates over all blocks from genesis, or the horizon, to the current tip. Empty before the chain is
+    /// initialized.
     #[must_use]
     pub fn iter(&self) -> ChainIterator<'_> {
         let ledger = self.ledger().ok().map(AsRef::as_ref);
@@ -136,8 +137,8 @@ impl TensorChain {
         Ok(state::list(self.ledger()?.store().index(), prefix, after, limit)?)
     }
 
-    /// Every operation on a key with its block height, oldest first, from the horizon on. The cost depends on the length of the key's
-    /// history, not of the chain.
+    /// Every operation on a key with its block height, oldest first, from the horizon on. The cost depends on the
+    /// length of the key's history, not of the chain.
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
@@ -156,8 +157,9 @@ impl TensorChain {
         Ok(changes)
     }
 
-    /// One page of a key's history, starting at the block `from`; genesis stands for the horizon. A page holds whole blocks, and ends once it reaches
-    /// [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`](crate::MAX_BLOCK_BYTES) of values.
+    /// One page of a key's history, starting at the block `from`; genesis stands for the horizon. A page holds whole
+    /// blocks, and ends once it reaches [`MAX_HISTORY_PER_CALL`] operations or
+    /// [`MAX_BLOCK_BYTES`](crate::MAX_BLOCK_BYTES) of values.
     ///
     /// # Errors
     /// Same as [`get`](Self::get).

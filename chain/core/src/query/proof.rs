@@ -47,8 +47,8 @@ pub enum KeyProofError {
 }
 
 impl TensorChain {
-    /// Proves the value or absence of a key at the tip. The key of a dropped document has its value until it is deleted:
-    /// see [`check_document_proof`](Self::check_document_proof).
+    /// Proves the value or absence of a key at the tip. The key of a dropped document has its value until it is
+    /// deleted: see [`check_document_proof`](Self::check_document_proof).
     ///
     /// # Errors
     /// The chain is not initialized, or storage cannot be read.
@@ -59,8 +59,8 @@ impl TensorChain {
 
     /// Proves the value or absence of a key after the block at `height`, and discloses no other value.
     ///
-    /// Its cost grows with the writes since then. Beyond 16,384 keys or 64 MiB of them, the first proof of a height reads all
-    /// values of that state instead, and each further one a 256th of them.
+    /// Its cost grows with the writes since then. Beyond 16,384 keys or 64 MiB of them, the first proof of a height
+    /// reads all values of that state instead, and each further one a 256th of them.
     ///
     /// # Errors
     /// The height is above the tip or below the horizon, or storage cannot be read.

@@ -9,8 +9,8 @@ use crate::primitives::kernels::kernel_span;
 use crate::vectors::label::{Kind, Label};
 use crate::vectors::part::Filter;
 
-/// f32 values that are searched at once, 64 MiB, whatever the length of the chain and the dimension; more only where twice the
-/// rows that are wanted take more.
+/// f32 values that are searched at once, 64 MiB, whatever the length of the chain and the dimension; more only where
+/// twice the rows that are wanted take more.
 const MAX_VALUES_AT_ONCE: usize = 1 << 24;
 
 /// A block whose delta is near a query.
@@ -88,8 +88,8 @@ impl TensorChain {
     }
 }
 
-/// The `k` rows nearest to `query` by cosine, with their scores. Whenever there are many rows the nearest of them are kept,
-/// and meet those that follow.
+/// The `k` rows nearest to `query` by cosine, with their scores. Rows are searched in batches, and the best so far are
+/// carried into the next batch.
 fn nearest<P: Copy>(
     kernels: &Kernels,
     query: Vec<f32>,

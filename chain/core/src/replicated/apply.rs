@@ -105,7 +105,8 @@ fn digest(write: &Write, version: u32) -> Option<RequestDigest> {
     (version >= REQUEST_DIGESTS).then(|| request_digest(&write.changeset))
 }
 
-/// What is to be validated, and what is answered without. Every row of the batch is in one of the three.
+/// Divides a batch into writes to validate and writes that are answered without validation. Each write is in exactly
+/// one of the three lists.
 struct Admitted<'b> {
     /// Rows to be validated, ascending.
     fresh: Vec<(usize, &'b Write)>,
@@ -176,8 +177,8 @@ pub(super) fn receipt_at(ledger: &Ledger, height: Height) -> Result<CommitReceip
     Ok(CommitReceipt { height, hash: ledger.store().hash(height)? })
 }
 
-/// What a client was answered. `told` is the last receipt that was told again: of a request with many writes they are in one
-/// block, which is then read once.
+/// The cached response to a retried write. `told` is the previous receipt, which avoids reading the same block again
+/// for each write of a request.
 fn recall(
     ledger: &Ledger,
     remembered: Remembered,

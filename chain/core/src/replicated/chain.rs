@@ -261,7 +261,7 @@ impl ReplicatedChain {
         Ok(Some(CheckpointVote::sign(identity, ledger.rules().params.chain_id, checkpoint)))
     }
 
-    /// The votes and what they came to.
+    /// The checkpoint votes and the resulting finality.
     pub(super) fn finality(&self) -> Finality {
         self.lock_finality().clone()
     }

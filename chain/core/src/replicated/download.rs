@@ -1,4 +1,4 @@
-//! A node's log on its way into a backup. Pruning keeps the blocks that a download has yet to read.
+//! Streams a node's log to a backup. Pruning keeps the blocks that a download has yet to read.
 
 use std::fs;
 use std::io::{self, Cursor, Read};

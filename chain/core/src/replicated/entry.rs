@@ -45,7 +45,7 @@ pub struct Write {
 pub struct ReplicatedBatch {
     stamp: ProposerSignature,
     writes: Vec<Write>,
-    /// Whether the stamp is over the writes, for the chain that was asked for, once somebody has looked.
+    /// The cached result of the signature check, with the chain that it was made for.
     signed: OnceLock<(ChainId, bool)>,
 }
 
@@ -100,8 +100,8 @@ impl ReplicatedBatch {
         &self.writes
     }
 
-    /// Whether its proposer signed exactly these writes, in this order, for a chain. Also what a node signed itself is
-    /// looked at: one whose arithmetic fails has to come to the verdict of the others.
+    /// Whether its proposer signed exactly these writes, in this order, for a chain. A node also verifies its own
+    /// signatures, so that it reaches the same verdict as the others if it signed incorrectly.
     pub(super) fn is_signed(&self, chain: ChainId) -> bool {
         let look = || (chain, self.stamp.is_over(chain, &digests(&self.writes)));
         let &(looked_for, is_signed) = self.signed.get_or_init(look);

@@ -124,7 +124,7 @@ impl Finality {
     }
 }
 
-/// Who votes on a height.
+/// The voter set that applies at a height.
 fn epoch_at(epochs: &[Epoch], height: Height) -> Option<&Epoch> {
     epochs.iter().rfind(|epoch| epoch.from <= height)
 }

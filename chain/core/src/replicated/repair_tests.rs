@@ -1,4 +1,4 @@
-//! Damage to a block log is found, never passed on, and replaced only by what was there.
+//! Tests that damage to a block log is detected, never sent to peers, and repaired only with the original bytes.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;

@@ -92,7 +92,7 @@ struct Client {
     highest: Option<u64>,
 }
 
-/// What is written of a client.
+/// The stored record of a client's session.
 #[derive(Clone, Copy)]
 struct Known {
     last_used: u64,
@@ -262,8 +262,8 @@ fn remembered(
     Ok((sequence == request.sequence).then_some((outcome, digest)))
 }
 
-/// Evicts each client's outcomes up to its last commit below `height`, so that sessions that were left open do not fill the
-/// disk. Takes the values out of the other outcomes of failed compare-and-swaps, so that pruning erases them too.
+/// Evicts each client's outcomes up to its last commit below `height`, so that sessions that were left open do not fill
+/// the disk. Takes the values out of the other outcomes of failed compare-and-swaps, so that pruning erases them too.
 pub(super) fn prune(index: &dyn Index, height: Height) -> Result<Vec<IndexOp>, StoreError> {
     let mut clients = Vec::new();
     index.scan(Keyspace::Sessions, b"c", None, &mut |key, _| {

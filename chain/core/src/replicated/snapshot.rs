@@ -12,7 +12,8 @@
 //! refuses a snapshot whose rows it would not understand.
 //!
 //! Blocks are not copied. They are immutable, so the snapshot records only the length of the block log, and installing
-//! it replays the missing blocks, or those after a base that comes with them. An installation can be interrupted at any point and restarted.
+//! it replays the missing blocks, or those after a base that comes with them. An installation can be interrupted at any
+//! point and restarted.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};

@@ -102,7 +102,8 @@ impl TransactionWorkspace {
     }
 
     /// Buffers an [addition](crate::addition). Unless the transaction also reads the key or writes it otherwise, the
-    /// addition can merge with concurrent ones. [`commit_detailed`](crate::TensorChain::commit_detailed) says how it did.
+    /// addition can merge with concurrent ones. [`commit_detailed`](crate::TensorChain::commit_detailed) says how it
+    /// did.
     ///
     /// # Errors
     /// Same as [`add_operation`](Self::add_operation).
@@ -248,7 +249,7 @@ impl TransactionWorkspace {
         Ok(())
     }
 
-    /// What is to be committed; `None` where there is nothing.
+    /// The changeset to commit, or `None` if there is nothing to commit.
     pub(crate) fn changeset(&self) -> Result<Option<Changeset>, ChainError> {
         let contents = self.lock();
         if contents.steps.is_empty() {

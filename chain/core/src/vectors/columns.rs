@@ -1,8 +1,9 @@
 //! The metadata of a part's documents as one inverted column for each field.
 //!
 //! A column lists its distinct [terms](crate::document::metadata) in order, each with its rows, so a condition is a
-//! slice of those rows. That takes 4 bytes for each value, and 8 and the term for each distinct one. A saved part leaves terms in
-//! its file if they take more than 16 bytes for each value, so no field costs more than 28 bytes of memory a value.
+//! slice of those rows. That takes 4 bytes for each value, and 8 and the term for each distinct one. A saved part
+//! leaves terms in its file if they take more than 16 bytes for each value, so no field costs more than 28 bytes of
+//! memory a value.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

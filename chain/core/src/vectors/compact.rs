@@ -1,4 +1,4 @@
-//! Rewrites parts without the rows that no search of the present needs.
+//! Compaction: rewrites parts without their replaced and deleted rows.
 
 use std::collections::HashSet;
 use std::ops::Range;

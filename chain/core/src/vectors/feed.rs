@@ -40,8 +40,8 @@ struct Subscription {
 }
 
 impl Feed {
-    /// The blocks of a range that may concern a collection, ascending. The range ends at or below the tip. `rows` is the
-    /// size of the collection's track so far.
+    /// The blocks of a range that may concern a collection, ascending. The range ends at or below the tip. `rows` is
+    /// the size of the collection's track so far.
     pub(super) fn blocks_of(
         &self,
         ledger: &Ledger,

@@ -1,9 +1,9 @@
 //! The vector index: derived from the block log, outside `apply`, by whoever searches.
 //!
-//! There is one [`Track`] for each [`Kind`] of row, and one for each collection. It is a list of parts, each holding the rows of a run of blocks.
-//! New blocks make a small part on the heap. Small parts are merged, and once they are large enough they are sealed:
-//! saved and memory-mapped. A replaced row gets an end height, and is dropped once its part has many such. A search of
-//! an earlier height restores the dropped rows that it needs from the log.
+//! There is one [`Track`] for each [`Kind`] of row, and one for each collection. It is a list of parts, each holding
+//! the rows of a run of blocks. New blocks make a small part on the heap. Small parts are merged, and once they are
+//! large enough they are sealed: saved and memory-mapped. A replaced row gets an end height, and is dropped once its
+//! part has many such. A search of an earlier height restores the dropped rows that it needs from the log.
 
 mod batch;
 mod columns;
@@ -81,7 +81,8 @@ impl VectorIndex {
         }
     }
 
-    /// Brings the index of keys up to the tip, and the others if they have ever been searched. Idle collections are left alone.
+    /// Brings the index of keys up to the tip, and the others if they have ever been searched. Idle collections are
+    /// left alone.
     pub(crate) fn update(&self, ledger: &Ledger) -> Result<(), ChainError> {
         self.update_where(ledger, self.changed_collections(ledger), |track| {
             track.kind == Kind::Keys || track.is_used()
@@ -355,7 +356,8 @@ impl Track {
             bytes += BLOCK_BYTES + block.changeset_bytes();
             last = if heights.peek().is_some() { height } else { tip };
         }
-        // The files of a large collection keep up with the log, since they are of no use once a pruning has passed them.
+        // The files of a large collection keep up with the log, since they are of no use once a pruning has passed
+        // them.
         if self.documents.is_some()
             && first < last
             && parts.iter().map(|part| part.weight).sum::<usize>() >= SEAL_WEIGHT

@@ -268,7 +268,8 @@ impl Part {
         Ok(mask)
     }
 
-    /// For each query, rows that pass the filter and include the `k` nearest of those that do; at most `2 k`, in any order.
+    /// For each query, rows that pass the filter and include the `k` nearest of those that do; at most `2 k`, in any
+    /// order.
     pub(super) fn candidates(
         &self,
         queries: &[Query<'_>],

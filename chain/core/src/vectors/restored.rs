@@ -1,5 +1,5 @@
-//! Rows that are made from values instead of from blocks in order: those of a base, and those that an earlier height
-//! had and the parts have dropped.
+//! Rebuilds index rows from stored values instead of by replaying blocks. This serves a base, and searches at an
+//! earlier height whose rows have been compacted away.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -134,8 +134,8 @@ impl Track {
 
 type Writes = Result<Vec<(String, OpPosition)>, ChainError>;
 
-/// The last writes at a height, of at least the keys that were written again up to `until`. They are found in the blocks
-/// since then if those are few, and otherwise in the history table.
+/// The last writes at a height, of at least the keys that were written again up to `until`. They are found in the
+/// blocks since then if those are few, and otherwise in the history table.
 fn candidates(
     store: &TensorStore,
     height: Height,

@@ -1,4 +1,4 @@
-//! Blocks from elsewhere and blocks that were tampered with: what is wrong is found and named.
+//! Tests that foreign and tampered blocks are rejected with the right error.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -47,7 +47,7 @@ pub fn delta(dense: &[f32]) -> DeltaVector {
     DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap()
 }
 
-/// A clock that shows what it is told.
+/// A manually set clock.
 #[derive(Debug, Default)]
 pub struct HandClock(pub AtomicU64);
 

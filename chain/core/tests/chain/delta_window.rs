@@ -1,4 +1,5 @@
-//! Which earlier deltas a transaction meets: on a chain that was reopened, upgraded, pruned or started from a base.
+//! Tests which earlier deltas a transaction is checked against after a chain is reopened, upgraded, pruned or started
+//! from a base.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Deltas that come with transactions: what they reject, what they never reject, and what headers say of them.
+//! Tests of transaction deltas: when they cause a conflict, and how block headers record them.
 
 use std::sync::Arc;
 use std::thread;
@@ -88,7 +88,7 @@ fn a_delta_like_one_committed_since_begin_is_rejected_with_their_similarity() {
         }
         other => panic!("{other:?}"),
     }
-    // Begun after that commit, the same delta stands.
+    // Begun after that commit, the same delta is accepted.
     chain.commit(begin_delta(&chain, "b", &[3.0, 4.0, 0.0, 0.0])).unwrap();
 }
 

@@ -100,7 +100,7 @@ proptest! {
     }
 }
 
-/// Reads, adds one and writes, until nobody came between.
+/// Increments a counter, and retries on a conflict.
 fn increment(chain: &TensorChain) {
     loop {
         let workspace = chain.begin().unwrap();

@@ -313,7 +313,7 @@ fn an_index_that_fell_behind_catches_up_and_one_of_another_chain_is_replaced() {
     chain.verify_full().unwrap();
 }
 
-/// What is said of a log that has lost blocks: where, which is the first, which is the last that is known of.
+/// Unpacks the error for lost blocks: the offset, the first lost height and the last known one.
 fn lost(refused: StoreError) -> (u64, Option<Height>, Height) {
     match refused {
         StoreError::Log(LogError::Corrupt { offset, height, reason: Damage::Lost { tip }, .. }) => {
@@ -354,7 +354,7 @@ fn a_log_that_lost_whole_blocks_is_refused_and_left_as_it_is() {
 
     fs::write(&log, &whole).unwrap();
     assert_eq!(contents(&open(dir.path())), before);
-    // Who wants the shorter chain says so by taking the index away.
+    // Deleting the index is how an operator accepts the shorter chain.
     fs::write(&log, &whole[..ends[6] as usize]).unwrap();
     fs::remove_dir_all(dir.path().join("index")).unwrap();
     assert_eq!(open(dir.path()).height(), Height(5));

@@ -1,4 +1,4 @@
-//! Chains that grow by one replicated log: the same entries lead every node to the same place, by whatever way.
+//! Tests that the same replicated log entries bring every node to the same state, however it receives them.
 
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -108,7 +108,7 @@ fn the_same_log_leads_every_node_to_the_same_blocks_and_verdicts() {
     let follower = node(2);
     replay(&follower, &log);
     assert_equal(&leader, &follower);
-    // What was turned down is left out of the blocks, and their signatures can still be checked.
+    // Rejected changesets are left out of the blocks, and their signatures can still be checked.
     let report = follower.chain().verify_full().unwrap();
     assert_eq!(report.transactions, 2 * 37);
     let mut block = follower.chain().get_tip().unwrap().unwrap();
@@ -135,7 +135,7 @@ fn a_request_is_applied_once_and_answered_alike_every_time() {
     assert_eq!(first[0], first[1]);
     assert_eq!(outcomes(&leader, 5, &batch(&leader, vec![once()])), first[..1]);
     assert_eq!(leader.chain().height(), Height(2));
-    // So is a rejection, though it would stand now.
+    // So is a rejection, though it would be accepted now.
     let refused = || write(swap("k", "3", "4"), Some((2, 2)));
     let found =
         Rejection::ValueDiffers { key: "k".into(), expected: Some(b"3".into()), found: Some(b"2".into()) };

@@ -1,4 +1,4 @@
-//! Whether a disk has the room to finish a pruning, and which horizon would fit if it does not.
+//! Checks whether there is enough disk space to finish pruning and, if not, finds a horizon that fits.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -24,7 +24,7 @@ pub(super) struct Scores<'a> {
 }
 
 impl<'a> Scores<'a> {
-    /// `None` if that does not pay for so many pairs. The deltas have one dimension.
+    /// `None` if that does not pay for this many pairs. The deltas have one dimension.
     pub(super) fn new(kernels: &Kernels, deltas: &'a [KeyedDelta], pairs: usize) -> Option<Self> {
         let first = deltas.first().filter(|first| pairs > deltas.len() && first.dim() <= MAX_DIM)?;
         let (rows, dim) = (deltas.len(), first.dim() as usize);

@@ -69,7 +69,7 @@ pub struct TensorStore {
 enum Source {
     /// From commits to itself.
     Commits,
-    /// From a cluster's log, which goes on from where the index stands.
+    /// From a cluster's log, which resumes at the index's height.
     Cluster,
     /// From a cluster whose node is not at work: the store is only read.
     StoppedNode,
@@ -428,7 +428,7 @@ impl Default for TensorStore {
     }
 }
 
-/// The head where the index stands, and where in the log the next block would be.
+/// The head at the index's height, and the log offset of the next block.
 pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
     let Some((block, next)) = store.indexed()? else { return Ok(None) };
     Ok(Some((head_at(store, &block)?, next)))

@@ -160,7 +160,7 @@ impl TensorStore {
         if source != Source::StoppedNode || store.is_indexed() {
             return Ok(store);
         }
-        // The node will go on from where its index stands. What is read here is an index of its own.
+        // The node must resume from its own index, so this reader builds a separate one.
         tracing::info!("the node's index lags behind its block log: building one in memory");
         Ok(Self { index: Box::new(MemoryIndex::new()), ..store })
     }

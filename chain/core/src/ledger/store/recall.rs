@@ -59,7 +59,8 @@ impl TensorStore {
         Ok(())
     }
 
-    /// The deltas of the blocks above `after`, up to `tip`, as far as they are within the window and this store has them.
+    /// The deltas of the blocks above `after`, up to `tip`, as far as they are within the window and this store has
+    /// them.
     pub(crate) fn deltas(&self, dim: u32, after: Height, tip: Height) -> Result<RecentDeltas, StoreError> {
         let base = self.base().filter(|base| base.height() > after);
         let mut heights = self.delta_blocks(base.as_ref().map_or(after, |base| base.height()), tip)?;

@@ -1,7 +1,7 @@
 //! Which part of its history a store holds.
 //!
-//! The *horizon* is the lowest height that the chain answers for. The *first height* is that of the base: the lowest
-//! that these files have. They are equal except on a node that has yet to prune its files, or to fetch older blocks.
+//! The *horizon* is the lowest height that can be queried. The *first height* is that of the base: the lowest that
+//! these files have. They are equal except on a node that has yet to prune its files, or to fetch older blocks.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

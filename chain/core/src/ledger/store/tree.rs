@@ -21,7 +21,7 @@ impl TensorStore {
         Ok(tree.checked(tip.state_root)?)
     }
 
-    /// Takes the tree from a head, or reads it where that has none at hand.
+    /// Takes the state tree from a head, or loads it if the head has none.
     pub(crate) fn take_tree(&self, head: &mut Head) -> Result<StateTree, StoreError> {
         let tree = head.tree.take().map_or_else(|| self.tree(head.tip), Ok)?;
         Ok(tree.with_memory_shares(self.memory_shares))

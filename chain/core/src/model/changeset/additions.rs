@@ -36,7 +36,8 @@ impl Changeset {
         Self::request(parts)
     }
 
-    /// Creates a changeset of one addition. With a begin height it is classified against the additions to its key since.
+    /// Creates a changeset of one addition. With a begin height it is classified against the additions to its key
+    /// since.
     ///
     /// # Errors
     /// Same as [`from_steps`](Self::from_steps).

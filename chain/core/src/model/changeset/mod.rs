@@ -37,19 +37,19 @@ struct Parts {
     encoded_len: usize,
     /// The encoded length with the longest possible results.
     block_len: usize,
-    /// Of the canonical bytes without results, once it has been asked for.
+    /// The digest of the canonical bytes without results, computed on first use.
     digest: OnceLock<Hash>,
     /// Of what the first operation writes, once it is known.
     value_digest: OnceLock<Hash>,
     /// Whether somebody will ask for `value_digest`.
     wants_value_digest: AtomicBool,
-    /// What an encoder makes of the operations, where somebody has had it made.
+    /// The cached delta that the encoder computed from the operations.
     encoded_delta: OnceLock<DeltaVector>,
 }
 
 impl PartialEq for Parts {
     fn eq(&self, other: &Self) -> bool {
-        // Length and digest follow from these, and what an encoder makes of them says nothing about them.
+        // The length, the digest and the cached delta are derived, so they are not compared.
         self.begin_height == other.begin_height
             && self.reads == other.reads
             && self.transactions == other.transactions
@@ -163,13 +163,13 @@ impl Changeset {
         writes.filter_map(Operation::written).any(|value| is_record(&value))
     }
 
-    /// Keeps what the encoder makes of the operations, for all clones.
+    /// Caches the computed delta for all clones.
     pub(crate) fn keep_encoded_delta(&self, delta: DeltaVector) {
-        // What is there has been made of the same operations.
+        // A value that is already cached was computed from the same operations.
         let _ = self.0.encoded_delta.set(delta);
     }
 
-    /// What an encoder makes of the operations, where it has been kept.
+    /// The computed delta, if it is cached.
     pub(crate) fn encoded_delta(&self) -> Option<&DeltaVector> {
         self.0.encoded_delta.get()
     }
@@ -180,8 +180,8 @@ impl Changeset {
         self.0.encoded_len
     }
 
-    /// The bytes to reserve for it in a block: its encoding, and three bytes a dimension for the result of each addition.
-    /// A batch is chosen before the results are known.
+    /// The bytes to reserve for it in a block: its encoding, and three bytes a dimension for the result of each
+    /// addition. A batch is chosen before the results are known.
     #[must_use]
     pub fn block_len(&self) -> usize {
         self.0.block_len

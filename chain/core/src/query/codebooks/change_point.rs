@@ -25,8 +25,8 @@ pub(super) struct Change {
     pub(super) after: f64,
 }
 
-/// The first lasting change, then the first one of the values from there on, and so on. The `after` of each is the mean up
-/// to the next.
+/// The first lasting change, then the first one of the values from there on, and so on. The `after` of each is the mean
+/// up to the next.
 pub(super) fn lasting_changes(values: &[f64]) -> Vec<Change> {
     let (mut changes, mut start) = (Vec::<Change>::new(), 0);
     while changes.len() < MAX_CHANGES

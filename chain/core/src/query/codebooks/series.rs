@@ -1,4 +1,4 @@
-//! The error of the history against one codebook, as a series over heights, and where it changes for good.
+//! The quantisation error of the history against one codebook, as a series over heights with its change points.
 
 use super::change_point::{Change, lasting_change, lasting_changes};
 use super::{Error, Errors, Scanned, Scope};

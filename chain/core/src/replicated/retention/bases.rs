@@ -70,7 +70,8 @@ impl ReplicatedChain {
         self.chain().store().base().map(SharedBase)
     }
 
-    /// Says what pruning to a height would do, and gives its horizon with this node's signature unless that is no higher.
+    /// Says what pruning to a height would do, and gives its horizon with this node's signature unless that is no
+    /// higher.
     ///
     /// # Errors
     /// This node does not have that height, or cannot read it.

@@ -1,4 +1,4 @@
-//! The lock table: a shard's pending transactions, and what each of them keeps out. It is built from their rows.
+//! The lock table: a shard's pending transactions, and the locks that each of them holds. It is built from their rows.
 //!
 //! A part locks the keys that it writes exclusively and those that it reads shared. Every verdict also depends on the
 //! contract and the codebook, so a write to either needs the whole shard.
@@ -38,7 +38,7 @@ pub(super) struct Intent {
     pub(super) merges: Vec<Merge>,
 }
 
-/// What stands in the way of a part.
+/// What blocks a part from taking its locks.
 #[derive(Debug)]
 pub(in crate::replicated) struct Blocked {
     /// Ascending.

@@ -23,7 +23,7 @@ const FLUSH_AGE: Duration = Duration::from_secs(10);
 
 /// Buffer size at which writers wait for the flush thread (backpressure).
 const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
-/// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
+/// From this many changes in one write, such as a saved state tree, collecting them takes too long to block readers.
 const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
 
 /// An [`Index`] over another one.

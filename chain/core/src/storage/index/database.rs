@@ -46,10 +46,11 @@ const TABLE_ONE_IN: usize = 64;
 const TABLE_BYTES: u64 = 16 << 20;
 #[cfg(test)]
 pub(super) const LONG_BATCH: usize = StorageThresholds::UNIT_TESTS.long_batch;
-/// New tables that may wait to be merged. From there on every batch goes through the journal, where fjall slows writers down.
+/// New tables that may wait to be merged. From there on every batch goes through the journal, where fjall slows writers
+/// down.
 const MOST_UNMERGED_TABLES: usize = 16;
-/// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves nothing
-/// of removals: what a batch of only those has removed would come back.
+/// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves
+/// nothing of removals: what a batch of only those has removed would come back.
 pub(super) const LAST_KEY: [u8; 1] = [0xff];
 /// What the system says of a disk that fails; the library has no name for it.
 const EIO: i32 = 5;
@@ -71,7 +72,8 @@ impl Database {
     pub(super) fn open(dir: &Path, shares: usize) -> Result<Self, IndexError> {
         let was_there = dir.join(FILES).exists();
         let database = Self::open_as_it_is(dir, shares)?;
-        // An earlier version may have emptied it by fjall's `clear`, which every opening would do again: to later tables too.
+        // An earlier version may have emptied it by fjall's `clear`, which every opening would do again: to later
+        // tables too.
         if was_there && database.is_unused() {
             drop(database);
             return Self::create_anew(dir, shares);

@@ -28,7 +28,7 @@ pub struct DiskIndex {
     dir: PathBuf,
     /// The number of indexes that divide the memory budget.
     shares: usize,
-    /// `None` where it was to be made anew, and could not.
+    /// `None` if recreating the database failed.
     database: RwLock<Option<Arc<Database>>>,
     /// The next generation while it is being filled, which gets every write too. Locked for each write.
     next: Mutex<Option<Database>>,
@@ -251,7 +251,7 @@ impl Index for DiskIndex {
     }
 }
 
-/// The key that an entry has in fjall, which panics at longer ones even when it is only asked for them.
+/// An entry's key in fjall. Its length is checked, because fjall panics on oversized keys even in a lookup.
 fn stored_key(space: Keyspace, key: &[u8]) -> Result<Vec<u8>, IndexError> {
     let mut stored = Vec::with_capacity(1 + key.len());
     push_key(space, key, &mut stored).map(|()| stored)

@@ -1,7 +1,7 @@
 //! Which directory holds the database of an index.
 //!
-//! fjall keeps replaced values in its journal and its tables for as long as it likes. To be rid of them, the entries are
-//! copied to a new database: the next generation. The first is the index directory itself, and later ones are its
+//! fjall gives no guarantee of when replaced values leave its journal and tables. To erase them, the entries are copied
+//! to a new database: the next generation. The first is the index directory itself, and later ones are its
 //! subdirectories `1`, `2` and so on. The file `CURRENT` names the one in use.
 
 use std::fs;

@@ -12,7 +12,7 @@ pub(crate) struct IndexProbe {
     index: MemoryIndex,
     pub(crate) reads: AtomicU64,
     pub(crate) fail_writes: AtomicBool,
-    /// How often it was told to make everything durable.
+    /// The number of flushes.
     pub(crate) flushes: AtomicU64,
     /// Nothing is written or made durable while a test holds it.
     pub(crate) hold_writes: Mutex<()>,

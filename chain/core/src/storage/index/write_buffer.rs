@@ -134,7 +134,8 @@ impl OfSpace {
         self.rows[row].value.clone().map(|value| &self.bytes[value])
     }
 
-    /// The rows by their keys. Those lie all over megabytes, so their first bytes are sorted beside the rows, as numbers.
+    /// The rows by their keys. Those lie all over megabytes, so their first bytes are sorted beside the rows, as
+    /// numbers.
     fn sorted(&self) -> impl Iterator<Item = u32> {
         let head = |key: &[u8]| {
             let mut head = [[0; 8]; 2];

@@ -23,8 +23,8 @@ use super::{
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::ids::{BlockHash, Height};
 
-/// Blocks whose sync is put off go to the disk in pieces of this length. Megabytes at once would hold up the syncs of a Raft
-/// log beside it, for which clients wait.
+/// Blocks whose sync is put off go to the disk in pieces of this length. Megabytes at once would hold up the syncs of a
+/// Raft log beside it, for which clients wait.
 const WRITEBACK_BYTES: u64 = 256 << 10;
 
 /// A longer block is sooner written by a call of its own than copied behind its header.
@@ -42,7 +42,7 @@ pub struct FileLog {
     pub(super) end: AtomicU64,
     pub(super) blocks: AtomicU64,
     pub(super) writer: Mutex<WriterState>,
-    /// The end up to which all was synced last. Held while that is done; whoever appends does not wait for it.
+    /// The offset up to which the log is synced. The lock is held during a sync, and appends do not take it.
     synced_to: Mutex<Option<u64>>,
     damaged: DamagedRecords,
 }
@@ -362,7 +362,7 @@ impl BlockLog for FileLog {
     fn sync(&self) -> Result<(), LogError> {
         // One at a time: the note must never say less than an earlier one.
         let mut synced_to = self.synced_to.lock().unwrap_or_else(PoisonError::into_inner);
-        // What is appended meanwhile does not wait, and is not said to be durable.
+        // Concurrent appends are not blocked, and are not counted as durable.
         let (medium, len) = self.writing().map(|state| (Arc::clone(&state.medium), self.end()))?;
         if *synced_to == Some(len) {
             return Ok(());

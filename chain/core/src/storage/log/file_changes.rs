@@ -85,8 +85,8 @@ impl FileLog {
         })
     }
 
-    /// Removes every block below the base but genesis, the copies of torn writes and unfinished bases. Others may append meanwhile, but
-    /// not to the segment that has the base's block.
+    /// Removes every block below the base but genesis, the copies of torn writes and unfinished bases. Others may
+    /// append meanwhile, but not to the segment that has the base's block.
     pub(crate) fn remove_below_base(&self) -> Result<(), LogError> {
         let Some(base) = self.base() else { return Ok(()) };
         let first = base.block.offset;

@@ -57,7 +57,7 @@ pub(super) fn start_of_part(frames: Range<u64>, offset: u64, part: &Range<u32>) 
     (is_part && offset >= frames.start && end <= frames.end).then(|| payload + u64::from(part.start))
 }
 
-/// What stands in front of a payload.
+/// The header that precedes each payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub payload_len: usize,
@@ -70,7 +70,7 @@ impl FrameHeader {
         Self { payload_len: payload.len(), height, payload_crc: crc32c::crc32c(payload) }
     }
 
-    /// As it stands at an offset of the file.
+    /// Encodes the header for the given file offset.
     pub fn to_bytes(self, offset: u64) -> [u8; FRAME_HEADER_BYTES] {
         let mut bytes = [0; FRAME_HEADER_BYTES];
         bytes[..4].copy_from_slice(&FRAME_MAGIC);
@@ -82,7 +82,7 @@ impl FrameHeader {
         bytes
     }
 
-    /// The header that stands at an offset of the file, unless a bit of it is wrong.
+    /// Decodes the header at the given file offset. `None` if it is corrupt.
     pub fn parse(bytes: &[u8; FRAME_HEADER_BYTES], offset: u64) -> Option<Self> {
         let (magic, rest) = bytes.split_first_chunk::<4>()?;
         let (len, rest) = rest.split_first_chunk()?;
@@ -111,7 +111,7 @@ impl FrameHeader {
     }
 }
 
-/// The checksum of a header in front of it and of where it stands.
+/// The checksum of the header's preceding fields and its file offset.
 fn header_crc(offset: u64, header: &[u8; FRAME_HEADER_BYTES]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&offset.to_le_bytes()), &header[..FRAME_HEADER_BYTES - CRC_BYTES])
 }

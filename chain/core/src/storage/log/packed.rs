@@ -1,6 +1,6 @@
 //! A log within one file, as a snapshot file has it after its state.
 //!
-//! A whole log is there as it is. A pruned one, or the part of one that a backup lacks, is:
+//! A complete log is stored unchanged. A pruned log, or the part of a log that a backup lacks, has this layout:
 //!
 //! ```text
 //! magic "TCPARTLG" │ version u16 │ height of the base u64 │ length of the next two u64 │ first offset u64
@@ -36,7 +36,7 @@ pub struct HeldLog {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct PartialLog {
-    /// The height of the base that the log stands on; 0 if it has none.
+    /// The height of the base that the log starts from; 0 if it has none.
     pub base: Height,
     header_len: u64,
     pub(super) skipped: u64,

@@ -38,8 +38,8 @@ pub struct LogReader {
     start: u64,
     end: u64,
     marker: Option<CleanMarker>,
-    /// Bytes that are durable for certain, where blocks are not synced one by one. Up to there all must be sound, and from
-    /// the first frame behind it that is not, everything is tail.
+    /// Bytes that are durable for certain, where blocks are not synced one by one. Up to there all must be sound, and
+    /// from the first frame behind it that is not, everything is tail.
     synced: Option<u64>,
 }
 
@@ -75,7 +75,8 @@ impl LogReader {
         let segments = Segments::of_dir(dir)?;
         segments.check_gaps()?;
         let end = segments.at(u64::MAX).bytes.end;
-        // A concurrent writer removes the marker before it appends. If the marker has changed, it says nothing of `end`.
+        // A concurrent writer removes the marker before it appends. If the marker has changed, it says nothing of
+        // `end`.
         let marker = if marker.is_some() && CleanMarker::read(dir)? == marker { marker } else { None };
         let start = (FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64;
         Ok(Self { segments: Arc::new(segments), path, params, start, end, marker, synced })
@@ -389,7 +390,7 @@ impl Frames<'_> {
         Ok(None)
     }
 
-    /// Whether a sound frame header stands anywhere from `from` on, of a height that could follow.
+    /// Whether a valid frame header with a plausible height occurs at or after `from`.
     fn finds_frame(&self, from: u64) -> Result<bool, LogError> {
         let LogReader { segments, end, .. } = self.log;
         let highest = self.height.0.saturating_add((end - self.offset) / FRAME_HEADER_BYTES as u64);

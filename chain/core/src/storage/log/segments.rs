@@ -279,7 +279,8 @@ impl Segments {
         })
     }
 
-    /// Checks that the last file is still there. Through an open handle it would read well, and be gone at the next start.
+    /// Checks that the last file is still there. Through an open handle it would read well, and be gone at the next
+    /// start.
     pub(super) fn check_last(&self) -> Result<(), LogError> {
         let listing = self.read();
         let Some(Segment { path, .. }) = listing.segments.last() else { return Ok(()) };

@@ -25,7 +25,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<u64>, LogError> {
     }
 }
 
-/// Notes in `dir`, durably, that so many bytes of the log are durable.
+/// Notes in `dir`, durably, that this many bytes of the log are durable.
 pub(crate) fn write(dir: &Path, len: u64) -> Result<(), LogError> {
     let file = dir.join(FILE_NAME);
     atomic_write(&file, &encode(len)).map_err(|error| LogError::atomic(&file, error))

@@ -10,9 +10,10 @@
 //! empty   32 zero bytes
 //! ```
 //!
-//! Only the tree at the tip is kept. It is updated in memory, and saved to [`Keyspace::Tree`](crate::index::Keyspace::Tree)
-//! one sector after the other, a little with every block. Replaying the blocks above the lowest sector's height brings it
-//! up to date: a sector that has some of their writes already ends with the same last ones.
+//! Only the tree at the tip is kept. It is updated in memory, and saved to
+//! [`Keyspace::Tree`](crate::index::Keyspace::Tree) one sector after the other, a little with every block. Replaying
+//! the blocks above the lowest sector's height brings it up to date: a sector that has some of their writes already
+//! ends with the same last ones.
 
 mod nodes;
 mod page;
@@ -41,13 +42,14 @@ use crate::primitives::ids::{Height, StateRoot};
 use crate::storage::index::{IndexError, IndexOp, Lookup, MemoryIndex};
 use crate::storage::thresholds::StorageThresholds;
 
-/// What an operation adds to the lag besides its bytes: its way through the tree takes as long as hashing so many.
+/// The fixed replay cost of an operation, in bytes: updating the tree takes as long as hashing this many.
 const OPERATION_BYTES: usize = 1_024;
 /// A small tree is cheap to save, so it lags by only this many bytes, or a few times its own.
 const LEAST_LAG_BYTES: usize = 32 << 20;
 pub(crate) const SECTORS: usize = 1 << page::SECTOR_DEPTH;
 
-/// The tree after some block; by default after genesis. What it does not have in memory is in the index, as it was saved.
+/// The tree after some block; by default after genesis. What it does not have in memory is in the index, as it was
+/// saved.
 #[derive(Debug)]
 pub(crate) struct StateTree {
     height: Height,
@@ -176,8 +178,8 @@ impl StateTree {
         self.save_sectors(if is_saved { 0 } else { SECTORS })
     }
 
-    /// As [`save`](Self::save) for the sectors that are due: all of them once in the bytes by which the tree may lag, and
-    /// more while it takes too much memory.
+    /// As [`save`](Self::save) for the sectors that are due: all of them once in the bytes by which the tree may lag,
+    /// and more while it takes too much memory.
     pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
         let most = StorageThresholds::get().tree_lag_bytes;
         let step = (4 * self.nodes.bytes()).clamp(LEAST_LAG_BYTES.min(most), most) / SECTORS;

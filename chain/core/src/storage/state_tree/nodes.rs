@@ -10,7 +10,7 @@ use crate::primitives::ids::Height;
 const VALUE: Domain = Domain::new("state-value");
 const LEAF_TAG: u8 = 0x00;
 const BRANCH_TAG: u8 = 0x01;
-/// What stands for nothing where a hash is asked for.
+/// The hash of an empty subtree.
 pub(super) const EMPTY_HASH: Hash = [0; 32];
 
 /// The hash that the tree stores for a value: SHA-256(tag ‖ height ‖ value), where height is the block that wrote it.
@@ -39,7 +39,7 @@ pub(super) fn branch_hash(left: &Hash, right: &Hash) -> Hash {
     sha256_of_pair(BRANCH_TAG, left, right)
 }
 
-/// What stands in a [`Slot`].
+/// The content of a [`Slot`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Node {
     /// No key below.
@@ -160,8 +160,8 @@ impl Nodes {
         &self.leaves[leaf.0]
     }
 
-    /// Has the processor fetch slots that are about to be used. In a loop as short as this one it waits for all of them at
-    /// once instead of for one after the other.
+    /// Has the processor fetch slots that are about to be used. In a loop as short as this one it waits for all of them
+    /// at once instead of for one after the other.
     pub(super) fn prefetch(&self, slots: impl Iterator<Item = Slot>) {
         let touch = |sum, slot| sum ^ self.hash(slot)[0] ^ u8::from(matches!(self.node(slot), Node::Empty));
         std::hint::black_box(slots.fold(0, touch));
@@ -189,7 +189,7 @@ impl Nodes {
         self.set(slot, Node::Leaf(id), hash);
     }
 
-    /// A branch with nothing below it, which stands nowhere yet.
+    /// Allocates an empty branch that is not yet linked into the tree.
     pub(super) fn new_branch(&mut self) -> BranchId {
         self.free_branches.pop().unwrap_or_else(|| {
             self.hashes.push(ChildHashes([EMPTY_HASH; 2]));

@@ -35,7 +35,7 @@ const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
 const OTHER_PAGE: u8 = 3;
 
-/// Whether a branch so many levels below the root is the top of a page.
+/// Whether a branch this many levels below the root is the top of a page.
 pub(super) const fn begins_at(depth: usize) -> bool {
     depth.is_multiple_of(LEVELS)
 }
@@ -101,7 +101,7 @@ fn save_below(nodes: &mut Nodes, slot: Slot, path: Path, ops: &mut Vec<IndexOp>)
     }
 }
 
-/// Writes the node in a slot with so many levels of branches.
+/// Writes the node in a slot with this many levels of branches.
 fn encode(nodes: &Nodes, slot: Slot, levels: usize, writer: &mut Writer) {
     match nodes.node(slot) {
         Node::Empty => writer.u8(EMPTY),
@@ -183,7 +183,7 @@ pub(super) fn load(
     }
 }
 
-/// Reads a node with so many levels of branches into a slot.
+/// Reads a node with this many levels of branches into a slot.
 fn decode(nodes: &mut Nodes, slot: Slot, levels: usize, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     match reader.u8()? {
         EMPTY => nodes.set_leaf(slot, None),

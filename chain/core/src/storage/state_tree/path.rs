@@ -60,8 +60,8 @@ impl Path {
     }
 }
 
-/// Bit number `position` of a hash, the highest of its first byte being 0: whether the way to the key goes on to the right
-/// so many levels below the root.
+/// Bit `position` of a hash, counted from the most significant bit. It says whether the key's path goes right at that
+/// depth.
 pub(super) fn bit(hash: &Hash, position: usize) -> bool {
     hash[position / 8] & (0x80 >> (position % 8)) != 0
 }

@@ -10,11 +10,11 @@ use crate::primitives::ids::{Height, StateRoot};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateProof {
     end: End,
-    /// From the root down: the hash of what stands beside the way.
+    /// The sibling hashes along the key's path, from the root down.
     siblings: Vec<Hash>,
 }
 
-/// What stands at the end of the way to the key.
+/// The node at the end of the key's path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum End {
     /// Nothing: the key is absent.

@@ -1,4 +1,4 @@
-//! What the latest writes have replaced in the tree, so that a proof of a moment ago reads no block.
+//! An undo log of the tree's latest writes, so that a proof of a recent state needs to read no block.
 
 use std::collections::VecDeque;
 

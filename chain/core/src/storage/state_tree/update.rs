@@ -88,7 +88,8 @@ fn descend<'c>(
     Ok(passed)
 }
 
-/// Hashes the branches that were passed, or takes them out where less than two keys are left. Returns the pages that are gone.
+/// Hashes the branches that were passed, or takes them out where less than two keys are left. Returns the pages that
+/// are gone.
 fn ascend(nodes: &mut Nodes, passed: &[(Visit<'_>, BranchId)]) -> Vec<Path> {
     let (mut removed, mut staying) = (Vec::new(), Vec::new());
     for level in passed.chunk_by(|a, b| a.0.depth == b.0.depth).rev() {

@@ -1,4 +1,5 @@
-//! The block table: maps each height to its offset in the log, and to what would otherwise take reading the block.
+//! The block table: maps each height to its offset in the log, and caches metadata that would otherwise require reading
+//! the block.
 //!
 //! ```text
 //! offset u64 │ hash │ is plain u8 │ last delta u64        rows of earlier releases end after the first or third part

@@ -120,7 +120,7 @@ pub(crate) fn of_key(index: &dyn Index, key: &str) -> Result<Vec<OpPosition>, In
     of_key_from(index, key, Height::GENESIS, usize::MAX)
 }
 
-/// The places that wrote the key at or above a height, ascending, and at most so many.
+/// The places that wrote the key at or above a height, ascending, and at most this many.
 pub(crate) fn of_key_from(
     index: &dyn Index,
     key: &str,

@@ -14,11 +14,11 @@ use crate::storage::index::{Index, IndexError, IndexOp, Keyspace};
 use crate::storage::log::{BlockLog, Damage, LogError};
 use crate::storage::tables::blocks;
 
-/// The key of the record that says where the index stands.
+/// The key of the record of the last indexed block.
 const TIP: &[u8] = b"tip";
 /// The key of the record that says of which chain the index is: the hash of its genesis block.
 const CHAIN: &[u8] = b"chain";
-/// How the entries of the index are laid out; an index of another layout is built anew.
+/// How the entries of the index are laid out; an index of another layout is built again.
 const INDEX_LAYOUT: u16 = 9;
 
 /// The last block that the index knows.
@@ -55,14 +55,14 @@ pub(crate) fn is_known(index: &dyn Index) -> Result<bool, IndexError> {
     Ok(index.get(Keyspace::Meta, TIP)?.is_some())
 }
 
-/// Where the index stands; `None` where it is empty or has another layout.
+/// The last indexed block. `None` if the index is empty or has another layout.
 pub(crate) fn get(index: &dyn Index) -> Result<Option<IndexTip>, IndexError> {
     let record = index.get(Keyspace::Meta, TIP)?;
     Ok(record.and_then(|record| IndexTip::from_bytes(&record).ok()))
 }
 
 /// Refuses a log, or the lack of one, that has lost blocks which the index of an embedded chain knows. An index of
-/// another chain, of another layout or with damage of its own says nothing about blocks, and is built anew.
+/// another chain, of another layout or with damage of its own says nothing about blocks, and is built again.
 pub(crate) fn refuse_loss(
     index: &dyn Index,
     log: Option<&dyn BlockLog>,
@@ -143,7 +143,8 @@ mod tests {
         let mut tip_hash = chain.tip_hash();
         chain.close().unwrap();
 
-        // As it was before layouts had numbers, and as it was until this one, with nothing in it that could be read today.
+        // As it was before layouts had numbers, and as it was until this one, with nothing in it that could be read
+        // today.
         let before = INDEX_LAYOUT - 1;
         for layout in [&[][..], &before.to_le_bytes()] {
             let index = DiskIndex::open(DataDir::open(dir.path()).unwrap().index_path()).unwrap();

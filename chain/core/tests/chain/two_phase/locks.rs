@@ -1,4 +1,4 @@
-//! What a prepared part keeps out, so that its commit cannot be refused.
+//! Tests that the locks of a prepared transaction block every write that could invalidate it.
 
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};

@@ -1,6 +1,6 @@
-//! A base: the state after one block, in a file of its own that stands for the blocks below it.
+//! A base: a file with the state after one block, which replaces the blocks below it.
 //!
-//! It is sorted by key, so reads use it in place. All replicas make the same bytes up to the signatures.
+//! It is sorted by key, so reads use it in place. All replicas produce the same bytes, apart from the signatures.
 //!
 //! ```text
 //! file        magic "TCSTBASE" │ version u32 │ frame │ about │ rows… │ window… │ hashes… │ directory │ signed

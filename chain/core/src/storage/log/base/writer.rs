@@ -1,4 +1,4 @@
-//! Writes a base from the first byte to the last, so that its digest can be had without a file.
+//! Writes a base sequentially, so that its digest can be computed without creating a file.
 
 use std::io::{self, Write};
 
