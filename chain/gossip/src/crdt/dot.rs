@@ -1,4 +1,4 @@
-//! The names of replicas and of their writes.
+//! Replica ids, and the dots (replica id and sequence number) that identify writes.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -93,8 +93,8 @@ impl Entry {
         self.cells.len() < before
     }
 
-    /// The entry without the writes and deletions that `checkpoint` covers. A store that has acknowledged the checkpoint
-    /// has applied those already; any other store needs the whole entry.
+    /// The entry without the writes and deletions that `checkpoint` covers. A store that has acknowledged the
+    /// checkpoint has applied those already; any other store needs the whole entry.
     #[must_use]
     pub fn above(mut self, checkpoint: &Frontier) -> Self {
         self.cells.retain_mut(|(id, cell)| {

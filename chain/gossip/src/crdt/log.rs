@@ -9,7 +9,7 @@ use super::operation::removal_of;
 use super::{CrdtError, Dot, Entry, Kind, LogItem};
 use crate::clock::Stamp;
 
-/// Where an item stands in its log. It is the same on every node, and keeps its meaning once the item is gone.
+/// The position of an item in its log. It is the same on every node, and keeps its meaning once the item is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition(Stamp, Dot);
 
@@ -48,7 +48,7 @@ impl LogItem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trim {
-    /// All but so many.
+    /// All but this many.
     Keep(usize),
     /// Those up to and including the item at this position, unless that is gone.
     Through(LogPosition),

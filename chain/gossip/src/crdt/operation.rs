@@ -62,8 +62,8 @@ impl Entry {
     /// The key holds another type, an argument is invalid, or a limit is exceeded.
     pub fn write(&self, operation: &Operation, dot: Dot, stamp: Stamp) -> Result<Self, CrdtError> {
         self.check_write(operation.kind(), dot)?;
-        // An update sorts after those that it has seen. But peers refuse a stamp from a clock that ran far ahead, so only
-        // a log carries one on: the other types replace those updates, or have no order.
+        // An update sorts after those that it has seen. But peers refuse a stamp from a clock that ran far ahead, so
+        // only a log carries one on: the other types replace those updates, or have no order.
         let stamp = match (operation, self.latest_stamp()) {
             (Operation::Append(_), _) => stamp.max(self.deciding_stamps().max().unwrap_or_default().next()),
             (_, seen) if seen.is_far_ahead_of(stamp) => stamp,

@@ -148,8 +148,8 @@ impl Entry {
         self.value_of(self.kind()?)
     }
 
-    /// One value for each type that the key holds, in the order of [`Kind::ALL`]. There are several only if nodes created
-    /// the key concurrently with different types.
+    /// One value for each type that the key holds, in the order of [`Kind::ALL`]. There are several only if nodes
+    /// created the key concurrently with different types.
     pub fn values(&self) -> impl Iterator<Item = Value> + '_ {
         Kind::ALL.into_iter().filter_map(|kind| self.value_of(kind))
     }

@@ -1,5 +1,5 @@
-//! The clock of all membership timers. It runs slower while the node itself is slow, which would otherwise
-//! blame others for answers that it has not yet read.
+//! The clock for all membership timers. It slows down while this node is overloaded, so that the node does not suspect
+//! peers whose responses it has not yet read.
 
 use std::time::Duration;
 

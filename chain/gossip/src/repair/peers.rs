@@ -38,7 +38,8 @@ impl Peer {
         self.healing.as_mut().filter(|healing| healing.phase != Phase::Completed)
     }
 
-    /// The healing in progress, once enough probes have succeeded. A walk from before the peer came back does not count.
+    /// The healing in progress, once enough probes have succeeded. A walk from before the peer came back does not
+    /// count.
     pub(super) fn confirmed_healing(&mut self, needed: u32) -> Option<&mut Healing> {
         let confirmed = self.probes >= needed;
         self.active_healing().filter(|_| confirmed)

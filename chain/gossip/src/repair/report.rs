@@ -1,4 +1,4 @@
-//! What replication has done, and how far a healing has come.
+//! Replication counters, and the progress of healing after a partition.
 
 use tensor_chain::NodeId;
 
@@ -50,7 +50,7 @@ pub struct Statistics {
     pub conflicts_found: u64,
 }
 
-/// How far the walk with a peer has come.
+/// The progress of a walk with a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Phase {
@@ -92,7 +92,7 @@ impl Phase {
 pub struct Healing {
     /// The peer.
     pub peer: NodeId,
-    /// How far it has come. A walk that fails starts again at [`Phase::HealDetection`].
+    /// Its progress. A walk that fails starts again at [`Phase::HealDetection`].
     pub phase: Phase,
     /// When the peer came back, in milliseconds on the caller's clock.
     pub started_ms: u64,

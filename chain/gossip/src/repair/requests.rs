@@ -29,8 +29,8 @@ pub struct Call {
 impl Replicator {
     /// One round of pushes: empties the queue into batches for random peers.
     ///
-    /// One relay by every node would miss a fixed share of a large cluster. So a batch goes out in several rounds, whose
-    /// number grows with the logarithm of the cluster's size.
+    /// One relay by every node would miss a fixed share of a large cluster. So a batch goes out in several rounds,
+    /// whose number grows with the logarithm of the cluster's size.
     pub fn pushes(&self, store: &Store) -> Vec<Call> {
         let view = view(&store.read());
         let (batches, targets, relay) = {

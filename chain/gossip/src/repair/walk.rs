@@ -1,4 +1,4 @@
-//! One walk, as the node that started it sees it. The peer keeps no state.
+//! The initiator's side of one anti-entropy session, called a walk. The peer keeps no state.
 //!
 //! The walk compares roots, descends the tree level by level to the buckets that differ, and then repairs a few buckets
 //! at a time: it lists their leaves, pulls what is missing here, and pushes what is missing there.
@@ -77,7 +77,8 @@ impl Walk {
         }
     }
 
-    /// Takes a response whose entries or checkpoint the store already has. Returns the next request, or `None` at the end.
+    /// Takes a response whose entries or checkpoint the store already has. Returns the next request, or `None` at the
+    /// end.
     pub(super) fn advance(
         &mut self,
         state: &State,

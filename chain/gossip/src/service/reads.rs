@@ -51,8 +51,8 @@ pub struct Statistics {
 }
 
 impl Gossip {
-    /// Whether this node has refused an update in the last minute because its stamp was too far ahead. Repair offers such
-    /// an update again and again, so this lasts as long as the cause.
+    /// Whether this node has refused an update in the last minute because its stamp was too far ahead. Repair offers
+    /// such an update again and again, so this lasts as long as the cause.
     #[doc(hidden)]
     #[must_use]
     pub fn refuses_stamps(&self) -> bool {

@@ -9,7 +9,8 @@ use super::log::{self, Directory};
 use super::{State, Store, StoreError};
 
 impl Store {
-    /// A consistent copy of the store, versioned and checksummed, for [`restore`](Self::restore). Writes wait meanwhile.
+    /// A consistent copy of the store, versioned and checksummed, for [`restore`](Self::restore). Writes wait
+    /// meanwhile.
     ///
     /// # Errors
     /// [`StoreError::CommitTooLarge`] if one key holds 4 GiB.

@@ -53,7 +53,8 @@ impl Store {
         })
     }
 
-    /// Returns whether the store holds the proposed state and is at the epoch before it. If so, that is recorded durably.
+    /// Returns whether the store holds the proposed state and is at the epoch before it. If so, that is recorded
+    /// durably.
     ///
     /// # Errors
     /// The disk fails, or has failed before.

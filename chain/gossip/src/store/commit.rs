@@ -21,7 +21,7 @@ const MIN_COMPACTED_BYTES: u64 = 4 << 20;
 pub(super) struct Committer {
     /// `None` in a store without files.
     pub(super) log: Option<Log>,
-    /// Starts anew at each opening. Stamps within a key still rise.
+    /// Starts again at each opening. Stamps within a key still rise.
     pub(super) clock: Clock,
     random: ChaCha20Rng,
 }

@@ -1,4 +1,4 @@
-//! The keys that changed lately, for those who watch a store.
+//! The change feed: recently changed keys, for watchers.
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -94,8 +94,8 @@ impl Log {
         Ok(())
     }
 
-    /// Records in the header that every frame is whole, so that no later damage passes for a torn write. The header lies
-    /// within one sector, which a disk writes whole or not at all.
+    /// Records in the header that every frame is whole, so that no later damage passes for a torn write. The header
+    /// lies within one sector, which a disk writes whole or not at all.
     pub(super) fn seal(&self) -> Result<(), StoreError> {
         let seal = || -> io::Result<()> {
             let mut file = OpenOptions::new().write(true).open(&self.directory.file)?;

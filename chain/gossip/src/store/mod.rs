@@ -82,8 +82,8 @@ impl std::panic::RefUnwindSafe for Store {}
 impl Store {
     /// Opens the store in `dir`, or creates it.
     ///
-    /// It writes under a new replica id each time. A file that was copied or rolled back looks like any other, and peers
-    /// may hold later writes under the id that is in it.
+    /// It writes under a new replica id each time. A file that was copied or rolled back looks like any other, and
+    /// peers may hold later writes under the id that is in it.
     ///
     /// # Errors
     /// The store is open elsewhere, damaged, or of a later version, or the disk fails.
@@ -191,8 +191,8 @@ impl Store {
         self.committer()?.log.as_ref().map_or(Ok(()), |log| log.set_drained(drained()))
     }
 
-    /// Marks everything written so far as whole. Call it at a clean stop: [`open`](Self::open) then reports damage to the
-    /// last commit, or a shortened file, which it would otherwise take for a crash.
+    /// Marks everything written so far as whole. Call it at a clean stop: [`open`](Self::open) then reports damage to
+    /// the last commit, or a shortened file, which it would otherwise take for a crash.
     ///
     /// # Errors
     /// The disk fails, or has failed before.

@@ -1,4 +1,4 @@
-//! Stores that were written apart converge.
+//! Tests that independently written stores converge.
 
 mod cost;
 mod network;
