@@ -38,7 +38,8 @@ fn main() -> ExitCode {
 fn run(cli: Program) -> Result<(), Failure> {
     let config = cli.config()?;
     logging::start(&config);
-    // These handle signals themselves: a node drains its requests, the demo stops its nodes, and the shell cancels a statement.
+    // These handle signals themselves: a node drains its requests, the demo stops its nodes, and the shell cancels a
+    // statement.
     let watches = match &cli.command {
         AnyCommand::Node(_) => true,
         AnyCommand::Demo(args) => args.watches_for_interrupts(),

@@ -55,7 +55,7 @@ pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     } else {
         StoreCopy::of_dir(&config.data_dir)?
     };
-    // Who can read the copy can read the chain.
+    // Keep the copy private, since it holds all of the chain's data.
     let usual = umask(Mode::RWXG | Mode::RWXO);
     let copied = if is_update { chain.update_backup(&to) } else { chain.backup(&to) };
     let copied = copied.map_err(Failure::from).and_then(|height| store.restore(&to).map(|()| height));

@@ -1,4 +1,5 @@
-//! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds, or tries thresholds on a file.
+//! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds, or tries thresholds on a
+//! file.
 
 use std::collections::BTreeSet;
 use std::fmt;

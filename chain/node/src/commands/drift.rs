@@ -1,4 +1,4 @@
-//! `drift`: the error against the codebook over heights, and where it changes for good.
+//! `drift`: the quantisation error against the codebook over heights, and its change points.
 
 use std::fmt;
 use std::num::NonZeroUsize;
@@ -75,7 +75,8 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The delta of a block that stores vectors is a hash of their keys and bytes, which no codebook of vectors fits.
+        // The delta of a block that stores vectors is a hash of their keys and bytes, which no codebook of vectors
+        // fits.
         let is_of_keys = self.series.as_ref().is_some_and(|series| series.scanned.kind == "keys");
         if self.blocks.blocks > 0 && !is_of_keys {
             writeln!(f, "{}\n", self.blocks)?;

@@ -81,7 +81,8 @@ pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     check_owner(config, &key)?;
     let from = from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0);
     let all = source::read(config, freshness, |ledger| {
-        // From 0 a history starts at the horizon without a word. From 1 it is refused, with the horizon of the key's shard.
+        // From 0 a history starts at the horizon without a word. From 1 it is refused, with the horizon of the key's
+        // shard.
         let all = ledger.history(&key, from.max(1), limit);
         match all.as_ref().err().and_then(LedgerError::refused) {
             Some(Refused::Pruned { horizon }) if from == 0 => {

@@ -99,7 +99,7 @@ fn is_within(path: &Path, dir: &Path) -> io::Result<bool> {
 /// Takes a shared lock without writing. A write that the source acknowledged during the copy would be missing from it.
 fn keep_writers_out(source: &Path) -> Result<Option<File>, Failure> {
     let lock = match File::open(source.join("LOCK")) {
-        // Whoever has a directory open has created the file.
+        // Opening a directory creates this file, so without it the directory is not in use.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         lock => lock.map_err(|error| failed(source, error))?,
     };

@@ -153,7 +153,7 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
         // A measurement that panicked has measured nothing.
         let _ = measuring.join();
     }
-    // What is still running may not hold up the end: whatever was acknowledged is on disk.
+    // Remaining tasks must not delay the exit. Every acknowledged write is already on disk.
     runtime.shutdown_timeout(LINGER);
     ended
 }
@@ -254,7 +254,7 @@ async fn serve(
             let late = format!("did not stop within {SHUTDOWN_DEADLINE:?}; all acknowledged writes are on disk");
             Err(Failure::new(Exit::Failed, late))
         }),
-        // Whoever asks twice does not want to wait.
+        // A second interrupt exits at once.
         _ = interrupt.recv() => Err(Failure::silent(Exit::Interrupted)),
     };
     ended.and(closed)

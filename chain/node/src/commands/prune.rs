@@ -1,4 +1,4 @@
-//! `prune`: gives up the history below a height or a time.
+//! `prune`: removes the history below a height or a time.
 
 use std::collections::BTreeMap;
 use std::fmt;

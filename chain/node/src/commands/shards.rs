@@ -1,4 +1,5 @@
-//! `shards`, `cluster rebalance`, `cluster repair-keys` and `tx list`: where the shards are, and what is in flight between them.
+//! `shards`, `cluster rebalance`, `cluster repair-keys` and `tx list`: where the shards are, and what is in flight
+//! between them.
 
 use std::thread;
 use std::time::{Duration, Instant};

@@ -232,7 +232,7 @@ fn save(config: &Config, file: &Path, wanted: Wanted) -> Result<Saved, Failure> 
     let kernels = device::open(config)?;
     download::from_any_node(config, wanted, |node| {
         let download = node.download(file, &[])?;
-        // What is no snapshot would only be found when it is needed, and must not replace one that is.
+        // Verify now: a bad snapshot would otherwise be noticed only at a restore, and must not replace a good one.
         let (DirAudit { report, chain, .. }, snapshot) =
             check(config, &download.path, &kernels).map_err(|failure| {
                 let message = failure.message().unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Makes sure that `--data-dir`, `--endpoint` and `--shard` are never silently ignored.
 //!
-//! Only flags count: a configuration file or an environment is shared by many commands, each of which takes what it needs.
+//! Only flags count: a configuration file or an environment is shared by many commands, each of which takes what it
+//! needs.
 
 use tensor_chain::dir::holds_chain;
 

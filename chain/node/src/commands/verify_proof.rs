@@ -140,7 +140,7 @@ struct Checked {
 impl fmt::Display for Proven {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = if self.trusted { "proven" } else { "only consistent in itself" };
-        // Keys are in quotes: whoever made the proof chose the key, and it must not say more than the proof does.
+        // Quote the keys, so that the proof's author cannot forge output by the choice of a key.
         match &self.claim {
             Claim::Value { key, block_hash, block_height, value, written_at } => {
                 writeln!(f, "{verdict}: in block {block_height} {block_hash}")?;

@@ -14,19 +14,21 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::logging;
 
-/// How long to wait before asking again where nobody could let this node in, and between looks at the members.
+/// The interval between attempts to join, and between checks of the membership.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long a removed member stays connected. The response to its removal may be on the way over one of its connections.
+/// How long a removed member stays connected. The response to its removal may be on the way over one of its
+/// connections.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-/// Keeps the transport to the members of the cluster and to their addresses, and log lines to the term, until the replica stops.
+/// Keeps the transport to the members of the cluster and to their addresses, and log lines to the term, until the
+/// replica stops.
 ///
-/// A joining node replays memberships from before its time, whose nodes may all be gone. So the `hosts`, which its ticket
-/// names, count as members until its log names the node itself.
+/// A joining node replays memberships from before its time, whose nodes may all be gone. So the `hosts`, which its
+/// ticket names, count as members until its log names the node itself.
 ///
-/// The log of a node that was away may not name a member that was added meanwhile, and if that one leads, nobody else
-/// sends the entry that does. So where a stranger wants to connect, the members are asked, and whom those name that know
-/// of a later change is let in until the log changes.
+/// A node that was down may not know a member that joined meanwhile. If that member leads, no other node sends the
+/// entry that adds it. So when an unknown node tries to connect, this node asks the members, and admits the nodes of
+/// any newer membership until its own log changes.
 pub(super) async fn follow(replica: Replica, known: KnownNodes, hosts: Vec<Peer>) {
     let mut cluster = replica.watch_cluster();
     let (mut members, mut told, mut leaving) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -69,8 +71,8 @@ pub(super) async fn follow(replica: Replica, known: KnownNodes, hosts: Vec<Peer>
     }
 }
 
-/// Whom the members name, once somebody is turned away. Begins with a pause: strangers cause no more questions than one in
-/// that time.
+/// Asks the members for their membership after a connection was refused. It pauses first, which limits the rate of
+/// requests that unknown nodes can cause.
 async fn told_of_others(replica: &Replica, known: &KnownNodes, hosts: &[Peer]) -> BTreeSet<NodeId> {
     tokio::time::sleep(PAUSE).await;
     known.turned_away().await;

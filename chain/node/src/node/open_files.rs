@@ -3,8 +3,8 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the limit as far as the system allows, and returns how many connections of clients it has room for: half of
-/// it, or as many as are wanted.
+/// Raises the open-file limit as far as allowed, and returns the limit on client connections: half of that, or `wanted`
+/// if it is less.
 pub(super) fn connections(wanted: usize) -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });

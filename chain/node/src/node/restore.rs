@@ -92,7 +92,8 @@ async fn restore_shard(
     Ok(fs::remove_file(key).and_then(|()| fs::remove_file(export))?)
 }
 
-/// Like [`restore`], from the embedded chain in `source`, which is only read. Also returns the verification of the copy.
+/// Like [`restore`], from the embedded chain in `source`, which is only read. Also returns the verification of the
+/// copy.
 pub(crate) async fn migrate(
     source: &Path,
     dir: &Path,
@@ -138,7 +139,7 @@ fn finish(building: Building, dir: &Path) -> Result<ChainId, Failure> {
     Ok(cluster)
 }
 
-/// What is there besides what every new volume has.
+/// An entry of the directory, other than those that every new volume has.
 fn something_in(dir: &Path) -> io::Result<Option<OsString>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

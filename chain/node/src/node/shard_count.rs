@@ -1,5 +1,5 @@
-//! The `shard-count` file, which tells `keys` how many shards a node's cluster has. The replicated state says so too, but
-//! only the node can read that while it runs.
+//! The `shard-count` file, which tells `keys` how many shards a node's cluster has. The replicated state says so too,
+//! but only the node can read that while it runs.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

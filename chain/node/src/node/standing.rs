@@ -1,4 +1,4 @@
-//! Follows what a node is to its cluster: whether it has been removed, and whether the cluster has shards.
+//! Tracks whether this node has been removed from its cluster, and whether the cluster is sharded.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -30,7 +30,7 @@ impl Supervisor {
         Self { tasks: JoinSet::new(), given_up: watch::Sender::new(None) }
     }
 
-    /// Runs a task, which `start` makes anew for each start.
+    /// Runs a task, which `start` makes again for each start.
     pub(super) fn run<F, E>(&mut self, name: &'static str, mut start: impl FnMut() -> F + Send + 'static)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,

@@ -1,5 +1,5 @@
-//! The unused join tickets that this node has issued. They are kept only in memory, so a restart invalidates
-//! them. So does another leader, at which an admin could neither see nor revoke them.
+//! The unused join tickets that this node has issued. They are kept only in memory, so a restart invalidates them. So
+//! does a change of leader, because an admin could neither list nor revoke them at the new one.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,8 +28,8 @@ struct Issued {
     leadership: Leadership,
     /// When it ceases to be accepted.
     expires_unix_s: u64,
-    /// The node that showed it first. It may show it again, as it may not have heard what became of its attempt; no other
-    /// may.
+    /// The node that showed it first. It may show it again, as it may not have heard what became of its attempt; no
+    /// other may.
     shown_by: Option<NodeId>,
 }
 
@@ -100,13 +100,13 @@ impl Tickets {
         valid.is_some_and(|issued| *issued.shown_by.get_or_insert(node) == node)
     }
 
-    /// The ticket has admitted its node, and admits nobody any more.
+    /// Marks the ticket as used.
     pub(super) fn spend(&self, ticket: &Ticket) {
         self.lock().remove(&ticket.secret);
     }
 
-    /// Spends the tickets that members have shown. A node hangs up once it sees itself as a member, which can end its request
-    /// before [`spend`](Self::spend).
+    /// Spends the tickets that members have shown. A node hangs up once it sees itself as a member, which can end its
+    /// request before [`spend`](Self::spend).
     pub(super) fn spend_those_of(&self, is_member: impl Fn(NodeId) -> bool) {
         self.lock().retain(|_, issued| !issued.shown_by.is_some_and(&is_member));
     }

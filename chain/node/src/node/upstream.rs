@@ -87,7 +87,8 @@ impl ReplicaUpstream {
         self.tickets.spend_those_of(|node| members.iter().any(|member| member.peer.node == node));
     }
 
-    /// Whether a node may join with a ticket. One that is a member needs none: it may not have heard that it has joined.
+    /// Whether a node may join with a ticket. One that is a member needs none: it may not have heard that it has
+    /// joined.
     fn admits(&self, ticket: &Ticket, peer: &Peer) -> bool {
         let is_member = || self.replica.status().members.iter().any(|member| member.peer == *peer);
         is_member() || self.usable_tickets().show(ticket, peer.node)

@@ -1,4 +1,4 @@
-//! Strangers at the ports of running nodes: whatever they send, hold open or repeat, the cluster goes on.
+//! Tests that malformed, idle and repeated connections to the nodes' ports do not disrupt the cluster.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -59,7 +59,7 @@ fn is_unharmed(cluster: &mut Cluster, what: &str) {
 #[test]
 #[ignore = "slow tier"]
 fn strangers_at_the_peer_port_are_hung_up_on() {
-    // Connections of peers are told of at this level.
+    // Peer connections are logged at this level.
     let mut cluster = Cluster::of(3, Setup { proxied: true, flags: &["-v"], ..Setup::default() });
     let victim = (cluster.leader() + 1) % 3;
     let peer = cluster.nodes[victim].peer.clone();
@@ -159,7 +159,7 @@ fn slow_clients_neither_stop_a_node_nor_fill_its_memory() {
             stream
         })
         .collect();
-    // Who comes on top of what it holds is told so.
+    // Connections beyond the limit get an error.
     let more: Vec<_> = (0..100).map(|_| TcpStream::connect(&http).unwrap()).collect();
     let told = more.into_iter().rev().any(|mut stream| {
         // The first of them may still have found a place, and hear nothing.
@@ -173,7 +173,7 @@ fn slow_clients_neither_stop_a_node_nor_fill_its_memory() {
     assert!(told, "nobody was told that there are too many connections");
     let trickled = time_of_puts("trickled");
     for (n, stream) in slow.iter_mut().enumerate() {
-        // Whoever has begun goes on a little, and still comes to no end.
+        // Partial requests send a little more, but never finish.
         if !starts[n % starts.len()].is_empty() {
             stream.write_all(b"x: y\r\n").unwrap();
         }

@@ -1,5 +1,4 @@
-//! One node of three whose files were damaged while it was stopped: it names the damage or repairs it, and never says
-//! anything wrong.
+//! Damages the files of one stopped node of three. It must report or repair the damage, and never return wrong data.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Disks that fail or are full under a node: it ends with the code that says so, and loses nothing.
+//! Tests that a node with a failing or full disk exits with the right code and loses no write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -93,8 +93,8 @@ fn hasty(endpoint: &str) -> Client {
     Client::new([endpoint], ClientConfig { attempt_timeout: timeout, deadline: timeout }).unwrap()
 }
 
-/// One fault after the other in a node alone, each in another call. CLUSTER_SYSCALLS says in how many of the first ones,
-/// and CLUSTER_SYSCALL_STEP how far apart they are.
+/// One fault after the other in a node alone, each in another call. CLUSTER_SYSCALLS says in how many of the first
+/// ones, and CLUSTER_SYSCALL_STEP how far apart they are.
 #[test]
 #[ignore = "slow tier"]
 fn a_node_alone_survives_a_fault_in_any_system_call() {
@@ -140,7 +140,8 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
     assert!(written.keys.len() > 100 / step, "only {} writes", written.keys.len());
 }
 
-/// What the log has and the chain has not is applied before a node listens: a disk that is full by then is named as well.
+/// What the log has and the chain has not is applied before a node listens: a disk that is full by then is named as
+/// well.
 #[test]
 #[ignore = "slow tier"]
 fn a_disk_that_is_full_at_the_start_is_named() {
@@ -266,7 +267,7 @@ impl SmallDisk {
         words.map(str::to_owned).into()
     }
 
-    /// Takes room until so many kibibytes are left.
+    /// Takes room until this many kibibytes are left.
     pub fn fill(&self, left_kib: u64) {
         let disk = rustix::fs::statvfs(&self.mounted).unwrap();
         let kib = (disk.f_bavail * disk.f_frsize / 1024).saturating_sub(left_kib);
@@ -362,7 +363,7 @@ fn a_disk_that_fills_up_refuses_writes_answers_reads_and_recovers_by_itself() {
     await_that("writes are taken again", || refusal(&node, "key", b"after".to_vec()).is_none());
     assert_eq!(value().as_deref(), Some(&b"after"[..]));
 
-    // Where all of them are let in before anybody looks, the log itself meets the end of the disk.
+    // If all writes are admitted before the disk is checked, the log itself runs out of space.
     let mut acknowledged = BTreeSet::new();
     await_that("the log meets the end of the disk", || {
         disk.fill(4_000); // 94 %

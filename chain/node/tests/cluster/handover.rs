@@ -32,7 +32,7 @@ fn a_leader_whose_disk_becomes_slow_hands_over_and_what_was_acknowledged_stays()
     await_within(DEADLINE, "it hands over", || {
         asked += 1;
         let key = format!("key-{asked}");
-        // Of one that is under way when another node leads it may not be known what has become of it.
+        // A write that is in flight during a change of leader may have an unknown outcome.
         if node.wait(node.client().put(&key, "value")).is_ok() {
             acknowledged.push(key);
         }

@@ -1,4 +1,4 @@
-//! What clients did and saw, and whether what the cluster has of it is what they were told.
+//! Records the clients' operations and responses, and checks them against the cluster's state.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Clients that write and read a few keys for as long as they are let, and note what they saw.
+//! Clients that read and write a few keys until they are stopped, and record the responses.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,7 +68,8 @@ impl Load {
         Self { clients: clients.collect(), stop, acknowledged, clock }
     }
 
-    /// Stops the clients once `at_least` writes are acknowledged, since fewer would prove nothing, and returns what they did.
+    /// Stops the clients once `at_least` writes are acknowledged, since fewer would prove nothing, and returns what
+    /// they did.
     pub fn finish(self, at_least: usize) -> History {
         await_that("enough writes are acknowledged", || {
             self.acknowledged.load(Ordering::Relaxed) >= at_least

@@ -1,5 +1,5 @@
-//! Real processes on loopback under real faults: what is acknowledged is there, once, and every answer is one that a
-//! single register a key could have given.
+//! Fault-injection tests with real processes on loopback. Every acknowledged write must be applied exactly once, and
+//! the operations on each key must be linearizable.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 

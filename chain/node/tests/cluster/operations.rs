@@ -1,4 +1,4 @@
-//! What an operator does with a cluster, and what it shows to those who watch it.
+//! Tests of administration and monitoring.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -207,7 +207,7 @@ fn a_node_is_removed_and_another_takes_its_place() {
     let old_id = cluster.nodes[old].id.clone();
     // Voters are not changed right after they were changed. A leader hears of its own removal that it is done.
     await_that("the leader is removed", || cluster.try_run(&["cluster", "remove", &old_id]).is_ok());
-    // Whoever watches the blocks of the one that gets none any more goes on at another.
+    // A watcher of the node that no longer receives blocks fails over to another.
     let mut endpoints = cluster.endpoints();
     endpoints.swap(0, old);
     let (watching, others) = (client(&endpoints), client(&endpoints[1..]));
@@ -297,7 +297,7 @@ fn ready_tells_a_node_that_serves_from_one_that_waits_and_one_that_is_not_there(
     assert_eq!(ready(&["--wait", "--timeout-ms", "300"], &here), Some(7));
     let init = tensorchain(&["cluster", "init", "--endpoint", &here]).output().unwrap();
     assert!(init.status.success(), "{init:?}");
-    // Whoever asks next is told of a cluster with a leader.
+    // The very next request must see a cluster with a leader.
     let status = tensorchain(&["cluster", "status", "--endpoint", &here]).output().unwrap();
     assert_eq!(status.status.code(), Some(0), "{status:?}");
     assert_eq!(ready(&["--wait"], &here), Some(0));

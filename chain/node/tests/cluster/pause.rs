@@ -1,4 +1,4 @@
-//! A leader that is stopped for longer than an election and then goes on as if nothing had been.
+//! Pauses a leader for longer than the election timeout, and then resumes it.
 
 use std::thread;
 use std::time::Duration;

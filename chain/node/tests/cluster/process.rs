@@ -50,15 +50,15 @@ pub struct Node {
     pub peer: String,
     pub http: String,
     process: Option<Child>,
-    /// Asks it how it is, over one connection for as long as it runs: with one for each look there would soon be tens of
-    /// thousands that linger, and looking through them for who dialled would take a second.
+    /// Asks it how it is, over one connection for as long as it runs: with one for each look there would soon be tens
+    /// of thousands that linger, and looking through them for who dialled would take a second.
     inquirer: Option<Client>,
     /// What it says on stderr, and where this run's part of that begins.
     log: PathBuf,
     log_start: u64,
 }
 
-/// How a node came to its end.
+/// How a node exited.
 #[derive(Debug)]
 pub struct Ended {
     pub status: ExitStatus,
@@ -303,7 +303,7 @@ impl Cluster {
         self.statuses().iter().find(|status| status["node"].as_str() == Some(id))?["applied"].as_u64()
     }
 
-    /// Waits until so many more entries are committed.
+    /// Waits until this many more entries are committed.
     pub fn await_progress(&self, entries: u64) {
         let before = self.committed();
         await_that("a majority takes writes", || self.committed() > before + entries);
@@ -348,7 +348,7 @@ impl Cluster {
     }
 }
 
-/// Whoever reads of a failure wants to know what the nodes said last.
+/// Prints the nodes' last log lines if the test failed.
 impl Drop for Cluster {
     #[expect(clippy::print_stderr, reason = "it goes with the failure")]
     fn drop(&mut self) {

@@ -1,8 +1,8 @@
 //! Links between nodes that can be cut, each direction by itself.
 //!
-//! Nodes dial each other at proxies. Which node dialled is read off the kernel's table of sockets, since all of them
-//! are on this machine. What is sent over a cut link is held back, as by a network that loses every packet: it arrives
-//! late, once the link is whole, if anybody still waits for it.
+//! Nodes connect to each other through proxies, which identify the caller from the kernel's socket table. Data sent
+//! over a cut link is held back, as TCP would hold it under total packet loss. It arrives once the link is restored, if
+//! the connection is still open.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

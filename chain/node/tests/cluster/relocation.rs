@@ -1,4 +1,4 @@
-//! Nodes that start again at new addresses, and a node whose directory was put back to an earlier copy.
+//! Nodes that restart at new addresses, or from an old copy of their directory.
 
 use std::process::Command;
 

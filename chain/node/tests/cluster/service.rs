@@ -116,7 +116,7 @@ fn every_request_and_every_kernel_is_a_span() {
     assert!(searched["spans"][0].as_str().unwrap().starts_with("http{"), "{searched}");
 }
 
-/// Whoever presses Ctrl-C once is served as by SIGTERM.
+/// A single Ctrl-C has the same effect as SIGTERM.
 #[test]
 fn an_interrupted_node_stops_in_good_order() {
     let dir = tempfile::tempdir().unwrap();

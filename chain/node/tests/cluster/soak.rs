@@ -1,5 +1,5 @@
-//! Mixed reads and writes for a long time, during which each node's memory, open files and threads stay flat, and its disk
-//! too, because it keeps only the latest history.
+//! Mixed reads and writes for a long time, during which each node's memory, open files and threads stay flat, and its
+//! disk too, because it keeps only the latest history.
 
 use std::fs;
 use std::process::Command;
@@ -19,7 +19,8 @@ const CLIENTS: usize = 24;
 const KEYS: u64 = 200;
 /// Rounds after which a client drops its connections, its session and its watch, and opens new ones.
 const ROUNDS_PER_VISIT: u64 = 100;
-/// Between a client's rounds. The history that is kept follows the rate, which must therefore not follow the machine's load.
+/// Between a client's rounds. The history that is kept follows the rate, which must therefore not follow the machine's
+/// load.
 const PACE: Duration = Duration::from_millis(300);
 const SAMPLES: u32 = 100;
 

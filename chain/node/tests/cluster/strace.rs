@@ -1,4 +1,4 @@
-//! Nodes whose system calls fail, are slow or never return, as `strace` is told.
+//! Uses `strace` to make a node's system calls fail, run slowly or hang.
 
 use std::path::PathBuf;
 use std::time::Duration;

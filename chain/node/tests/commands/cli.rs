@@ -1,4 +1,4 @@
-//! What the binary says, word for word: each file of `cmd/` is a session with its expected answers.
+//! Golden tests of the program's output. Each file in `cmd/` is a shell session with its expected output.
 //!
 //! `TRYCMD=overwrite cargo test -p tensor-node --test commands` writes the present answers into the files.
 

@@ -1,5 +1,5 @@
-//! `data` where a client of a registry is missing, fails, or fetches something else, and where a file in the
-//! cache is not what it was. Clients are scripts here: no test uses a network.
+//! Tests `data` with a package manager that is missing, fails or fetches the wrong file, and with a corrupt cache.
+//! Scripts stand in for the package managers, so no test uses the network.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

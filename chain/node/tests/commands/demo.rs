@@ -174,7 +174,7 @@ fn a_gpu_builds_the_same_chain() {
     assert!(String::from_utf8_lossy(&absent.stderr).contains("no adapter gpu:99; available: gpu:0"));
 }
 
-/// Who is faster is measured, kept, and measured again where what was kept cannot be used.
+/// The calibration is cached, and repeated if the cache is unusable.
 #[cfg(feature = "gpu")]
 #[test]
 #[ignore = "measures a software adapter several times; run it with .ci/full gpu"]
@@ -220,7 +220,7 @@ fn caps_say_who_is_faster_and_why() {
     let file = Path::new(selection["file"].as_str().unwrap());
     let kept: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
     assert_eq!(kept["classes"], selection["figures"]["classes"]);
-    // Whoever asks wants to know now: what a busy moment did to the figures would stay otherwise.
+    // `caps` measures again, so that figures from a busy moment do not persist.
     let again = json(caps("1", &[]));
     assert_ne!(again["selection"]["figures"]["classes"], kept["classes"], "measured anew");
     assert_eq!(again["selection"]["figures"]["key"], kept["key"]);

@@ -1,4 +1,4 @@
-//! What is handed to operators holds: configurations load, and every command exists as it is written.
+//! Checks the deployment files and the runbook: configurations must load, and commands must parse.
 
 use std::path::{Path, PathBuf};
 

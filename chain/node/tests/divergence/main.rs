@@ -1,6 +1,6 @@
 //! Nodes that compute on different hardware agree at every checkpoint, and one that computes wrongly is found out.
 //!
-//! Writes carry vectors of which many may not stand together, so kernels decide what is in each block.
+//! Many of the writes carry conflicting deltas, so the kernels decide the contents of each block.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

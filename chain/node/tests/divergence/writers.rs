@@ -1,4 +1,4 @@
-//! Clients that write vectors, many of which are too like one that was written lately.
+//! Clients whose deltas often conflict with recent ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use tensor_tests::faults;
 use crate::nodes::client;
 
 const WRITERS: u64 = 16;
-/// Blocks that a write may lie behind: those in between are compared with it. So many that a device is asked, too.
+/// How many blocks behind the tip a write may begin. It is large enough for validation to use the accelerator.
 const BEHIND: u64 = 64;
 
 /// Writers at work.

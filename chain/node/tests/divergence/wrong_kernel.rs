@@ -1,4 +1,4 @@
-//! A node that is sound but for one kernel. Only this program has one: it runs itself again as such a node.
+//! A node with one deliberately faulty kernel. The test program re-executes itself to run it.
 
 use std::num::NonZeroU64;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Damaged files: every flipped byte in the block log of a closed chain is found and named; the index is rebuilt or found.
+//! Damaged files: every flipped byte in the block log of a closed chain is found and named; the index is rebuilt or
+//! found.
 
 use std::fs;
 use std::path::Path;

@@ -24,8 +24,8 @@ fn traced_put(dir: &Path, options: &[&str], files: &[PathBuf], key: &str) -> Out
     command.arg(plain.get_program()).args(plain.get_args()).args(["put", key, "value"]).output().unwrap()
 }
 
-/// Injects `error` into every n-th call until a run is not hit any more; checks each outcome. `log`: only into calls on the
-/// block log, each of which has to end with `exit`.
+/// Injects `error` into every n-th call until a run is not hit any more; checks each outcome. `log`: only into calls on
+/// the block log, each of which has to end with `exit`.
 fn every_call(calls: &str, error: &str, exit: i32, log: bool) -> u32 {
     let mut hits = 0;
     for when in 1..=200 {

@@ -11,7 +11,7 @@ fn killing_puts_at_random_moments_loses_no_acknowledged_write() {
     let mut random = Seeded::new();
     let dir = tempfile::tempdir().unwrap();
     succeeds(tensorchain(dir.path()).args(["put", "warm-up", "0"]));
-    // How long an undisturbed put takes decides when to strike; every put that is not struck tells anew.
+    // The duration of an undisturbed put decides when to kill. Every put that survives updates the estimate.
     let start = Instant::now();
     succeeds(tensorchain(dir.path()).args(["put", "warm-up", "1"]));
     let mut whole = start.elapsed();

@@ -1,4 +1,4 @@
-//! The shipped binary under faults: killed, damaged, short of disk. What it acknowledged is still there.
+//! Tests that acknowledged writes survive kills, file damage and full disks.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stderr,

@@ -1,4 +1,4 @@
-//! The client crate against real servers: what it sends again, what it does not, and what it says when it cannot know.
+//! Tests the client against real servers: which requests it retries, and how it reports an unknown outcome.
 #![expect(deprecated, reason = "the first release's batches call their successors, so this covers both")]
 
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! Bad input and bad manners: each is refused with a code of its own, costs little, and leaves the node serving.
+//! Tests that malformed and abusive requests are refused cheaply, with specific codes, while the node keeps serving.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -253,7 +253,8 @@ fn answers_that_nobody_takes_share_one_limit() {
     assert_eq!(node.put("/v1/kv/short", &[1; 10]).status, 200);
     let get = |rest: &str| format!("GET /v1/kv/long HTTP/1.1\r\nhost: localhost\r\n{rest}\r\n");
     let mut slow = connect(node.address);
-    // Asks on until the system between the two holds no more; while the other connection has the room, it is refused itself.
+    // Asks on until the system between the two holds no more; while the other connection has the room, it is refused
+    // itself.
     until(|| {
         slow.write_all(get("").as_bytes()).unwrap();
         node.get("/v1/kv/long").code_of(429) == Some("busy".to_owned())

@@ -1,4 +1,4 @@
-//! A device that compares directions once and never again in time, and has no version of anything else.
+//! A flaky mock accelerator. It computes cosine classes once, then times out, and supports no other operation.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

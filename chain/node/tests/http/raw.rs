@@ -1,4 +1,4 @@
-//! Requests as bytes: what no library would send can be sent, and nothing of an answer is hidden.
+//! A raw HTTP client, for sending malformed requests and inspecting complete responses.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,4 +1,4 @@
-//! Each address: what it answers, and what it refuses.
+//! Tests the responses and errors of each route.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -133,7 +133,7 @@ fn many_batches_of_a_session_have_numbers_in_a_row() {
     assert_eq!(first.json()["outcomes"][1], again.json()["outcomes"][0]);
     assert_eq!(node.get("/v1/kv/k").body, b"three");
     assert_eq!(node.solo.the_chain().height().0, 3);
-    // What has to be asked again is asked again as a whole, and what was done before is answered as then.
+    // A retry resends the whole request, and writes that were already applied get their earlier responses.
     node.solo.set_mood(Mood::Forgets);
     assert_eq!(many(3, &["three", "four"]).code(), "unknown_outcome");
     node.solo.set_mood(Mood::Leads);

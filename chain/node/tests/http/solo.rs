@@ -1,5 +1,4 @@
-//! A cluster of one in memory: a chain behind the trait that the API asks, with sessions, and with switches for what
-//! a real cluster would refuse.
+//! An in-memory mock of a one-node cluster, with sessions and with switches that simulate a real cluster's failures.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -104,7 +103,7 @@ impl Solo {
         *self.submissions.borrow()
     }
 
-    /// Waits until so many writes have come here.
+    /// Waits until this many writes have come here.
     pub async fn submitted(&self, count: u64) {
         self.submissions.subscribe().wait_for(|so_far| *so_far >= count).await.unwrap();
     }

@@ -1,4 +1,4 @@
-//! What a power loss leaves of a disk, drawn at random, as files in a directory.
+//! Draws a random disk state that a power loss could leave, and writes it to a directory.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

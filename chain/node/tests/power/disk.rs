@@ -1,9 +1,9 @@
-//! A disk as POSIX promises it, and no more: what was synced is there, of everything else any part may be.
+//! A disk model with only the guarantees of POSIX: synced data survives, and any part of the rest may be lost.
 //!
-//! A file keeps what was written before its last sync, a directory the names that it had at its last one: a sync of a
-//! file says nothing about its name. What came later reaches the disk by the sector, at any time and in any order; a
-//! name that is changed, or exchanged by a rename, is the old or the new one. A sector is as it was after one of the
-//! writes to it.
+//! A file keeps the data written before its last sync, and a directory keeps the entries that it had at its own last
+//! sync. Syncing a file does not make its name durable. Later writes reach the disk sector by sector, in any order, and
+//! each sector holds the result of one of the writes to it. A changed or renamed entry is either the old or the new
+//! one.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,7 +32,7 @@ pub enum Op {
     Said(Rc<[u8]>),
 }
 
-/// What is not on the disk before a sync.
+/// A change that is not durable until a sync.
 #[derive(Debug, Clone)]
 pub enum Change {
     Write {
@@ -51,7 +51,7 @@ pub struct Content {
     pub sectors: BTreeMap<u64, [u8; SECTOR]>,
 }
 
-/// What is certainly on the disk of a file or directory, and what has come since.
+/// The durable state of a file or directory, and its unsynced changes.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub mode: u32,
@@ -75,7 +75,7 @@ pub enum Durable {
 #[derive(Debug, Clone)]
 pub struct Disk {
     nodes: Vec<Node>,
-    /// Syncs under way, by thread: of what, and up to which change.
+    /// Syncs in progress, by thread: of what, and up to which change.
     syncs: BTreeMap<u32, (Inode, usize)>,
     syncs_are: Syncs,
 }

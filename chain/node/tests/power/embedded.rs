@@ -1,7 +1,7 @@
 //! A chain in a directory, written by one command after the other, with power losses during and after them.
 //!
-//! What one power loss leaves is what the next commands find, so the repairs at opening meet power losses as well. Some
-//! commands are killed: the next one finds what they had not synced, and may not take it for durable.
+//! Each round starts from the state that the previous power loss left, so recovery is itself interrupted. Some commands
+//! are killed instead. The next command then sees their unsynced writes, and must not assume that they are durable.
 
 use std::collections::BTreeMap;
 use std::fs;

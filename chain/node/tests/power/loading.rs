@@ -1,4 +1,4 @@
-//! A directory as it is on a disk: everything in it made, written and synced.
+//! Loads an existing directory into the disk model, as fully synced.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,9 +1,8 @@
-//! Power losses: what a disk may hold when it stops, by the system calls that the real program made until then.
+//! Simulates power losses by replaying the real program's system calls on a model of a disk.
 //!
-//! `kill -9` leaves the page cache to the kernel and says nothing about syncs. Here `strace` writes down what the program
-//! did to its files; a model of a disk, which has promised no more than POSIX does, says what may be left of that at any
-//! moment; and the real program has to open what is left and to have every write that it had acknowledged by then.
-//! POWER_SEED repeats a run.
+//! `kill -9` leaves the page cache intact, so it cannot reveal a missing sync. Here `strace` records the program's file
+//! operations, and the model derives the states that a power loss could leave at any moment. The real program must open
+//! each state and find every write that it had acknowledged by then. POWER_SEED repeats a run.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 

@@ -1,4 +1,5 @@
-//! A node alone, its cluster begun, written to, a snapshot made, killed, started again, stopped; with power losses all along.
+//! Power losses throughout the life of a single node: initialisation, writes, a snapshot, a kill, a restart and
+//! shutdown.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
@@ -185,7 +186,7 @@ impl Life {
                     .find(|written| written.key == *key)
                     .map(|written| &written.value)
             };
-            // The write that was under way may have been done.
+            // The write that was in progress may have been done.
             let may_be = [acknowledged, (acknowledged + 1).min(self.written.len())];
             let mut could_be = may_be.map(|_| true);
             for key in keys {

@@ -1,7 +1,6 @@
-//! The operations on a disk that a program's system calls are.
+//! Translates a program's system calls into operations on the disk model.
 //!
-//! Whatever else a program does to its files is not modelled and fails the test: a call that is passed over could be
-//! the one that loses data.
+//! A file operation that is not modelled fails the test, because an ignored call could be the one that loses data.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
@@ -43,7 +42,8 @@ fn writing_to(trace: &Path, options: &[&str]) -> Command {
 /// Calls that make what a program does durable, or visible under its name.
 const TURNS: &str = "fsync,fdatasync,rename,renameat,unlink";
 
-/// As [`tracing`], and the program is killed when a thread makes the `nth` of one of some calls. Its files stay as they are.
+/// As [`tracing`], and the program is killed when a thread makes the `nth` of one of some calls. Its files stay as they
+/// are.
 pub fn tracing_and_killing(trace: &Path, nth: usize) -> Command {
     // With a filter in the kernel strace sends no signal.
     writing_to(trace, &["-e", &format!("inject={TURNS}:signal=SIGKILL:when={nth}")])
@@ -105,7 +105,7 @@ impl Recording {
         self.make(ROOT, name, 0o777, true);
     }
 
-    /// The disk when so many operations had happened.
+    /// The disk when this many operations had happened.
     pub fn disk_at(&self, ops: usize) -> Disk {
         let mut disk = self.before.clone();
         self.ops[..ops].iter().for_each(|op| disk.apply(op));

@@ -1,4 +1,4 @@
-//! What `strace` wrote, read back: every system call, when it began, and what it returned.
+//! Parses the output of `strace` into system calls with their start times and results.
 
 use std::collections::HashMap;
 use std::rc::Rc;

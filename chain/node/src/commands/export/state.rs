@@ -1,7 +1,7 @@
 //! The last write of every key that exists at a height.
 //!
-//! A block has many values, so blocks are read where they still exist, and the other keys one by one. The horizon may rise
-//! meanwhile. That only moves keys from the first way to the second, as long as it does not pass the height.
+//! A block has many values, so blocks are read where they still exist, and the other keys one by one. The horizon may
+//! rise meanwhile. That only moves keys from the first way to the second, as long as it does not pass the height.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
@@ -66,7 +66,8 @@ mod tests {
     const HEIGHT: u64 = 50;
     const KEYS: u64 = 40;
 
-    /// The heights of the rows, if the chain is pruned to `first` after its horizon was read, and to `then` at the first row.
+    /// The heights of the rows, if the chain is pruned to `first` after its horizon was read, and to `then` at the
+    /// first row.
     fn exported(first: u64, then: u64) -> Result<Vec<u64>, Failure> {
         let dir = tempfile::tempdir().unwrap();
         let writes = Writes { ledger: Ledger::open(dir.path()).unwrap(), prefix: "" };

@@ -96,7 +96,8 @@ impl Writes<'_> {
         Ok(keys.into_iter().filter(|key| !key.starts_with(IMPORT_KEY_PREFIX)).collect())
     }
 
-    /// Calls `take` with what these keys held at a height, as the writes that a block may no longer have. They lack a time.
+    /// Calls `take` with what these keys held at a height, as the writes that a block may no longer have. They lack a
+    /// time.
     pub(super) fn read_state(
         &self,
         keys: &[String],

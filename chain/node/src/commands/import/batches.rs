@@ -34,7 +34,8 @@ impl<'a> Batches<'a> {
         Self { table, marker, start, per_row, record }
     }
 
-    /// The rows of each batch that is still to be written. Drops the record of the columns if a row leaves no room for it.
+    /// The rows of each batch that is still to be written. Drops the record of the columns if a row leaves no room for
+    /// it.
     pub(super) fn ranges(&mut self, is_cluster: bool, spread: &Spread) -> Vec<Range<usize>> {
         let mode = self.table.mode();
         // Operations, bytes in a block, and bytes in a request.

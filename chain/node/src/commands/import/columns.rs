@@ -22,8 +22,8 @@ const TAG: &str = "{columns}";
 /// A longer list of names is left out of a warning.
 const MAX_SHOWN_BYTES: usize = 200;
 
-/// Warns if the table's columns differ from the recorded ones. If none are recorded, returns the keys whose deletion does
-/// that. `collection` has the height of its creation, which tells it from an earlier one of its name.
+/// Warns if the table's columns differ from the recorded ones. If none are recorded, returns the keys whose deletion
+/// does that. `collection` has the height of its creation, which tells it from an earlier one of its name.
 pub(super) fn compare(
     config: &Config,
     ledger: &Ledger,

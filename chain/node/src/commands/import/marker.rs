@@ -1,4 +1,4 @@
-//! Records in the chain itself how far an import has come.
+//! Records an import's progress in the chain itself, so that it can be resumed.
 //!
 //! Every changeset of an import advances a row counter with a compare-and-swap. So a changeset is applied at most
 //! once and only after its predecessor, whatever is retried, delayed or run twice at a time. The last one deletes the

@@ -65,7 +65,7 @@ pub(super) fn from_any_node<T>(
     save: impl Fn(&Source) -> Result<T, Failed>,
 ) -> Result<T, Failure> {
     let (endpoints, token) = (cluster::endpoints(config), config.admin_token()?);
-    // A node that is not there is not waited for so long.
+    // Fail quickly if the node is unreachable.
     cluster::seen(config)?;
     let mut attempts: VecDeque<_> = (1..endpoints.len()).map(|first| (first, false)).collect();
     let ((mut first, mut allow_partial), mut first_failure) = ((0, false), None);

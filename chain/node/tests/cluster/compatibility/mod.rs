@@ -1,4 +1,5 @@
-//! Data written by the releases (commits bc88793, 861618f and 3cb09fd) still opens, has the recorded contents, and accepts new writes.
+//! Data written by the releases (commits bc88793, 861618f and 3cb09fd) still opens, has the recorded contents, and
+//! accepts new writes.
 //!
 //! Each archive in `tests/fixtures` has a README and an `expected.json`. Never regenerate them: a new format gets a
 //! fixture of its own.

@@ -1,5 +1,5 @@
-//! What releases 0.1.1 and 0.1.2 stored: chains, sharded clusters, their backups, and a trained index. The Python tests open
-//! the other indexes.
+//! What releases 0.1.1 and 0.1.2 stored: chains, sharded clusters, their backups, and a trained index. The Python tests
+//! open the other indexes.
 
 use std::fs;
 

@@ -14,9 +14,9 @@ use tensor_shards::map::shard_of;
 use crate::http::try_send;
 use crate::process::{await_that, client};
 
-/// The patience of a client. It pauses for a tenth of that between writes: the nodes need the processors.
+/// A client's timeout. It pauses for a tenth of that between writes, to leave CPU time for the nodes.
 pub const STEADY: Duration = Duration::from_secs(2);
-/// That of one whose requests are to meet every stage of a node's start.
+/// The timeout of a client that should hit every stage of a node's start-up.
 pub const HASTY: Duration = Duration::from_millis(100);
 
 /// A client that soon gives up.

@@ -1,6 +1,7 @@
 //! Clients that run transactions across shards, and the checks of what they leave behind.
 //!
-//! * A transfer changes two balances and adds a debit and a credit entry, which shows whether and how often it happened.
+//! * A transfer changes two balances and adds a debit and a credit entry, which shows whether and how often it
+//!   happened.
 //! * An audit reads one state: the balances must add up, and every entry must have its counterpart.
 //! * A count reads two counters in different shards and sets one to their maximum plus one. Write skew would give two
 //!   counts the same number.
@@ -83,7 +84,7 @@ impl Bank {
         Self { clients: (0..CLIENTS).map(start).collect(), shared }
     }
 
-    /// Waits until so many more transfers across shards are acknowledged.
+    /// Waits until this many more transfers across shards are acknowledged.
     pub fn await_transfers(&self, count: usize) {
         let before = self.shared.across_shards.load(Relaxed);
         self.await_that("transfers commit", || self.shared.across_shards.load(Relaxed) >= before + count);
@@ -176,7 +177,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Each transfer happened as its client was told, whole and once, and the balances are the result of those that did.
+    /// Each transfer happened as its client was told, whole and once, and the balances are the result of those that
+    /// did.
     async fn check_transfers(&self, client: &Client, is_whole: bool) {
         let entries: BTreeSet<_> = client.list_all("entry-", None).await.unwrap().keys.into_iter().collect();
         let (mut expected, mut changes) = (vec![OPENING_BALANCE; ACCOUNTS], [1; ACCOUNTS]);
