@@ -24,8 +24,8 @@ enum Found {
 
 /// The class names, and for each pair that is not orthogonal its rows, the position of its class name, and its rule.
 ///
-/// `thresholds` are orthogonal, conflict, identical, opposite and structural. Dense rows are classified by cosine alone,
-/// and the caller has checked that a byte for each pair fits in memory.
+/// `thresholds` are orthogonal, conflict, identical, opposite and structural. Dense rows are classified by cosine
+/// alone, and the caller has checked that a byte for each pair fits in memory.
 #[pyfunction]
 pub(crate) fn conflicts<'py>(
     py: Python<'py>,

@@ -1,4 +1,4 @@
-//! A reader-writer lock that a forked child does not wait for in vain.
+//! A reader-writer lock that does not deadlock in a forked child.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};

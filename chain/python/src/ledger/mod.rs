@@ -1,4 +1,5 @@
-//! `Store`: a [`Ledger`] whose results are tuples, which Python gives names. Python also buffers transactions.
+//! `Store`: a [`Ledger`] whose results are tuples, which the Python layer wraps in named types. Python also buffers
+//! transactions.
 
 mod calls;
 mod errors;
@@ -70,7 +71,8 @@ type Connect = Box<dyn Fn() -> PyResult<Ledger> + Send + Sync>;
 
 #[pyclass(frozen, module = "tensorchain._native")]
 struct Store {
-    /// With the process that opened it. A forked child has neither its threads nor the right to use its files and sockets.
+    /// With the process that opened it. A forked child has neither its threads nor the right to use its files and
+    /// sockets.
     ledger: Mutex<Option<(Ledger, u32)>>,
     /// Gives a forked child its own connection to a cluster.
     reconnect: Option<Connect>,
@@ -187,7 +189,7 @@ impl Store {
         Ok(parameters.dim)
     }
 
-    /// A warning if the ledger's thresholds do not suit a delta with so many non-zero components.
+    /// A warning if the ledger's thresholds do not suit a delta with this many non-zero components.
     fn warning_for_delta(&self, nnz: usize) -> Option<String> {
         self.parameters.get()?.as_ref()?.warning_for_delta(nnz)
     }
