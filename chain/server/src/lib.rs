@@ -3,7 +3,7 @@
 //! Each layer uses only those before it: `upstream` (the node, and what it exports) → `monitor` (metrics and health
 //! checks) → `service` (roles, commits and reads, with or without shards) → `sql` → `http`.
 //!
-//! Only the program `tensorchain` uses this crate. What is public here is no stable interface, except where
+//! Only the program `tensorchain` uses this crate. What is public here is not a stable interface, except where
 //! `tensor-node` has it too.
 #![forbid(unsafe_code)]
 

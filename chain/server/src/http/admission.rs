@@ -1,7 +1,7 @@
-//! Bounds what readers cost a node, however many there are.
+//! Admission control: limits the resources that concurrent reads can use.
 //!
-//! The threads that serve HTTP also serve Raft. So a read that may parse, collect or print much waits for places in a
-//! lane, holding only its raw body, and then runs while another thread takes over the other tasks. Writes never wait here.
+//! The threads that serve HTTP also serve Raft. An expensive read therefore queues for permits in a lane, holding only
+//! its raw body. While it runs, another thread takes over the runtime's other tasks. Writes never wait here.
 
 use axum::body::Body;
 use axum::http::{Method, Request};

@@ -19,7 +19,7 @@ use crate::service::refusal::{Refusal, invalid};
 /// vector of the largest dimension takes less than another.
 const MAX_JSON_BYTES: usize = 4 << 20;
 
-/// Bytes of a body that always find room: there are only so many connections.
+/// Bodies up to this size bypass the budget, since the connection limit bounds their total.
 const SMALL_BYTES: usize = 16 << 10;
 
 /// A value as it is.
@@ -127,7 +127,8 @@ fn too_large(limit: usize) -> Refusal {
     Refusal::from(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 })
 }
 
-/// A parser's message quotes the offending value, which may be the whole body. Its end says what was expected, and where.
+/// A parser's message quotes the offending value, which may be the whole body. Its end says what was expected, and
+/// where.
 fn shortened(message: String) -> String {
     const KEPT: usize = 400;
     if message.len() <= 2 * KEPT {

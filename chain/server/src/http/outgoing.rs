@@ -12,10 +12,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::service::refusal::Refusal;
 
-/// Answers that are no longer always find room: there are only so many connections.
+/// Responses up to this size bypass the budget, since the connection limit bounds their total.
 pub(super) const SMALL_BYTES: u64 = 16 << 10;
 
-/// The answer to a question, if there is room for it until its client has taken it.
+/// Charges a response to the budget until its client has read it, or refuses it if the budget is used up.
 pub(super) fn hold(bytes: &Arc<Semaphore>, mut response: Response) -> Response {
     let len = response.body().size_hint().exact().filter(|len| *len > SMALL_BYTES);
     let Some(len) = len.filter(|_| response.extensions().get::<IsHeld>().is_none()) else { return response };
@@ -38,8 +38,8 @@ pub(super) fn in_room(bytes: Bytes, room: OwnedSemaphorePermit) -> Bytes {
     Bytes::from_owner(HeldBytes { bytes, _room: Arc::new(room) })
 }
 
-/// A body that gives its room back when its bytes are gone: the server takes them from it at once and keeps them until they
-/// are written.
+/// A body that gives its room back when its bytes are gone: the server takes them from it at once and keeps them until
+/// they are written.
 struct Held {
     body: Body,
     room: Arc<OwnedSemaphorePermit>,

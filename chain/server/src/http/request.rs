@@ -18,9 +18,9 @@ use tensor_cluster::api::SessionRequest;
 use super::api::Api;
 use crate::service::refusal::{Refusal, invalid};
 
-/// Refuses a request that names another host, and one of another host's web page. Such a page can have its own name point
-/// to loopback; its browser then takes this node for the page's server, and lets the page ask anything. Simple requests a
-/// browser sends to any server, and only keeps the answer from the page.
+/// Refuses a request that names another host, and one of another host's web page. Such a page can have its own name
+/// point to loopback; its browser then takes this node for the page's server, and lets the page ask anything. Simple
+/// requests a browser sends to any server, and only keeps the answer from the page.
 pub(super) fn check_host<B>(request: &Request<B>, advertised: Option<&str>) -> Result<(), Refusal> {
     let Some(host) = request.headers().get(HOST) else { return Ok(()) }; // no browser leaves it out
     let name_of = |authority: &str| Some(authority.parse::<Authority>().ok()?.host().to_ascii_lowercase());

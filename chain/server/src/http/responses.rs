@@ -7,7 +7,7 @@ use tensor_client::wire::{Problem, ProblemBody, RefusedBody};
 use crate::monitor::advice::REMOVED;
 use crate::service::refusal::Refusal;
 
-/// Where the leader listens: goes with an answer until the address that was asked for is at hand.
+/// The leader's address. It is attached to a response until the request's URI is available for the redirect.
 #[derive(Debug, Clone)]
 struct LeaderAddress(String);
 

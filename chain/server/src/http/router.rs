@@ -24,8 +24,8 @@ use crate::service::refusal::Refusal;
 use crate::service::replicas::replies::ServeRelayed;
 use crate::sql::SqlConfig;
 
-/// Finds the handler of a request. Not axum's own: that says which route it was only to a layer around each handler, which
-/// is cloned and boxed several times for each request.
+/// Finds the handler of a request. Not axum's own: that says which route it was only to a layer around each handler,
+/// which is cloned and boxed several times for each request.
 pub(super) struct Router {
     api: Api,
     /// The scheme of the URLs that clients use.

@@ -36,7 +36,7 @@ use crate::upstream::Upstream;
 
 /// Most header fields of one request.
 const MAX_HEADERS: usize = 100;
-/// Connections too many that are told so at a time; the others are closed without a word.
+/// How many excess connections get an error response concurrently. Further ones are simply closed.
 const REFUSALS: usize = 64;
 /// How long a connection too many may take for its request and to hear that it is refused.
 const REFUSAL_DEADLINE: Duration = Duration::from_secs(1);
@@ -373,7 +373,7 @@ async fn respond_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin, head
          content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
-    // Whoever is gone or slow does not hear it.
+    // A slow or disconnected client may miss the response.
     let mut rest = [0; 4_096];
     let _ = timeout(REFUSAL_DEADLINE, stream.read(&mut rest)).await;
     if stream.write_all(answer.as_bytes()).await.is_ok() && stream.shutdown().await.is_ok() {

@@ -27,7 +27,7 @@ impl<S> WriteTimeout<S> {
         Self { stream, deadline, timer: Box::pin(sleep(deadline)), waiting: false }
     }
 
-    /// Passes on what a write came to; starts the clock at the first that has to wait.
+    /// Returns the result of a write, and starts the timeout when a write first blocks.
     fn watch<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.waiting = false;

@@ -16,7 +16,7 @@ use super::metrics::Fallbacks;
 
 /// A member that has not answered the leader for so long is called silent: longer than any election takes.
 pub const SILENT: Duration = Duration::from_secs(5);
-/// How long slow writes are held against a node, at least.
+/// The minimum time for which slow writes affect a node's health.
 const MEMORY: Duration = Duration::from_secs(60);
 /// Among fewer recent writes than this, the share of conflicts says little.
 const LEAST_WRITES: u64 = 50;
@@ -93,7 +93,7 @@ const MEASURES: [Measure; 28] = [
     Measure::ConflictRatio,
 ];
 
-/// What is known of a node when it is judged.
+/// The measurements from which a node's health is evaluated.
 #[derive(Debug)]
 pub(crate) struct Seen<'s> {
     pub(crate) status: &'s ReplicaStatus,
@@ -103,11 +103,11 @@ pub(crate) struct Seen<'s> {
     pub(crate) shards_without_leader: Option<usize>,
     /// `None` on a cluster without shards.
     pub(crate) shards_degraded: Option<usize>,
-    /// Seconds that commits took lately.
+    /// Recent commit latencies, in seconds.
     pub(crate) commits: Distribution,
-    /// Writes that were refused for a conflict lately.
+    /// Writes that were refused for a conflict recently.
     pub(crate) conflicts: u64,
-    /// Seconds that changes of the log took lately to reach the disk.
+    /// Recent sync latencies of the Raft log, in seconds.
     pub(crate) log_sync: Distribution,
     /// Share of the connections that may be open.
     pub(crate) connections: f64,

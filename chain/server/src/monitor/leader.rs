@@ -8,8 +8,8 @@ use tensor_cluster::api::{ReplicaStatistics, ReplicaStatus, Role};
 /// than until another one is elected.
 pub(crate) const ALONE: Duration = Duration::from_secs(5);
 
-/// Whether a leader is known who can lead. One that has lost its quorum still takes itself for it, and those that have lost
-/// it still name it.
+/// Whether a leader is known who can lead. One that has lost its quorum still takes itself for it, and those that have
+/// lost it still name it.
 pub fn is_led(status: &ReplicaStatus, statistics: &ReplicaStatistics) -> bool {
     let is_heard = match status.role {
         Role::Leader => !statistics.leads_alone(ALONE),

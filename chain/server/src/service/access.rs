@@ -1,4 +1,4 @@
-//! Who asks, and what their role allows.
+//! The caller's identity, and what its role allows.
 
 use tensor_chain::replicated::{AccessRole, TokenScope};
 use tensor_client::wire::{Problem, Refused};
@@ -55,7 +55,8 @@ impl Service {
         of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
     }
 
-    /// The scope of a request whose role has been checked. A token that was revoked since must not pass for an unlimited one.
+    /// The scope of a request whose role has been checked. A token that was revoked since must not pass for an
+    /// unlimited one.
     pub(crate) fn scope(&self, secret: Option<&str>) -> Result<Option<TokenScope>, Refusal> {
         match secret.and_then(|secret| self.upstream.token_store()?.limits(secret)) {
             Some((scope, _)) => Ok(scope),

@@ -79,7 +79,7 @@ impl HttpConfig {
         self.kernels.as_ref().map_or_else(Isa::best, Kernels::isa)
     }
 
-    /// The device beside the CPU that is asked first, or the CPU.
+    /// The name of the accelerator if there is one, and otherwise of the CPU.
     pub(crate) fn device(&self) -> String {
         let device = self.kernels.as_ref().and_then(Kernels::accelerator);
         device.map_or_else(|| "cpu".to_owned(), |device| device.name())

@@ -1,4 +1,4 @@
-//! Queues for reads, by their cost. A read that has its places runs off the network threads.
+//! Queues for reads, by cost. Once a read has its permits, it runs off the network threads.
 
 use std::cell::Cell;
 use std::pin::pin;

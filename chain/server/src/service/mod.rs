@@ -328,6 +328,6 @@ impl fmt::Debug for Service {
 
 /// Waits until the server is to stop.
 pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that the sender is gone, and with it whoever could say so.
+    // An error means that the sender was dropped, which also counts as a stop.
     let _ = stop.wait_for(|stop| *stop).await;
 }

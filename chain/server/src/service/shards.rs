@@ -54,7 +54,8 @@ impl Service {
         diagnosis
     }
 
-    /// How much each replica on this node holds. One is left out while it counts its keys, so that no scrape waits for that.
+    /// How much each replica on this node holds. One is left out while it counts its keys, so that no scrape waits for
+    /// that.
     pub(crate) async fn usages(&self) -> Vec<(ShardId, Usage)> {
         let chains = match self.sharded() {
             Some(sharding) => sharding

@@ -1,5 +1,4 @@
-//! SQL has threads of its own, so that nothing that a client sends or asks for is read, computed or encoded on those
-//! that Raft needs.
+//! Dedicated threads for SQL, so that parsing, execution and encoding never delay Raft.
 
 use std::cell::OnceCell;
 use std::future::poll_fn;
@@ -52,8 +51,8 @@ thread_local! {
     static HOME: OnceCell<Handle> = const { OnceCell::new() };
 }
 
-/// As Tokio's, which starts the thread that takes over in whichever runtime has been entered. Within [`as_part_of`] that
-/// would leave one of SQL's workers in the node's runtime, which then could never end.
+/// As Tokio's, which starts the thread that takes over in whichever runtime has been entered. Within [`as_part_of`]
+/// that would leave one of SQL's workers in the node's runtime, which then could never end.
 pub(crate) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     let (entered, home) = (Handle::current(), HOME.with(|home| home.get().cloned()));
     let _home = home.as_ref().map(Handle::enter);

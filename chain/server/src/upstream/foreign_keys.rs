@@ -1,4 +1,4 @@
-//! Keys that are in another shard than their own.
+//! Keys that are stored in the wrong shard.
 //!
 //! A node of an earlier release could take a sharded cluster for an unsharded one while it joined, and then sent every
 //! write to shard 0.

@@ -1,4 +1,4 @@
-//! Has the leader of a shard prune it. Requests to [`Topic::Prune`] and their responses are JSON.
+//! Asks a shard's leader to prune it. Requests to [`Topic::Prune`] and their responses are JSON.
 
 use std::time::Duration;
 

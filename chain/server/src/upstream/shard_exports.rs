@@ -4,8 +4,8 @@
 //! prepared everywhere before, and the others hold it or its intent. A restored cluster finishes those intents as it
 //! would after a crash.
 //!
-//! A request to [`Topic::Backup`] is one byte, to start an export, or the export's id and an offset, to read a part. A start
-//! may go on with the height of a base and the length of a log, which are then left out, and then with the byte 1
+//! A request to [`Topic::Backup`] is one byte, to start an export, or the export's id and an offset, to read a part. A
+//! start may go on with the height of a base and the length of a log, which are then left out, and then with the byte 1
 //! if a partial export will do.
 
 use std::collections::BTreeMap;

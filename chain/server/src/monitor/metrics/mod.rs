@@ -207,7 +207,7 @@ impl Metrics {
     }
 }
 
-/// How often a device beside the CPU was asked for an operation, and why the CPU computed instead, if it did.
+/// Counts the calls offered to an accelerator, by operation and by the reason for any fallback to the CPU.
 pub(crate) type Fallbacks = BTreeMap<(&'static str, Option<Fallback>), u64>;
 
 /// The name of a role in status and metrics.

@@ -52,7 +52,7 @@ pub(crate) fn shard_block(
     let service = Arc::clone(service);
     let fetch = async move {
         let sharding = service.sharded().ok_or(Problem::NoSuchRoute)?;
-        // Asking anew each time follows the shard when it moves to other nodes.
+        // Asking again each time follows the shard when it moves to other nodes.
         loop {
             let Ok(place) = service.lanes.enter(Lane::ShardBlocks, 1).await else { continue };
             let seen = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await;

@@ -1,7 +1,7 @@
 //! Reads that run on a node that hosts a shard.
 //!
 //! A message is a line of JSON, followed by raw bytes such as a value or a body. The node that received the client's
-//! request has authorised it. No question changes anything, so each may be repeated.
+//! request has authorised it. All of these calls are read-only, so they can be retried.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Why a request failed, and which refusal each of the node's errors is.
+//! The service's error type, and the mapping from the node's errors to API errors.
 
 mod crdt;
 mod requests;
