@@ -1,4 +1,4 @@
-//! Consistent cuts: a height for each shard, such that no transaction is half inside.
+//! Consistent cuts: a height for each shard, such that each transaction is wholly included or wholly excluded.
 //!
 //! Each shard keeps a [checksum](ShardStatus::balance) of its commits, and the checksums of all shards cancel exactly
 //! when every commit is in all of its shards. So one round of requests tells whether their heights are consistent.

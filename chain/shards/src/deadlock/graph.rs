@@ -88,7 +88,8 @@ impl<Id: Copy + Ord + Hash> WaitForGraph<Id> {
                         let victim = path[at];
                         let cycle = path[depth..].iter().copied().map(id).collect();
                         found.push(Deadlock { cycle, victim: id(victim) });
-                        // Those behind the victim may be in other cycles. None is below `root`, so the loop reaches them.
+                        // Those behind the victim may be in other cycles. None is below `root`, so the loop reaches
+                        // them.
                         path.drain(at..).for_each(|number| visits[number] = Visit::Pending);
                         visits[victim] = Visit::Done;
                     }

@@ -129,8 +129,8 @@ impl Driver {
         })
     }
 
-    /// Makes attempts until one ends for good, and leaves its id in `tx`. Returns the decider's outcome, and the votes or
-    /// why they are incomplete.
+    /// Makes attempts until one ends for good, and leaves its id in `tx`. Returns the decider's outcome, and the votes
+    /// or why they are incomplete.
     async fn reach_decision(
         &self,
         caller: Caller,

@@ -1,8 +1,8 @@
 //! Breaks deadlocks across shards.
 //!
 //! A node searches only while one of its own transactions is waiting, so an idle cluster sends nothing. Nodes that find
-//! the same cycle choose the same victim. The shards report at different moments, so a cycle may already be broken; that
-//! costs a needless restart at worst, because a victim that has committed stays committed.
+//! the same cycle choose the same victim. The shards report at different moments, so a cycle may already be broken;
+//! that costs a needless restart at worst, because a victim that has committed stays committed.
 
 use std::convert::Infallible;
 

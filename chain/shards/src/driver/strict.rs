@@ -1,7 +1,7 @@
 //! Strict cuts, which lock every shard.
 //!
-//! Cuts that followed each other would leave the writers no time. The leader of shard 0 therefore takes the cuts of all
-//! nodes, one at a time, and pauses after each for as long as it took.
+//! Back-to-back cuts would starve the writers. The leader of shard 0 therefore takes the cuts of all nodes, one at a
+//! time, and pauses after each for as long as it took.
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ pub enum ShardError {
     /// The map has no such shard.
     #[error("there is no shard {shard}: the cluster has {count}, numbered from 0")]
     NoSuchShard {
-        /// The shard that was asked for.
+        /// The shard that was requested.
         shard: ShardId,
         /// The number of shards.
         count: ShardId,

@@ -1,4 +1,4 @@
-//! Gives a plain write its turn at keys that transactions pass from one to the next.
+//! Prevents starvation of plain writes on keys that transactions keep locked, by giving the write a *turn*.
 //!
 //! Transactions queue for a lock in the log. A plain write does not, and hears of a release later than the next
 //! transaction, so it could lose every time. It therefore asks all nodes to hold back their Prepares for its keys.

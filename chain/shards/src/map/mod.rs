@@ -1,4 +1,5 @@
-//! Which shard has a key, and which nodes have a shard. Stored data depends on these functions, so their results never change.
+//! Which shard has a key, and which nodes have a shard. Stored data depends on these functions, so their results never
+//! change.
 
 mod shard_map;
 

@@ -1,6 +1,6 @@
 //! Decides which nodes hold which shard, and moves the replicas there.
 //!
-//! The map only says what is wanted. Three loops on every node work towards it, and any of them can be
+//! The map is the desired state. Three reconciliation loops on every node work towards it, and any of them can be
 //! interrupted at any step:
 //!
 //! * `assignment.rs`: the leader of shard 0 keeps the map in step with the cluster's members.
@@ -81,8 +81,8 @@ pub enum PlacementError {
 pub struct Placement {
     shards: Shards,
     progress: Arc<Progress>,
-    /// The members that are being removed, and so get no replicas, and until when somebody waits for that. Locked while the
-    /// map is changed. A new leader of shard 0 learns of a removal when it is retried.
+    /// The members that are being removed, and so get no replicas, and until when somebody waits for that. Locked while
+    /// the map is changed. A new leader of shard 0 learns of a removal when it is retried.
     leaving: Arc<tokio::sync::Mutex<BTreeMap<NodeId, Instant>>>,
 }
 

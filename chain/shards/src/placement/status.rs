@@ -1,4 +1,4 @@
-//! Where each shard is, and how it is doing.
+//! The location and health of each shard.
 
 use std::collections::BTreeSet;
 
