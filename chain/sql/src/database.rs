@@ -78,7 +78,8 @@ pub trait Database: Send + Sync {
         with_changes: bool,
     ) -> Result<Vec<BlockSummary>>;
 
-    /// Commits a changeset atomically. With shards, `begin` takes the place of its begin height, which is that of shard 0.
+    /// Commits a changeset atomically. With shards, `begin` takes the place of its begin height, which is that of
+    /// shard 0.
     ///
     /// SQLSTATE 40001 must mean that nothing was written.
     async fn commit(&self, changeset: Changeset, begin: &Snapshot) -> Result<Receipt>;

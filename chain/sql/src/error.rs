@@ -140,7 +140,8 @@ impl Error {
 }
 
 impl Error {
-    /// The error for a commit that `chain` has refused. For a conflict of deltas, its hint names the rule and the remedy.
+    /// The error for a commit that `chain` has refused. For a conflict of deltas, its hint names the rule and the
+    /// remedy.
     #[doc(hidden)]
     #[must_use]
     pub fn of_refusal(refusal: Refusal, chain: &TensorChain) -> Self {

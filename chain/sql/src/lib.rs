@@ -1,4 +1,4 @@
-//! SQL over the ledger: four fixed tables, vector search with pgvector's operators, and the `CHAIN` statements.
+//! SQL over the ledger: five fixed tables, vector search with pgvector's operators, and the `CHAIN` statements.
 //!
 //! A [`Session`] runs statements on a [`Database`], which is an embedded chain or a cluster. There is no general query
 //! engine: a statement reads one table, and whatever is not supported is refused with SQLSTATE 0A000.

@@ -1,5 +1,5 @@
-//! Watches the computation on this thread. A long one takes turns with the others, lets the runtime's other tasks move
-//! to another thread, and stops when its statement is cancelled or out of time.
+//! Cooperative scheduling of the computation on this thread. A long one runs in time slices, lets the runtime's other
+//! tasks move to another thread, and stops when its statement is cancelled or times out.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -106,9 +106,9 @@ impl Meter {
         }
         self.turn = None;
         if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
-            // The thread that takes over starts in the runtime that is entered. So no step may be announced within a call
-            // to the database, which may have entered another: that one could then never end.
-            // Once another thread has taken this one's tasks, it keeps them. A new task shows when that has happened.
+            // The thread that takes over starts in the runtime that is entered. So no step may be announced within a
+            // call to the database, which may have entered another: that one could then never end. Once another thread
+            // has taken this one's tasks, it keeps them. A new task shows when that has happened.
             tokio::task::block_in_place(|| {
                 let (ran, has_run) = mpsc::channel();
                 tokio::spawn(async move { ran.send(()) });

@@ -1,7 +1,7 @@
 //! What a statement may use: time, a processor and memory.
 //!
-//! Code that runs under a [`Budget`] reports its work with [`step`] and its memory with [`hold`] and [`keep`]. They find
-//! the budget through the thread, so that it need not be passed to every operator.
+//! Code that runs under a [`Budget`] reports its work with [`step`] and its memory with [`hold`] and [`keep`]. They
+//! find the budget through the thread, so that it need not be passed to every operator.
 
 mod memory;
 mod meter;

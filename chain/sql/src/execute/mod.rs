@@ -1,4 +1,4 @@
-//! Runs plans against a [`Database`]. Rows travel in pages, so memory does not follow the size of a result.
+//! Runs plans against a [`Database`]. Rows travel in pages, so memory does not grow with the size of a result.
 
 mod access;
 mod blocks;

@@ -1,7 +1,8 @@
 //! `ORDER BY embedding <=> query LIMIT k` on the vector index.
 //!
-//! The index knows only a key prefix, or a filter on documents. Any other condition is checked on its results, and the search is repeated with a
-//! larger `k` until enough rows pass. Beyond the index's largest `k`, the table is scanned. The result is always exact.
+//! The index knows only a key prefix, or a filter on documents. Any other condition is checked on its results, and the
+//! search is repeated with a larger `k` until enough rows pass. Beyond the index's largest `k`, the table is scanned.
+//! The result is always exact.
 
 use std::collections::BTreeSet;
 

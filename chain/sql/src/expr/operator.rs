@@ -233,7 +233,8 @@ fn each_number(value: &Value, convert: &impl Fn(&str) -> Result<Value>) -> Resul
     }
 }
 
-/// JSON with the memory that it may take: a value of two bytes becomes 32, and an object of a few becomes a node of a tree.
+/// JSON with the memory that it may take: a value of two bytes becomes 32, and an object of a few becomes a node of a
+/// tree.
 fn parsed(text: &str) -> Result<(serde_json::Value, Reservation)> {
     let held = hold(32 * text.len() + 640 * text.bytes().filter(|&byte| byte == b'{').count())?;
     Ok((json::parse(text)?, held))

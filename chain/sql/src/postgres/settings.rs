@@ -15,7 +15,7 @@ const MAX_VALUE_BYTES: usize = 1_024;
 enum Rule {
     /// It takes any value.
     Free,
-    /// It keeps its value. Accepted are the values with one of these words, which come to the same.
+    /// The setting keeps its value. It accepts values that contain one of these words, since they are equivalent.
     Fixed(&'static [&'static str]),
     /// It keeps its value whatever is asked, for this reason.
     Ignored(&'static str),
@@ -36,7 +36,7 @@ const fn setting(name: &'static str, default: &'static str, rule: Rule) -> Setti
 const ON: Rule = Rule::Fixed(&["on", "true"]);
 const OFF: Rule = Rule::Fixed(&["off", "false"]);
 const EXACT: Rule = Rule::Ignored("vector search is always exact");
-/// SQL allows more isolation than was asked for, but not less.
+/// SQL allows more isolation than was requested, but not less.
 const ONE_LEVEL: Rule = Rule::Fixed(&["committed", "uncommitted"]);
 
 const SETTINGS: &[Setting] = &[

@@ -82,8 +82,8 @@ pub struct Notice {
 /// Runs one client's statements, one at a time.
 ///
 /// A transaction reads one snapshot and keeps its writes until `COMMIT`. That fails with SQLSTATE 40001 if another
-/// transaction has written a key that this one wrote, read by name, or read `FOR UPDATE`. Outside a transaction, a write
-/// commits by itself and is retried after a conflict.
+/// transaction has written a key that this one wrote, read by name, or read `FOR UPDATE`. Outside a transaction, a
+/// write commits by itself and is retried after a conflict.
 ///
 /// Stop a statement with a [`Canceller`]. Dropping its future could interrupt a commit.
 pub struct Session {

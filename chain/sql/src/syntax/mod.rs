@@ -290,7 +290,8 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
         inner: usize,
         /// The greatest depth of any item so far.
         depth: usize,
-        /// Whether the last `JOIN` has no condition yet. sqlparser would nest the next in it, without a check of the stack.
+        /// Whether the last `JOIN` has no condition yet. sqlparser would nest the next in it, without a check of the
+        /// stack.
         is_join_open: bool,
     }
     if tokens.iter().filter(|TokenWithSpan { token, .. }| is_word(token, "join")).count() > MAX_JOINS {

@@ -1,5 +1,5 @@
-//! Numbers that are `numeric` in PostgreSQL: those with a fraction or an exponent, and integers beyond `bigint`. There is
-//! no such type here, so they stay text until their use decides what they become.
+//! Numbers that are `numeric` in PostgreSQL: those with a fraction or an exponent, and integers beyond `bigint`. There
+//! is no such type here, so they stay text until their use decides what they become.
 
 use super::parse::{invalid, out_of_range};
 use super::{Type, Value};

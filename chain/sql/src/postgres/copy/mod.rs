@@ -1,4 +1,4 @@
-//! `COPY` in both directions, as text, CSV or binary. Rows stream, so memory does not follow their number.
+//! `COPY` in both directions, as text, CSV or binary. Rows stream, so memory does not grow with their number.
 
 mod read;
 mod syntax;

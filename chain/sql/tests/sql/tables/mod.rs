@@ -1,4 +1,4 @@
-//! Statements on the four tables, and transactions.
+//! Statements on the tables, and transactions.
 
 mod budget;
 mod copy;
