@@ -9,8 +9,8 @@ use tensor_kernels::{Calibration, Selector};
 /// The file, in the folder of the cache.
 const FILE: &str = "gpu-calibration.json";
 
-/// A selector with the figures of an earlier process, which keeps those it makes for the next. A file that cannot be used
-/// is as good as none, and so is a folder that cannot be written: both are measured again.
+/// A selector with the figures of an earlier process, which keeps those it makes for the next. A file that cannot be
+/// used is as good as none, and so is a folder that cannot be written: both are measured again.
 #[must_use]
 pub fn selector() -> Selector {
     let Some(path) = path() else { return Selector::new(cpu_name(), None) };

@@ -26,8 +26,8 @@ pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<Tensor
     chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
 }
 
-/// Opens the chain, or creates it for vectors like one that has `nnz` non-zero components of `dim`. Says so if that is an
-/// embedding, which gets the dense preset.
+/// Opens the chain, or creates it for vectors like one that has `nnz` non-zero components of `dim`. Says so if that is
+/// an embedding, which gets the dense preset.
 pub fn open_or_create_for(config: &Config, dim: u32, nnz: usize) -> Result<TensorChain, Failure> {
     let Some(dim) = NonZeroU32::new(dim) else { return open_or_create(config, None) };
     let parameters = Parameters::for_vector(dim, nnz);

@@ -17,7 +17,7 @@ pub const NO_GPU: &str = "this build has no GPU backend";
 pub fn open(config: &Config) -> Result<Kernels, Failure> {
     let forced = CpuLevel::from_env().map_err(|error| Failure::new(Exit::BadConfig, error))?;
     let level = match (config.device, forced) {
-        // Beside a GPU the CPU decides, at whatever level is asked for.
+        // With a GPU, the CPU still makes the exact decisions, at the requested level.
         (Device::Auto | Device::Gpu(_), forced) => forced.unwrap_or_else(CpuLevel::best),
         (Device::Scalar, None | Some(CpuLevel::Scalar)) => CpuLevel::Scalar,
         (Device::Simd, None) => CpuLevel::best(),

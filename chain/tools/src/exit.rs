@@ -312,7 +312,7 @@ pub enum OutputError {
 impl From<OutputError> for Failure {
     fn from(error: OutputError) -> Self {
         match error {
-            // Whoever read our output has seen enough, as in `tensorchain list | head`.
+            // The reader closed the pipe, as in `tensorchain list | head`.
             OutputError::ReaderGone => Self { exit: Exit::Ok, message: None },
             error @ (OutputError::Io(_) | OutputError::Json(_)) => Self::new(Exit::Failed, error),
         }

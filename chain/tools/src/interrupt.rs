@@ -44,7 +44,8 @@ impl Drop for InTheMaking {
 pub(crate) struct Temporary(InTheMaking);
 
 impl Temporary {
-    /// Calls `create` with a new path beside `target`. That is registered first, since any allocation may end the program.
+    /// Calls `create` with a new path beside `target`. That is registered first, since any allocation may end the
+    /// program.
     pub(crate) fn beside<T>(
         target: &Path,
         create: impl FnOnce(&Path) -> io::Result<T>,

@@ -45,8 +45,8 @@ pub fn share_one_arena() {
     }
 }
 
-/// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after logging has
-/// started, which may replace the panic hook.
+/// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after
+/// logging has started, which may replace the panic hook.
 pub fn install(program: &'static str) {
     if !is_limited("Max address space") && !is_limited("Max data size") {
         return;

@@ -1,6 +1,7 @@
 //! The only module that writes to stdout. Stdout carries results only; logs and progress bars go to stderr.
 //!
-//! With `--output json` a command prints one document, except `dump`, `watch` and `sql` (one per line), `completions` and `man`.
+//! With `--output json` a command prints one document, except `dump`, `watch` and `sql` (one per line), `completions`
+//! and `man`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -18,8 +19,7 @@ pub trait Answer: Display + Serialize {}
 
 impl<T: Display + Serialize> Answer for T {}
 
-/// Writes one answer in the format asked for. A reader that is gone does not want it: how the command ends follows from
-/// what it found, as ever.
+/// Writes one result in the requested format. A closed pipe is ignored, so it does not change the exit code.
 pub fn answer(format: Format, answer: &impl Answer) -> Result<(), OutputError> {
     answer_as(format, answer, answer)
 }

@@ -61,7 +61,7 @@ struct Adapter {
     reason: String,
 }
 
-/// Who is faster, as far as it is measured.
+/// Which device is faster, according to the measurements so far.
 #[derive(Serialize)]
 struct Selection {
     /// Where the figures are kept, if anywhere.
@@ -75,7 +75,7 @@ struct Selection {
     examples: Vec<Example>,
 }
 
-/// Who would do an operation on so many rows.
+/// The device that would run an operation at one input size.
 #[derive(Serialize)]
 struct Example {
     class: &'static str,
@@ -134,7 +134,7 @@ impl fmt::Display for Selection {
 /// Prints what this machine has.
 pub fn run(config: &Config) -> Result<(), Failure> {
     let kernels = device::open(config)?;
-    // Whoever asks what there is wants to know now; why there is nothing to measure is said of the adapters.
+    // Calibrate now instead of lazily. If there is nothing to measure, the list of adapters gives the reason.
     let measured = kernels.calibrate();
     let available = Isa::available();
     let levels =
@@ -172,7 +172,7 @@ fn operation(kernels: &Kernels, operation: &tensor_kernels::Operation, has_gpu: 
     Operation { name: operation.name, runs_on, agreement, formula: operation.formula }
 }
 
-/// Who would do what, at sizes from small to large.
+/// The device that would be chosen for each operation, from small to large inputs.
 fn selection(selector: &Selector) -> Selection {
     const ROWS: [usize; 3] = [1_000, 10_000, 100_000];
     const DIM: usize = 384;

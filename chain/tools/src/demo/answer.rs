@@ -23,7 +23,7 @@ pub struct Demo {
     pub verification: Verification,
     /// A vocabulary of typical days.
     pub codebook: Codebook,
-    /// How the days' deltas stand to each other.
+    /// The conflicts between the days' deltas.
     pub conflicts: Conflicts,
     /// The largest deltas.
     pub drift: Vec<Drift>,
@@ -116,7 +116,7 @@ pub struct Codebook {
     pub explained_variance: f64,
 }
 
-/// How the deltas of nearby days stand to each other, keys taken as disjoint.
+/// The conflict classes of the deltas of nearby days, with their keys treated as disjoint.
 #[derive(Debug, Serialize)]
 pub struct Conflicts {
     /// Days in a window; pairs are formed inside it.

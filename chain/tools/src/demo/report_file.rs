@@ -13,7 +13,7 @@ use crate::exit::Failure;
 pub enum ReportFile {
     /// A file that is replaced as a whole, or made. No link: what one points to is replaced, not the link.
     Whole(PathBuf),
-    /// What is there already and is no file, as a pipe or a terminal: it is written into and stays what it is.
+    /// An existing path that is not a regular file, such as a pipe or a terminal. It is written to, not replaced.
     Stream(File),
 }
 

@@ -18,7 +18,8 @@ const MARGIN: usize = 4;
 /// Calls `search(queries, k)` batch by batch, and `visit(query, neighbours)` once for each query, in order.
 ///
 /// `k` is the most neighbours that the caller wants for a query; `None` means all within the threshold. With a `k`,
-/// a batch has up to `most` queries. If that exceeds [`MAX_BATCH`], the caller has checked that their results fit in memory.
+/// a batch has up to `most` queries. If that exceeds [`MAX_BATCH`], the caller has checked that their results fit in
+/// memory.
 pub(super) fn for_each_query<T>(
     (queries, most): (usize, usize),
     corpus_rows: usize,

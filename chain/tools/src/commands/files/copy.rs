@@ -1,4 +1,4 @@
-//! Writes some rows of an input with all their columns, and warns of whatever the output does not hold as it was.
+//! Copies selected rows of an input with all their columns, and warns of any cell that the output format changes.
 
 use std::io::BufWriter;
 

@@ -1,4 +1,5 @@
-//! The join behind `pairs` and `dedupe`: picks the kernel for dense rows, sparse rows or bits, or a search where none applies.
+//! The join behind `pairs` and `dedupe`: picks the kernel for dense rows, sparse rows or bits, or a search where none
+//! applies.
 
 use std::io;
 use std::ops::ControlFlow;

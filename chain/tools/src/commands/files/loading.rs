@@ -40,7 +40,7 @@ pub(super) struct Loading<'a> {
     pub(super) args: &'a InputArgs,
     pub(super) first: &'a Path,
     pub(super) second: Option<(&'a Path, &'a SecondArgs)>,
-    /// The columns of `--block`, which are no components.
+    /// The columns of `--block`, which are not vector components.
     pub(super) block: &'a [String],
     /// The default of `--terms`.
     pub(super) terms: Terms,
@@ -64,7 +64,8 @@ impl<'a> Loading<'a> {
         }
     }
 
-    /// Unpacked rows are read as bits only for Hamming distances. By Jaccard any values count, also beside a sparse file.
+    /// Unpacked rows are read as bits only for Hamming distances. By Jaccard any values count, also beside a sparse
+    /// file.
     pub(super) fn with_sets(self, sets: &SetArgs, metric: MetricArg) -> Self {
         let unpacked = (metric == MetricArg::Hamming).then_some(BitLayout::Unpacked);
         Self { shingles: sets.shingles, bits: sets.packed.then_some(BitLayout::Packed).or(unpacked), ..self }

@@ -1,4 +1,5 @@
-//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They use no chain.
+//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They
+//! use no chain.
 //!
 //! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
 //! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a

@@ -1,4 +1,5 @@
-//! The search behind `search` and `pairs`: picks the kernel for dense rows, sparse rows or bits, and runs all queries through it.
+//! The search behind `search` and `pairs`: picks the kernel for dense rows, sparse rows or bits, and runs all queries
+//! through it.
 
 use std::ops::Range;
 
@@ -104,8 +105,8 @@ impl Comparison<'_> {
     }
 }
 
-/// The most queries of a call. In a large search of dense rows that is enough for the kernel to prepare them, if there is
-/// memory for that. Without `queries` it is all rows, since the kernel then computes each pair only once.
+/// The most queries of a call. In a large search of dense rows that is enough for the kernel to prepare them, if there
+/// is memory for that. Without `queries` it is all rows, since the kernel then computes each pair only once.
 fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize>) -> usize {
     const MANY: usize = 1 << 16;
     const MANY_PAIRS: usize = 1 << 28;

@@ -37,7 +37,8 @@ pub struct Sweep {
     /// The number of transactions that begin together.
     concurrent: usize,
     thresholds: Vec<Row>,
-    /// The `init` command of the first row that refuses few, from the preset or the chain's thresholds on; null if none does.
+    /// The `init` command of the first row that refuses few, from the preset or the chain's thresholds on; null if none
+    /// does.
     suggestion: Option<String>,
 }
 
@@ -179,7 +180,7 @@ fn candidates(own: Parameters) -> Vec<Parameters> {
     candidates.filter(|parameters| parameters.check().is_ok()).collect()
 }
 
-/// The pairs (accepted, refused) of a group, as a chain decides them: a delta that is refused stands in nobody's way.
+/// The pairs (accepted, refused) of a group, as a chain decides them: a delta that is refused blocks no later one.
 fn refusals(
     kernels: &Kernels,
     group: &[DeltaVector],

@@ -1,5 +1,5 @@
-//! `index build`, `index prepare` and `index info`, and `search` in an index file. With lists, all of them work on files
-//! larger than memory.
+//! `index build`, `index prepare` and `index info`, and `search` in an index file. With lists, all of them work on
+//! files larger than memory.
 
 mod build;
 mod info;

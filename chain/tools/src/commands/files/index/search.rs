@@ -1,4 +1,4 @@
-//! `search` in an index file: exact, or with a recall.
+//! `search` in an index file: exact, or approximate with a target recall.
 
 use std::fmt;
 use std::num::NonZeroUsize;
