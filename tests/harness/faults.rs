@@ -9,7 +9,7 @@ use crate::tell;
 /// # Panics
 /// If the variable is not a number.
 #[must_use]
-pub fn dose(variable: &str, in_the_gate: u32) -> u32 {
+pub fn iterations(variable: &str, in_the_gate: u32) -> u32 {
     given(variable).unwrap_or(in_the_gate)
 }
 

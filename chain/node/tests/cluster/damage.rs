@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::Consistency;
 use tensor_client::blocking::Node as Client;
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::disk::files_below;
 use crate::process::{Cluster, TOKEN, await_that, client, seed};
@@ -40,7 +40,7 @@ fn damage_to_one_of_three_is_named_or_repaired() {
             cluster.kill(victim)
         }
         let pristine = Pristine::of(&dir);
-        for turn in 0..dose("CLUSTER_FLIPS", 28) as usize / 2 {
+        for turn in 0..iterations("CLUSTER_FLIPS", 28) as usize / 2 {
             let (path, at, bit) = pristine.flip(turn, &mut random);
             let what = format!(
                 "{} byte {at} bit {bit}, {}",

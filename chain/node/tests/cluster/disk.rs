@@ -14,7 +14,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::blocking::Node as Client;
 use tensor_client::wire::Problem;
 use tensor_client::{AttemptError, ClientConfig, ClientError};
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::load::{self, Load};
 use crate::process::{Cluster, Ended, Setup, TOKEN, await_that, client, seed};
@@ -101,8 +101,8 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
     if !can_trace() {
         return;
     }
-    let step = dose("CLUSTER_SYSCALL_STEP", 3) as usize;
-    let calls: Vec<_> = (1..=dose("CLUSTER_SYSCALLS", 16)).step_by(step).collect();
+    let step = iterations("CLUSTER_SYSCALL_STEP", 3) as usize;
+    let calls: Vec<_> = (1..=iterations("CLUSTER_SYSCALLS", 16)).step_by(step).collect();
     let mut cluster = Cluster::of(1, alone());
     let mut written = Written::default();
     let mut took_effect = BTreeMap::from([Fault::Eio, Fault::Enospc, Fault::Kill].map(|fault| (fault, 0)));
@@ -194,7 +194,7 @@ fn a_fault_in_one_of_three_costs_no_write() {
     let mut cluster = Cluster::of_three();
     let load = Load::on(&cluster, &mut random);
     let faults = [(Fault::Eio, SYNCS), (Fault::Enospc, WRITES), (Fault::Kill, SYNCS)];
-    let faults_to_inject = dose("CLUSTER_FAULTS", 6) as usize;
+    let faults_to_inject = iterations("CLUSTER_FAULTS", 6) as usize;
     let mut without_effect = Vec::new();
     for turn in 0..faults_to_inject {
         let (fault, which) = faults[turn % faults.len()];

@@ -15,7 +15,7 @@ use tensor_client::wire::{
     DocumentSearch, DocumentSelection, DocumentUpdate, MetricName, NewCollection, NewDocument, Refused,
 };
 use tensor_client::{Client, ClientConfig, Credentials, Ledger};
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::process::{Cluster, Setup, await_that, await_within, seed};
 use crate::shards::{await_placement, leader_of};
@@ -201,7 +201,7 @@ fn run(shards: usize, seed: u64) {
 /// DOCUMENT_SEEDS says how many clusters are tried.
 fn run_seeds(shards: usize) {
     let first = seed();
-    (0..dose("DOCUMENT_SEEDS", 1)).for_each(|number| run(shards, first.wrapping_add(number.into())));
+    (0..iterations("DOCUMENT_SEEDS", 1)).for_each(|number| run(shards, first.wrapping_add(number.into())));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::load::{self, Load};
 use crate::process::{Cluster, await_that, seed};
@@ -13,7 +13,7 @@ use crate::process::{Cluster, await_that, seed};
 #[test]
 #[ignore = "slow tier"]
 fn kill_9_loses_and_doubles_nothing() {
-    let kills = dose("CLUSTER_KILLS", 10);
+    let kills = iterations("CLUSTER_KILLS", 10);
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = Cluster::of_three();
     let load = Load::on(&cluster, &mut random);

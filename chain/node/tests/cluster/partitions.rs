@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::ClientConfig;
 use tensor_client::blocking::Node as Client;
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::load::{self, Load};
 use crate::process::{Cluster, Setup, await_that, client, seed, tensorchain};
@@ -29,7 +29,7 @@ fn partitions_lose_double_and_hide_nothing() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let cluster = Cluster::of(3, Setup { proxied: true, ..Setup::default() });
     let load = Load::on(&cluster, &mut random);
-    for turn in 0..dose("CLUSTER_PARTITIONS", 6) as usize {
+    for turn in 0..iterations("CLUSTER_PARTITIONS", 6) as usize {
         cluster.await_progress(10);
         let (name, links) = PARTITIONS[turn % PARTITIONS.len()];
         let leader = cluster.leader();

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tensor_client::ClientConfig;
 use tensor_client::blocking::Node as Client;
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::load::{self, Load};
 use crate::process::{Cluster, await_that, client, seed};
@@ -20,7 +20,7 @@ fn a_leader_that_wakes_answers_nothing_stale() {
     let cluster = Cluster::of_three();
     let load = Load::on(&cluster, &mut random);
     let mut answered = 0;
-    for _ in 0..dose("CLUSTER_PAUSES", 3) {
+    for _ in 0..iterations("CLUSTER_PAUSES", 3) {
         cluster.await_progress(10);
         let sleeper = cluster.leader();
         let others: Vec<_> =

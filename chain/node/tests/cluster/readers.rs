@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::http::send;
 use crate::process::{Cluster, Setup, TOKEN, await_that};
@@ -71,7 +71,7 @@ fn withstands(init: &[&str]) {
                     thread::park_timeout(Duration::from_millis(20));
                 }
             });
-            while began.elapsed().as_secs() < dose("READER_SECONDS", 10).into() {
+            while began.elapsed().as_secs() < iterations("READER_SECONDS", 10).into() {
                 // Too large to be exempt from the budget for bodies.
                 write("PUT", "/v1/kv/during", &"x".repeat(20_000));
                 writes += 1;

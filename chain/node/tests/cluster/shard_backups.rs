@@ -9,7 +9,7 @@ use std::thread;
 use serde_json::Value;
 use tensor_client::{Client, ClientError};
 use tensor_shards::map::shard_of;
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 use tensor_tests::ports::reserve_address;
 
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
@@ -68,7 +68,7 @@ fn a_snapshot_under_load_restores_whole_transactions() {
             assert_eq!(saved["shards"], SHARDS);
             (file, before)
         };
-        (0..dose("SHARD_BACKUPS", 1)).map(save).collect()
+        (0..iterations("SHARD_BACKUPS", 1)).map(save).collect()
     });
 
     let (peer, http) = (reserve_address(), reserve_address());

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tensor_client::text::Data;
 use tensor_client::wire::{WriteBatch, WriteOperation};
 use tensor_client::{Client, ClientConfig, Consistency};
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 use tokio::task::JoinSet;
 
 use crate::process::{Cluster, Node, Setup};
@@ -66,7 +66,7 @@ fn disk(node: &Node) -> u64 {
 #[ignore = "takes SOAK_SECONDS; run it with tests/long.sh soak"]
 #[expect(clippy::print_stderr, reason = "the measurements are the result")]
 fn disk_memory_open_files_and_threads_stay_flat() {
-    let duration = Duration::from_secs(dose("SOAK_SECONDS", 1_800).into());
+    let duration = Duration::from_secs(iterations("SOAK_SECONDS", 1_800).into());
     let cluster =
         Cluster::of(3, Setup { env: vec![("TENSORCHAIN_KEEP_HISTORY", "60s")], ..Setup::default() });
     let (endpoints, start) = (cluster.endpoints(), Instant::now());

@@ -15,7 +15,7 @@ use tensor_chain::{ChainError, TensorChain, TensorStore};
 use crate::crash::{FATES, Fate, below, write_image};
 use crate::disk::{Change, Op, Syncs};
 use crate::recording::{Recording, tracing, tracing_and_killing};
-use crate::{can_trace, data, dose, moment_of, random, tensorchain, verify};
+use crate::{can_trace, data, iterations, moment_of, random, tensorchain, verify};
 
 const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// Lengths of values: within a sector, over several, over several pages.
@@ -195,7 +195,7 @@ fn lose_power(images: usize, syncs: Syncs, fates: &[Fate], random: &mut ChaCha8R
 #[test]
 fn no_power_loss_takes_an_acknowledged_write_of_a_chain_in_a_directory() {
     if can_trace() {
-        lose_power(dose("POWER_IMAGES", 96), Syncs::Honest, &FATES, &mut random()).unwrap();
+        lose_power(iterations("POWER_IMAGES", 96), Syncs::Honest, &FATES, &mut random()).unwrap();
     }
 }
 

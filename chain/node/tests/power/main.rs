@@ -30,8 +30,8 @@ fn can_trace() -> bool {
     faults::can_trace(&["--seccomp-bpf"], "no power loss was tried")
 }
 
-fn dose(variable: &str, in_the_gate: u32) -> usize {
-    faults::dose(variable, in_the_gate) as usize
+fn iterations(variable: &str, in_the_gate: u32) -> usize {
+    faults::iterations(variable, in_the_gate) as usize
 }
 
 fn random() -> ChaCha8Rng {

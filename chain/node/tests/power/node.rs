@@ -16,7 +16,7 @@ use tensor_client::blocking::Node as Client;
 use crate::crash::{FATES, Fate, below, write_image};
 use crate::disk::{Op, Syncs};
 use crate::recording::{Recording, tracing};
-use crate::{can_trace, dose, moment_of, random, tensorchain, verify};
+use crate::{can_trace, iterations, moment_of, random, tensorchain, verify};
 
 pub const TOKEN: &str = "a token for tests alone";
 
@@ -239,9 +239,10 @@ fn lose_power(
 #[ignore = "slow tier"]
 fn no_power_loss_takes_an_acknowledged_write_of_a_node() {
     if can_trace() {
-        let (snapshot, bytes) = (dose("POWER_NODE_WRITES", 1_200), dose("POWER_NODE_BYTES", 3_000));
+        let (snapshot, bytes) =
+            (iterations("POWER_NODE_WRITES", 1_200), iterations("POWER_NODE_BYTES", 3_000));
         let load = Load { snapshot, kill: 50, end: 50, bytes };
-        lose_power(dose("POWER_NODE_IMAGES", 24), &load, Syncs::Honest, &FATES, &mut random()).unwrap();
+        lose_power(iterations("POWER_NODE_IMAGES", 24), &load, Syncs::Honest, &FATES, &mut random()).unwrap();
     }
 }
 

@@ -18,7 +18,7 @@ use crate::crash::{FATES, Fate, below, write_image};
 use crate::disk::{Change, Op, Syncs};
 use crate::node::{Node, TOKEN};
 use crate::recording::{Recording, tracing};
-use crate::{can_trace, data, dose, random, tensorchain, verify};
+use crate::{can_trace, data, iterations, random, tensorchain, verify};
 
 const KEYS: u64 = 3;
 const TIP: u64 = 30;
@@ -85,7 +85,7 @@ fn no_power_loss_while_a_directory_is_pruned_takes_a_write_from_the_horizon_on()
         assert!(output.status.success(), "{output:?}");
         recording.add(&fs::read_to_string(&trace).unwrap());
     }
-    lose_power(&recording, dose("POWER_IMAGES", 96), |image| {
+    lose_power(&recording, iterations("POWER_IMAGES", 96), |image| {
         verify(image, &["--full"]).unwrap();
         let chain = open(image);
         let is_whole = || {
@@ -191,7 +191,7 @@ fn no_power_loss_while_a_node_is_pruned_takes_a_write_from_the_horizon_on() {
         prune(node);
         await_history(node);
     };
-    lose_power(&place.record(root.path(), finish), dose("POWER_BASE_IMAGES", 8), |image| {
+    lose_power(&place.record(root.path(), finish), iterations("POWER_BASE_IMAGES", 8), |image| {
         let node = place.start(image, false, &[]);
         finish(&node);
         node.stop().unwrap();
@@ -225,7 +225,7 @@ fn no_power_loss_while_a_node_installs_a_base_keeps_it_from_the_whole_history() 
         assert!(said.contains("started from a base") && said.contains("has the whole history"), "{said}");
     });
     leader.stop().unwrap();
-    lose_power(&recording, dose("POWER_BASE_IMAGES", 8), |image| {
+    lose_power(&recording, iterations("POWER_BASE_IMAGES", 8), |image| {
         // One that had seen the follower's later responses would take it for damaged.
         let leader = first.start(first_root.path(), false, &[]);
         let follower = second.start(image, false, &[]);

@@ -5,7 +5,7 @@
 mod steps;
 mod writers;
 
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::http::send;
 use crate::process::await_that;
@@ -51,7 +51,7 @@ fn a_node_joins_by_log_after_the_first_one_is_gone() {
 fn a_promotion_that_stalls_ends_complete() {
     let mut life = Life::of(2, 1, true);
     let node = life.join();
-    for turn in 0..dose("LIFE_PROMOTIONS", 2) {
+    for turn in 0..iterations("LIFE_PROMOTIONS", 2) {
         if turn > 0 {
             let (id, peer) = (life.id(node), life.cluster.network.advertised(node).unwrap());
             life.voters.pop();
@@ -148,7 +148,7 @@ fn live(size: usize, shards: u16, rounds: u32, prunes: bool) {
             life.check_redundancy(&life.voters);
         }
     }
-    for turn in 0..size * dose("LIFE_ROUNDS", rounds) as usize {
+    for turn in 0..size * iterations("LIFE_ROUNDS", rounds) as usize {
         // The nodes before this join by log, and all later ones by snapshot.
         if turn == 2 {
             life.purge_logs();

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use tensor_client::Consistency;
 use tensor_client::wire::Usage;
-use tensor_tests::faults::{can_trace, dose};
+use tensor_tests::faults::{can_trace, iterations};
 use tensor_tests::ports::reserve_address;
 
 use crate::disk::files_below;
@@ -279,7 +279,7 @@ fn a_node_that_is_killed_at_any_step_of_installing_a_base_or_of_pruning_goes_on(
     }
     let mut cluster = Cluster::of(1, setup());
     let (follower, mut tip, mut killed) = (cluster.join(), 0, 0);
-    let steps = dose("BASE_KILLS", 4);
+    let steps = iterations("BASE_KILLS", 4);
     for nth in (0..steps).map(|step| 1 + step * 24 / steps) {
         cluster.terminate(follower);
         write(&cluster, tip + 1..=tip + 24);

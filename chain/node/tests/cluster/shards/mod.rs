@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::Value;
 use tensor_client::wire::ShardInfo;
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use crate::operations::get;
 use crate::process::{Cluster, Setup, await_that, client, seed, tensorchain};
@@ -25,7 +25,7 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
     let bank = Bank::open(&cluster, &mut random);
-    let (kills, mut killed, mut turn) = (dose("SHARD_KILLS", 4), 0, 0);
+    let (kills, mut killed, mut turn) = (iterations("SHARD_KILLS", 4), 0, 0);
     while killed < kills {
         bank.await_transfers(random.next_u32() as usize % 4 + 1);
         let one = random.next_u32() as usize % 3;
@@ -65,7 +65,7 @@ fn pruning_loses_halves_and_doubles_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
     let bank = Bank::open(&cluster, &mut random);
-    for turn in 0..dose("SHARD_KILLS", 3) as usize {
+    for turn in 0..iterations("SHARD_KILLS", 3) as usize {
         bank.await_transfers(3);
         let victim = leader_of(&cluster, turn % 3);
         cluster.kill(victim);
@@ -89,7 +89,7 @@ fn partitions_lose_halve_and_double_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let cluster = sharded(true);
     let bank = Bank::open(&cluster, &mut random);
-    for turn in 0..dose("SHARD_PARTITIONS", 3) {
+    for turn in 0..iterations("SHARD_PARTITIONS", 3) {
         bank.await_transfers(2);
         let one = leader_of(&cluster, random.next_u32() as usize % 3);
         let others = [(one + 1) % 3, (one + 2) % 3];
@@ -113,7 +113,7 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
     let bank = Bank::open(&cluster, &mut random);
-    for _ in 0..dose("SHARD_JOINS", 1) {
+    for _ in 0..iterations("SHARD_JOINS", 1) {
         bank.await_transfers(2);
         let node = cluster.join();
         let id = cluster.nodes[node].id.clone();

@@ -12,7 +12,7 @@ mod model;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use tensor_tests::faults::dose;
+use tensor_tests::faults::iterations;
 
 use self::model::Model;
 use crate::strace::can_trace;
@@ -24,7 +24,7 @@ fn run(remainder: u32, sequence: impl Fn(&mut Model)) {
     if !can_trace() {
         return;
     }
-    let first = dose("SEAM_FIRST", 0);
+    let first = iterations("SEAM_FIRST", 0);
     let fails = |seed: &u32| {
         let mut model = Model::new(*seed);
         let has_failed = catch_unwind(AssertUnwindSafe(|| sequence(&mut model))).is_err();
@@ -36,7 +36,7 @@ fn run(remainder: u32, sequence: impl Fn(&mut Model)) {
         }
         has_failed
     };
-    let seeds = (first..first + dose("SEAM_SEQUENCES", 6)).filter(|seed| seed % 3 == remainder);
+    let seeds = (first..first + iterations("SEAM_SEQUENCES", 6)).filter(|seed| seed % 3 == remainder);
     let failed: Vec<_> = seeds.filter(fails).collect();
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
 }
