@@ -69,6 +69,12 @@ pub mod roofs {
     pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};
 }
 
+/// File operations that the index shares with the ledger and the commands.
+#[doc(hidden)]
+pub mod files {
+    pub use crate::platform::files::{Directory, replace};
+}
+
 /// The allocator of this project's programs.
 #[doc(hidden)]
 pub mod allocator {

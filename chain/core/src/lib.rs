@@ -96,6 +96,8 @@ pub use model::parameters::Parameters;
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
+#[doc(hidden)]
+pub use primitives::platform::is_disk_failure;
 pub use query::conflict::{ConflictExplanation, ConflictFigures, ConflictRule};
 pub use query::dir_watch::DirWatch;
 pub use query::drift::{BlockDrift, Drift};

@@ -30,7 +30,8 @@ impl Download {
         };
         let mut command = match package.client {
             Client::Npm => {
-                let mut command = program("npm");
+                // On Windows it is a script, and only programs are found without their extension.
+                let mut command = program(if cfg!(windows) { "npm.cmd" } else { "npm" });
                 command.args(["pack", "--silent", "--ignore-scripts", &versioned("@")]);
                 command
             }

@@ -17,6 +17,7 @@ use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::{Index, IndexError, codes_file, graph_file};
 use crate::api::Kernels;
 use crate::graph::Graph;
+use crate::platform::files::{Directory, replace};
 use crate::search::ivf::Centroids;
 use crate::simd::bands::Guard;
 use crate::types::{Codebook, MappedRows, Metric};
@@ -501,13 +502,10 @@ fn replace_file<T>(path: &Path, write: &dyn Fn(&File) -> io::Result<T>) -> io::R
         }
         let written = write(&file)?;
         file.sync_all()?;
-        fs::rename(&temporary, path).map(|()| written)
+        replace(&temporary, path).map(|()| written)
     };
     let written = commit().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    // Makes the rename durable. Other systems cannot open a directory as a file.
-    if cfg!(unix) {
-        File::open(dir)?.sync_all()?;
-    }
+    Directory::open(dir)?.sync()?;
     Ok(written)
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod allocator;
 pub(crate) mod bit_count;
 pub(crate) mod byte_dots;
 pub(crate) mod cpu_level;
+pub(crate) mod files;
 pub(crate) mod i16x16;
 pub(crate) mod isa;
 pub(crate) mod memory;

@@ -12,6 +12,7 @@ use super::{Ledger, base};
 use crate::error::ChainError;
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
+use crate::primitives::platform;
 use crate::storage::dir::{DELTA_BLOCKS_FORMAT, SEGMENTS_FORMAT};
 use crate::storage::index::{IndexOp, Keyspace};
 use crate::storage::log::base::{Unsigned, write_signed};
@@ -108,7 +109,7 @@ impl Ledger {
         let link = || -> io::Result<()> {
             drop(fs::remove_file(&copy));
             fs::hard_link(source, &copy).or_else(|_| fs::copy(source, &copy).map(drop))?;
-            File::open(&copy)?.sync_all()
+            platform::sync_file(&copy)
         };
         link().map_err(|error| LogError::io(&copy, error))?;
         self.store.raise_format(if base.has_long_window() {

@@ -4,12 +4,13 @@
 //! directory is then synced so that the rename survives a power loss.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
+
+use super::platform::{self, Directory};
 
 /// Why a file was not written.
 #[derive(Debug, thiserror::Error)]
@@ -91,7 +92,8 @@ impl AtomicWriter {
         Self::with_mode(path.as_ref(), 0o666) // what `File::create` asks for; the umask takes away from it
     }
 
-    /// Like [`new`](Self::new), for a file that only its owner can read and write (mode 600).
+    /// Like [`new`](Self::new), for a file that only its owner can read and write (mode 600). On Windows it inherits
+    /// the access rights of its directory.
     ///
     /// # Errors
     /// See [`AtomicIoError`].
@@ -108,7 +110,7 @@ impl AtomicWriter {
         };
         create_dirs(dir)?;
         let temporary = dir.join(temporary_name(name));
-        let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
+        let file = platform::create_file(&temporary, mode)?;
         Ok(Self {
             file: BufWriter::new(file),
             temporary,
@@ -185,7 +187,7 @@ pub fn sweep_orphans(dir: impl AsRef<Path>) -> Result<usize> {
 /// # Errors
 /// [`AtomicIoError::Io`] if the directory cannot be opened, [`AtomicIoError::Fsync`] if the sync fails.
 pub fn sync_dir(dir: &Path) -> Result<()> {
-    File::open(dir)?.sync_all().map_err(AtomicIoError::Fsync)
+    Directory::open(dir)?.sync().map_err(AtomicIoError::Fsync)
 }
 
 /// Makes a directory and the missing ones above it, durably.
@@ -206,7 +208,7 @@ fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<()> {
     if above != dir {
         create_dirs(above)?;
     }
-    match fs::DirBuilder::new().mode(mode).create(dir) {
+    match platform::create_dir(dir, mode) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error.into()),
         _ => sync_dir(above),
     }

@@ -6,7 +6,6 @@
 use std::fmt;
 use std::fs;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -15,6 +14,7 @@ use zeroize::Zeroizing;
 use crate::primitives::atomic_io::{AtomicIoError, AtomicWriter};
 use crate::primitives::hash::Domain;
 use crate::primitives::ids::{ChainId, NodeId};
+use crate::primitives::platform;
 
 const NODE_ID: Domain = Domain::new("node-id");
 
@@ -109,10 +109,9 @@ impl Identity {
 
     fn load(file: fs::File, path: &Path) -> Result<Self, IdentityError> {
         let fail = |error: io::Error| io_error(path)(error.into());
-        let mode = file.metadata().map_err(fail)?.permissions().mode() & 0o777;
-        if mode & 0o077 != 0 {
+        if let Some(mode) = platform::shared_mode(&file).map_err(fail)? {
             // Kubernetes gives the group access to a volume's files at every mount. Only the owner can take that back.
-            if mode & 0o007 != 0 || file.set_permissions(fs::Permissions::from_mode(0o600)).is_err() {
+            if mode & 0o007 != 0 || platform::make_private(&file).is_err() {
                 return Err(IdentityError::FileMode { file: path.to_owned(), mode });
             }
             tracing::warn!(file = %path.display(), "the private key had mode {mode:03o}; restored mode 600");
@@ -244,6 +243,8 @@ impl ChainId {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     const DOMAIN: Domain = Domain::new("test");

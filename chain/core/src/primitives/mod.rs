@@ -7,5 +7,6 @@ pub mod identity;
 pub mod ids;
 pub(crate) mod kernels;
 pub mod merkle;
+pub(crate) mod platform;
 pub(crate) mod signers;
 mod vector_encoding;

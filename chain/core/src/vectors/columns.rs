@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::mask::Mask;
@@ -18,6 +17,7 @@ use crate::document::filter::{Condition, StoredTest};
 use crate::document::metadata::string_of;
 use crate::error::ChainError;
 use crate::primitives::encoding::{DecodeError, Reader, Writer};
+use crate::primitives::platform::FileExt;
 use crate::storage::dir::VECTORS;
 use crate::storage::log::LogError;
 

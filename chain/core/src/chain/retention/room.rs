@@ -1,6 +1,5 @@
 //! Checks whether there is enough disk space to finish pruning and, if not, finds a horizon that fits.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
@@ -8,6 +7,7 @@ use std::{fs, io};
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
+use crate::primitives::platform;
 use crate::storage::dir::{INDEX, VECTORS};
 use crate::storage::error::StoreError;
 use crate::storage::log::{BlockLog, LogError};
@@ -125,7 +125,7 @@ fn no_space(dir: &Path, why: String) -> ChainError {
 fn allocated_bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| allocated_bytes(&entry.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |file| 512 * file.blocks()),
+        Err(_) => path.metadata().map_or(0, |file| platform::allocated_bytes(&file)),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::ledger::base::{self, BaseSpec};
 use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::hash::{Hash, sha256};
 use crate::primitives::ids::Height;
+use crate::primitives::platform;
 use crate::replicated::chain::ReplicatedChain;
 use crate::replicated::horizon::Horizon;
 use crate::storage::error::StoreError;
@@ -238,10 +239,7 @@ impl ReplicatedChain {
         self.check_base(&base)?;
         let (dir, failed) = (file.parent().unwrap_or(file), |error| LogError::io(file, error));
         let path = Base::path_in(dir, base.height());
-        fs::File::open(file)
-            .and_then(|file| file.sync_all())
-            .and_then(|()| fs::rename(file, &path))
-            .map_err(failed)?;
+        platform::sync_file(file).and_then(|()| fs::rename(file, &path)).map_err(failed)?;
         Ok(Base::remove_in(dir, |height| height == base.height())?)
     }
 

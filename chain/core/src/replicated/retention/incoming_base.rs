@@ -10,6 +10,7 @@ use super::backfill::Backfill;
 use crate::error::ChainError;
 use crate::ledger::base;
 use crate::primitives::atomic_io::sync_dir;
+use crate::primitives::platform;
 use crate::replicated::horizon::Horizon;
 use crate::replicated::repair::SPARE_DIR;
 use crate::storage::dir::{DataDir, SEGMENTS_FORMAT};
@@ -84,8 +85,7 @@ impl IncomingBase {
     /// Syncs the whole base and checks every byte. One that fails is removed.
     pub(super) fn check(&self, base: &Arc<Base>) -> Result<(), ChainError> {
         let file = self.path();
-        File::open(&file)
-            .and_then(|file| file.sync_all())
+        platform::sync_file(&file)
             .map_err(|source| LogError::Fsync { file: file.clone(), source }.into())
             .and_then(|()| base::check(base).map(drop))
             .inspect_err(|_| drop(fs::remove_file(&file)))

@@ -24,6 +24,7 @@ use fjall::{
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{IndexError, KeyRange};
 use crate::primitives::atomic_io::sync_dir;
+use crate::primitives::platform;
 use crate::storage::thresholds::StorageThresholds;
 
 /// The directory of fjall's files, and its name while they are removed.
@@ -52,8 +53,6 @@ const MOST_UNMERGED_TABLES: usize = 16;
 /// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves
 /// nothing of removals: what a batch of only those has removed would come back.
 pub(super) const LAST_KEY: [u8; 1] = [0xff];
-/// What the system says of a disk that fails; the library has no name for it.
-const EIO: i32 = 5;
 
 /// A key, and its value unless it is removed.
 pub(super) type Stored = (Slice, Option<Slice>);
@@ -257,7 +256,7 @@ pub(super) fn classify(error: impl Into<fjall::Error>) -> IndexError {
             io::ErrorKind::InvalidInput => IndexError::Damaged(error),
             // A crash left some of its files when it was made, and it is about to make them again.
             io::ErrorKind::AlreadyExists => IndexError::Damaged(error),
-            _ if io.raw_os_error() == Some(EIO) => IndexError::Fsync(error),
+            _ if platform::is_disk_failure(io) => IndexError::Fsync(error),
             _ => IndexError::Storage(error),
         },
         Error::Poisoned | Error::KeyspaceDeleted | Error::Locked => IndexError::Storage(error),
@@ -372,6 +371,7 @@ mod tests {
 
     #[test]
     fn what_only_damage_brings_about_is_cured_by_a_rebuild() {
+        const EIO: i32 = 5;
         const EINVAL: i32 = 22;
         let rebuilds = |error: io::Error| classify(error).needs_rebuild();
         assert!(rebuilds(io::Error::from_raw_os_error(EINVAL)));

@@ -6,12 +6,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, sync_dir};
 use crate::primitives::encoding::Writer;
+use crate::primitives::platform;
 
 /// What the seal says of the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,11 @@ impl SealOnDrop {
 
     /// What the journals that the next opening would read take on the disk. A new one is sparse.
     pub(super) fn journal_bytes(&self) -> u64 {
-        self.journals().iter().filter_map(|path| path.metadata().ok()).map(|file| 512 * file.blocks()).sum()
+        self.journals()
+            .iter()
+            .filter_map(|path| path.metadata().ok())
+            .map(|file| platform::allocated_bytes(&file))
+            .sum()
     }
 
     /// Has the journals emptied before the files are sealed. All that they hold must be in tables.

@@ -7,7 +7,6 @@ use std::fmt::Debug;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,6 +21,7 @@ use super::{
 };
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::ids::{BlockHash, Height};
+use crate::primitives::platform::FileExt;
 
 /// Blocks whose sync is put off go to the disk in pieces of this length. Megabytes at once would hold up the syncs of a
 /// Raft log beside it, for which clients wait.

@@ -7,7 +7,6 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -20,6 +19,7 @@ use super::packed::{PREFIX_BYTES, PartialLog};
 use super::segments::{BytesFrom, Segment, Segments, segments_in};
 use super::{BlockBytes, CleanMarker, Damage, Frame, LogError, synced};
 use crate::primitives::ids::Height;
+use crate::primitives::platform::{self, FileExt};
 
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 18;
@@ -178,7 +178,8 @@ impl LogReader {
         if self.marker.is_some() || !self.is_synced_always() {
             return Ok(());
         }
-        match self.segments.locate(self.end).and_then(|(file, ..)| file.sync_data()) {
+        let last = self.segments.at(self.end).path;
+        match self.segments.locate(self.end).and_then(|(file, ..)| platform::sync_reader(&file, &last)) {
             // Read-only file systems have nothing to sync, and some say so with an error.
             Err(error)
                 if matches!(

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,6 +14,7 @@ use super::frame::{
 };
 use super::segments::{Segment, Segments, segments_in, write_segments};
 use super::{Base, CleanMarker, Damage, FileLog, Frame, LogError, synced};
+use crate::primitives::platform::FileExt;
 
 /// More damaged records than this are noted only once others have been repaired.
 const MAX_NOTED: usize = 1_024;

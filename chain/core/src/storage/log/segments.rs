@@ -8,7 +8,6 @@ use std::cmp::Reverse;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -18,6 +17,7 @@ use super::reader::FILE_NAME;
 use super::{Damage, Frame, LogError};
 use crate::primitives::atomic_io::{AtomicWriter, sync_dir};
 use crate::primitives::ids::Height;
+use crate::primitives::platform::FileExt;
 use crate::storage::thresholds::StorageThresholds;
 
 /// A log can have more segments than a process may open.

@@ -22,7 +22,6 @@ mod writer;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -38,6 +37,7 @@ use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::encoding::{Decode, DecodeError, Reader};
 use crate::primitives::ids::{BlockHash, Height};
+use crate::primitives::platform::FileExt;
 
 const MAGIC: [u8; 8] = *b"TCSTBASE";
 /// A base has this version only if its deltas reach further back than [`short_window_start`].
