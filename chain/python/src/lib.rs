@@ -4,6 +4,7 @@
 //! `python/tensorchain/_native.pyi` has the signatures.
 #![forbid(unsafe_code)]
 
+mod command;
 mod conflicts;
 mod engine;
 mod error;
@@ -30,6 +31,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<index::Index>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
+    module.add_function(wrap_pyfunction!(command::run_command, module)?)?;
     module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;
     module.add_function(wrap_pyfunction!(int8::quantize_int8, module)?)?;
     module.add_function(wrap_pyfunction!(int8::dequantize_int8, module)?)?;

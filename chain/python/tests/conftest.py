@@ -1,18 +1,18 @@
 import pytest
-from nodes import TOKEN, node
+from nodes import TOKEN, shared_node
 
 import tensorchain as tc
 
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("node"), 1) as url:
+    with shared_node(tmp_path_factory.mktemp("node"), 1) as url:
         yield url
 
 
 @pytest.fixture(scope="module")
 def sharded_url(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("shards"), 2) as url:
+    with shared_node(tmp_path_factory.mktemp("shards"), 2) as url:
         yield url
 
 

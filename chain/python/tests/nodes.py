@@ -3,16 +3,20 @@
 import contextlib
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 PROGRAM = Path(os.environ.get("TENSORCHAIN_BIN", Path(__file__).parents[3] / "target/debug/tensorchain"))
+TOOLS = [sys.executable, "-m", "tensorchain_tools"]
 TOKEN = "a-token-for-the-tests"
 ENVIRONMENT = {"TENSORCHAIN_ADMIN_TOKEN": TOKEN}
 
 
 def program():
+    if sys.platform == "win32":
+        pytest.skip("SKIPPED: the program tensorchain needs Unix")
     if not PROGRAM.exists():
         pytest.skip(f"SKIPPED: no {PROGRAM}; run `cargo build` or set TENSORCHAIN_BIN")
     return PROGRAM
@@ -36,5 +40,12 @@ def node(directory, shards, node_flags=(), client_flags=()):
             process.kill()
 
 
+def shared_node(directory: Path, shards: int) -> contextlib.AbstractContextManager[str]:
+    """A new node, or the one that tests/wheels/with_nodes.py has started for tests that cannot."""
+    url = os.environ.get(f"TEST_NODE_WITH_{shards}_SHARDS")
+    return contextlib.nullcontext(url) if url else node(directory, shards)
+
+
+unix = pytest.mark.skipif(sys.platform == "win32", reason="SKIPPED: needs Unix's fork or signals")
 unsharded = pytest.mark.parametrize("ledger", ["directory", "url"], indirect=True)
 everywhere = pytest.mark.parametrize("ledger", ["directory", "url", "sharded_url"], indirect=True)

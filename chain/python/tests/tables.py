@@ -3,7 +3,6 @@
 import datetime as dt
 import json
 import math
-import os
 import random
 import subprocess
 import uuid
@@ -13,7 +12,7 @@ import openpyxl
 import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
-import pytest
+from nodes import TOOLS
 
 ROWS = 12
 POINT = pa.struct([("x", pa.float64()), ("tag", pa.string())])
@@ -21,9 +20,8 @@ POINT = pa.struct([("x", pa.float64()), ("tag", pa.string())])
 
 def run(folder, command):
     """The JSON answer of a command, with the warnings about its inputs."""
-    program = os.environ.get("TENSORCHAIN_BIN") or pytest.skip("SKIPPED: TENSORCHAIN_BIN does not name the program")
-    arguments = [program, *command.split(), "--output", "json"]
-    done = subprocess.run(arguments, cwd=folder, check=False, capture_output=True, text=True)
+    arguments = [*TOOLS, *command.split(), "--output", "json"]
+    done = subprocess.run(arguments, cwd=folder, check=False, capture_output=True, encoding="utf-8")
     assert done.returncode == 0, done.stderr
     answer = json.loads(done.stdout)
     return answer | {"warnings": [warning for file in answer["inputs"] for warning in file["warnings"]]}
@@ -140,7 +138,8 @@ def read(path):
         return pa.ipc.open_file(path).read_all().to_pydict()
     if path.suffix in (".json", ".jsonl"):
         # pandas would round long numbers itself, and so hide a change.
-        text = path.read_text() if path.suffix == ".json" else f"[{','.join(path.read_text().split(chr(10))[:-1])}]"
+        text = path.read_text("utf-8")
+        text = text if path.suffix == ".json" else f"[{','.join(text.split(chr(10))[:-1])}]"
         rows = json.loads(text, parse_float=Decimal)
         return {name: [row[name] for row in rows] for name in rows[0]}
     if path.suffix == ".xlsx":

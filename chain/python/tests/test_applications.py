@@ -22,7 +22,7 @@ import pytest
 from langchain_core.embeddings import DeterministicFakeEmbedding
 from llama_index.core.schema import TextNode
 from llama_index.core.vector_stores import MetadataFilter, MetadataFilters, SimpleVectorStore, VectorStoreQuery
-from nodes import TOKEN, everywhere, node, run
+from nodes import TOKEN, everywhere, node, run, unix
 
 import tensorchain as tc
 from tensorchain.langchain import TensorChainVectorStore as LangChainStore
@@ -119,6 +119,7 @@ def test_a_process_shares_a_directory_until_its_last_handle_is_closed(tmp_path):
     assert (deleted.height, tc.Ledger(path).height) == (3, 0)
 
 
+@unix
 def test_a_forked_child_reconnects_and_is_told_what_workers_should_do(url, name, tmp_path):
     script = f"""
 import os, tensorchain as tc

@@ -17,7 +17,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 import scipy.sparse as sp
-from nodes import TOKEN, everywhere, node, run, unsharded
+from nodes import TOKEN, everywhere, node, run, unix, unsharded
 
 import tensorchain as tc
 
@@ -319,6 +319,7 @@ def test_a_directory_is_locked_until_closed_and_keeps_its_dimension(tmp_path):
     assert tc.Ledger(tmp_path).get("k") == b"v"
 
 
+@unix
 def test_a_forked_child_opens_its_own_ledger(tmp_path):
     script = """
 import os, sys, tensorchain as tc

@@ -5,6 +5,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from nodes import unix
 
 import tensorchain as tc
 
@@ -28,9 +29,9 @@ def interrupt(start):
     # This thread can only get here while the kernel runs if the GIL is free.
     global sent
     while time.process_time() - time.thread_time() < start + 0.2:
-        os.sched_yield()
+        time.sleep(0)
     sent = time.process_time()
-    os.kill(os.getpid(), signal.SIGINT)
+    signal.raise_signal(signal.SIGINT)
 
 for call in (
     lambda: tc.search(rows, rows, device="scalar"),
@@ -74,6 +75,7 @@ print(search(2) == expected)
 """
 
 
+@unix
 def test_a_forked_child_can_search():
     assert run(FORK) == ["True"]
 

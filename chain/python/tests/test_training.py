@@ -11,6 +11,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from nodes import TOOLS, unix
 
 import tensorchain as tc
 
@@ -60,11 +61,10 @@ def test_a_copy_does_not_give_out_a_removed_id_again(trained):
     assert copy.deepcopy(index).add(QUERIES[0]).tolist() == [5_000]
 
 
-@pytest.mark.skipif("TENSORCHAIN_BIN" not in os.environ, reason="SKIPPED: needs the program")
 def test_a_new_row_does_not_inherit_the_name_of_a_removed_one(tmp_path):
     (tmp_path / "rows.csv").write_text("name,x\na,1\nb,2\n")
     build = "index build rows.csv --id-column name --metric l2 --out a.index"
-    subprocess.run([os.environ["TENSORCHAIN_BIN"], *build.split()], cwd=tmp_path, check=True)
+    subprocess.run([*TOOLS, *build.split()], cwd=tmp_path, check=True)
     index = tc.Index.open(tmp_path / "a.index")
     index.remove([1])
     index.save(tmp_path / "a.index")
@@ -146,11 +146,10 @@ def test_the_default_metric_warns_in_an_index_for_distances():
         assert index.search([1, 0.11], 1, "cosine")[0].tolist() == [[1]]
 
 
-@pytest.mark.skipif("TENSORCHAIN_BIN" not in os.environ, reason="SKIPPED: needs the program")
 def test_the_names_of_a_built_index_can_be_read(tmp_path):
     (tmp_path / "rows.csv").write_text("name,x\na,1\nb,\nc,2\n")
     build = "index build rows.csv --id-column name --columns x --skip-missing --metric l2 --out a.index"
-    subprocess.run([os.environ["TENSORCHAIN_BIN"], *build.split()], cwd=tmp_path, check=True)
+    subprocess.run([*TOOLS, *build.split()], cwd=tmp_path, check=True)
     index = tc.Index.open(tmp_path / "a.index")
     index.add([[5]])
     assert index.names(index.search([1.9], 4, "l2")[0]).tolist() == [["c", "a", None, None]]
@@ -159,6 +158,7 @@ def test_the_names_of_a_built_index_can_be_read(tmp_path):
 
 
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*:DeprecationWarning")
+@unix
 def test_a_child_that_is_forked_during_training_does_not_hang():
     index = tc.Index(128)
     index.add(ROWS)

@@ -4,7 +4,6 @@ use std::num::NonZeroU32;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{Access, access};
 use tensor_chain::dir::{DataDir, DirError, IDENTITY_FILE, holds_chain};
 use tensor_chain::identity::IdentityError;
 use tensor_chain::log::LOG_FILE_NAME;
@@ -13,6 +12,7 @@ use tensor_kernels::Kernels;
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::platform::refuses_writes;
 use crate::{device, notice};
 
 /// The folder in a node's directory that holds its replicas of the shards above 0.
@@ -157,13 +157,7 @@ fn lock(config: &Config) -> Result<DataDir, Failure> {
     })
 }
 
-/// Whether opening the chain could not write what it needs to. The mode is checked too, so that even root leaves
-/// a directory alone that was made read-only.
+/// Whether opening the chain could not write what it needs to.
 fn is_read_only(dir: &Path) -> bool {
-    let refuses = |path: &Path| {
-        path.metadata().is_ok_and(|metadata| {
-            metadata.permissions().readonly() || access(path, Access::WRITE_OK).is_err()
-        })
-    };
-    refuses(dir) || ["LOCK", LOG_FILE_NAME, "index"].iter().any(|name| refuses(&dir.join(name)))
+    refuses_writes(dir) || ["LOCK", LOG_FILE_NAME, "index"].iter().any(|name| refuses_writes(&dir.join(name)))
 }

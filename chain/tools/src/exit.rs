@@ -20,9 +20,6 @@ use tensor_datasets::files::{FileError, LoadError};
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
 
-/// The errno of a failing disk; `ErrorKind` has no variant for it.
-const EIO: i32 = 5;
-
 /// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -80,6 +77,14 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Writes the message to stderr, and returns the exit code.
+    pub(crate) fn print(&self, program: &str) -> Exit {
+        if let Some(message) = self.message() {
+            let _ = writeln!(io::stderr(), "{program}: {message}");
+        }
+        self.exit()
+    }
+
     /// A failure with a message for stderr.
     #[must_use]
     pub fn new(exit: Exit, message: impl Display) -> Self {
@@ -126,10 +131,7 @@ impl Failure {
 /// Prints the message of a failure, and returns the code with which `program` ends.
 pub fn report(program: &str, outcome: Result<(), impl Into<Failure>>) -> ExitCode {
     let Err(failure) = outcome.map_err(Into::into) else { return Exit::Ok.into() };
-    if let Some(message) = failure.message() {
-        let _ = writeln!(io::stderr(), "{program}: {message}");
-    }
-    failure.exit().into()
+    failure.print(program).into()
 }
 
 impl From<ChainError> for Failure {
@@ -227,7 +229,7 @@ pub fn of_io(error: &io::Error) -> Exit {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Exit::NoSpace,
         ErrorKind::InvalidData => Exit::Corruption,
-        _ if error.raw_os_error() == Some(EIO) => Exit::SyncFailed,
+        _ if tensor_chain::is_disk_failure(error) => Exit::SyncFailed,
         _ => Exit::Failed,
     }
 }

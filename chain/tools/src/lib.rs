@@ -22,4 +22,6 @@ pub mod logging;
 pub mod memory_limit;
 pub mod notice;
 pub mod output;
+mod platform;
+pub mod program;
 pub mod progress;

@@ -4,9 +4,7 @@
 //! trace level logs the duration of each.
 
 use std::fmt::{self, Debug};
-use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 
@@ -23,6 +21,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::config::{Config, LogFormat, LogTargets};
+use crate::platform;
 
 /// How the targets of [`LogTargets::Server`] begin, and how those of [`LogTargets::Node`] do. The first match counts.
 const NODE_TARGETS: [(&str, &str); 9] = [
@@ -65,8 +64,8 @@ pub fn start(config: &Config, quieter: Vec<(&'static str, LevelFilter)>) {
         LogFormat::Text => builder.with_ansi(false).finish().with(targets).init(),
         LogFormat::Json => {
             // A descriptor of its own, so that a node can redirect what libraries print.
-            let Ok(stderr) = io::stderr().as_fd().try_clone_to_owned() else { return };
-            let builder = builder.with_writer(Mutex::new(File::from(stderr)));
+            let Ok(stderr) = platform::duplicate(io::stderr()) else { return };
+            let builder = builder.with_writer(Mutex::new(stderr));
             builder.event_format(JsonLines(config.log_targets)).finish().with(targets).init();
             IS_JSON.store(true, Ordering::Relaxed);
             // Else a panic would be text among the lines.

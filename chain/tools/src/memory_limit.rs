@@ -5,10 +5,8 @@
 use std::cell::Cell;
 use std::fmt::Arguments;
 use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::sync::OnceLock;
-use std::{env, fs, panic};
+use std::{fs, panic};
 
 use tensor_datasets::files::fits_in_memory;
 use tensor_kernels::allocator;
@@ -29,7 +27,13 @@ fn is_limited(resource: &str) -> bool {
 /// Under `ulimit -v`, starts the program again with one arena in glibc's allocator. Call it first.
 ///
 /// By default each new thread reserves 64 MiB of addresses, and glibc aborts if a starting thread finds no page left.
+/// Under Python this starts the interpreter again, since glibc gives a library the arguments of its process.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub fn share_one_arena() {
+    use std::env;
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
+
     const SETTING: &str = "MALLOC_ARENA_MAX";
     if env::var_os(SETTING).is_none()
         && is_limited("Max address space")
@@ -44,6 +48,10 @@ pub fn share_one_arena() {
             .exec();
     }
 }
+
+/// Only glibc has that setting.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub fn share_one_arena() {}
 
 /// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after
 /// logging has started, which may replace the panic hook.

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
-use std::os::fd::AsFd;
 
 use serde::Serialize;
 
 use crate::config::Format;
 pub use crate::exit::OutputError;
+use crate::platform;
 
 /// What a command answers: `Display` is for people, `Serialize` for programs.
 pub trait Answer: Display + Serialize {}
@@ -68,7 +68,7 @@ pub fn value(value: &[u8]) -> Result<(), OutputError> {
 
 /// Stdout for a writer of tables, which brings its own buffer.
 pub(crate) fn file() -> io::Result<File> {
-    io::stdout().as_fd().try_clone_to_owned().map(File::from)
+    platform::duplicate(io::stdout())
 }
 
 /// Writes raw bytes: a value, a completion script, a man page.

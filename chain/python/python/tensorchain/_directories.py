@@ -55,4 +55,5 @@ def _forget_the_parent() -> None:
     _shared.clear()
 
 
-os.register_at_fork(after_in_child=_forget_the_parent)
+if hasattr(os, "register_at_fork"):  # Windows cannot fork
+    os.register_at_fork(after_in_child=_forget_the_parent)

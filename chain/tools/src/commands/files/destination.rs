@@ -2,16 +2,17 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{AtomicIoError, sync_dir};
 use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::FileFormat;
+use tensor_kernels::files::replace;
 
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure, OutputError};
 use crate::interrupt::Temporary;
+use crate::platform::identity;
 use crate::{home, output};
 
 /// Where a result goes.
@@ -35,7 +36,7 @@ struct Staged {
 impl Staged {
     fn commit(self) -> Result<(), AtomicIoError> {
         self.file.sync_all().map_err(AtomicIoError::Fsync)?;
-        fs::rename(self.temporary.path(), &self.target)?;
+        replace(self.temporary.path(), &self.target)?;
         self.target.parent().map_or(Ok(()), sync_dir)
     }
 }
@@ -198,9 +199,7 @@ fn resolve(path: &Path) -> io::Result<PathBuf> {
 
 /// Whether `target` is a file of the input under any name, or lies in an input directory.
 fn is_part_of(target: &Path, input: &Path) -> bool {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
     let around: Vec<_> = target.ancestors().filter_map(identity).collect();
-    let input = if input == Path::new("-") { Path::new("/dev/stdin") } else { input };
     let parts = files_of(input);
     parts.iter().map(PathBuf::as_path).chain([input]).filter_map(identity).any(|part| around.contains(&part))
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use tensor_chain::atomic_io::sync_dir;
 use tensor_datasets::files::{Origin, ReadOptions, Rows, fits_in_memory};
+use tensor_kernels::files::replace;
 use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::destination::checked_target;
@@ -135,7 +136,7 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let has_codes = args.method == IndexMethod::Lists;
     for (from, to) in has_codes.then_some(codes).into_iter().chain([(built, target.clone())]) {
         permissions.iter().try_for_each(|old| fs::set_permissions(&from, old.clone())).map_err(failed)?;
-        fs::rename(from, to).map_err(failed)?;
+        replace(&from, &to).map_err(failed)?;
     }
     if !has_codes && MappedIndex::codes_path(&target).is_file() {
         // They are of the index that has been replaced, and reveal its rows.

@@ -1,0 +1,66 @@
+//! What the commands do differently on Unix and Windows: standard streams, the identity of files, and write access.
+
+#[cfg(unix)]
+pub(crate) use unix::*;
+#[cfg(windows)]
+pub(crate) use windows::*;
+
+#[cfg(unix)]
+mod unix {
+    use std::fs::File;
+    use std::io;
+    use std::os::fd::AsFd;
+    use std::os::unix::fs::MetadataExt;
+    use std::path::Path;
+
+    use rustix::fs::{Access, access};
+
+    /// Another handle of a standard stream, without its buffer and lock.
+    pub(crate) fn duplicate(stream: impl AsFd) -> io::Result<File> {
+        stream.as_fd().try_clone_to_owned().map(File::from)
+    }
+
+    /// A value that is equal for all names of one file or directory. `-` is stdin.
+    pub(crate) fn identity(path: &Path) -> Option<(u64, u64)> {
+        let path = if path == Path::new("-") { Path::new("/dev/stdin") } else { path };
+        path.metadata().ok().map(|file| (file.dev(), file.ino()))
+    }
+
+    /// Whether a path exists and may not be written. The mode is checked too, so that even root leaves a directory alone
+    /// that was made read-only.
+    pub(crate) fn refuses_writes(path: &Path) -> bool {
+        path.metadata()
+            .is_ok_and(|found| found.permissions().readonly() || access(path, Access::WRITE_OK).is_err())
+    }
+}
+
+#[cfg(windows)]
+mod windows {
+    use std::fs::File;
+    use std::io::{self, ErrorKind};
+    use std::os::windows::io::AsHandle;
+    use std::path::Path;
+
+    use same_file::Handle;
+    use tensor_kernels::files::Directory;
+
+    pub(crate) fn duplicate(stream: impl AsHandle) -> io::Result<File> {
+        stream.as_handle().try_clone_to_owned().map(File::from)
+    }
+
+    pub(crate) fn identity(path: &Path) -> Option<Handle> {
+        if path == Path::new("-") { Handle::stdin() } else { Handle::from_path(path) }.ok()
+    }
+
+    /// Only opening shows what the access control list allows, and a directory's read-only attribute bars nothing.
+    pub(crate) fn refuses_writes(path: &Path) -> bool {
+        let error = if path.is_dir() {
+            Directory::open(path).err()
+        } else {
+            File::options().write(true).open(path).err()
+        };
+        error.is_some_and(|error| {
+            matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
+        })
+    }
+}
