@@ -26,8 +26,8 @@ mod unix {
         path.metadata().ok().map(|file| (file.dev(), file.ino()))
     }
 
-    /// Whether a path exists and may not be written. The mode is checked too, so that even root leaves a directory alone
-    /// that was made read-only.
+    /// Whether a path exists and may not be written. The mode is checked too, so that even root leaves a directory
+    /// alone that was made read-only.
     pub(crate) fn refuses_writes(path: &Path) -> bool {
         path.metadata()
             .is_ok_and(|found| found.permissions().readonly() || access(path, Access::WRITE_OK).is_err())

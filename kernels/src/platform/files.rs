@@ -17,7 +17,8 @@ impl Directory {
         File::open(path).map(Self)
     }
 
-    /// Opens a directory. A flush needs one of the two rights to write, and in a drive's root users have only the second.
+    /// Opens a directory. A flush needs one of the two rights to write, and in a drive's root users have only the
+    /// second.
     #[cfg(windows)]
     pub fn open(path: &Path) -> io::Result<Self> {
         use std::os::windows::fs::OpenOptionsExt;
@@ -43,8 +44,8 @@ impl Directory {
 
 /// Renames a file over one that may be open or mapped. Handles and mappings keep the old content.
 ///
-/// This is atomic, except where Windows refuses to replace a file that is in use. That file is then renamed first, and a crash
-/// between the two renames leaves it as `NAME.replaced-…`.
+/// This is atomic, except where Windows refuses to replace a file that is in use. That file is then renamed first, and
+/// a crash between the two renames leaves it as `NAME.replaced-…`.
 pub fn replace(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         #[cfg(windows)]
