@@ -51,6 +51,7 @@ fn a_wrong_list_in_either_step_is_caught() {
         };
         let Some(gpu) = open(Options { tamper: Some(Arc::new(tamper)), ..options() }) else { return };
         let gpu = kernels(Arc::new(gpu));
+        left.store(usize::MAX, Relaxed);
         trained(&gpu, Metric::Cosine);
         left.store(usize::MAX - left.load(Relaxed) - before_the_end, Relaxed);
         assert!(trained(&gpu, Metric::Cosine) == expected, "{operation}");

@@ -34,8 +34,9 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
         // The largest shape is there for its sums, which only bytes reach.
         for view in [view, floats].into_iter().take(if dim < 1_000 { 2 } else { 1 }) {
-            let (corpus, few) = (Corpus::unpacked(view), view.gather(0..rows.min(5)));
+            let few = view.gather(0..rows.min(5));
             for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+                let corpus = Corpus::unpacked(view);
                 for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
                     let options = SearchOptions::new(metric, wanted);
                     // Few queries have a scan of their own.

@@ -16,6 +16,7 @@ use wgpu::BufferUsages;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::submit::Dispatch;
+use crate::accelerator::host::Phase;
 use crate::run::Fallback;
 use crate::scalar::int8::extremes;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
@@ -42,9 +43,9 @@ pub(super) fn quantize(gpu: &Gpu, rows: DenseView<'_>, mode: Int8Mode) -> Result
     for (part, (codes, scales)) in
         codes.chunks_mut(part_rows * dim).zip(scales.chunks_mut(part_rows)).enumerate()
     {
-        let part = Part::pack(rows, part * part_rows, mode, scales);
+        let part = Phase::Coding.run(|| Part::pack(rows, part * part_rows, mode, scales));
         let (words, doubts) = part.round(gpu)?;
-        if !part.decide(scales, &words, &doubts, codes) {
+        if !Phase::Checksums.run(|| part.decide(scales, &words, &doubts, codes)) {
             return Err(Fault::Mismatch("an int8 code"));
         }
     }
