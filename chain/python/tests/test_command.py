@@ -54,7 +54,7 @@ def test_an_index_is_replaced_while_another_process_has_it_mapped() -> None:
         done = run("index build rows.npy --out rows.index")
         assert done.returncode == 0, done.stderr
         opened.append(tc.Index.open("rows.index"))
-    assert np.array_equal(np.vstack([index.get(index.ids) for index in opened]), rows)
+    assert np.array_equal(np.vstack([index.get(index.ids()) for index in opened]), rows)
     opened.clear()
     assert sorted(os.listdir()) == ["größe.csv", "rows.index", "rows.index.codes", "rows.npy"]
 
