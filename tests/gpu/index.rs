@@ -1,7 +1,7 @@
 //! An index whose lists are trained and filled on the device is the one that the CPU builds.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{Fallback, Hit, Index, KMeansOptions, Kernels, Metric, Query, TrainOptions};
@@ -11,11 +11,12 @@ use crate::search::values;
 use crate::{by_gpu, kernels, open, options, shared};
 
 /// The file of a trained index, and its approximate answers, which depend on the list of every row.
-fn trained(kernels: &Kernels, metric: Metric) -> (Vec<u8>, Vec<Vec<Hit>>) {
+fn trained(kernels: &Kernels, metric: Metric, after_training: impl Fn()) -> (Vec<u8>, Vec<Vec<Hit>>) {
     let (data, mut index, folder) =
         (values(1_500, 12, 1), Index::new(12).unwrap(), tempfile::tempdir().unwrap());
     index.add(&Vec::from_iter(0..1_500), view(&data, 12)).unwrap();
     index.train(kernels, &TrainOptions::new(metric)).unwrap();
+    after_training();
     let answers =
         index.query(kernels, view(&data, 12), &Query::new(metric).top(5).with_recall(0.5)).unwrap().value;
     assert!(!answers.probing.unwrap().is_exact);
@@ -28,7 +29,10 @@ fn training_gives_the_same_file_and_answers() {
     let Some(gpu) = shared() else { return };
     for metric in [Metric::Cosine, Metric::L2] {
         let gpu = kernels(Arc::clone(&gpu));
-        assert!(trained(&gpu, metric) == trained(&Kernels::detect().unwrap(), metric), "{metric}");
+        assert!(
+            trained(&gpu, metric, || ()) == trained(&Kernels::detect().unwrap(), metric, || ()),
+            "{metric}"
+        );
         // The neighbours of the calibration are assigned, and then all rows.
         assert_eq!(["kmeans", "quantize"].map(|name| gpu.asked()[&(name, None)]), [1, 2], "{metric}");
     }
@@ -36,25 +40,22 @@ fn training_gives_the_same_file_and_answers() {
 
 #[test]
 fn a_wrong_list_in_either_step_is_caught() {
-    let expected = trained(&Kernels::detect().unwrap(), Metric::Cosine);
-    for (operation, before_the_end) in [("quantize", 0), ("kmeans", 2)] {
-        // It counts the readings of the lists of many rows down, and spoils the last.
-        let left = Arc::new(AtomicUsize::new(usize::MAX));
-        let counter = Arc::clone(&left);
+    let expected = trained(&Kernels::detect().unwrap(), Metric::Cosine, || ());
+    for operation in ["kmeans", "quantize"] {
+        let is_broken = Arc::new(AtomicBool::new(false));
+        let switch = Arc::clone(&is_broken);
+        // The first entry in the list of the first row.
         let tamper = move |readings: &mut Vec<Vec<u32>>| {
-            if readings[0].len() > 1 << 14
-                && readings[0].len().is_multiple_of(1 << 10)
-                && counter.fetch_sub(1, Relaxed) == 1
-            {
+            if switch.load(Relaxed) {
                 readings[0][3] ^= 1;
             }
         };
         let Some(gpu) = open(Options { tamper: Some(Arc::new(tamper)), ..options() }) else { return };
         let gpu = kernels(Arc::new(gpu));
-        left.store(usize::MAX, Relaxed);
-        trained(&gpu, Metric::Cosine);
-        left.store(usize::MAX - left.load(Relaxed) - before_the_end, Relaxed);
-        assert!(trained(&gpu, Metric::Cosine) == expected, "{operation}");
+        // The known answers have passed after this, so they cannot be what notices the fault.
+        trained(&gpu, Metric::Cosine, || ());
+        is_broken.store(operation == "kmeans", Relaxed);
+        assert!(trained(&gpu, Metric::Cosine, || is_broken.store(true, Relaxed)) == expected, "{operation}");
         assert_eq!(gpu.asked().get(&(operation, Some(Fallback::Mismatch))), Some(&1), "{:?}", gpu.asked());
     }
 }
