@@ -14,7 +14,7 @@ ROWS = np.random.default_rng(1).standard_normal((900, 24), np.float32)
 ROWS[1::2] = ROWS[::2] + 0.01 * ROWS[1::2]
 
 PRELUDE = """
-import gc, os
+import gc, os, signal, warnings
 import numpy as np, tensorchain as tc
 rows = np.random.default_rng(1).standard_normal((900, 24), np.float32)
 expected = tc.search(rows, rows, k=3)
@@ -96,8 +96,11 @@ def test_a_forked_child_leaves_the_device_to_its_parent():
         index.search(rows, k=3, device="gpu")
         assert work_until_auto_has_decided() != "no GPU is available"
         if os.fork() == 0:
+            signal.alarm(120)
             print(work_until_auto_has_decided(), flush=True)
-            np.testing.assert_array_equal(index.search(rows, k=3, device="gpu"), expected)
+            with warnings.catch_warnings(record=True) as warned:
+                np.testing.assert_array_equal(index.search(rows, k=3, device="gpu"), expected)
+            assert "'spawn'" in str(warned[0].message) and tc.last_run().backend == "simd"
             del index
             gc.collect()
             os._exit(0)

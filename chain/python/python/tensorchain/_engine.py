@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
+import warnings
 from typing import NamedTuple
 
 import numpy as np
@@ -12,6 +13,9 @@ from . import _native
 from ._inputs import integer
 
 MAX_THREADS = 1024
+
+# This process, and those that it was forked from, if they may have loaded a GPU driver.
+_gpu_users: set[int] = set()
 
 
 def engine(threads: int | None, device: str) -> _native.Engine:
@@ -22,12 +26,23 @@ def engine(threads: int | None, device: str) -> _native.Engine:
 
 
 @functools.lru_cache(maxsize=8)
-def _open(_process: int, threads: int, device: str) -> _native.Engine:
+def _open(process: int, threads: int, device: str) -> _native.Engine:
     kind, _, number = device.partition(":")
     is_numbered = kind == "gpu" and number.isdecimal() and len(number) < 5
     if device not in ("cpu", "auto", "scalar", "gpu") and not is_numbered:
         raise ValueError(f"device: got {device!r}, expected 'cpu', 'auto', 'scalar', 'gpu' or 'gpu:N'")
-    return _native.Engine(threads, kind, int(number or 0))
+    if kind == "gpu" and _gpu_users - {process}:
+        warnings.warn(
+            f"device {device}: the CPU computes instead, because this process was forked after its parent had asked "
+            "for a GPU, and an inherited driver can hang; use the start method 'spawn'",
+            RuntimeWarning,
+            stacklevel=4,
+        )
+        kind = "cpu"
+    opened = _native.Engine(threads, kind, int(number or 0))
+    if kind in ("gpu", "auto"):
+        _gpu_users.add(process)
+    return opened
 
 
 class RunInfo(NamedTuple):
@@ -45,7 +60,7 @@ class RunInfo(NamedTuple):
 
 
 def last_run() -> RunInfo | None:
-    """What ran this thread's latest successful kernel call, or None before the first.
+    """What ran this thread's latest successful kernel call, or None before the first. Training is not recorded.
 
     >>> import tensorchain as tc
     >>> _ = tc.search([[1, 0]], [[1, 1]], k=1, threads=1, device="scalar")
