@@ -64,7 +64,7 @@ pub(crate) fn run(options: &GpuCheckOptions, out: &mut dyn Write) -> Result<(), 
     if let Some(path) = &options.data {
         let data = UserData::open(path)?;
         if data.dense()?.rows() < workloads::LEAST_ROWS {
-            return Err(data.mismatch("too few rows", "at least 128"));
+            return Err(data.mismatch("too few", "at least 128"));
         }
         let mut session = session::Session::open(options, out)?;
         session.start(Stage::Ceilings);

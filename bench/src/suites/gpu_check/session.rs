@@ -145,7 +145,9 @@ impl<'a> Session<'a> {
             (format!("{passed} passed, {failed} failed, {skipped} skipped"), failed == 0 && passed > 0);
         self.report.passed = Some(is_ok);
         self.report.write(&self.options.out)?;
-        if !is_ok {
+        if self.report.checks.is_empty() {
+            return Err(failure("--filter matches no operation; try search or join", self.options));
+        } else if !is_ok {
             return Err(failure(&summary, self.options));
         }
         self.print(&format!("\n{summary}; the report is in {}", self.options.out.display()));
