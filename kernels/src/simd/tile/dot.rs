@@ -44,6 +44,8 @@ impl Instruction for Dot {
         // SAFETY: `self` proves that the instruction exists. It touches registers only.
         unsafe {
             asm!(
+                // Without optimisation, this is not inlined into the function that enables the feature.
+                ".arch_extension dotprod",
                 "sdot {:v}.4s, {:v}.16b, {:v}.4b[{}]",
                 inout(vreg) sum, in(vreg) panel, in(vreg) row, const WORD,
                 options(pure, nomem, nostack, preserves_flags),
@@ -69,6 +71,7 @@ impl Instruction for I8mm {
         // SAFETY: `self` proves that the instruction exists. It touches registers only.
         unsafe {
             asm!(
+                ".arch_extension i8mm",
                 "usdot {:v}.4s, {:v}.16b, {:v}.4b[{}]",
                 inout(vreg) sum, in(vreg) panel, in(vreg) row, const WORD,
                 options(pure, nomem, nostack, preserves_flags),
