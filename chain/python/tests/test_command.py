@@ -19,6 +19,13 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("größe.csv").write_text("name\nAcme Limited\nACME limited\nZenith\n")
 
 
+@pytest.fixture(autouse=True)
+def without_test_variables(monkeypatch):
+    """The command warns of a variable with its prefix that it does not know."""
+    for name in [name for name in os.environ if name.startswith("TENSORCHAIN_")]:
+        monkeypatch.delenv(name)
+
+
 def run(line: str, *wrapper: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([*wrapper, *TOOLS, *line.split()], capture_output=True, encoding="utf-8", check=False)
 
