@@ -13,7 +13,7 @@ use tensor_kernels::{HostTimes, KernelError, Kernels, Run};
 /// No further run starts after this time. A software adapter takes minutes for a large join.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// CPU seconds of one thread, from the fastest run of each side.
+/// CPU seconds of one thread, from the turn with the median ratio. A machine's speed can change between turns.
 #[derive(Debug, Serialize)]
 pub(super) struct Ceiling {
     cpu_path_s: f64,
@@ -35,25 +35,25 @@ impl Ceiling {
         most_runs: usize,
         run: &(impl Fn(&Kernels) -> Result<Run<T>, KernelError> + Sync),
     ) -> Result<Option<Self>, KernelError> {
-        let (began, mut cpu_path, mut hosts) = (Instant::now(), Duration::MAX, Vec::new());
-        while hosts.len() < most_runs && began.elapsed() < PATIENCE {
+        let (began, mut turns) = (Instant::now(), Vec::new());
+        while turns.len() < most_runs && began.elapsed() < PATIENCE {
             let [(expected, alone), (found, host)] =
                 [cpu, gpu].map(|side| side.profile_host(thread_time, || run(side)));
             if found?.value != expected?.value {
                 return Ok(None);
             }
-            cpu_path = cpu_path.min(own_time(&alone));
-            hosts.push(host);
+            turns.push((own_time(&alone).div_duration_f64(own_time(&host)), own_time(&alone), host));
         }
-        let runs = hosts.len();
-        Ok(hosts.into_iter().min_by_key(own_time).map(|host| Self {
+        turns.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let runs = turns.len();
+        Ok(turns.get(runs / 2).map(|&(ratio, cpu_path, host)| Self {
             cpu_path_s: cpu_path.as_secs_f64(),
             coding_s: host.coding.as_secs_f64(),
             checksums_s: host.checksums.as_secs_f64(),
             copying_s: host.copying.as_secs_f64(),
             ranking_s: host.ranking.as_secs_f64(),
             driver_s: host.driver.as_secs_f64(),
-            ratio: cpu_path.div_duration_f64(own_time(&host)),
+            ratio,
             runs,
         }))
     }
