@@ -33,7 +33,8 @@ pub(super) fn for_each_query<T>(
     let (mut next, mut size) = (0, largest);
     while next < queries {
         let batch = next..queries.min(next + size);
-        let share = budget / batch.len();
+        // A short batch gets no larger share, because the planner expects as many results as the cap allows.
+        let share = budget / size;
         let cap = (batch.len() > 1 && share < longest_possible).then_some(share);
         let lists = search(batch, cap.or(k))?;
         let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
@@ -42,10 +43,43 @@ pub(super) fn for_each_query<T>(
             next += 1;
         }
         if Some(longest) == cap {
-            size = (size / MARGIN).max(1);
+            size = (size / MARGIN).min(queries - next).max(1);
         } else if longest * MARGIN <= share {
             size = (size * 2).min(largest);
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The `k` of each call, in a threshold search whose queries have this many neighbours among a million rows.
+    fn caps(neighbors: &[usize]) -> Vec<Option<usize>> {
+        let (mut caps, mut visited) = (Vec::new(), Vec::new());
+        let search = |batch: Range<usize>, cap: Option<usize>| {
+            caps.push(cap);
+            Ok(neighbors[batch].iter().map(|&count| vec![(); count.min(cap.unwrap_or(count))]).collect())
+        };
+        let outcome = for_each_query((neighbors.len(), MAX_BATCH), 1_000_000, None, search, |_, list| {
+            visited.push(list.len());
+            Ok(())
+        });
+        assert!(outcome.is_ok());
+        assert_eq!(visited, neighbors);
+        caps
+    }
+
+    #[test]
+    fn few_queries_start_with_the_cap_of_a_full_batch() {
+        assert_eq!(caps(&[3; 40]), [Some(1_024)]);
+        assert_eq!(caps(&[3; MAX_BATCH + 40]), [Some(1_024); 2]);
+    }
+
+    #[test]
+    fn few_queries_that_reach_the_cap_share_the_whole_budget_next() {
+        assert_eq!(caps(&[3, 200_000, 3, 3, 3]), [Some(1_024), Some(BUDGET / 4)]);
+        assert_eq!(caps(&[900_000; 2]), [Some(1_024), Some(BUDGET / 2), None, None]);
+    }
 }
