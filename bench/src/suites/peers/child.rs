@@ -51,6 +51,14 @@ const THREADS: &[&str] = &[
     "RAYON_NUM_THREADS",
 ];
 
+/// Lets idle workers spin for about a millisecond at most. By default they keep a core busy for up to 200 ms after the
+/// peer's run, which is during ours.
+const SPIN_LIMITS: [(&str, &str); 3] = [
+    ("KMP_BLOCKTIME", "1"),            // milliseconds
+    ("GOMP_SPINCOUNT", "10000"),       // iterations
+    ("OPENBLAS_THREAD_TIMEOUT", "21"), // the binary logarithm of the cycles
+];
+
 /// How long one answer may take before the child counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a child may take to end by itself.
@@ -133,8 +141,7 @@ impl Python {
         command.env("PEER_INDEXES", self.scripts.path());
         // Rows on huge pages, as ours are.
         command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
-        // Intel's threads would keep cores busy for 200 ms after each run, while it is our turn.
-        command.env("KMP_BLOCKTIME", "1");
+        command.envs(SPIN_LIMITS);
         // Wheels of Intel's libraries put shared objects here without telling the loader.
         if let Some(prefix) = self.program.parent().and_then(Path::parent) {
             command.env("LD_LIBRARY_PATH", prefix.join("lib"));
