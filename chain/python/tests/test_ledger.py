@@ -258,6 +258,16 @@ def test_a_proof_holds_only_for_its_key_and_signers(ledger, prefix):
             tc.verify_proof(*arguments)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_a_proof_and_its_keys_hold_as_windows_saves_them(encoding):
+    ledger = tc.Ledger(None)
+    ledger.put("k", "70")
+    proof, trust = (
+        text.replace("\n", "\r\n").encode(encoding).decode() for text in (ledger.prove("k"), ledger.key_file())
+    )
+    assert tc.verify_proof(proof, "k", trust) == (b"70", 1)
+
+
 def test_a_shard_has_its_own_heights_and_keys(sharded_url, prefix):
     receipt = tc.connect(sharded_url).put(prefix, "1")
     shard = tc.connect(sharded_url, shard=receipt.shard)
@@ -349,11 +359,13 @@ def test_tls_and_tokens(tmp_path):
         token = run("token", "create", "reader", "--role", "read", "--endpoint", url, "--ca-file", ca).strip()
         reader = tc.connect(url, token=token, ca_file=ca)
         assert reader.get("k") is None
+        for as_read_from_a_file in (f"{token}\n", f"\ufeff{token}\r\n"):
+            assert tc.connect(url, token=as_read_from_a_file, ca_file=ca).get("k") is None
         with pytest.raises(PermissionError, match="role write"):
             reader.put("k", "v")
         with pytest.raises(PermissionError, match="token"):
             tc.connect(url, token="wrong", ca_file=ca)
-        with pytest.raises(ConnectionError, match="certificate"):
+        with pytest.raises(ConnectionError, match=r"certificate \(ca_file=\)"):
             tc.connect(url, token=token)
         with pytest.raises(ValueError, match="expected http://host:port"):
             tc.connect(url.replace("https", "ftp"))

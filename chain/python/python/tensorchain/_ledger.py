@@ -308,7 +308,10 @@ class Ledger:
         return CrdtStore(self._store, self)
 
     def prove(self, key: str, *, at: When | None = None) -> str:
-        """Returns a signed proof of the value or absence of `key`, now or earlier, as text for `verify_proof`."""
+        """Returns a signed proof of the value or absence of `key`, now or earlier, as text for `verify_proof`.
+
+        The text is not ASCII, so write and read it with `encoding="utf-8"`.
+        """
         if at is not None:
             return str(request(self._store, "prove_at", [as_key(key), as_when(at)]))
         return self._store.prove(as_key(key))
@@ -366,6 +369,8 @@ def connect(
         raise ValueError(f"timeout: got {timeout}, expected more than 0 and at most 86400 seconds")
     if shard is not None:
         shard = integer("shard", shard, 0, 65535)
+    if isinstance(token, str):
+        token = _unix_text(token).rstrip("\n")
     urls = [url] if isinstance(url, str) else list(url)
     ledger = Ledger.__new__(Ledger)
     ledger._attach(_native.Store.connect(urls, token, ca_file, timedelta(seconds=timeout), shard), ", ".join(urls))
@@ -386,7 +391,15 @@ def verify_proof(proof: str, key: str, trust: str | Iterable[str]) -> Proven:
     >>> verify_proof(ledger.prove("balance"), "balance", trust=ledger.key_file())
     Proven(value=b'70', height=1)
     """
-    return Proven(*_native.verify_proof(proof, key, trust if isinstance(trust, str) else "\n".join(trust)))
+    if not isinstance(proof, str):
+        raise TypeError(f"proof: got {type(proof).__name__}, expected str")
+    keys = trust if isinstance(trust, str) else "\n".join(trust)
+    return Proven(*_native.verify_proof(_unix_text(proof), key, _unix_text(keys)))
+
+
+def _unix_text(text: str) -> str:
+    """Removes the byte order mark and the carriage returns that Windows programs add to a file."""
+    return text.removeprefix("\ufeff").replace("\r\n", "\n")
 
 
 def _height(at: int | None, name: str = "at") -> int | None:

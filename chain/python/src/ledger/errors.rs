@@ -8,6 +8,7 @@ use tensor_chain::dir::DirError;
 use tensor_chain::{ChainError, CommitError, Rejection, StoreError};
 use tensor_client::wire::Refused;
 use tensor_client::{LedgerError, LedgerErrorKind as Kind};
+use tensor_tools::exit::{self, Exit};
 
 create_exception!(
     tensorchain,
@@ -34,7 +35,8 @@ pub(super) fn invalid(error: impl Display) -> PyErr {
 
 pub(super) fn exception(error: impl Into<LedgerError>) -> PyErr {
     let error = error.into();
-    let (kind, message) = (error.kind(), error.to_string());
+    // The client's advice names the command's flag.
+    let (kind, message) = (error.kind(), error.to_string().replace("(--ca-file)", "(ca_file=)"));
     match (error, kind) {
         (LedgerError::Interrupted(raised), _) => raised.downcast().map_or_else(invalid, |raised| *raised),
         (LedgerError::Chain(ChainError::StorageError(ref error)), _)
@@ -44,6 +46,14 @@ pub(super) fn exception(error: impl Into<LedgerError>) -> PyErr {
                 "{} is in use: locked by another process, or by a `with` block of this one. For several worker \
                  processes, run `tensorchain node` and give each its URL",
                 dir.display()
+            ))
+        }
+        (LedgerError::Chain(error) | LedgerError::Commit(CommitError::Failed(error)), _)
+            if exit::of_chain(&error) == Exit::NoSpace =>
+        {
+            PyOSError::new_err(format!(
+                "{message}. Free some space, call close() on every Ledger of this directory, and open it again. \
+                 Closing may repeat this error, but it releases the directory"
             ))
         }
         (error, Kind::Invalid) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
