@@ -94,14 +94,14 @@ fn unknown() -> String {
 }
 
 /// The value of the first line `name : value` of a file.
-fn field(path: &str, name: &str) -> Option<String> {
+pub(crate) fn field(path: &str, name: &str) -> Option<String> {
     let text = read_to_string(path).ok()?;
     let line = text.lines().find(|line| line.starts_with(name))?;
     Some(line.split_once(':')?.1.trim().to_owned())
 }
 
 /// `48K`, `2M` or `12 kB` in bytes.
-fn kib(text: &str) -> Option<u64> {
+pub(crate) fn kib(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let unit: u64 = if text[digits.len()..].trim_start().starts_with('M') { 1 << 20 } else { 1 << 10 };
     digits.parse::<u64>().ok()?.checked_mul(unit)

@@ -15,7 +15,7 @@ mod load;
 mod memory;
 mod ours;
 mod paths;
-mod process;
+pub(super) mod process;
 mod shards;
 mod system;
 mod validation;

@@ -52,7 +52,7 @@ impl Drop for Process {
 }
 
 /// Processor seconds that a process has used.
-pub(super) fn processor_s(pid: u32) -> Result<f64, ClusterError> {
+pub(crate) fn processor_s(pid: u32) -> Result<f64, ClusterError> {
     /// Linux counts for programs in hundredths of a second, whatever the kernel's own clock is.
     const TICKS_PER_S: f64 = 100.0;
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;

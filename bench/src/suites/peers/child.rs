@@ -32,6 +32,8 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("isa.py", include_str!("../../../peers/isa.py")),
     ("joins.py", include_str!("../../../peers/joins.py")),
     ("knn.py", include_str!("../../../peers/knn.py")),
+    ("large_child.py", include_str!("../../../peers/large_child.py")),
+    ("large_peers.py", include_str!("../../../peers/large_peers.py")),
     ("pairs.py", include_str!("../../../peers/pairs.py")),
     ("popcount.py", include_str!("../../../peers/popcount.py")),
     ("registry.py", include_str!("../../../peers/registry.py")),
@@ -102,9 +104,10 @@ impl Python {
         struct Listing {
             peers: Vec<Listed>,
         }
-        let output = self.command(1).arg("list").stderr(Stdio::piped()).output().map_err(|error| {
-            std::io::Error::new(error.kind(), format!("--python {}: {error}", self.program.display()))
-        })?;
+        let output =
+            self.command("child.py", 1).arg("list").stderr(Stdio::piped()).output().map_err(|error| {
+                std::io::Error::new(error.kind(), format!("--python {}: {error}", self.program.display()))
+            })?;
         if !output.status.success() {
             return Err(died(output.status, &output.stderr));
         }
@@ -125,15 +128,15 @@ impl Python {
         if peer.version.is_none() {
             return Err(PeerError::NotInstalled);
         }
-        let mut command = self.command(if peer.crew { 1 } else { threads });
+        let mut command = self.command("child.py", if peer.crew { 1 } else { threads });
         command.args(["run", &peer.workload, &peer.peer, "--threads", &threads.to_string(), "--input"]);
         command.arg(folder).envs(level.map(levels::environment).unwrap_or_default());
         Script::start(command, folder)
     }
 
-    fn command(&self, threads: usize) -> Command {
+    pub fn command(&self, script: &str, threads: usize) -> Command {
         let mut command = Command::new(&self.program);
-        command.arg("-B").arg(self.scripts.path().join("child.py"));
+        command.arg("-B").arg(self.scripts.path().join(script));
         for variable in THREADS {
             command.env(variable, threads.to_string());
         }
@@ -163,7 +166,7 @@ pub struct Script {
 }
 
 /// How a child ended, and the last thing that it said of it: of a Python traceback that is the error.
-fn died(status: ExitStatus, errors: &[u8]) -> PeerError {
+pub fn died(status: ExitStatus, errors: &[u8]) -> PeerError {
     let text = String::from_utf8_lossy(errors);
     let last = text.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(", {}", line.trim()));
     PeerError::Died { status: format!("{status}{}", last.unwrap_or_default()) }
