@@ -13,7 +13,7 @@ pub trait Contender {
     /// Runs once.
     fn sample(&mut self) -> Result<Sample, PeerError>;
 
-    /// The result of the last run, flat, as [`Workload::check`](super::workload::Workload::check) reads it.
+    /// The result of the last run, flat, as [`Workload::check`](super::workloads::Workload::check) reads it.
     fn answer(&mut self) -> Result<Vec<f64>, PeerError>;
 
     /// The instruction set it says it uses; `-` where it does not say.

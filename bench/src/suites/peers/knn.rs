@@ -9,7 +9,7 @@ use tensor_kernels::{DenseView, Kernels, Metric, SearchOptions, Wanted};
 use super::contender::{Contender, Resident};
 use super::exchange;
 use super::oracle::{dot, squared_distance};
-use super::workload::{Baseline, Verdict, Workload, position, worse};
+use super::workloads::{Baseline, Verdict, Workload, position, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::Case;

@@ -8,7 +8,7 @@ use tensor_kernels::{KMeansFitOptions, KMeansInit, Kernels};
 use super::contender::{Contender, Resident};
 use super::exchange;
 use super::oracle::{sampled, squared_distance};
-use super::workload::{Baseline, Verdict, Workload};
+use super::workloads::{Baseline, Verdict, Workload};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::Case;

@@ -5,30 +5,27 @@
 //! Peers from the Cargo registry are linked in with the feature `peers`; peers from PyPI run as child processes
 //! of the user's Python. A peer that is missing or fails gets a row with the reason, and the others continue.
 
-mod child;
-mod clusters;
+mod cases;
+pub(super) mod child;
 mod contender;
 mod everyday;
 mod exchange;
-mod int8;
-mod joins;
 mod knn;
 mod levels;
 #[cfg(feature = "peers")]
 mod linked;
 mod lloyd;
-mod oracle;
-mod pairs;
+pub(super) mod oracle;
 mod race;
 mod real_data;
-mod registry;
 pub(crate) mod scoreboard;
 mod search;
-mod sparse;
-mod sparse_pair;
+mod setting;
+mod sparse_inputs;
+mod sweep;
 mod table;
 mod targets;
-mod workload;
+mod workloads;
 
 use std::path::PathBuf;
 
@@ -40,12 +37,12 @@ use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Case;
 use crate::record::names::{BASELINE, alias};
+use cases::named::WORKLOADS;
 use child::{Listed, Python};
 use knn::KnnWork;
 use race::{Outcome, Race};
-use registry::WORKLOADS;
 use targets::{Target, has_vnni};
-use workload::Workload;
+use workloads::Workload;
 
 /// Which peers to measure.
 #[derive(Debug, clap::Args)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tensor_kernels::{CpuLevel, Kernels};
 
 use super::contender::{Contender, Sample};
-use super::workload::{Verdict, Workload};
+use super::workloads::{Verdict, Workload};
 use crate::error::{BenchError, PeerError};
 use crate::harness::runner::wrong;
 use crate::record::Case;
@@ -215,8 +215,8 @@ fn time_limit(budget: Budget) -> Duration {
 mod tests {
     use std::collections::VecDeque;
 
-    use super::super::registry::WORKLOADS;
     use super::*;
+    use crate::suites::peers::cases::named::WORKLOADS;
 
     /// A peer that answers what it is told to and fails when it has no more answers.
     struct Scripted(VecDeque<Vec<f64>>);

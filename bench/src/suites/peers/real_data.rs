@@ -7,9 +7,9 @@ use tensor_datasets::files::{TextOptions, load_texts};
 use tensor_datasets::{Sha256, Terms, tfidf};
 
 use super::Comparison;
-use super::joins::{JoinWork, Task};
 use super::lloyd::LloydWork;
 use super::oracle::unit_rows;
+use super::workloads::joins::{JoinWork, Task};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::harness::user_data::UserData;

@@ -9,7 +9,7 @@ use tensor_kernels::{ByteView, DenseView, Kernels, Metric, SearchOptions, Search
 use super::contender::{Contender, Resident};
 use super::exchange;
 use super::oracle::{codes_of, dot, widened};
-use super::workload::{Verdict, Workload, position, worse};
+use super::workloads::{Verdict, Workload, position, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::{Dense, corpus_and_queries};
 use crate::record::work::Work;
@@ -96,7 +96,7 @@ impl Workload for SearchWork {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
+    fn linked(&self, threads: usize) -> Vec<super::workloads::Linked<'_>> {
         super::linked::search(self, threads)
     }
 

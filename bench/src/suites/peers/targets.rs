@@ -2,7 +2,7 @@
 
 use tensor_kernels::CpuLevel;
 
-use super::registry::WORKLOADS;
+use super::cases::named::WORKLOADS;
 
 /// The highest inertia that our clustering may have, as a multiple of a peer's.
 pub const INERTIA: f64 = 1.01;

@@ -3,8 +3,8 @@
 
 use pulp::Arch;
 
-use super::super::pairs::LIMITS;
 use super::products::Product;
+use crate::suites::peers::workloads::classes::LIMITS;
 
 /// Rows of one product.
 pub const BLOCK: usize = 128;

@@ -14,14 +14,14 @@ use std::rc::Rc;
 use bytemuck::Pod;
 use tensor_kernels::AlignedBuf;
 
-use super::clusters::NearestWork;
 use super::contender::{Contender, Resident};
-use super::int8::Int8Work;
-use super::pairs::PairsWork;
 use super::search::{K, SearchWork};
-use super::sparse::SparseWork;
-use super::sparse_pair::SparsePairWork;
-use super::workload::Linked;
+use super::workloads::Linked;
+use super::workloads::classes::PairsWork;
+use super::workloads::int8::Int8Work;
+use super::workloads::nearest::NearestWork;
+use super::workloads::sparse_pair::SparsePairWork;
+use super::workloads::sparse_scores::SparseWork;
 use products::{Product, faer_product, ndarray_product};
 
 /// The libraries that multiply matrices of f32.

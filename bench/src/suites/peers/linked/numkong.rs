@@ -5,12 +5,12 @@ use numkong::{
 };
 use tensor_kernels::SparseBatch;
 
-use super::super::int8::{Direction, Int8Work};
 use super::super::search::K;
-use super::super::sparse::Score;
-use super::super::workload::Linked;
 use super::blocks::{BLOCK, Best, PANEL, class_of, deal, offer, spread, top};
 use super::keeping;
+use crate::suites::peers::workloads::Linked;
+use crate::suites::peers::workloads::int8::{Direction, Int8Work};
+use crate::suites::peers::workloads::sparse_scores::Score;
 
 /// Columns of one product of rows among themselves: little of it lies left of the diagonal.
 const TRIANGLE_PANEL: usize = 256;

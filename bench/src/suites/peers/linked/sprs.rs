@@ -3,7 +3,7 @@
 use sprs::{CsMat, CsVec};
 use tensor_kernels::SparseBatch;
 
-use super::super::sparse::{Score, SparseWork};
+use crate::suites::peers::workloads::sparse_scores::{Score, SparseWork};
 
 /// A sparse product.
 pub type Product = CsMat<f32>;

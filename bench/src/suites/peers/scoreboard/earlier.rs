@@ -9,12 +9,12 @@ use tensor_kernels::{ISA_ENV, Kernels};
 
 use super::super::child::Script;
 use super::super::contender::Contender;
-use super::folder::Folder;
 use super::{ScoreboardOptions, cases};
 use crate::error::{BenchError, PeerError};
 use crate::harness::options::Options;
 use crate::harness::runner::Bench;
 use crate::record::work::Work;
+use crate::suites::peers::cases::folder::Folder;
 
 /// The command with which `program` serves a case, at the level and with the threads of `kernels`.
 pub fn command(program: &Path, folder: &Path, id: &str, kernels: &Kernels, quick: bool) -> Command {

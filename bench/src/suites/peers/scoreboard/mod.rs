@@ -1,14 +1,6 @@
 //! `scoreboard`: what users of the five kernels do, each case beside the best peer that is installed.
 
-mod cases;
-mod conflicts;
 mod earlier;
-mod folder;
-mod hamming;
-mod quantize;
-mod recall;
-mod sparse;
-mod sparse_inputs;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -16,8 +8,10 @@ use std::path::PathBuf;
 
 use tensor_kernels::Kernels;
 
+use super::cases::folder::Folder;
+use super::cases::scoreboard as cases;
 use super::race::Outcome;
-use super::workload::Workload;
+use super::workloads::Workload;
 use super::{Comparison, PeerOptions, table};
 use crate::error::BenchError;
 use crate::harness::runner::{Bench, wrong};
@@ -25,7 +19,6 @@ use crate::record::names::{BASELINE, EARLIER, KERNELS};
 use crate::record::ratios::{counts, is_ours};
 use crate::report;
 pub(crate) use earlier::serve;
-use folder::Folder;
 
 /// The largest error of a peer that is put down to f32 rounding, whatever that does to its recall.
 const ROUNDING: f64 = 1e-4;
@@ -37,7 +30,7 @@ const MOST_INERTIA: f64 = 1.1;
 pub(crate) struct ScoreboardOptions {
     /// The directory that bench/peers/real_data.py has filled.
     #[arg(value_name = "DIR", default_value = "data")]
-    folder: PathBuf,
+    pub folder: PathBuf,
     /// Also time this other build of tensor-bench, in turns with the running one.
     #[arg(long, value_name = "PROGRAM")]
     earlier: Option<PathBuf>,

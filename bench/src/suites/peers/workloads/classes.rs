@@ -9,13 +9,13 @@ use std::rc::Rc;
 
 use tensor_kernels::{ByteView, ClassMatrix, ConflictClass, CosineRows, Kernels, Thresholds};
 
-use super::contender::{Contender, Resident};
-use super::exchange;
-use super::oracle::{codes_of, dot, sampled, unit_rows, widened};
-use super::workload::{Verdict, Workload};
+use super::{Verdict, Workload};
 use crate::error::BenchError;
 use crate::harness::inputs::{Dense, points};
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::{codes_of, dot, sampled, unit_rows, widened};
 
 /// Where a pair stops being orthogonal, and where it starts to conflict: the default thresholds.
 pub const LIMITS: [f32; 2] = [0.1, 0.7];
@@ -30,8 +30,8 @@ const CHECKED: usize = 64;
 pub struct PairsWork {
     work: Work,
     /// Rows at unit length; codes as f32, exactly.
-    pub(super) rows: Dense,
-    pub(super) codes: Option<Vec<i8>>,
+    pub rows: Dense,
+    pub codes: Option<Vec<i8>>,
 }
 
 impl PairsWork {
@@ -66,7 +66,7 @@ impl PairsWork {
     }
 
     /// The classes of the sampled rows, 0 on the diagonal and left of it.
-    pub(super) fn sampled(&self, class: impl Fn(usize, usize) -> f64) -> Vec<f64> {
+    pub fn sampled(&self, class: impl Fn(usize, usize) -> f64) -> Vec<f64> {
         let count = self.rows.rows();
         let class = |row, at| if at > row { class(row, at) } else { 0.0 };
         sampled(count, CHECKED)
@@ -131,8 +131,8 @@ impl Workload for PairsWork {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
-        super::linked::pairs(self, threads)
+    fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
+        crate::suites::peers::linked::pairs(self, threads)
     }
 
     /// The error of a wrong class is how far its cosine lies from the limit it was put on the wrong side of.

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use tensor_kernels::{DenseView, KernelError, SparseBatch, SparseMetric};
 
-use super::super::everyday::cases::TEXTS;
-use super::super::everyday::setting::uniform;
-use super::super::oracle::sampled;
+use super::cases::everyday::TEXTS;
+use super::oracle::sampled;
+use super::setting::uniform;
 
 const QUERIES: usize = 2_000;
 

@@ -10,14 +10,14 @@ use tensor_kernels::{
     KernelError, Kernels, Pairs, Similarity, SparseBatch, SparseJoinOptions, SparseMetric, Threshold,
 };
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange;
-use super::super::oracle::sampled;
-use super::super::sparse::write_csr;
-use super::super::workload::{Verdict, Workload, position};
-use super::sparse_inputs::{SparseData, SparseInput};
+use super::sparse_scores::write_csr;
+use super::{Verdict, Workload, position};
 use crate::error::BenchError;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::sampled;
+use crate::suites::peers::sparse_inputs::{SparseData, SparseInput};
 
 const TOP: usize = 10;
 /// Queries that are answered by brute force. Our own answer is the reference for the others, so a peer checks it there.
@@ -192,8 +192,8 @@ impl Workload for SparseListsWork {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sparse_inputs::{learned, shingles};
     use super::*;
+    use crate::suites::peers::sparse_inputs::{learned, shingles};
 
     fn answered(
         data: SparseData,

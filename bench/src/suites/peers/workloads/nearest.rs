@@ -5,13 +5,13 @@ use std::path::Path;
 
 use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric};
 
-use super::contender::{Contender, Resident};
-use super::exchange;
-use super::oracle::{sampled, squared_distance};
-use super::workload::{Verdict, Workload, position, worse};
+use super::{Verdict, Workload, position, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::{Dense, points};
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::{sampled, squared_distance};
 
 const DIM: usize = 128;
 const ROUNDS: usize = 20;
@@ -96,7 +96,7 @@ impl Workload for KMeansWork {
 
 /// The nearest centroid of each row.
 pub struct NearestWork {
-    pub(super) rows: Dense,
+    pub rows: Dense,
     book: Codebook,
     work: Work,
     /// Whether to make the call of Python's `KMeans.predict`, which finds labels alone, instead of `quantize`.
@@ -162,8 +162,8 @@ impl Workload for NearestWork {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
-        super::linked::nearest(self, threads)
+    fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
+        crate::suites::peers::linked::nearest(self, threads)
     }
 
     /// The error of a wrong centroid is how much farther it is, squared, than the nearest.

@@ -13,15 +13,15 @@ use tensor_kernels::{
     SparseMetric, Threshold,
 };
 
-use super::contender::{Contender, Resident};
-use super::exchange;
-use super::oracle::{dot, sampled};
-use super::sparse::write_csr;
-use super::workload::{Baseline, Verdict, Workload, position, worse};
+use super::sparse_scores::write_csr;
+use super::{Baseline, Verdict, Workload, position, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::Case;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::{dot, sampled};
 
 const TOP: usize = 10;
 /// Rows whose partners are found by brute force.

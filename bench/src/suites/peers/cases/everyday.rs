@@ -3,7 +3,7 @@
 use tensor_datasets::Terms;
 use tensor_kernels::{HalfKind, Metric};
 
-use super::setting::{Element, ONE_ADD, Order, Reach, Setting, Store, Task};
+use crate::suites::peers::setting::{Element, ONE_ADD, Order, Reach, Setting, Store, Task};
 
 /// Where the rows of a case come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use tensor_kernels::{HalfKind, Metric};
 
-use super::setting::{Element, ONE_ADD, Order, Reach, Setting, Store, Task};
+use crate::suites::peers::setting::{Element, ONE_ADD, Order, Reach, Setting, Store, Task};
 
 /// One property of one base case, with the values that it takes.
 pub struct Axis {

@@ -5,12 +5,12 @@ use tensor_kernels::{
     Wanted,
 };
 
-use super::super::knn::{norm, score};
-use super::super::oracle::{codes_of, sampled, widened};
-use super::super::workload::Workload;
-use super::distances::DistancesWork;
-use super::kmeans::SeededWork;
-use super::lists::ListsWork;
+use super::knn::{norm, score};
+use super::oracle::{codes_of, sampled, widened};
+use super::workloads::Workload;
+use super::workloads::distances::DistancesWork;
+use super::workloads::kmeans::SeededWork;
+use super::workloads::lists::ListsWork;
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 

@@ -6,17 +6,17 @@ use std::path::Path;
 
 use tensor_kernels::{Kernels, Measure, PreparedSparse, SparseBatch, SparseVec};
 
-use super::contender::{Contender, Resident};
-use super::sparse::{unit_length, write_csr};
-use super::workload::{Verdict, Workload, worse};
+use super::sparse_scores::{unit_length, write_csr};
+use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::even_sparse;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
 
 /// Pairs of neighbouring rows: (0, 1), (2, 3), …
 pub struct SparsePairWork {
     /// The rows of which neighbours are pairs.
-    pub(super) rows: SparseBatch<'static>,
+    pub rows: SparseBatch<'static>,
     vectors: Vec<SparseVec>,
 }
 
@@ -54,8 +54,8 @@ impl Workload for SparsePairWork {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, _threads: usize) -> Vec<super::workload::Linked<'_>> {
-        super::linked::sparse_pair(self)
+    fn linked(&self, _threads: usize) -> Vec<super::Linked<'_>> {
+        crate::suites::peers::linked::sparse_pair(self)
     }
 
     fn check(&self, answer: &[f64]) -> Verdict {

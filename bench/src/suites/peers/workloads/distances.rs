@@ -5,13 +5,13 @@ use std::path::Path;
 
 use tensor_kernels::{Kernels, Metric};
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange;
-use super::super::oracle::{sampled, squared_distance};
-use super::super::workload::{Verdict, Workload, worse};
+use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::{sampled, squared_distance};
 
 /// Queries whose distances are checked.
 const CHECKED: usize = 16;

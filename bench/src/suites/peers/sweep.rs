@@ -2,8 +2,8 @@
 
 use tensor_kernels::{DenseView, Kernels};
 
-use super::super::{Comparison, check_searchable, table};
-use super::axes::{self, Point};
+use super::cases::sweep::{self as axes, Point};
+use super::{Comparison, check_searchable, table};
 use crate::error::BenchError;
 use crate::harness::inputs::points;
 use crate::record::sweep::{CHOICE, PREFIX, VALUE, findings};
@@ -11,7 +11,7 @@ use crate::report::text;
 
 impl Comparison<'_> {
     /// Sweeps each `--data` file, or generated clusters, and prints the findings.
-    pub(in super::super) fn sweep(&mut self) -> Result<(), BenchError> {
+    pub(super) fn sweep(&mut self) -> Result<(), BenchError> {
         let files = self.bench.data_files();
         files.iter().try_for_each(|file| check_searchable(file))?;
         for file in &files {

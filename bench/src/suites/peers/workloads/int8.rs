@@ -7,12 +7,12 @@ use std::rc::Rc;
 
 use tensor_kernels::{AlignedBuf, Int8Mode, Int8Rows, Kernels};
 
-use super::contender::{Contender, Resident};
-use super::exchange;
-use super::workload::{Verdict, Workload, worse};
+use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::{Dense, points};
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
 
 const DIM: usize = 768;
 
@@ -30,10 +30,10 @@ pub enum Direction {
 
 /// The input rows and the oracle's results.
 pub struct Int8Work {
-    pub(super) direction: Direction,
-    pub(super) rows: Dense,
+    pub direction: Direction,
+    pub rows: Dense,
     /// The rows as the oracle quantises them.
-    pub(super) codes: Int8Rows,
+    pub codes: Int8Rows,
 }
 
 impl Int8Work {
@@ -100,8 +100,8 @@ impl Workload for Int8Work {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
-        super::linked::int8(self, threads)
+    fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
+        crate::suites::peers::linked::int8(self, threads)
     }
 
     fn check(&self, answer: &[f64]) -> Verdict {

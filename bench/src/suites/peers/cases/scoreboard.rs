@@ -3,10 +3,10 @@
 use tensor_datasets::Terms;
 use tensor_kernels::Metric;
 
-use super::super::everyday::cases::{self as everyday, Against, Data, SENTENCES, TEXTS, TOKENS};
-use super::super::everyday::setting::{ONE_ADD, Reach, Setting, Store, Task};
-use super::sparse_inputs::SparseData;
+use super::everyday::{self as everyday, Against, Data, SENTENCES, TEXTS, TOKENS};
 use crate::error::BenchError;
+use crate::suites::peers::setting::{ONE_ADD, Reach, Setting, Store, Task};
+use crate::suites::peers::sparse_inputs::SparseData;
 
 const COLOURS: Data = Data::File("colours.npy");
 const IMAGES: Data = Data::File("images.npy");

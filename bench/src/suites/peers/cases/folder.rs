@@ -9,22 +9,22 @@ use tensor_datasets::generate::{Distribution, dense_rows};
 use tensor_datasets::{Sha256, Terms, tfidf};
 use tensor_kernels::{DenseView, SparseBatch};
 
-use super::super::check_searchable;
-use super::super::clusters::NearestWork;
-use super::super::everyday::cases::{Data, TEXTS};
-use super::super::everyday::setting::{Setting, Task as DenseTask};
-use super::super::joins::{JoinWork, Task};
-use super::super::pairs::PairsWork;
-use super::super::workload::Workload;
-use super::cases::{Call, Case, Input};
-use super::conflicts::ConflictListWork;
-use super::hamming::HammingWork;
-use super::quantize::QuantizeWork;
-use super::recall::RecallWork;
-use super::sparse::SparseListsWork;
-use super::sparse_inputs::{self as inputs, SparseData};
+use super::everyday::{Data, TEXTS};
+use super::scoreboard::{Call, Case, Input};
 use crate::error::BenchError;
 use crate::harness::user_data::UserData;
+use crate::suites::peers::check_searchable;
+use crate::suites::peers::setting::{Setting, Task as DenseTask};
+use crate::suites::peers::sparse_inputs::{self as inputs, SparseData};
+use crate::suites::peers::workloads::Workload;
+use crate::suites::peers::workloads::classes::PairsWork;
+use crate::suites::peers::workloads::conflicts::ConflictListWork;
+use crate::suites::peers::workloads::hamming::HammingWork;
+use crate::suites::peers::workloads::joins::{JoinWork, Task};
+use crate::suites::peers::workloads::nearest::NearestWork;
+use crate::suites::peers::workloads::quantize::QuantizeWork;
+use crate::suites::peers::workloads::recall::RecallWork;
+use crate::suites::peers::workloads::sparse_lists::SparseListsWork;
 
 /// The most rows of a case with `--quick`.
 const QUICK_ROWS: usize = 500;

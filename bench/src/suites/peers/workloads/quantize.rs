@@ -6,12 +6,12 @@ use std::path::Path;
 
 use tensor_kernels::{Int8Mode, Kernels};
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange;
-use super::super::workload::{Verdict, Workload, worse};
+use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
 
 pub struct QuantizeWork {
     work: Work,

@@ -12,16 +12,16 @@ use tensor_kernels::{
     SearchMethod, SearchOptions, Threshold, Wanted,
 };
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange::{self, integer};
-use super::super::knn::{metric_code, norm, score};
-use super::super::oracle::sampled;
-use super::super::workload::{Forced, Verdict, Workload, position, worse};
-use super::setting::{ONE_ADD, Reach, Setting, Store, Task, Typed, uniform};
+use super::{Forced, Verdict, Workload, position, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::names::KERNELS;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange::{self, integer};
+use crate::suites::peers::knn::{metric_code, norm, score};
+use crate::suites::peers::oracle::sampled;
+use crate::suites::peers::setting::{ONE_ADD, Reach, Setting, Store, Task, Typed, uniform};
 
 /// Queries that are answered by brute force.
 const CHECKED: usize = 16;

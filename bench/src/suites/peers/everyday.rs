@@ -1,13 +1,5 @@
 //! `peers --everyday` and `sweep`: the kernels as they are called in use, on real data in its own order.
 
-mod axes;
-pub(super) mod cases;
-mod distances;
-mod kmeans;
-mod lists;
-pub(super) mod setting;
-mod sweep;
-
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -16,16 +8,16 @@ use tensor_datasets::generate::{Distribution, dense_rows};
 use tensor_datasets::tfidf;
 use tensor_kernels::DenseView;
 
-use super::joins::{JoinWork, Task};
-use super::pairs::PairsWork;
+use super::cases::everyday::{self as cases, Against, Data, Everyday, Input, TEXTS};
+use super::setting::Setting;
 use super::targets::{Target, has_vnni};
-use super::workload::Workload;
+use super::workloads::Workload;
+use super::workloads::classes::PairsWork;
+use super::workloads::joins::{JoinWork, Task};
 use super::{Comparison, check_searchable};
 use crate::error::BenchError;
 use crate::harness::user_data::UserData;
 use crate::record::names::BASELINE;
-use cases::{Against, Data, Everyday, Input, TEXTS};
-use setting::Setting;
 
 /// The most rows of a case with `--quick`.
 const QUICK_ROWS: usize = 1_000;

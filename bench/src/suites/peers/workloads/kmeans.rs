@@ -5,16 +5,16 @@ use std::path::Path;
 
 use tensor_kernels::{KMeansFitOptions, Kernels, Metric};
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange::{self, integer};
-use super::super::knn::metric_code;
-use super::super::lloyd::inertia;
-use super::super::oracle::unit_rows;
-use super::super::workload::{Verdict, Workload};
-use super::setting::{Setting, Typed};
+use super::{Verdict, Workload};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange::{self, integer};
+use crate::suites::peers::knn::metric_code;
+use crate::suites::peers::lloyd::inertia;
+use crate::suites::peers::oracle::unit_rows;
+use crate::suites::peers::setting::{Setting, Typed};
 
 /// When a run has converged: scikit-learn's default.
 const TOLERANCE: f64 = 1e-4;

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use tensor_kernels::{BitMetric, BitView, DenseView, KernelError, Kernels};
 
-use super::super::contender::{Contender, Resident};
-use super::super::everyday::setting::uniform;
-use super::super::exchange;
-use super::super::oracle::sampled;
-use super::super::workload::{Verdict, Workload, position};
+use super::{Verdict, Workload, position};
 use crate::error::BenchError;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::sampled;
+use crate::suites::peers::setting::uniform;
 
 const TOP: usize = 10;
 /// Queries that are answered by brute force. Our own answer is the reference for the others, so a peer checks it there.

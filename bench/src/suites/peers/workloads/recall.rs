@@ -6,14 +6,14 @@ use std::path::Path;
 
 use tensor_kernels::{DenseView, Hit, Index, IndexError, Kernels, Metric, TrainMethod, TrainOptions, Wanted};
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange::{self, integer};
-use super::super::knn::{norm, score};
-use super::super::oracle::{sampled, unit_rows};
-use super::super::workload::{Verdict, Workload, position};
+use super::{Verdict, Workload, position};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange::{self, integer};
+use crate::suites::peers::knn::{norm, score};
+use crate::suites::peers::oracle::{sampled, unit_rows};
 
 const TOP: usize = 10;
 /// The recall at which a peer is compared with our exact search.

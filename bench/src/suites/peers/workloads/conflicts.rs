@@ -6,13 +6,13 @@ use std::path::Path;
 
 use tensor_kernels::{AlignedBuf, ConflictClass, ConflictPair, Decimal, Kernels, ThresholdsBuilder};
 
-use super::super::contender::{Contender, Resident};
-use super::super::exchange;
-use super::super::oracle::{dot, sampled, unit_rows};
-use super::super::workload::{Verdict, Workload, position};
+use super::{Verdict, Workload, position};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::{dot, sampled, unit_rows};
 
 /// Rows whose pairs are checked.
 const CHECKED: usize = 64;

@@ -1,5 +1,20 @@
 //! The interface of a peer workload: its input, our implementation and the check of a result.
 
+pub mod classes;
+pub mod conflicts;
+pub mod distances;
+pub mod hamming;
+pub mod int8;
+pub mod joins;
+pub mod kmeans;
+pub mod lists;
+pub mod nearest;
+pub mod quantize;
+pub mod recall;
+pub mod sparse_lists;
+pub mod sparse_pair;
+pub mod sparse_scores;
+
 use std::io;
 use std::path::Path;
 

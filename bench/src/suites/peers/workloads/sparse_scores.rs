@@ -8,13 +8,13 @@ use std::rc::Rc;
 
 use tensor_kernels::{AlignedBuf, Kernels, Measure, Pairs, Similarity, SparseBatch};
 
-use super::contender::{Contender, Resident};
-use super::exchange;
-use super::oracle::sampled;
-use super::workload::{Verdict, Workload, worse};
+use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
 use crate::harness::inputs::{even_sparse, zipf_rows};
 use crate::record::work::Work;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::exchange;
+use crate::suites::peers::oracle::sampled;
 
 /// How many rows of the answer are checked.
 const CHECKED: usize = 64;
@@ -40,8 +40,8 @@ impl Score {
 /// Sparse rows at unit length, which spares peers the scaling.
 pub struct SparseWork {
     work: Work,
-    pub(super) score: Score,
-    pub(super) rows: SparseBatch<'static>,
+    pub score: Score,
+    pub rows: SparseBatch<'static>,
 }
 
 impl SparseWork {
@@ -122,8 +122,8 @@ impl Workload for SparseWork {
     }
 
     #[cfg(feature = "peers")]
-    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
-        super::linked::sparse(self, threads)
+    fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
+        crate::suites::peers::linked::sparse(self, threads)
     }
 
     fn tolerance(&self) -> f64 {

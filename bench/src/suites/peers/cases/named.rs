@@ -1,13 +1,13 @@
 //! The list of the workloads that have peers.
 
-use super::clusters::{KMeansWork, NearestWork};
-use super::int8::{Direction, Int8Work};
-use super::pairs::PairsWork;
-use super::search::SearchWork;
-use super::sparse::{Score, SparseWork};
-use super::sparse_pair::SparsePairWork;
-use super::workload::Workload;
 use crate::error::BenchError;
+use crate::suites::peers::search::SearchWork;
+use crate::suites::peers::workloads::Workload;
+use crate::suites::peers::workloads::classes::PairsWork;
+use crate::suites::peers::workloads::int8::{Direction, Int8Work};
+use crate::suites::peers::workloads::nearest::{KMeansWork, NearestWork};
+use crate::suites::peers::workloads::sparse_pair::SparsePairWork;
+use crate::suites::peers::workloads::sparse_scores::{Score, SparseWork};
 
 /// Makes the input of a workload when its turn comes.
 pub type Maker = fn(quick: bool) -> Result<Box<dyn Workload>, BenchError>;
@@ -39,8 +39,8 @@ pub const WORKLOADS: &[(&str, Maker)] = &[
 mod tests {
     use tensor_kernels::Kernels;
 
-    use super::super::workload::Verdict;
     use super::*;
+    use crate::suites::peers::workloads::Verdict;
 
     /// An answer that is wrong in one place only.
     #[test]

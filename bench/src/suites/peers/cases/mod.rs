@@ -1,0 +1,7 @@
+//! The tables of cases.
+
+pub mod everyday;
+pub mod folder;
+pub mod named;
+pub mod scoreboard;
+pub mod sweep;
