@@ -1,24 +1,30 @@
-"""Makes the real data sets of `tensor-bench scoreboard`, `peers --everyday` and `sweep`, rows in their original order.
+"""Makes the data sets of `tensor-bench scoreboard`, `peers --everyday` and `sweep`.
 
     pip install -r bench/peers/requirements.txt
     python bench/peers/real_data.py DIR [NAME ...]
+    python bench/peers/real_data.py DIR --large
 
-Without names it makes the files that DIR lacks. The texts need `apt-cache` and Debian's package `wordnet-base`, and the
-images need `npm`. dictionary.npy, for lists.py, takes 1 GB and is made only by name; it needs `pip install wordllama`
-and Debian's `dict-gcide`, `dict-wn` and `dict-foldoc`.
+Without names it makes the files that DIR lacks, with real rows in their original order. The texts need `apt-cache` and
+Debian's package `wordnet-base`, and the images need `npm`. dictionary.npy, for lists.py, takes 1 GB and is made only by
+name; it needs Debian's `dict-gcide`, `dict-wn` and `dict-foldoc`.
+
+--large makes the files of `scoreboard --large` instead. They take 1.7 GB, and need `apt-get` with the package lists of
+Debian 12. Their rows are shuffled, and all are real except the addresses, which are generated.
 """
 
 import argparse
 import gzip
-import importlib.metadata
+import shutil
 import subprocess
 import tarfile
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+import large_data
 import numpy as np
 from embed import MODEL, WEIGHTS, embed
+from wordllama_vectors import mean_token_vectors
 
 WORDNET = Path("/usr/share/wordnet")
 DICTIONARIES = [Path(f"/usr/share/dictd/{name}.dict.dz") for name in ("gcide", "wn", "foldoc")]
@@ -108,21 +114,24 @@ def molecules(out: Path) -> None:
 
 def dictionary(out: Path) -> None:
     """Distinct lines of GCIDE (GPL), WordNet and FOLDOC (GFDL), each the mean of WordLlama's token vectors (MIT)."""
-    from safetensors.numpy import load_file
-    from tokenizers import Tokenizer
-
-    package = Path(str(importlib.metadata.distribution("wordllama").locate_file("wordllama")))
-    tokenizer = Tokenizer.from_file(str(package / "tokenizers/l2_supercat_tokenizer_config.json")).compile()
-    table = load_file(package / "weights/l2_supercat_256.safetensors")["embedding.weight"].astype(np.float32)
     texts = (gzip.decompress(file.read_bytes()).decode(errors="replace") for file in DICTIONARIES)
     words = (line.split() for text in texts for line in text.split("\n"))
     lines = list(dict.fromkeys(" ".join(line) for line in words if len(line) >= 2))[:DICTIONARY_LINES]
-    rows = np.empty((len(lines), table.shape[1]), np.float32)
-    for row, line in zip(rows, lines, strict=True):
-        row[:] = table[tokenizer.encode(line, add_special_tokens=False).ids].mean(axis=0)
-    np.save(out, rows)
+    np.save(out, mean_token_vectors(lines))
 
 
+def sift_pca(out: Path) -> None:
+    large_data.principal_components(needed(out.with_name("sift.npy")), out)
+
+
+LARGE: dict[str, Callable[[Path], None]] = {
+    "sift.npy": large_data.sift,
+    "sift-pca.npy": sift_pca,
+    "lines.npy": large_data.lines,
+    "names.txt": large_data.names,
+    "generated-addresses.txt": large_data.generated_addresses,
+    "code": large_data.code,
+}
 MAKERS: dict[str, Callable[[Path], None]] = {
     "tokens.npy": tokens,
     "places.npy": places,
@@ -134,14 +143,20 @@ MAKERS: dict[str, Callable[[Path], None]] = {
     "table.npy": table,
     "molecules.npz": molecules,
     "dictionary.npy": dictionary,
+    **LARGE,
 }
-USUAL = [name for name in MAKERS if name != "dictionary.npy"]
+USUAL = [name for name in MAKERS if name != "dictionary.npy" and name not in LARGE]
 
 
 def make(file: Path) -> Path:
     """Writes under another name first, so that an interrupted run leaves no file that looks complete."""
     partial = file.with_stem(f"{file.stem}.partial")
     MAKERS[file.name](partial)
+    if partial.is_dir() and file.is_dir():
+        # The folder may also hold files of the user's, so only ours are replaced.
+        shutil.copytree(partial, file, dirs_exist_ok=True, copy_function=shutil.move)
+        partial.rmdir()
+        return file
     return partial.replace(file)
 
 
@@ -153,11 +168,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", type=Path, help="the directory to write to")
     parser.add_argument("names", nargs="*", help=f"the files to make [default: {', '.join(USUAL)}]")
+    parser.add_argument("--large", action="store_true", help=f"make {', '.join(LARGE)}")
     arguments = parser.parse_args()
+    if arguments.large and arguments.names:
+        parser.error("give either --large or names")
     if unknown := set(arguments.names) - set(MAKERS):
         parser.error(f"got {', '.join(sorted(unknown))}, expected any of {', '.join(MAKERS)}")
+
     arguments.folder.mkdir(parents=True, exist_ok=True)
-    for name in arguments.names or USUAL:
+    for name in arguments.names or (LARGE if arguments.large else USUAL):
         try:
             (make if arguments.names else needed)(arguments.folder / name)
         except (ImportError, OSError, subprocess.CalledProcessError) as error:
