@@ -1,4 +1,4 @@
-"""Indexes that releases 0.1.1 and 0.1.2 saved and pickled."""
+"""Indexes that the releases since 0.1.1 saved and pickled."""
 
 import json
 import pickle
@@ -6,14 +6,17 @@ import tarfile
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import tensorchain as tc
 
 FIXTURES = Path(__file__).parents[3] / "tests/fixtures"
+RELEASES = ["861618f", "3cb09fd", "575e584"]
+since_0_1_3 = pytest.mark.parametrize("stored", RELEASES[2:], indirect=True)
 
 
-@pytest.fixture(scope="module", params=["861618f", "3cb09fd"])
+@pytest.fixture(scope="module", params=RELEASES)
 def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files at the top of a release's archive."""
     directory = tmp_path_factory.mktemp(request.param)
@@ -34,3 +37,24 @@ def test_they_give_the_recorded_neighbors(kind: str, stored: Path) -> None:
     for index in saved, pickle.loads((stored / f"{kind}.pickle").read_bytes()):
         assert (index.sparse, len(index)) == (kind == "sparse", 299)
         assert index.search(queries, 5)[0].tolist() == expected
+
+
+@since_0_1_3
+def test_a_graph_that_changed_after_training_gives_the_recorded_neighbors(stored: Path) -> None:
+    expected = json.loads((stored / "expected.json").read_text())["changed_graph_ids"]
+    index = pickle.loads((stored / "changed-graph.pickle").read_bytes())
+    ids, _ = index.search(np.load(stored / "queries.npy"), 5, "l2", recall=0.8)
+    assert ids.tolist() == expected
+
+
+@since_0_1_3
+def test_a_sparse_index_remembers_the_names_of_its_columns(stored: Path) -> None:
+    recorded = json.loads((stored / "expected.json").read_text())["index_ids"]["sparse"]
+    rows = np.load(stored / "rows.npy")[:3]
+    table = pd.DataFrame(np.where(rows > 0.5, rows, np.float32(0)), columns=list("abcdefgh"))
+
+    # The answers were recorded for the same rows without the second, and with ids from 1000.
+    index = tc.Index.open(stored / "named.index")
+    index.remove([1])
+    ids, _ = index.search(table[list("hgfedcba")], 5)
+    assert (ids + 1000).tolist() == recorded

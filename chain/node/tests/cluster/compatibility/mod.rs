@@ -1,5 +1,4 @@
-//! Data written by the releases (commits bc88793, 861618f and 3cb09fd) still opens, has the recorded contents, and
-//! accepts new writes.
+//! Data written by every release still opens, has the recorded contents, and accepts new writes.
 //!
 //! Each archive in `tests/fixtures` has a README and an `expected.json`. Never regenerate them: a new format gets a
 //! fixture of its own.
@@ -48,6 +47,13 @@ impl Fixture {
         command.args(["--output", "json", "--device", "scalar"]).args(args).current_dir(self.path());
         command.env("TENSORCHAIN_ADMIN_TOKEN", crate::process::TOKEN);
         command
+    }
+
+    /// Runs a command that must succeed, and returns its warnings and details.
+    fn stderr_of(&self, args: &[&str]) -> String {
+        let output = self.command(args).output().unwrap();
+        assert!(output.status.success(), "{args:?}: {output:?}");
+        String::from_utf8(output.stderr).unwrap()
     }
 
     /// Runs a command that must succeed, and returns its output.

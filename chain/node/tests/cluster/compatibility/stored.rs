@@ -1,4 +1,4 @@
-//! What releases 0.1.1 and 0.1.2 stored: chains, sharded clusters, their backups, and a trained index. The Python tests
+//! What the releases since 0.1.1 stored: chains, sharded clusters, their backups, and trained indexes. The Python tests
 //! open the other indexes.
 
 use std::fs;
@@ -7,7 +7,11 @@ use super::cluster::{Addresses, DIRS, Process, move_to_addresses, prune, restore
 use super::{Fixture, assert_includes, text};
 use crate::http::send;
 
-const RELEASES: [&str; 2] = ["861618f", "3cb09fd"];
+const RELEASES: [&str; 3] = ["861618f", "3cb09fd", "575e584"];
+/// The releases that also stored a pruned chain, a folder of backups and a trained index.
+const SINCE_0_1_2: &[&str] = RELEASES.split_at(1).1;
+/// The releases that also stored a graph, the columns of imports, and codes of version 2.
+const SINCE_0_1_3: &[&str] = RELEASES.split_at(2).1;
 
 fn fixture(release: &str) -> Fixture {
     Fixture::unpack_of(release, "stored")
@@ -92,7 +96,8 @@ fn check(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
 #[ignore = "slow tier"]
 fn the_cluster_gives_the_recorded_answers() {
     for release in RELEASES {
-        let (fixture, addresses) = (fixture(release), DIRS.map(|_| Addresses::reserve()));
+        let fixture = fixture(release);
+        let addresses = DIRS.map(|_| Addresses::reserve());
         move_to_addresses(&fixture, &addresses);
         check(&fixture, &DIRS, &addresses);
     }
@@ -110,44 +115,81 @@ fn the_snapshot_gives_the_recorded_answers() {
 #[test]
 #[ignore = "slow tier"]
 fn both_backups_of_a_folder_open_and_the_newer_gives_the_recorded_answers() {
-    let fixture = fixture("3cb09fd");
-    let older = "backups/2026-12-31T024555.406Z.snapshot";
-    fixture.run(&["verify", older]);
-    restore(&fixture, older);
-    fixture.run(&["verify", "--full", "restored"]);
-    fs::remove_dir_all(fixture.path().join("restored")).unwrap();
-    check(&fixture, &["restored"], &[restore(&fixture, "backups")]);
+    for release in SINCE_0_1_2 {
+        let fixture = fixture(release);
+        let files = fs::read_dir(fixture.path().join("backups")).unwrap();
+        let paths = files.map(|file| file.unwrap().path().display().to_string());
+        let older = paths.filter(|path| path.ends_with(".snapshot")).min().unwrap();
+        fixture.run(&["verify", &older]);
+        restore(&fixture, &older);
+        fixture.run(&["verify", "--full", "restored"]);
+
+        fs::remove_dir_all(fixture.path().join("restored")).unwrap();
+        check(&fixture, &["restored"], &[restore(&fixture, "backups")]);
+    }
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn the_pruned_chain_gives_the_recorded_answers_and_continues_its_archive() {
-    let fixture = fixture("3cb09fd");
-    repeat_commands(&fixture, "after_pruning", &["--data-dir", "pruned"]);
-    fixture.run(&["verify", "--full", "--archive", "archive", "pruned"]);
+    for release in SINCE_0_1_2 {
+        let fixture = fixture(release);
+        repeat_commands(&fixture, "after_pruning", &["--data-dir", "pruned"]);
+        fixture.run(&["verify", "--full", "--archive", "archive", "pruned"]);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn an_import_is_compared_with_the_recorded_columns() {
+    const RECORDED: &str = "a,b,c,d,e,f,g,h";
+    for release in SINCE_0_1_3 {
+        let fixture = fixture(release);
+        fs::write(fixture.path().join("reversed.csv"), "h,g,f,e,d,c,b,a\n1,2,3,4,5,6,7,8\n").unwrap();
+        for dir in ["chain", "pruned"] {
+            let stderr = fixture.stderr_of(&["import", "reversed.csv", "--data-dir", dir]);
+            assert!(stderr.contains(&format!("again with --columns {RECORDED}")), "{stderr}");
+
+            let stderr =
+                fixture.stderr_of(&["import", "reversed.csv", "--data-dir", dir, "--columns", RECORDED]);
+            assert!(!stderr.contains("again with --columns"), "{stderr}");
+        }
+    }
+}
+
+/// Checks that a search of `NAME.index` writes `NAME.csv` again, and returns its warnings.
+fn repeat_search(fixture: &Fixture, name: &str) -> String {
+    // The scalar device would not read the codes.
+    let command = format!("search {name}.index queries.npy --recall 0.8 --device simd --out found.csv");
+    let stderr = fixture.stderr_of(&command.split(' ').collect::<Vec<_>>());
+
+    let read = |file: &str| fs::read_to_string(fixture.path().join(file)).unwrap();
+    assert_eq!(read("found.csv"), read(&format!("{name}.csv")));
+    fs::remove_file(fixture.path().join("found.csv")).unwrap();
+    stderr
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn the_trained_index_finds_the_recorded_neighbours_with_and_without_its_codes() {
-    let fixture = fixture("3cb09fd");
-    let read = |name| fs::read_to_string(fixture.path().join(name)).unwrap();
-    let search = |out| {
-        // The scalar device would not read the codes.
-        fixture.run(&[
-            "search",
-            "trained.index",
-            "queries.npy",
-            "--recall",
-            "0.8",
-            "--device",
-            "simd",
-            "--out",
-            out,
-        ]);
-        assert_eq!(read(out), read("trained.csv"));
-    };
-    search("with.csv");
-    fs::remove_file(fixture.path().join("trained.index.codes")).unwrap();
-    search("without.csv");
+    const CODES_IGNORED: &str = "searches read all rows and are slower";
+    for release in SINCE_0_1_2 {
+        let fixture = fixture(release);
+        let stderr = repeat_search(&fixture, "trained");
+        if SINCE_0_1_3.contains(release) {
+            assert!(!stderr.contains(CODES_IGNORED), "{stderr}");
+        }
+
+        fs::remove_file(fixture.path().join("trained.index.codes")).unwrap();
+        let stderr = repeat_search(&fixture, "trained");
+        assert!(stderr.contains(CODES_IGNORED), "{stderr}");
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_graph_finds_the_recorded_neighbours() {
+    for release in SINCE_0_1_3 {
+        repeat_search(&fixture(release), "graph");
+    }
 }
