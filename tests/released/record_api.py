@@ -16,6 +16,8 @@ from signatures import Crate, Json, Private, angled, tagged
 HEADER = """#![recursion_limit = "256"]
 use std::marker::PhantomData as Is; fn is<T: ?Sized>(_: &T) -> Is<T> { Is } fn send<T: Send>(t: T) -> T { t }"""
 NO_BOUNDS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone", "Drop", "ComposeSchema"}
+# These promise no stable interface, so their items count only where another crate exports them.
+INTERNAL_CRATES = {"tensor_tools"}
 
 
 def head(declared: list[str], clauses: list[str], inputs: str, output: str = "()", name: str = "f") -> str:
@@ -198,7 +200,8 @@ def main(out: str, *files: str) -> None:
 
     for crate in crates:
         root = crate.item(crate.json["root"])
-        walk(crate, root, root["name"])
+        if root["name"] not in INTERNAL_CRATES:
+            walk(crate, root, root["name"])
     for key, paths in public.items():
         paths.sort(key=lambda path: (not path.startswith(f"{key[1]}::"), path.count("::"), path))
     lines = [HEADER]

@@ -13,10 +13,13 @@ from typing import Any
 import outputs
 from workspace import ROOT, Program, Workspace
 
-RELEASES = ["bc88793", "861618f", "3cb09fd"]
+RELEASES = ["bc88793", "861618f", "3cb09fd", "575e584"]
 TODAY = "today"
 TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
-BUILT, FOLDER = TARGET / "debug", TARGET / "released"
+BUILT = TARGET / "debug"
+FOLDER = TARGET / "released"
+BINARIES = ["tensorchain", "tensor-bench", "tensor-tools"]
+SLOW_TEST = re.compile(r'#\[ignore = "slow tier"\].*?\bfn (\w+)', re.DOTALL)
 # Today's tests of what one release broke and no test of the earlier ones covers: the program, and a filter of names.
 RESTORED = {"files": "released::", "layering": "the_embedded_ledger_needs_no_c_compiler"}
 
@@ -49,13 +52,20 @@ def has_test(program: Program, test: str) -> bool:
     return re.search(rf"\b(fn|def) {re.escape(test.split('::')[-1])}\(", program.text()) is not None
 
 
+def environment() -> dict[str, str]:
+    return os.environ | {f"CARGO_BIN_EXE_{name}": str(BUILT / name) for name in BINARIES}
+
+
 def call(*command: str | Path) -> bool:
-    programs = {f"CARGO_BIN_EXE_{name}": str(BUILT / name) for name in ("tensorchain", "tensor-bench")}
-    return subprocess.run(command, cwd=ROOT, env=os.environ | programs, check=False).returncode == 0
+    return subprocess.run(command, cwd=ROOT, env=environment(), check=False).returncode == 0
+
+
+def cargo_command(command: str, *arguments: str) -> list[str]:
+    return ["cargo", command, "--manifest-path", str(FOLDER / "Cargo.toml"), "--workspace", *arguments]
 
 
 def cargo(command: str, *arguments: str) -> bool:
-    return call("cargo", command, "--manifest-path", FOLDER / "Cargo.toml", "--workspace", *arguments)
+    return call(*cargo_command(command, *arguments))
 
 
 def compiles(programs: list[Program]) -> bool:
@@ -71,6 +81,23 @@ def passes_today(target: str, names: str) -> bool:
     return done.returncode == 0 and re.search(r"ok\. [1-9]\d* passed", done.stdout) is not None
 
 
+def passes_both_tiers(program: Program, excluded: list[str]) -> bool:
+    """Runs the default and the slow tier. Other ignored tests need hours or special programs."""
+    test = cargo_command("test", f"--test={program.target}", "--")
+    listing = subprocess.run(
+        [*test, "--ignored", "--list"], cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True, check=False
+    )
+    if listing.returncode:
+        return False
+
+    # A test program does not list why a test is ignored, so the reasons come from its source.
+    slow = set(SLOW_TEST.findall(program.text()))
+    ignored = re.findall(r"^(\S+): test$", listing.stdout, re.MULTILINE)
+    others = [name for name in ignored if name.split("::")[-1] not in slow]
+    print(f"tests in the slow tier: {len(ignored) - len(others)}", flush=True)
+    return call(*test, "-q", "--include-ignored", "--exact", *(f"--skip={name}" for name in excluded + others))
+
+
 def passes(program: Program, excluded: list[str]) -> bool:
     if program.release == TODAY and program.name != "restored/python":
         target = program.name.removeprefix("restored/")
@@ -79,6 +106,7 @@ def passes(program: Program, excluded: list[str]) -> bool:
         return compiles([program])
     needed = ["--bin=tensor-bench"] if program.name.startswith("bench/") else []
     needed += ["--bin=tensorchain"] if program.name.startswith(("node/", "outputs", "python", "restored/")) else []
+    needed += ["--bin=tensor-tools"] if program.name.startswith("tools/") else []
     needed += ["--lib"] if program.name.endswith("python") else []
     if needed and not cargo("build", "--test=empty", *needed):
         return False
@@ -89,8 +117,9 @@ def passes(program: Program, excluded: list[str]) -> bool:
     if program.name == "python":
         tests = program.files[0].parent
         skips = [f"--deselect=tests/{test}" for test in excluded]
-        return call(".ci/python-package", BUILT, "-c", tests.parent / "pyproject.toml", tests, *skips)
-    return cargo("test", f"--test={program.target}", "--", "-q", "--exact", *(f"--skip={test}" for test in excluded))
+        both_tiers = ["-m", "slow or not slow"]
+        return call(".ci/python-package", BUILT, "-c", tests.parent / "pyproject.toml", tests, *both_tiers, *skips)
+    return passes_both_tiers(program, excluded)
 
 
 def main() -> None:
@@ -123,7 +152,8 @@ def main() -> None:
     else:
         failed = []
         for program in programs:
-            title, start = f"{program.release} {program.name}", time.monotonic()
+            title = f"{program.release} {program.name}"
+            start = time.monotonic()
             print(f"\n-- {title}", flush=True)
             failed += [] if passes(program, excluded[program.target]) else [title]
             print(f"-- {title}: {'FAILED' if title in failed else 'ok'}, {time.monotonic() - start:.0f} s", flush=True)
