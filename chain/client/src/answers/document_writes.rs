@@ -86,7 +86,7 @@ pub async fn drop_collection<S: Store>(store: &S, name: &str) -> Result<(), S::E
     }
 }
 
-/// Deletes the [`leftovers`] among the next keys of a collection.
+/// Deletes the leftovers among the next keys of a collection.
 pub async fn sweep<S: Store>(store: &S, name: &str, after: Option<&str>) -> Result<wire::Deleted, S::Error> {
     let (mut limit, mut retries) = (DELETION_STEP, 0..RETRIES);
     loop {
