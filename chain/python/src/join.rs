@@ -1,22 +1,65 @@
 //! Joins with a threshold, and the full matrix of scores.
 
-use std::ops::ControlFlow;
+use std::time::Duration;
 
 use numpy::IntoPyArray;
 use pyo3::prelude::*;
-use tensor_kernels::{
-    BitPairs, DensePairs, Kernels, Pairs, Run, ScoredPair, Similarity, SparseJoinOptions, Threshold,
-};
+use tensor_datasets::matching::{self, Frontend, JoinOptions, JoinRows, RowMetric, RowsView};
+use tensor_kernels::{Kernels, RunInfo, ScoredPair, SparseBatch};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::memory::{Collector, check_bytes};
-use crate::rows::PyRows;
+use crate::memory::{check_bytes, check_results};
+use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists};
 
+/// Python's side of a join, which shows no progress.
+#[derive(Default)]
+pub(crate) struct PythonFrontend {
+    /// What ran last, with the time of all runs.
+    pub(crate) info: Option<RunInfo>,
+}
+
+impl Frontend for PythonFrontend {
+    type Error = Error;
+    type Progress = ();
+
+    fn unsuitable_metric(&self, metric: RowMetric) -> Error {
+        Error::value(format!("metric: these rows cannot be compared by '{metric}'"))
+    }
+
+    fn record_run(&mut self, info: RunInfo) {
+        let earlier = self.info.map_or(Duration::ZERO, |earlier| earlier.elapsed);
+        self.info = Some(RunInfo { elapsed: earlier + info.elapsed, ..info });
+    }
+}
+
+/// Validated rows. Sparse ones may be a sorted copy, which needs an owner.
+enum Table<'a> {
+    Sparse(SparseBatch<'a>),
+    Borrowed(JoinRows<'a>),
+}
+
+impl<'a> Table<'a> {
+    fn new(rows: Rows<'a>) -> Result<Self> {
+        if rows.is_sparse() {
+            Ok(Self::Sparse(rows.sparse()?))
+        } else if rows.is_bits() {
+            Ok(Self::Borrowed(RowsView::Bits(rows.bits()?).into()))
+        } else {
+            Ok(Self::Borrowed(rows.searchable()?.into()))
+        }
+    }
+
+    fn rows(&self) -> JoinRows<'_> {
+        match self {
+            Self::Sparse(rows) => RowsView::Sparse(rows).into(),
+            Self::Borrowed(rows) => *rows,
+        }
+    }
+}
+
 /// For each left row, the right rows that meet the threshold. Without `right`, the later rows of `left`.
-///
-/// Sparse rows take the metrics `cosine` and `jaccard`, and bits `hamming` and `jaccard`.
 #[pyfunction]
 pub(crate) fn join<'py>(
     py: Python<'py>,
@@ -26,30 +69,26 @@ pub(crate) fn join<'py>(
     metric: &str,
     threshold: &str,
 ) -> Result<PyLists<'py>> {
-    let (left, right) = (left.borrow()?, right.as_ref().map(PyRows::borrow).transpose()?);
-    let threshold: Threshold = threshold.parse()?;
-    let lists = engine.run(py, left.work_with(&right.unwrap_or(left)), |kernels| {
-        let found = Collector::new();
-        let sink = &mut |chunk: &[ScoredPair]| -> ControlFlow<()> { found.push(chunk) };
-        let run = if left.is_sparse() {
-            let similarity = if metric == "jaccard" { Similarity::Jaccard } else { Similarity::Cosine };
-            let (left, right) = (left.sparse()?, right.map(|rows| rows.sparse()).transpose()?);
-            let pairs = right.as_ref().map_or(Ok(Pairs::of(&left)), |right| Pairs::between(&left, right))?;
-            kernels.sparse_join_into(&pairs, &SparseJoinOptions::new(similarity, threshold), sink)?
-        } else if left.is_bits() {
-            let pairs = match right {
-                None => BitPairs::of(left.bits()?),
-                Some(right) => BitPairs::between(left.bits()?, right.bits()?)?,
-            };
-            kernels.bit_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?
-        } else {
-            let pairs = match right {
-                None => DensePairs::of(left.searchable()?),
-                Some(right) => DensePairs::between(left.searchable()?, right.searchable()?)?,
-            };
-            kernels.dense_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?
-        };
-        Ok(Run { value: by_left_row(&found.finish()?, left.count), info: run.info })
+    let left = left.borrow()?;
+    let right = right.as_ref().map(PyRows::borrow).transpose()?;
+    let options = JoinOptions::new(metric.parse().map_err(Error::value)?, threshold.parse()?);
+
+    let lists = engine.run_any(py, left.work_with(&right.unwrap_or(left)), |kernels| {
+        let left_table = Table::new(left)?;
+        let right_table = right.map(Table::new).transpose()?;
+        let right_rows = right_table.as_ref().map(Table::rows);
+
+        let mut frontend = PythonFrontend::default();
+        let mut found = Vec::new();
+        matching::join(kernels, &mut frontend, left_table.rows(), right_rows, &options, &mut |pairs| {
+            let needed = found.len() + pairs.len();
+            if needed > found.capacity() {
+                check_results(needed)?;
+            }
+            found.extend_from_slice(pairs);
+            Ok(())
+        })?;
+        Ok((by_left_row(&found, left.count), frontend.info))
     })?;
     Ok(lists.into_arrays(py))
 }
@@ -74,9 +113,13 @@ pub(crate) fn score_matrix<'py>(
     metric: &str,
     in_f32: bool,
 ) -> Result<Bound<'py, PyAny>> {
-    let (left, right, metric) = (left.borrow()?, right.borrow()?, metric.parse().map_err(Error::value)?);
-    let (bytes, work) = (if in_f32 { size_of::<f32>() } else { size_of::<f64>() }, left.work_with(&right));
+    let left = left.borrow()?;
+    let right = right.borrow()?;
+    let metric = metric.parse().map_err(Error::value)?;
+    let bytes = if in_f32 { size_of::<f32>() } else { size_of::<f64>() };
     check_bytes(left.count.saturating_mul(right.count).saturating_mul(bytes), "the scores")?;
+
+    let work = left.work_with(&right);
     Ok(if in_f32 {
         let scores = |kernels: &Kernels| {
             Ok(kernels.score_matrix_f32(left.searchable()?, right.searchable()?, metric)?)

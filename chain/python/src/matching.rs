@@ -2,22 +2,21 @@
 
 use std::io;
 use std::num::NonZeroUsize;
-use std::ops::ControlFlow;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyMemoryError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::files::Gaps;
-use tensor_datasets::matching::{Block, Duplicates, Joiner, Links, Pair, RowMetric, RowsView, blocks};
-use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows};
-use tensor_kernels::{
-    BitPairs, DensePairs, Kernels, Pairs, RunInfo, ScoredPair, Similarity, SparseBatch, SparseJoinOptions,
-    SparseMetric, Threads, Threshold,
+use tensor_datasets::matching::{
+    Block, Duplicates, JoinOptions, Joiner, Links, Pair, RowMetric, RowsView, blocks, join,
 };
+use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows};
+use tensor_kernels::{Kernels, SparseBatch, SparseMetric, Threads};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::join::PythonFrontend;
 use crate::memory::check_bytes;
 use crate::rows::PyRows;
 
@@ -47,7 +46,9 @@ pub(crate) fn tfidf<'py>(
     };
     let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
     let mut options = TermOptions::new(terms);
-    (options.fold_accents, options.weights) = (fold_accents, weights);
+    options.fold_accents = fold_accents;
+    options.weights = weights;
+
     let found =
         py.detach(|| TextRows::with_options(&lists, &options)).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidInput => Error::value(format!("weights: {error}")),
@@ -66,7 +67,9 @@ pub(crate) fn shingles<'py>(
     fold_accents: bool,
 ) -> Result<(u32, Csr<'py>)> {
     let mut options = ShingleOptions::new(words);
-    (options.fold_accents, options.threads) = (fold_accents, Threads::from_count(engine.kernels.threads()));
+    options.fold_accents = fold_accents;
+    options.threads = Threads::from_count(engine.kernels.threads());
+
     let rows = py.detach(|| tensor_datasets::shingles(&texts, &options)).map_err(too_large)?;
     check_bytes(8 * (rows.nnz() + rows.rows()), "the shingles")?;
     Ok((rows.dim(), arrays(py, &rows)))
@@ -115,20 +118,38 @@ pub(crate) fn one_to_one<'py>(
     Ok((left.into_pyarray(py), right.into_pyarray(py), scores.into_pyarray(py)))
 }
 
-/// `wanted` is the metric, the threshold, whether chains count, and whether the nearest kept rows are named. There is a
-/// report if there are `labels`, which may be empty. The numbers in `texts` are checked.
+/// The settings of [`duplicates`], from a dictionary.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+pub(crate) struct DedupeOptions {
+    metric: String,
+    threshold: String,
+    /// Keeps one row of each chain of pairs.
+    chains: bool,
+    /// Names the nearest kept row instead of the first.
+    nearest: bool,
+    /// The rows that must be in no pair, ascending.
+    unmatchable: Vec<usize>,
+}
+
+/// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. The
+/// numbers in `texts` are checked.
 #[pyfunction]
 pub(crate) fn duplicates<'py>(
     py: Python<'py>,
     engine: &Engine,
     rows: PyRows<'py>,
-    wanted: (String, String, bool, bool),
+    options: DedupeOptions,
     keys: Option<Vec<PyBackedStr>>,
     labels: Option<Vec<PyBackedStr>>,
     texts: Option<Vec<PyBackedStr>>,
 ) -> Result<Removed<'py>> {
-    let (rows, (name, threshold, chains, nearest)) = (rows.borrow()?, wanted);
-    let (metric, threshold) = (name.parse::<RowMetric>().map_err(Error::value)?, threshold.parse()?);
+    let rows = rows.borrow()?;
+    let metric: RowMetric = options.metric.parse().map_err(Error::value)?;
+    let threshold = options.threshold.parse()?;
+    let mut join_options = JoinOptions::new(metric, threshold);
+    join_options.skip_empty_rows = true;
+
     let (removed, kept, scores, page, warning) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let sparse = rows.is_sparse().then(|| rows.sparse()).transpose()?;
         let rows = match &sparse {
@@ -138,14 +159,17 @@ pub(crate) fn duplicates<'py>(
         };
         let whole = || Block::whole(rows.rows(), 0).map(|block| vec![block]);
         let blocks = keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;
-        let mut joiner = Join { kernels, metric: &name, threshold, info: None };
+
+        let mut joiner = Join { kernels, options: join_options, frontend: PythonFrontend::default() };
         let mut found = Duplicates::new(rows.rows()).map_err(too_large)?;
-        for block in blocks {
-            found.add_block(&mut joiner, rows, &block.first, chains)?;
-            if nearest {
+        for mut block in blocks {
+            block.remove(&options.unmatchable, &[]);
+            found.add_block(&mut joiner, rows, &block.first, options.chains)?;
+            if options.nearest {
                 found.assign_nearest(&mut joiner, rows, &block.first, metric)?;
             }
         }
+
         let warning = texts.as_deref().and_then(|texts| found.warning_of_numbers(texts));
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
@@ -156,65 +180,28 @@ pub(crate) fn duplicates<'py>(
             };
             found.report("Duplicates", rows, (metric, threshold), &|row| format!("row {row}{}", text(row)))
         };
-        Ok(((removed, kept, scores, labels.as_ref().map(report).unwrap_or_default(), warning), joiner.info))
+        let page = labels.as_ref().map(report).unwrap_or_default();
+        Ok(((removed, kept, scores, page, warning), joiner.frontend.info))
     })?;
     Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warning))
 }
 
 struct Join<'a> {
     kernels: &'a Kernels,
-    metric: &'a str,
-    threshold: Threshold,
-    /// What ran last.
-    info: Option<RunInfo>,
+    options: JoinOptions,
+    frontend: PythonFrontend,
 }
 
 impl Joiner for Join<'_> {
     type Error = Error;
 
     fn pairs(&mut self, left: RowsView<'_>, right: Option<RowsView<'_>>, pair: &mut Pair<'_>) -> Result<()> {
-        let Self { kernels, metric, threshold, .. } = *self;
-        let sink = &mut |chunk: &[ScoredPair]| {
-            chunk.iter().for_each(|found| pair(found.left as usize, found.right as usize, found.score));
-            ControlFlow::Continue(())
-        };
-        let run = match left {
-            RowsView::Dense(rows) => {
-                let pairs = match right {
-                    Some(RowsView::Dense(others)) => DensePairs::between(rows, others)?,
-                    _ => DensePairs::of(rows),
-                };
-                kernels.dense_join_into(pairs, metric.parse().map_err(Error::value)?, threshold, sink)?
+        join(self.kernels, &mut self.frontend, left, right, &self.options, &mut |pairs| {
+            for found in pairs {
+                pair(found.left as usize, found.right as usize, found.score);
             }
-            RowsView::Bits(rows) => {
-                let pairs = match right {
-                    Some(RowsView::Bits(others)) => BitPairs::between(rows, others)?,
-                    _ => BitPairs::of(rows),
-                };
-                kernels.bit_join_into(
-                    pairs.skip_empty_rows(metric == "jaccard"),
-                    metric.parse().map_err(Error::value)?,
-                    threshold,
-                    sink,
-                )?
-            }
-            // No pair reaches such a threshold, and the kernel would refuse it.
-            RowsView::Sparse(_) if threshold.to_f64() > 1.0 => return Ok(()),
-            RowsView::Sparse(rows) => {
-                let pairs = match right {
-                    Some(RowsView::Sparse(others)) => Pairs::between(rows, others)?,
-                    _ => Pairs::of(rows),
-                };
-                let similarity = if metric == "jaccard" { Similarity::Jaccard } else { Similarity::Cosine };
-                kernels.sparse_join_into(
-                    &pairs,
-                    &SparseJoinOptions::new(similarity, threshold).skip_empty_rows(true),
-                    sink,
-                )?
-            }
-        };
-        self.info = Some(run.info);
-        Ok(())
+            Ok(())
+        })
     }
 
     fn too_large(&self, error: io::Error) -> Error {

@@ -10,6 +10,7 @@ import pandas as pd
 import polars as pl
 import pyarrow.parquet as pq
 import pytest
+from scipy.sparse import csr_array
 
 import tensorchain as tc
 import tensorchain.dask
@@ -71,6 +72,37 @@ def test_vectors_are_dropped_by_kept_rows_or_by_chains():
     assert tc.dedupe(line, 1, metric="l2", chains=True).score.tolist() == [1, 2]
     with pytest.raises(TypeError, match="expected a real number"):
         tc.dedupe(pd.DataFrame({"id": ["a", "b"], "x": [0.5, 0.25]}), 0.9)
+
+
+@pytest.mark.parametrize(("metric", "threshold"), [("l2", 1.5), ("dot", 4), ("cosine", 0.00005), ("cosine", -0.1)])
+@pytest.mark.parametrize("mode", ["first", "nearest", "chains"])
+def test_sparse_rows_have_the_duplicates_of_dense_ones(metric: str, threshold: float, mode: str) -> None:
+    generator = np.random.default_rng(2)
+    rows = generator.integers(-2, 3, (400, 8)) * (generator.random((400, 8)) < 0.3)
+    dense, sparse = (
+        tc.dedupe(data, threshold, metric=metric, nearest=mode == "nearest", chains=mode == "chains")
+        for data in (rows, csr_array(rows))
+    )
+    assert len(dense.removed) > 0
+    np.testing.assert_equal(sparse, dense)
+
+
+@pytest.mark.parametrize("threshold", [0.00005, 0.0001, 0.5])
+@pytest.mark.parametrize("packed", [False, True])
+def test_empty_sets_are_a_pair_but_no_duplicates(threshold: float, packed: bool) -> None:
+    rows = np.array([[0], [1], [0], [1]], np.uint8)
+    assert tc.pairs(rows, threshold=threshold, metric="jaccard", packed=packed).indices.tolist() == [2, 3]
+    assert tc.dedupe(rows, threshold, metric="jaccard", packed=packed).removed.tolist() == [3]
+
+
+@pytest.mark.parametrize(("metric", "threshold"), [("l2", 0.1), ("dot", 0.9), ("cosine", 0)])
+def test_missing_texts_are_no_duplicates_by_any_metric(metric: str, threshold: float) -> None:
+    assert tc.dedupe([None, "Acme", "", "ACME"], threshold, metric=metric).removed.tolist() == [3]
+
+
+def test_texts_have_no_hamming_distance() -> None:
+    with pytest.raises(ValueError, match="rows of bits, not texts"):
+        tc.dedupe(["Acme"], 1, metric="hamming")
 
 
 def test_search_without_queries_finds_other_rows():

@@ -1,10 +1,10 @@
-//! The metrics of all kinds of rows, for the scores and reports of duplicates.
+//! The metrics of all kinds of rows, and which of them each kernel takes.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-use tensor_kernels::SparseMetric;
+use tensor_kernels::{BitMetric, Metric, Similarity, SparseMetric};
 
 /// How two rows are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +17,34 @@ pub enum RowMetric {
 }
 
 impl RowMetric {
+    /// The metric of the dense kernels.
+    #[must_use]
+    pub const fn dense(self) -> Option<Metric> {
+        match self {
+            Self::Vectors(SparseMetric::Cosine) => Some(Metric::Cosine),
+            Self::Vectors(SparseMetric::Dot) => Some(Metric::Dot),
+            Self::Vectors(SparseMetric::L2) => Some(Metric::L2),
+            _ => None,
+        }
+    }
+
+    pub(super) const fn bits(self) -> Option<BitMetric> {
+        match self {
+            Self::Hamming => Some(BitMetric::Hamming),
+            Self::Vectors(SparseMetric::Jaccard) => Some(BitMetric::Jaccard),
+            Self::Vectors(_) => None,
+        }
+    }
+
+    /// The measure of the sparse join.
+    pub(super) const fn similarity(self) -> Option<Similarity> {
+        match self {
+            Self::Vectors(SparseMetric::Cosine) => Some(Similarity::Cosine),
+            Self::Vectors(SparseMetric::Jaccard) => Some(Similarity::Jaccard),
+            _ => None,
+        }
+    }
+
     /// Orders scores, the nearest first.
     #[must_use]
     pub fn nearest_first(self, a: f64, b: f64) -> Ordering {

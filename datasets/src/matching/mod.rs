@@ -1,18 +1,27 @@
-//! What the command line and Python share when they match rows: blocks, equal rows, duplicates and reports.
+//! What the command line and Python share when they match rows: the join, blocks, equal rows, duplicates and reports.
 //!
-//! The kernels compare. This module decides which rows they get, and what follows from the pairs.
+//! The kernels compare. This module decides which kernel runs, which rows it gets, and what follows from the pairs.
 
+mod batches;
 mod duplicates;
+mod frontend;
 mod histogram;
+mod join;
 mod joiner;
 mod links;
 mod metric;
 pub mod page;
 mod rows;
+mod search;
+mod sparse;
 
+pub use batches::Batches;
 pub use duplicates::Duplicates;
+pub use frontend::Frontend;
 pub use histogram::Histogram;
+pub use join::{JoinOptions, JoinRows, join};
 pub use joiner::{Joiner, Pair};
 pub use links::{Link, Links};
 pub use metric::RowMetric;
 pub use rows::{Block, RowsView, blocks};
+pub use search::{NeighborOptions, SearchStages, search};

@@ -6,7 +6,7 @@ import os
 import pathlib
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -90,7 +90,10 @@ def match(
     ([0], [2], ['ACME INC'])
     """
     metric = _default_metric(terms, shingles)
-    limit, pool = _sparse_threshold(threshold, metric), engine(threads, "cpu")
+    limit = threshold_text(threshold, metric)
+    if Decimal(limit) < _LEAST_THRESHOLD:
+        raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
+    pool = engine(threads, "cpu")
     if (right_block is not None) != (right is not None and block is not None):
         raise ValueError("right_block: is needed with both right and block, and only then")
     if one_to_one and right is None:
@@ -146,7 +149,7 @@ def dedupe(
     Args:
         data: Texts as for `match`, or rows as for `search`.
         threshold: The least score of duplicates, or their largest distance.
-        metric: By default ``cosine``, or ``jaccard`` for sets and shingles. Texts and sparse rows take only these two.
+        metric: As for `search`. By default ``cosine``, or ``jaccard`` for sets and shingles.
         packed: As for `search`.
         chains: Keeps one row of each chain of neighbours, however far apart its ends are.
         nearest: Makes `kept` and `score` those of the nearest row that stays, instead of the first within `threshold`.
@@ -160,17 +163,22 @@ def dedupe(
     ([True, True, False], [2], [0])
     """
     metric = check_any_metric(_default_metric(terms, shingles) if metric is None else metric, packed)
-    texts, pool = None, engine(threads, device)
+    pool = engine(threads, device)
     if nearest and chains:
         raise ValueError("nearest: cannot be combined with chains")
+
+    texts = None
     if terms is not None or shingles is not None or holds_texts(data):
         if packed:
             raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
+        if metric == "hamming":
+            raise ValueError("metric: got 'hamming', which compares rows of bits, not texts")
         if terms is None and shingles is None:
             warn_of_numeric_columns("data", data)
         terms = "trigrams" if terms is None else terms
         table = as_texts("data", data, terms)
-        texts, [rows] = table.joined, text_rows(pool, [table], terms, shingles, fold_accents, weights)
+        texts = table.joined
+        [rows] = text_rows(pool, [table], terms, shingles, fold_accents, weights)
     elif weights is not None:
         raise ValueError("weights: are for columns of texts, but data holds none")
     elif fold_accents:
@@ -181,7 +189,15 @@ def dedupe(
         rows = as_rows("data", data)
         warn_if_packed("data", data, metric)
         rows = rows.to_sparse() if metric == "jaccard" else rows
-    limit = _sparse_threshold(threshold, metric) if rows.is_sparse else threshold_text(threshold, metric)
+
+    limit = threshold_text(threshold, metric)
+    options = {
+        "metric": metric,
+        "threshold": limit,
+        "chains": bool(chains),
+        "nearest": bool(nearest),
+        "unmatchable": [] if texts is None else _unmatchable_texts(rows, metric, limit),
+    }
     keys = None if block is None else as_keys("block", block, rows.rows)
     names = texts if terms != "sets" and shingles is None else None
     if labels is not None:
@@ -189,8 +205,8 @@ def dedupe(
         if len(texts) != rows.rows:
             raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
     shown = None if report is None else texts or []
-    wanted = metric, limit, bool(chains), bool(nearest)
-    removed, kept, scores, page, note = _native.duplicates(pool, rows, wanted, keys, shown, names)
+
+    removed, kept, scores, page, note = _native.duplicates(pool, rows, options, keys, shown, names)
     if note is not None:
         warn(f"data: {note}")
     if report is not None:
@@ -204,13 +220,12 @@ def _default_metric(terms: str | None, shingles: int | None) -> str:
     return "jaccard" if terms == "sets" or shingles is not None else "cosine"
 
 
-def _sparse_threshold(threshold: Any, metric: str) -> str:
-    if metric not in ("cosine", "jaccard"):
-        raise ValueError(f"metric: got {metric!r}, expected 'cosine' or 'jaccard' for texts and sparse rows")
-    limit = threshold_text(threshold, metric)
-    if Decimal(limit) < _LEAST_THRESHOLD:
-        raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
-    return limit
+def _unmatchable_texts(rows: Rows, metric: str, limit: str) -> list[int]:
+    """The rows of missing and incomplete texts, if the join would pair them. Leaving rows out copies the others."""
+    if metric != "l2" and Decimal(limit) > 0:
+        return []
+    indptr, _, _ = rows.values
+    return [int(row) for row in np.flatnonzero(np.diff(indptr) == 0)]
 
 
 def _in_blocks(sides: list[Rows], keys: list[list[str]]) -> list[Rows]:

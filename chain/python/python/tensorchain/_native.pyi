@@ -157,7 +157,7 @@ def one_to_one(
 def duplicates(
     engine: Engine,
     rows: Rows,
-    wanted: tuple[str, str, bool, bool],
+    options: dict[str, Any],
     keys: list[str] | None,
     labels: list[str] | None,
     texts: list[str] | None,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -42,19 +41,15 @@ def pairs(
     [(0, 2, 0.96), (1, 2, 0.8)]
     """
     metric = check_any_metric(metric, packed)
-    sparse, limit, pool = scipy_sparse("pairs"), threshold_text(threshold, metric), engine(threads, device)
+    sparse = scipy_sparse("pairs")
+    limit = threshold_text(threshold, metric)
+    pool = engine(threads, device)
+
     sides = ("X", X), None if Y is None else ("Y", Y)
     # Booleans go to the sparse join by Jaccard, because it need not compare all pairs.
     left, right = comparable_bits(*sides, packed) if packed or metric == "hamming" else comparable(*sides, metric)
-    shape = (left.rows, right.rows)
-    if not left.is_sparse or (metric in ("cosine", "jaccard") and Decimal("0.0001") <= Decimal(limit) <= 1):
-        offsets, ids, scores = _native.join(pool, left, None if Y is None else right, metric, limit)
-        return sparse.csr_array((scores, ids, offsets), shape=shape)
-    # The sparse join has no bound for these metrics and thresholds, but the search does.
-    offsets, ids, scores = _native.search(pool, right, left, metric, None, limit)
-    result = sparse.csr_array((scores, ids, offsets), shape=shape)
-    result.sort_indices()
-    return sparse.csr_array(sparse.triu(result, 1)) if Y is None else result
+    offsets, ids, scores = _native.join(pool, left, None if Y is None else right, metric, limit)
+    return sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
 
 
 def distances(
@@ -80,7 +75,8 @@ def distances(
     if (kind := np.dtype(dtype)) not in (np.float32, np.float64):
         raise ValueError(f"dtype: got {kind}, expected float32 or float64")
     left, right = searchable(("X", X), None if Y is None else ("Y", Y), metric, packed)
-    shape, pool = (left.rows, right.rows), engine(threads, device)
+    shape = (left.rows, right.rows)
+    pool = engine(threads, device)
     if not left.is_sparse and metric not in ("jaccard", "hamming"):
         return _native.score_matrix(pool, left, right, metric, kind == np.float32).reshape(shape)
     _native.check_results(left.rows * right.rows)

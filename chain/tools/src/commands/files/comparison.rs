@@ -1,14 +1,13 @@
-//! What a search and a join share: the metric, the warnings about the input, and the summary of the work.
+//! What a search and a join share: the metric, the warnings about the input, and the progress and summary of the work.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Instant;
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tensor_datasets::matching::{RowMetric, RowsView};
-use tensor_kernels::{BackendKind, BitMetric, Kernels, Metric, SparseBatch, SparseMetric, Threshold};
+use tensor_datasets::matching::{Frontend, NeighborOptions, RowMetric, RowsView, SearchStages, search};
+use tensor_kernels::{BackendKind, Control, Kernels, Neighbor, RunInfo, SparseMetric, Threshold};
 
 use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
@@ -17,10 +16,6 @@ use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
 use crate::notice;
 use crate::progress::Progress;
-
-/// The most that the kernels allocate for each sparse row, and for each of its values.
-const SPARSE_ROW_BYTES: u64 = 160;
-const SPARSE_VALUE_BYTES: u64 = 48;
 
 /// How vectors are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -44,7 +39,7 @@ impl MetricArg {
     pub(super) fn choose(metric: Option<Self>, input: &InputArgs, sets: &SetArgs) -> Result<Self, Failure> {
         let reads_sets = input.reads_sets() || sets.shingles.is_some();
         let refusal = match metric.unwrap_or(if reads_sets { Self::Jaccard } else { Self::Cosine }) {
-            metric if sets.packed && metric.bits().is_none() => {
+            Self::Cosine | Self::Dot | Self::L2 if sets.packed => {
                 "--packed needs --metric hamming or --metric jaccard"
             }
             Self::Hamming if input.reads_words() => {
@@ -53,33 +48,6 @@ impl MetricArg {
             metric => return Ok(metric),
         };
         Err(Failure::new(Exit::Usage, refusal))
-    }
-
-    pub(super) const fn dense(self) -> Option<Metric> {
-        match self {
-            Self::Cosine => Some(Metric::Cosine),
-            Self::Dot => Some(Metric::Dot),
-            Self::L2 => Some(Metric::L2),
-            Self::Jaccard | Self::Hamming => None,
-        }
-    }
-
-    pub(super) const fn sparse(self) -> Option<SparseMetric> {
-        match self {
-            Self::Cosine => Some(SparseMetric::Cosine),
-            Self::Dot => Some(SparseMetric::Dot),
-            Self::L2 => Some(SparseMetric::L2),
-            Self::Jaccard => Some(SparseMetric::Jaccard),
-            Self::Hamming => None,
-        }
-    }
-
-    pub(super) const fn bits(self) -> Option<BitMetric> {
-        match self {
-            Self::Jaccard => Some(BitMetric::Jaccard),
-            Self::Hamming => Some(BitMetric::Hamming),
-            Self::Cosine | Self::Dot | Self::L2 => None,
-        }
     }
 
     /// Refuses a threshold outside the range of the metric, such as a cosine of 95 meant as a percentage.
@@ -99,7 +67,13 @@ impl MetricArg {
 
 impl From<MetricArg> for RowMetric {
     fn from(metric: MetricArg) -> Self {
-        metric.sparse().map_or(Self::Hamming, Self::Vectors)
+        match metric {
+            MetricArg::Cosine => Self::Vectors(SparseMetric::Cosine),
+            MetricArg::Dot => Self::Vectors(SparseMetric::Dot),
+            MetricArg::L2 => Self::Vectors(SparseMetric::L2),
+            MetricArg::Jaccard => Self::Vectors(SparseMetric::Jaccard),
+            MetricArg::Hamming => Self::Hamming,
+        }
     }
 }
 
@@ -145,20 +119,21 @@ impl Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
-        let (queries, rows) = (grouped(*queries as u64), counted(*corpus_rows as u64, "row"));
+        let queries = grouped(*queries as u64);
+        let rows = counted(*corpus_rows as u64, "row");
         write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")
     }
 }
 
 /// Compares the rows of one or two files, in one call of a kernel or in one for each block.
 pub(super) struct Comparison<'a> {
-    pub(super) config: &'a Config,
+    config: &'a Config,
     pub(super) kernels: &'a Kernels,
     pub(super) metric: MetricArg,
-    pub(super) threshold: Option<Threshold>,
+    threshold: Option<Threshold>,
     corpus: &'a Input,
     queries: Option<&'a Input>,
-    pub(super) backends: BTreeSet<BackendKind>,
+    backends: BTreeSet<BackendKind>,
     /// Counts the blocks, if there are several. The calls then show no progress and no details of their own.
     blocks: Option<Progress>,
     began: Instant,
@@ -186,8 +161,9 @@ impl<'a> Comparison<'a> {
                 "no value is zero, so every Jaccard index is 1; --sets reads lists of ids or tags",
             );
         }
-        let (backends, blocks) =
-            (BTreeSet::new(), (blocks > 1).then(|| Progress::new(config, "blocks", blocks)));
+
+        let backends = BTreeSet::new();
+        let blocks = (blocks > 1).then(|| Progress::new(config, "blocks", blocks));
         Self { config, kernels, metric, threshold, corpus, queries, backends, blocks, began: Instant::now() }
     }
 
@@ -195,43 +171,19 @@ impl<'a> Comparison<'a> {
         self.blocks.iter().for_each(Progress::step);
     }
 
-    /// Shows the progress of a call, unless blocks are counted.
-    pub(super) fn progress(&self, start: impl FnOnce() -> Progress) -> Option<Progress> {
-        self.blocks.is_none().then(start)
-    }
-
-    pub(super) const fn shows_details(&self) -> bool {
-        self.config.verbosity > 0 && self.blocks.is_none()
-    }
-
-    pub(super) fn unsuitable_metric(&self) -> Failure {
-        self.corpus.failure(format_args!("these rows cannot be compared by {}", self.metric))
-    }
-
-    /// Rows for a sparse kernel, if there is memory for its work. Dense rows are copied without their zeros.
-    pub(super) fn sparse<'r>(&self, rows: RowsView<'r>) -> Result<Cow<'r, SparseBatch<'r>>, Failure> {
-        let stored = |row| rows.entries(row).filter(|(_, value)| *value != 0.0);
-        let non_zeros = match rows {
-            RowsView::Sparse(rows) => rows.nnz(),
-            RowsView::Dense(_) => (0..rows.rows()).flat_map(stored).count(),
-            RowsView::Bits(_) => return Err(self.unsuitable_metric()),
-        };
-        let bytes = rows.rows() as u64 * SPARSE_ROW_BYTES + non_zeros as u64 * SPARSE_VALUE_BYTES;
-        self.corpus.check_memory(bytes, "an index of the rows")?;
-        if let RowsView::Sparse(rows) = rows {
-            return Ok(Cow::Borrowed(rows));
-        }
-        let (mut indptr, mut indices, mut values) =
-            (vec![0], Vec::with_capacity(non_zeros), Vec::with_capacity(non_zeros));
-        for row in 0..rows.rows() {
-            for (index, value) in stored(row) {
-                indices.push(index as u32);
-                values.push(value);
-            }
-            indptr.push(indices.len());
-        }
-        // A dense view has at most `u32::MAX` components.
-        Ok(Cow::Owned(SparseBatch::new(rows.dim() as u32, indptr, indices, values)?))
+    /// Calls `visit` with each query's neighbours, nearest first, in query order. Without `queries`, the corpus is
+    /// searched for its own rows.
+    pub(super) fn search(
+        &mut self,
+        corpus: RowsView<'_>,
+        queries: Option<RowsView<'_>>,
+        k: Option<usize>,
+        visit: &mut dyn FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut options = NeighborOptions::new(self.metric.into());
+        options.k = k;
+        options.threshold = self.threshold;
+        search(self.kernels, self, corpus, queries, &options, visit)
     }
 
     /// Summarises the work, and warns if a GPU was asked for in vain.
@@ -248,5 +200,56 @@ impl<'a> Comparison<'a> {
         }
         let shape = (self.queries.unwrap_or(corpus).rows(), corpus.rows());
         Summary::new((kernels, backends), (self.metric, self.threshold), shape, self.began)
+    }
+}
+
+impl Frontend for Comparison<'_> {
+    type Error = Failure;
+    type Progress = Option<Progress>;
+
+    fn unsuitable_metric(&self, metric: RowMetric) -> Failure {
+        self.corpus.failure(format_args!("these rows cannot be compared by {metric}"))
+    }
+
+    fn record_run(&mut self, info: RunInfo) {
+        self.backends.insert(info.backend);
+    }
+
+    fn check_index_memory(&self, bytes: u64) -> Result<(), Failure> {
+        self.corpus.check_memory(bytes, "an index of the rows")
+    }
+
+    fn watch_kernel(&self, activity: &'static str, control: &Control) -> Option<Progress> {
+        self.blocks.is_none().then(|| Progress::of_kernel(self.config, activity, control))
+    }
+
+    fn watch_queries(&self, queries: usize) -> Option<Progress> {
+        self.blocks.is_none().then(|| Progress::new(self.config, "searching", queries))
+    }
+
+    fn count_query(progress: &Option<Progress>) {
+        progress.iter().for_each(Progress::step);
+    }
+
+    fn shows_details(&self) -> bool {
+        self.config.verbosity > 0 && self.blocks.is_none()
+    }
+
+    fn show_join_method(&self, method: &dyn fmt::Display) {
+        notice::detail(self.config, format_args!("join method: {method}"));
+    }
+
+    fn show_search_stages(&self, stages: &SearchStages) {
+        let stages = match stages {
+            SearchStages::Dense(stats) => stats.to_string(),
+            SearchStages::Sparse { methods, non_zeros } => {
+                let methods = if methods.is_empty() { "no index".to_owned() } else { methods.join(" and ") };
+                format!("{methods} of {}", counted(*non_zeros as u64, "non-zero"))
+            }
+            SearchStages::Bits { method, row_bytes } => {
+                format!("{method} of packed rows of {}", counted(*row_bytes as u64, "byte"))
+            }
+        };
+        notice::detail(self.config, format_args!("search stages: {stages}"));
     }
 }

@@ -5,7 +5,6 @@
 //! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
 //! `join`.
 
-mod batches;
 mod blocks;
 mod centroids;
 mod cluster_report;
@@ -21,7 +20,6 @@ mod join;
 mod kmeans;
 mod loading;
 mod merge;
-mod neighbors;
 mod pairs;
 mod quantize;
 pub mod results;

@@ -7,9 +7,9 @@ use std::time::Instant;
 use serde::Serialize;
 use tensor_datasets::files::Origin;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::matching::{Batches, RowMetric};
 use tensor_kernels::{DenseView, IndexError, Metric, Probing, Query, SearchStats};
 
-use super::super::batches::{MAX_BATCH, for_each_query};
 use super::super::comparison::{MetricArg, Summary};
 use super::super::destination::Destination;
 use super::super::input::{Input, read};
@@ -92,7 +92,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let trained = training.map(|training| training.metric());
     let named =
         args.metric.unwrap_or(if trained == Some(Metric::L2) { MetricArg::L2 } else { MetricArg::Cosine });
-    let Some(metric) = named.dense() else {
+    let Some(metric) = RowMetric::from(named).dense() else {
         return usage(&format!("an index cannot be searched by {named}"));
     };
     if let Some(trained) = trained.filter(|&trained| trained != metric) {
@@ -144,7 +144,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
             probing = run.value.probing.or(probing);
             Ok(run.value.nearest)
         };
-        for_each_query((rows.rows(), MAX_BATCH), index.len(), k, search, |query, hits| {
+        Batches::new(rows.rows(), index.len(), k).for_each_query(search, |query, hits| {
             progress.step();
             if origin.id_column().is_some() {
                 // The ids are read from the file, and a slow reader of the results can delay that for long.
