@@ -13,6 +13,8 @@ import numpy as np
 TREE_LEAF_ROWS = 64
 WARM_UP_ROWS = 5_000
 IVF_TRAINING_ROWS_PER_LIST = 40
+MAX_FLAT_ENTRIES = 128
+"""Up to here, SuperKMeans advises against its hierarchical method."""
 MINHASH_PERMUTATIONS = 128
 MINHASH_BANDS = 16
 MINHASH_SEED = 42
@@ -134,7 +136,8 @@ def faiss_ivf(job: Job) -> Prepared:
         index.train(rows[: IVF_TRAINING_ROWS_PER_LIST * lists])
         return index
 
-    probes = fewest_probes(job, rows, trained_index().quantizer.reconstruct_n(0, lists))
+    trial = trained_index()  # owns its quantizer, and so must outlive the next line
+    probes = fewest_probes(job, rows, trial.quantizer.reconstruct_n(0, lists))
 
     def run() -> list[Any]:
         index = trained_index()
@@ -170,12 +173,14 @@ def super_kmeans(job: Job) -> Prepared:
     from superkmeans import SuperKMeans
 
     rows = job.rows()
+    entries = job.task["entries"]
+    # By default it is hierarchical only above 100,000 rows, so a tenth of a job would use its slower method.
+    hierarchical = entries > MAX_FLAT_ENTRIES
 
     def run() -> np.ndarray:
-        # This is its default above 100,000 rows. Asking for it gives a tenth of a job the method of the whole.
-        return SuperKMeans(job.task["entries"], rows.shape[1], hierarchical=True, n_threads=job.threads).train(rows)
+        return SuperKMeans(entries, rows.shape[1], hierarchical=hierarchical, n_threads=job.threads).train(rows)
 
-    return Prepared("hierarchical, no labels", run, job.save_centroids)
+    return Prepared("hierarchical, no labels" if hierarchical else "flat, no labels", run, job.save_centroids)
 
 
 def sparse_product(job: Job) -> Prepared:

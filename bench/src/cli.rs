@@ -12,10 +12,12 @@ use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Record;
 use crate::record::compare::{Comparison, compare};
+use crate::record::large::LargeRecord;
 use crate::report::{self, text};
 use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
+use crate::suites::large::{self, ChildOptions, LargeOptions};
 use crate::suites::peers::scoreboard::{self, ScoreboardOptions};
 use crate::suites::peers::{self, FileOptions, PeerOptions};
 use crate::suites::{chain, machine, published};
@@ -39,7 +41,12 @@ enum Command {
         peers: PeerOptions,
         #[command(flatten)]
         run: Run,
+        #[command(flatten)]
+        jobs: LargeOptions,
     },
+    /// Run one of our methods for `scoreboard --large`, which starts this process.
+    #[command(hide = true)]
+    LargeChild(ChildOptions),
     /// Every kernel at every instruction set, compared with the scalar reference.
     Kernels(Run),
     /// Exact nearest-neighbour search: search-one, search-batch, search-batch-int8 (w1, w2, w2i).
@@ -102,7 +109,10 @@ Examples:
   ~/peers/bin/python bench/peers/real_data.py data
   tensor-bench scoreboard data --python ~/peers/bin/python --json scoreboard.json
   tensor-bench scoreboard data --python ~/peers/bin/python --filter kmeans/,int8/ --threads 1,2
-  tensor-bench scoreboard data --filter search/batch/sentences --earlier ./tensor-bench-before";
+  tensor-bench scoreboard data --filter search/batch/sentences --earlier ./tensor-bench-before
+
+  ~/peers/bin/python bench/peers/real_data.py data --large
+  tensor-bench scoreboard data --large --tenth --python ~/peers/bin/python --json large.json";
 
 /// Adapts a flag that the measuring commands share.
 fn for_scoreboard(flag: clap::Arg) -> clap::Arg {
@@ -224,13 +234,17 @@ struct ReportOptions {
 /// A wrong result, a regression, or a file that cannot be read or written.
 pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
     match cli.command {
-        Command::Scoreboard { board, peers, run } => match &board.serve {
+        Command::Scoreboard { board, peers, run, jobs } if jobs.large => {
+            large::run(&jobs, &board, &peers, &run.options, out)
+        }
+        Command::Scoreboard { board, peers, run, .. } => match &board.serve {
             Some(case) => scoreboard::serve(case, run.options, &board, out),
             None if board.list => scoreboard::list(run.options.filter.as_deref(), out),
             None => streamed(run.of("scoreboard")?, out, |bench, print| {
                 scoreboard::run(bench, &peers, &board, print)
             }),
         },
+        Command::LargeChild(options) => large::run_child(&options, out),
         Command::Kernels(run) => measured(run.of("kernels")?, out, families(&[Family::Operations])),
         Command::Search(run) => measured(run.of("search")?, out, families(&[Family::Search])),
         Command::Dense(run) => measured(run.of("dense")?, out, families(&[Family::DensePairs])),
@@ -341,18 +355,33 @@ fn streamed(
 }
 
 fn draw(options: &ReportOptions, out: &mut impl Write) -> Result<(), BenchError> {
+    let text = render(options)?;
+    if options.markdown {
+        write!(out, "{text}")?;
+        return Ok(());
+    }
+
+    let path = options.out.clone().unwrap_or_else(|| options.file.with_extension("html"));
+    write(&path, &text)?;
+    writeln!(out, "{}", path.display())?;
+    Ok(())
+}
+
+/// The Markdown or the HTML of either kind of record.
+fn render(options: &ReportOptions) -> Result<String, BenchError> {
+    // A pipe can be read only once.
+    if options.file.is_file()
+        && let Some(record) = LargeRecord::read(&options.file)?
+    {
+        let render = if options.markdown { report::large::markdown } else { report::large::html };
+        return Ok(render(&record));
+    }
+
     let mut record = Record::read(&options.file)?;
     for case in &mut record.cases {
         case.workload = crate::record::names::full_name(&case.workload).to_owned();
     }
-    if options.markdown {
-        write!(out, "{}", report::markdown(&record))?;
-        return Ok(());
-    }
-    let path = options.out.clone().unwrap_or_else(|| options.file.with_extension("html"));
-    write(&path, &report::html(&record))?;
-    writeln!(out, "{}", path.display())?;
-    Ok(())
+    Ok(if options.markdown { report::markdown(&record) } else { report::html(&record) })
 }
 
 fn write(path: &Path, text: &str) -> Result<(), BenchError> {

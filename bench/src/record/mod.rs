@@ -6,6 +6,7 @@
 
 pub mod compare;
 pub mod environment;
+pub(crate) mod large;
 pub(crate) mod names;
 pub mod ratios;
 pub(crate) mod sweep;
@@ -177,7 +178,8 @@ impl Case {
     /// Sets where it ran.
     #[must_use]
     pub fn on(mut self, isa: impl ToString, threads: usize) -> Self {
-        (self.isa, self.threads) = (isa.to_string(), threads);
+        self.isa = isa.to_string();
+        self.threads = threads;
         self
     }
 
@@ -185,7 +187,10 @@ impl Case {
     #[must_use]
     pub fn timed(mut self, (wall_s, cpu_s): (Vec<f64>, Vec<f64>), units: f64, unit: &str) -> Self {
         self.throughput = units / median(&wall_s);
-        (self.wall_s, self.cpu_s, self.units, self.unit) = (wall_s, cpu_s, units, unit.to_owned());
+        self.wall_s = wall_s;
+        self.cpu_s = cpu_s;
+        self.units = units;
+        self.unit = unit.to_owned();
         self
     }
 
@@ -272,7 +277,8 @@ impl Record {
         self.cases.iter().find_map(|case| case.nonsense().map(|field| (case, field))).map_or(
             Ok(()),
             |(case, field)| {
-                let (workload, variant) = (case.workload.clone(), case.variant.clone());
+                let workload = case.workload.clone();
+                let variant = case.variant.clone();
                 Err(RecordError::Nonsense { workload, variant, field })
             },
         )

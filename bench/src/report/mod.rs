@@ -5,6 +5,7 @@
 mod chart;
 pub(crate) mod cluster;
 mod cluster_targets;
+pub(crate) mod large;
 mod markdown;
 mod markup;
 mod plots;
@@ -15,7 +16,10 @@ pub mod text;
 
 pub use markdown::markdown;
 
+use std::collections::BTreeSet;
+
 use crate::record::Record;
+use crate::record::environment::Environment;
 use markup::escape;
 
 /// A section of the page that needs certain cases.
@@ -93,7 +97,7 @@ const SECTIONS: [Section; 9] = [
 /// The page: summary, plots, all cases, the environment, and the commands that would fill the missing sections.
 #[must_use]
 pub fn html(record: &Record) -> String {
-    let (mut sections, mut missing) = (String::new(), String::new());
+    let mut sections = String::new();
     if let Some(rows) = scoreboard::summary(record).filter(|rows| !rows.is_empty()) {
         let table =
             markup::table(&scoreboard::HEAD.map(str::to_owned), rows.into_iter(), scoreboard::HEAD.len());
@@ -104,6 +108,8 @@ pub fn html(record: &Record) -> String {
             ),
         );
     }
+
+    let mut missing = String::new();
     for Section { title, caption, draw, command } in SECTIONS {
         match draw(record) {
             Some(content) => sections += &section(title, &format!("<p>{caption}</p>\n{content}")),
@@ -112,25 +118,30 @@ pub fn html(record: &Record) -> String {
             }
         }
     }
-    sections += &section("Environment", &facts(record));
+
+    let threads = record.cases.iter().map(|case| case.threads).collect();
+    sections += &section("Environment", &facts(&record.environment, &threads));
     if !missing.is_empty() {
         sections += &section("Not in this record", &format!("<ul>\n{missing}</ul>\n"));
     }
+
     let here = &record.environment;
     let warning = if here.profile == "release" {
         ""
     } else {
         " Not a release build: the times are not representative."
     };
+    page(&format!("{} cases on {}, {}.{warning}", record.cases.len(), here.cpu, here.date), &sections)
+}
+
+fn page(introduction: &str, sections: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>Tensor Chain benchmarks</title>\n<style>\n{}</style>\n</head>\n<body>\n<main>\n\
-         <h1>Tensor Chain benchmarks</h1>\n<p>{} cases on {}, {}.{warning}</p>\n{sections}</main>\n</body>\n</html>\n",
+         <h1>Tensor Chain benchmarks</h1>\n<p>{}</p>\n{sections}</main>\n</body>\n</html>\n",
         include_str!("style.css"),
-        record.cases.len(),
-        escape(&here.cpu),
-        escape(&here.date)
+        escape(introduction)
     )
 }
 
@@ -138,9 +149,7 @@ fn section(title: &str, content: &str) -> String {
     format!("<section>\n<h2>{title}</h2>\n{content}</section>\n")
 }
 
-fn facts(record: &Record) -> String {
-    let here = &record.environment;
-    let threads: std::collections::BTreeSet<usize> = record.cases.iter().map(|case| case.threads).collect();
+fn facts(here: &Environment, threads: &BTreeSet<usize>) -> String {
     let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
     let facts = [
         ("Processor", here.cpu.clone()),

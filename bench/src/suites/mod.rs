@@ -5,6 +5,7 @@ pub mod cluster;
 mod deltas;
 pub(crate) mod gpu_check;
 pub mod kernels;
+pub(crate) mod large;
 pub(crate) mod machine;
 pub mod peers;
 pub(crate) mod published;

@@ -1,0 +1,185 @@
+//! Runs one contender on a prepared job, and turns whatever happens into its result.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs, io};
+
+use super::input::Input;
+use super::jobs::{Contender, Job, Task};
+use super::process::{Ending, Process};
+use super::protocol::{self, Request};
+use crate::error::BenchError;
+use crate::record::large::{ContenderResult, Outcome, Quality};
+use crate::record::names::KERNELS;
+use crate::suites::peers::child::Python;
+
+/// The programs that have the command `dedupe`, the preferred one first.
+const TOOLS: [&str; 2] = ["tensor-tools", "tensorchain"];
+
+/// The programs that contenders run in.
+pub(super) struct Programs {
+    bench: PathBuf,
+    python: Option<Python>,
+    tools: Option<Tools>,
+}
+
+struct Tools {
+    path: PathBuf,
+    /// Its name and version.
+    name: String,
+}
+
+impl Programs {
+    /// Tries each program, so that a mistyped path is an error now and not after minutes.
+    pub fn find(python: Option<&Path>, tools: Option<&Path>) -> Result<Self, BenchError> {
+        let mut programs = Self { bench: env::current_exe()?, python: None, tools: None };
+        if let Some(path) = python {
+            version_of(path, "--python")?;
+            programs.python = Some(Python::new(path)?);
+        }
+
+        let beside = TOOLS.iter().map(|name| programs.bench.with_file_name(name)).find(|path| path.exists());
+        if let Some(path) = tools.map(Path::to_owned).or(beside) {
+            let name = version_of(&path, "--tools")?;
+            programs.tools = Some(Tools { path, name });
+        }
+        Ok(programs)
+    }
+}
+
+fn version_of(program: &Path, flag: &str) -> io::Result<String> {
+    match Command::new(program).arg("-V").output() {
+        Ok(output) => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
+        Err(error) => Err(io::Error::other(format!("{flag} {}: {error}", program.display()))),
+    }
+}
+
+/// One job at one thread count.
+pub(super) struct Contest<'a> {
+    pub programs: &'a Programs,
+    pub job: &'a Job,
+    pub input: &'a Input,
+    pub folder: &'a Path,
+    pub threads: usize,
+    pub limit: Duration,
+}
+
+impl Contest<'_> {
+    pub fn name_of(&self, contender: &Contender) -> &str {
+        match contender {
+            Contender::Kernel(_) => KERNELS,
+            Contender::DedupeCommand => self.programs.tools.as_ref().map_or(TOOLS[0], |tools| &tools.name),
+            Contender::Peer { package, .. } => package,
+        }
+    }
+
+    /// A contender's failure is part of its result. Errors are those of the harness, such as a full disk.
+    pub async fn run(&self, contender: &Contender) -> Result<ContenderResult, BenchError> {
+        let name = self.name_of(contender).to_owned();
+        let ours = !matches!(contender, Contender::Peer { .. });
+        let command = match self.command(contender) {
+            Ok(command) => command,
+            Err(reason) => {
+                let outcome = Outcome::Skipped { reason: reason.to_owned() };
+                return Ok(ContenderResult { name, version: None, settings: None, ours, outcome });
+            }
+        };
+
+        self.write_request(contender)?;
+        fs::create_dir(self.folder.join(protocol::OUT))?;
+        let mut process = Process::start(command, self.folder)?;
+        let ending = match contender {
+            Contender::DedupeCommand => process.measure_command(self.limit).await,
+            Contender::Kernel(_) | Contender::Peer { .. } => process.measure_call(self.limit).await,
+        };
+        let version = process.version.take();
+        let settings = process.settings.take();
+        drop(process);
+
+        let outcome = match ending {
+            Ok(Ending::Finished(usage)) => match self.check(contender) {
+                Ok(quality) => Outcome::Finished { usage, quality },
+                Err(error) => Outcome::Failed { reason: format!("wrong result: {error}") },
+            },
+            Ok(Ending::OverLimit(usage)) => Outcome::OverLimit { usage },
+            Ok(Ending::Skipped { reason }) => Outcome::Skipped { reason },
+            Err(error) => Outcome::Failed { reason: error.to_string() },
+        };
+        fs::remove_dir_all(self.folder.join(protocol::OUT))?;
+        Ok(ContenderResult { name, version, settings, ours, outcome })
+    }
+
+    /// The contender's command line, or why it is skipped.
+    fn command(&self, contender: &Contender) -> Result<Command, &'static str> {
+        match contender {
+            Contender::Kernel(method) => {
+                let mut command = Command::new(&self.programs.bench);
+                command.args(["large-child", self.job.name, method.name]).arg(self.folder);
+                Ok(command)
+            }
+            Contender::DedupeCommand => self.dedupe_command(),
+            Contender::Peer { package, .. } => {
+                let Some(python) = &self.programs.python else { return Err("needs --python") };
+                let mut command = python.command("large_child.py", self.threads);
+                command.arg(package).arg(self.folder);
+                Ok(command)
+            }
+        }
+    }
+
+    fn dedupe_command(&self) -> Result<Command, &'static str> {
+        let Some(tools) = &self.programs.tools else {
+            return Err("neither it nor tensorchain is beside tensor-bench; name one with --tools");
+        };
+        let Task::Documents { shingle_words, threshold } = self.job.task else {
+            return Err("the job has no documents");
+        };
+
+        let mut command = Command::new(&tools.path);
+        command.arg("dedupe").arg(self.folder.join(protocol::SHARDS));
+        command.args(["--text", protocol::TEXT_FIELD]);
+        command.args(["--shingles", &shingle_words.to_string()]);
+        command.args(["--threshold", &threshold.to_string()]);
+        command.args(["--threads", &self.threads.to_string()]);
+        command.arg("--out").arg(self.folder.join(protocol::KEPT));
+        command.arg("--removed").arg(self.folder.join(protocol::REMOVED));
+        // A command that is stopped cannot delete its temporary files.
+        command.env("TMPDIR", self.folder.join(protocol::OUT));
+        Ok(command)
+    }
+
+    fn write_request(&self, contender: &Contender) -> io::Result<()> {
+        let tuning = match contender {
+            Contender::Peer { tuning, .. } => tuning.as_slice(),
+            Contender::Kernel(_) | Contender::DedupeCommand => &[],
+        };
+        let request = Request {
+            task: self.job.task,
+            threads: self.threads,
+            tuning: tuning.iter().map(|&(setting, value)| (setting.to_owned(), value)).collect(),
+            sample: self.input.sample.clone(),
+        };
+        protocol::write_json(&self.folder.join(protocol::REQUEST), &request)
+    }
+
+    /// Scores the answer. A peer may be inaccurate, but our methods must keep their promises.
+    fn check(&self, contender: &Contender) -> Result<Quality, BenchError> {
+        let quality = self.input.check.score(&self.input.sample, self.folder)?;
+        let min_recall = match contender {
+            Contender::Kernel(method) => method.min_recall,
+            Contender::DedupeCommand => 1.0,
+            Contender::Peer { .. } => return Ok(quality),
+        };
+
+        if let Some(recall) = quality.recall
+            && recall < min_recall
+        {
+            return Err(io::Error::other(format!("recall {recall}, expected at least {min_recall}")).into());
+        }
+        if let Some(count @ 1..) = quality.false_matches {
+            return Err(io::Error::other(format!("{count} false matches")).into());
+        }
+        Ok(quality)
+    }
+}

@@ -1,0 +1,236 @@
+//! Writes a job's input to its folder, and computes the exact answers of a sample. None of this is timed.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use tensor_datasets::files::{self, TextOptions, load_texts};
+use tensor_datasets::{Sha256, ShingleOptions, Terms, shingles, tfidf};
+use tensor_kernels::{Corpus, DenseView, Kernels, Metric, Neighbor, Query, SparseBatch, SparseMetric};
+
+use super::jobs::{Distance, Task, decimal};
+use super::protocol::{self, ExactAnswer};
+use super::quality::Check;
+use crate::error::BenchError;
+use crate::harness::inputs::Dense;
+use crate::record::large::Scale;
+use crate::suites::peers::oracle::sampled;
+
+const NEIGHBOUR_SAMPLE: usize = 1_000;
+/// Larger, because most rows have no near duplicate.
+const PAIR_SAMPLE: usize = 5_000;
+
+pub(super) struct Input {
+    /// The sizes and the settings.
+    pub description: String,
+    /// Of the file that the contenders read or, with shards, of their digests.
+    pub sha256: Sha256,
+    pub sample: Vec<ExactAnswer>,
+    pub check: Check,
+}
+
+/// Where an input comes from, and where it goes.
+pub(super) struct Source {
+    pub data: PathBuf,
+    pub scale: Scale,
+    pub folder: PathBuf,
+}
+
+impl Source {
+    pub fn prepare(&self, task: Task) -> Result<Input, BenchError> {
+        match task {
+            Task::Neighbours { columns, metric, k } => self.neighbours(columns, metric, k),
+            Task::DensePairs { threshold } => self.dense_pairs(threshold),
+            Task::Codebook { entries } => self.codebook(entries),
+            Task::TextPairs { threshold } => self.text_pairs(threshold),
+            Task::Documents { shingle_words, threshold } => self.documents(shingle_words, threshold),
+        }
+    }
+
+    fn neighbours(&self, columns: usize, distance: Distance, k: usize) -> Result<Input, BenchError> {
+        let file = protocol::read_rows(&self.data)?;
+        let rows = self.first_rows(protocol::dense(&file)?, columns)?;
+        let metric = Metric::from(distance);
+
+        let found = search_dense(rows.view()?, NEIGHBOUR_SAMPLE, &Query::new(metric).top(k + 1))?;
+        let mut sample: Vec<_> = found.iter().map(Found::with_copies_as_partners).collect();
+        for exact in &mut sample {
+            exact.partners.truncate(k);
+        }
+
+        Ok(Input {
+            description: format!("{} x {columns}, {k} neighbours by {metric}", rows.rows()),
+            sha256: self.write_dense(&rows)?,
+            sample,
+            check: Check::Neighbours { rows, distance },
+        })
+    }
+
+    fn dense_pairs(&self, threshold: f64) -> Result<Input, BenchError> {
+        let file = protocol::read_rows(&self.data)?;
+        let rows = self.first_rows(protocol::dense(&file)?, file.dim())?;
+        let query = Query::new(Metric::Cosine).within(decimal(threshold)?);
+        let found = search_dense(rows.view()?, PAIR_SAMPLE, &query)?;
+
+        Ok(Input {
+            description: format!("{} x {}, pairs at cosine {threshold}", rows.rows(), rows.dim()),
+            sha256: self.write_dense(&rows)?,
+            sample: found.iter().map(Found::with_copies_apart).collect(),
+            check: Check::Pairs,
+        })
+    }
+
+    fn codebook(&self, entries: usize) -> Result<Input, BenchError> {
+        let file = protocol::read_rows(&self.data)?;
+        let all = protocol::dense(&file)?;
+        self.require("rows", all.rows(), self.scale.rows() + self.scale.held_out_rows())?;
+        let rows = self.first_rows(all, all.dim())?;
+        let held_out = Dense::copy(all.iter().skip(all.rows() - self.scale.held_out_rows()), all.dim());
+
+        Ok(Input {
+            description: format!("{} x {}, {entries} entries", rows.rows(), rows.dim()),
+            sha256: self.write_dense(&rows)?,
+            sample: Vec::new(),
+            check: Check::Codebook { held_out, entries },
+        })
+    }
+
+    fn text_pairs(&self, threshold: f64) -> Result<Input, BenchError> {
+        let texts = load_texts(&self.data, &TextOptions::default()).map_err(io::Error::other)?.texts;
+        self.require("lines", texts.len(), self.scale.rows())?;
+        let rows = tfidf(&[&texts[..self.scale.rows()]], Terms::Trigrams)?.remove(0);
+        let found = search_sparse(&rows, SparseMetric::Cosine, threshold)?;
+
+        let path = self.folder.join(protocol::SPARSE_ROWS);
+        let mut file = BufWriter::new(File::create(&path)?);
+        files::write_npz(&mut file, &rows).map_err(io::Error::other)?;
+        file.flush()?;
+
+        Ok(Input {
+            description: format!("{} lines, pairs at cosine {threshold}", rows.rows()),
+            sha256: Sha256::of_file(&path)?,
+            sample: found.iter().map(Found::with_copies_apart).collect(),
+            check: Check::Pairs,
+        })
+    }
+
+    fn documents(&self, shingle_words: usize, threshold: f64) -> Result<Input, BenchError> {
+        let shards = self.folder.join(protocol::SHARDS);
+        let sha256 = self.copy_shards(&shards)?;
+
+        let mut options = TextOptions::default();
+        options.column = Some(protocol::TEXT_FIELD.to_owned());
+        let texts = load_texts(&shards, &options).map_err(io::Error::other)?.texts;
+        let megabytes = texts.iter().map(String::len).sum::<usize>() as f64 / 1e6;
+
+        let words = shingle_words.try_into().map_err(io::Error::other)?;
+        let sets = shingles(&texts, &ShingleOptions::new(words))?;
+        drop(texts);
+        let found = search_sparse(&sets, SparseMetric::Jaccard, threshold)?;
+
+        Ok(Input {
+            description: format!(
+                "{} documents, {megabytes:.0} MB, {shingle_words}-word shingles at {threshold}",
+                sets.rows()
+            ),
+            sha256,
+            sample: found.iter().map(Found::with_copies_as_partners).collect(),
+            check: Check::Documents,
+        })
+    }
+
+    /// Copies this scale's part of the shards.
+    fn copy_shards(&self, target: &Path) -> io::Result<Sha256> {
+        let mut shards = files::files_of(&self.data);
+        shards.retain(|shard| shard.is_file());
+        self.require("shards", shards.len(), 1)?;
+        shards.truncate(self.scale.of(shards.len()));
+
+        fs::create_dir(target)?;
+        let mut digests = String::new();
+        for shard in &shards {
+            fs::copy(shard, target.join(shard.file_name().unwrap_or_default()))?;
+            digests += &Sha256::of_file(shard)?.to_string();
+        }
+        Ok(Sha256::of(digests.as_bytes()))
+    }
+
+    fn first_rows(&self, all: DenseView<'_>, columns: usize) -> io::Result<Dense> {
+        self.require("rows", all.rows(), self.scale.rows())?;
+        self.require("columns", all.dim(), columns)?;
+        Ok(Dense::copy(all.iter().take(self.scale.rows()).map(|row| &row[..columns]), columns))
+    }
+
+    fn write_dense(&self, rows: &Dense) -> Result<Sha256, BenchError> {
+        let path = self.folder.join(protocol::DENSE_ROWS);
+        protocol::write_dense(&path, rows.view()?)?;
+        Ok(Sha256::of_file(&path)?)
+    }
+
+    fn require(&self, what: &str, present: usize, needed: usize) -> io::Result<()> {
+        if present < needed {
+            let path = self.data.display();
+            return Err(io::Error::other(format!("{path} has {present} {what}, but the job needs {needed}")));
+        }
+        Ok(())
+    }
+}
+
+/// What an exact search finds for a sampled row.
+struct Found {
+    row: usize,
+    neighbours: Vec<Neighbor>,
+}
+
+impl Found {
+    fn with_copies_as_partners(&self) -> ExactAnswer {
+        ExactAnswer { row: self.row, partners: self.others(|_| true), copies: Vec::new() }
+    }
+
+    fn with_copies_apart(&self) -> ExactAnswer {
+        let partners = self.others(|cosine| cosine < 1.0);
+        let copies = self.others(|cosine| cosine >= 1.0);
+        ExactAnswer { row: self.row, partners, copies }
+    }
+
+    fn others(&self, has_score: fn(f64) -> bool) -> Vec<usize> {
+        let matching = self.neighbours.iter().filter(|neighbour| has_score(neighbour.score));
+        matching.map(|neighbour| neighbour.row as usize).filter(|&row| row != self.row).collect()
+    }
+}
+
+fn search_dense(rows: DenseView<'_>, count: usize, query: &Query<'_>) -> Result<Vec<Found>, BenchError> {
+    let sample: Vec<usize> = sampled(rows.rows(), count).collect();
+    let queries = Dense::copy(sample.iter().map(|&row| rows.row(row)), rows.dim());
+
+    let lists = Kernels::detect()?.query(&Corpus::unpacked(rows), queries.view()?, query)?.value.nearest;
+    Ok(sample.into_iter().zip(lists).map(|(row, neighbours)| Found { row, neighbours }).collect())
+}
+
+fn search_sparse(
+    rows: &SparseBatch<'_>,
+    metric: SparseMetric,
+    threshold: f64,
+) -> Result<Vec<Found>, BenchError> {
+    let mut sample = Vec::new();
+    let mut offsets = vec![0];
+    let mut columns = Vec::new();
+    let mut values = Vec::new();
+    for row in sampled(rows.rows(), PAIR_SAMPLE) {
+        let (row_columns, row_values) = rows.row(row);
+        // A text without words matches nothing.
+        if !row_columns.is_empty() {
+            sample.push(row);
+            columns.extend_from_slice(row_columns);
+            values.extend_from_slice(row_values);
+            offsets.push(columns.len());
+        }
+    }
+    let queries = SparseBatch::new(rows.dim(), offsets, columns, values)?;
+
+    let kernels = Kernels::detect()?;
+    let corpus = kernels.sparse_corpus(rows)?.value;
+    let threshold = Some(decimal(threshold)?);
+    let lists = kernels.search_sparse(&corpus, &queries, 0..sample.len(), metric, None, threshold)?.value;
+    Ok(sample.into_iter().zip(lists).map(|(row, neighbours)| Found { row, neighbours }).collect())
+}

@@ -1,0 +1,204 @@
+//! The table of large jobs: for each its task, its data, and who competes.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tensor_kernels::{KernelError, Metric, Threshold};
+
+use super::ours::{self, Call};
+use crate::error::BenchError;
+use crate::record::large::Scale;
+
+const ROWS: usize = 1_000_000;
+const NEIGHBOURS: usize = 15;
+
+pub(super) struct Job {
+    pub name: &'static str,
+    pub task: Task,
+    /// The file or folder in the data directory.
+    pub data: &'static str,
+    pub contenders: Vec<Contender>,
+}
+
+/// What a job computes. The Python peers get it as JSON.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub(super) enum Task {
+    /// The `k` nearest other rows of every row, in the first `columns` columns.
+    Neighbours { columns: usize, metric: Distance, k: usize },
+    /// All pairs of rows with at least this cosine.
+    DensePairs { threshold: f64 },
+    /// The centroids of k-means.
+    Codebook { entries: usize },
+    /// All pairs of lines whose TF-IDF 3-grams have at least this cosine.
+    TextPairs { threshold: f64 },
+    /// Drops each document whose shingles have at least this Jaccard index with those of an earlier, kept one.
+    Documents { shingle_words: usize, threshold: f64 },
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Distance {
+    Euclidean,
+    Cosine,
+}
+
+impl From<Distance> for Metric {
+    fn from(distance: Distance) -> Self {
+        match distance {
+            Distance::Euclidean => Self::L2,
+            Distance::Cosine => Self::Cosine,
+        }
+    }
+}
+
+/// A threshold as the decimal number that it is written as.
+pub(super) fn decimal(threshold: f64) -> Result<Threshold, KernelError> {
+    threshold.to_string().parse()
+}
+
+pub(super) enum Contender {
+    /// A call of our kernels.
+    Kernel(Method),
+    /// Our whole `dedupe` command.
+    DedupeCommand,
+    /// The adapter for this package in `bench/peers/large_peers.py`, and the numbers that it is tuned by.
+    Peer { package: &'static str, tuning: Vec<(&'static str, f64)> },
+}
+
+/// One of our ways to do a task. A job may list several.
+pub(super) struct Method {
+    pub name: &'static str,
+    pub call: Call,
+    /// A lower recall is a wrong result.
+    pub min_recall: f64,
+}
+
+const EXACT_SEARCH: Contender = exact("exact search", ours::exact_neighbours);
+const DENSE_JOIN: Contender = exact("exact join", ours::dense_join);
+const SPARSE_JOIN: Contender = exact("exact join", ours::sparse_join);
+const LLOYD: Contender = exact("Lloyd, with labels", ours::lloyd);
+
+fn all(scale: Scale) -> Vec<Job> {
+    // PyNNDescent has no setting for the recall. It needs longer lists for 0.95, the more so the more rows there are.
+    let nn_descent = |at_a_tenth, at_full_size| {
+        let length = if scale == Scale::Full { at_full_size } else { at_a_tenth };
+        tuned_peer("pynndescent", "n_neighbors", length)
+    };
+
+    vec![
+        Job {
+            name: "neighbours/8",
+            task: Task::Neighbours { columns: 8, metric: Distance::Euclidean, k: NEIGHBOURS },
+            data: "sift-pca.npy",
+            contenders: vec![EXACT_SEARCH, peer("scipy"), nn_descent(16.0, 16.0)],
+        },
+        Job {
+            name: "neighbours/50",
+            task: Task::Neighbours { columns: 50, metric: Distance::Euclidean, k: NEIGHBOURS },
+            data: "sift-pca.npy",
+            contenders: vec![EXACT_SEARCH, nn_descent(18.0, 22.0)],
+        },
+        Job {
+            name: "neighbours/256",
+            task: Task::Neighbours { columns: 256, metric: Distance::Cosine, k: NEIGHBOURS },
+            data: "lines.npy",
+            contenders: vec![EXACT_SEARCH, nn_descent(26.0, 30.0)],
+        },
+        Job {
+            name: "duplicates/embeddings",
+            task: Task::DensePairs { threshold: 0.9 },
+            data: "lines.npy",
+            contenders: vec![DENSE_JOIN, tuned_peer("faiss-cpu", "recall", 0.99)],
+        },
+        Job {
+            name: "codebook/1024",
+            task: Task::Codebook { entries: scale.of(1_024) },
+            data: "sift.npy",
+            contenders: vec![LLOYD, peer("faiss-cpu"), peer("superkmeans")],
+        },
+        Job {
+            name: "codebook/65536",
+            task: Task::Codebook { entries: scale.of(65_536) },
+            data: "sift.npy",
+            contenders: vec![LLOYD, peer("faiss-cpu"), peer("superkmeans")],
+        },
+        Job {
+            name: "matching/names",
+            task: Task::TextPairs { threshold: 0.6 },
+            data: "names.txt",
+            contenders: vec![SPARSE_JOIN, peer("sp-matmul-rs")],
+        },
+        Job {
+            name: "matching/addresses",
+            task: Task::TextPairs { threshold: 0.5 },
+            data: "generated-addresses.txt",
+            contenders: vec![SPARSE_JOIN, peer("sp-matmul-rs")],
+        },
+        Job {
+            name: "duplicates/documents",
+            task: Task::Documents { shingle_words: 5, threshold: 0.8 },
+            data: "code",
+            contenders: vec![Contender::DedupeCommand, peer("rensa")],
+        },
+    ]
+}
+
+const fn exact(name: &'static str, call: Call) -> Contender {
+    Contender::Kernel(Method { name, call, min_recall: 1.0 })
+}
+
+fn peer(package: &'static str) -> Contender {
+    Contender::Peer { package, tuning: Vec::new() }
+}
+
+fn tuned_peer(package: &'static str, setting: &'static str, value: f64) -> Contender {
+    Contender::Peer { package, tuning: vec![(setting, value)] }
+}
+
+/// The jobs whose name contains one of the filter's comma-separated parts. Each part must match a job.
+pub(super) fn selected(scale: Scale, filter: Option<&str>) -> Result<Vec<Job>, BenchError> {
+    let mut jobs = all(scale);
+    let Some(filter) = filter else { return Ok(jobs) };
+
+    for part in filter.split(',') {
+        if part.is_empty() || !jobs.iter().any(|job| job.name.contains(part)) {
+            return Err(BenchError::NothingMatches { filter: part.to_owned() });
+        }
+    }
+    jobs.retain(|job| filter.split(',').any(|part| job.name.contains(part)));
+    Ok(jobs)
+}
+
+/// Finds the method that a child process is to run. Methods are the same at every scale.
+pub(super) fn method(job_name: &str, method_name: &str) -> Option<Method> {
+    let job = all(Scale::Full).into_iter().find(|job| job.name == job_name)?;
+    job.contenders.into_iter().find_map(|contender| match contender {
+        Contender::Kernel(method) if method.name == method_name => Some(method),
+        _ => None,
+    })
+}
+
+impl Scale {
+    /// This scale's part of a number of rows, entries or shards.
+    pub(super) fn of(self, count: usize) -> usize {
+        let divisor = match self {
+            Self::Full => 1,
+            Self::Tenth => 10,
+            Self::Quick => 500,
+        };
+        (count / divisor).max(1)
+    }
+
+    pub(super) fn rows(self) -> usize {
+        self.of(ROWS)
+    }
+
+    pub(super) fn held_out_rows(self) -> usize {
+        if self == Self::Quick { 100 } else { 10_000 }
+    }
+
+    pub(super) fn time_limit(self) -> Duration {
+        Duration::from_secs(if self == Self::Full { 600 } else { 60 })
+    }
+}

@@ -1,0 +1,127 @@
+//! Our methods, and the child process that runs one of them.
+//!
+//! To add a method, write a [`Call`] here and list it among a job's contenders in `jobs.rs`.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use tensor_datasets::files::Rows;
+use tensor_kernels::{
+    Codebook, DensePairs, KMeansFitOptions, Kernels, Metric, Neighbor, Pairs, ScoredPair, Similarity,
+    SparseJoinOptions, Threads, Wanted,
+};
+
+use super::jobs::{self, Task, decimal};
+use super::protocol::{self, ExactAnswer, Message, Request, dense};
+use crate::error::BenchError;
+
+/// As many as FAISS runs by default.
+const LLOYD_ITERATIONS: usize = 25;
+
+/// The timed part of a method.
+pub(super) type Call = fn(&Kernels, &Rows, Task) -> Result<Answer, BenchError>;
+
+/// The whole result of a job, in memory.
+pub(super) enum Answer {
+    Neighbours(Vec<Vec<Neighbor>>),
+    Pairs(Vec<ScoredPair>),
+    Centroids(Codebook),
+}
+
+pub(super) fn exact_neighbours(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::Neighbours { metric, k, .. } = task else { return Err(unsupported(task)) };
+    let rows = dense(rows)?;
+    // Each row also finds itself.
+    let run = kernels.search(rows, rows, metric.into(), Wanted::Top(k + 1))?;
+    Ok(Answer::Neighbours(run.value))
+}
+
+pub(super) fn dense_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::DensePairs { threshold } = task else { return Err(unsupported(task)) };
+    let run = kernels.dense_join(DensePairs::of(dense(rows)?), Metric::Cosine, decimal(threshold)?)?;
+    Ok(Answer::Pairs(run.value))
+}
+
+pub(super) fn sparse_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::TextPairs { threshold } = task else { return Err(unsupported(task)) };
+    let Rows::Sparse(rows) = rows else { return Err(unsupported(task)) };
+    let options = SparseJoinOptions::new(Similarity::Cosine, decimal(threshold)?).skip_empty_rows(true);
+    Ok(Answer::Pairs(kernels.sparse_join(&Pairs::of(rows), &options)?.value))
+}
+
+pub(super) fn lloyd(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::Codebook { entries } = task else { return Err(unsupported(task)) };
+    let mut options = KMeansFitOptions::new(entries);
+    options.max_iterations = LLOYD_ITERATIONS;
+    let run = kernels.kmeans_fit(dense(rows)?.into(), &options)?;
+    Ok(Answer::Centroids(run.value.codebook))
+}
+
+fn unsupported(task: Task) -> BenchError {
+    io::Error::other(format!("this method cannot compute {task:?}")).into()
+}
+
+/// The arguments of the child process.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ChildOptions {
+    job: String,
+    method: String,
+    folder: PathBuf,
+}
+
+/// Acts as the child process of one method.
+pub(crate) fn run_child(options: &ChildOptions, out: &mut impl Write) -> Result<(), BenchError> {
+    let ChildOptions { job, method, folder } = options;
+    let Some(method) = jobs::method(job, method) else {
+        return Err(io::Error::other(format!("{job} has no method {method:?}")).into());
+    };
+    let request: Request = protocol::read_json(&folder.join(protocol::REQUEST))?;
+    let input = match request.task {
+        Task::TextPairs { .. } => protocol::SPARSE_ROWS,
+        _ => protocol::DENSE_ROWS,
+    };
+    let rows = protocol::read_rows(&folder.join(input))?;
+    let kernels = Kernels::at_level(Kernels::detect()?.level(), Threads::from_count(request.threads))?;
+
+    let version = env!("CARGO_PKG_VERSION").to_owned();
+    let settings = format!("{}, {}", method.name, kernels.level());
+    send(&Message::Ready { version, settings }, out)?;
+    let answer = (method.call)(&kernels, &rows, request.task)?;
+    send(&Message::Done, out)?;
+
+    Ok(save(&answer, &request.sample, folder)?)
+}
+
+fn send(message: &Message, out: &mut impl Write) -> io::Result<()> {
+    writeln!(out, "{}", serde_json::to_string(message)?)?;
+    out.flush()?;
+
+    if io::stdin().read_line(&mut String::new())? == 0 {
+        return Err(io::Error::other("the parent process has ended"));
+    }
+    Ok(())
+}
+
+fn save(answer: &Answer, sample: &[ExactAnswer], folder: &Path) -> io::Result<()> {
+    let mut lists: BTreeMap<usize, Vec<u32>> = sample.iter().map(|exact| (exact.row, Vec::new())).collect();
+    match answer {
+        Answer::Centroids(codebook) => {
+            return protocol::write_dense(&folder.join(protocol::CENTROIDS), codebook.view());
+        }
+        Answer::Neighbours(neighbours) => {
+            for (&row, list) in &mut lists {
+                list.extend(neighbours[row].iter().map(|neighbour| neighbour.row));
+            }
+        }
+        Answer::Pairs(pairs) => {
+            for pair in pairs {
+                lists.entry(pair.left as usize).and_modify(|list| list.push(pair.right));
+                lists.entry(pair.right as usize).and_modify(|list| list.push(pair.left));
+            }
+        }
+    }
+
+    let in_order: Vec<_> = sample.iter().map(|exact| &lists[&exact.row]).collect();
+    protocol::write_json(&folder.join(protocol::LISTS), &in_order)
+}

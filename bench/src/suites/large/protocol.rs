@@ -1,0 +1,88 @@
+//! What the harness and a contender's process exchange: files in the job's folder, and messages.
+//!
+//! The process loads its input, sends [`Message::Ready`], works, sends [`Message::Done`], writes its answer and ends.
+//! A message is a line of JSON on stdout. The harness reads its clocks, and acknowledges it with a line on stdin.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tensor_datasets::files::{self, ReadOptions, Rows};
+use tensor_kernels::DenseView;
+
+use super::jobs::Task;
+
+/// The [`Request`].
+pub(super) const REQUEST: &str = "job.json";
+pub(super) const DENSE_ROWS: &str = "rows.npy";
+pub(super) const SPARSE_ROWS: &str = "rows.npz";
+/// A folder of JSON Lines, whose documents are in the field [`TEXT_FIELD`].
+pub(super) const SHARDS: &str = "shards";
+pub(super) const TEXT_FIELD: &str = "text";
+
+/// The folder of one contender's output.
+pub(super) const OUT: &str = "out";
+pub(super) const STDERR: &str = "out/stderr";
+/// For each sampled row, the rows that were found. Neighbours come nearest first. The row itself may be among them.
+pub(super) const LISTS: &str = "out/lists.json";
+pub(super) const CENTROIDS: &str = "out/centroids.npy";
+pub(super) const KEPT: &str = "out/kept.jsonl";
+/// An object with the field `row` for each dropped document.
+pub(super) const REMOVED: &str = "out/removed.jsonl";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request {
+    pub task: Task,
+    pub threads: usize,
+    pub tuning: BTreeMap<String, f64>,
+    /// The rows to report on. A peer may tune itself with their exact answers.
+    pub sample: Vec<ExactAnswer>,
+}
+
+/// The other rows that an exact method finds for a sampled row.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ExactAnswer {
+    pub row: usize,
+    /// Nearest first.
+    pub partners: Vec<usize>,
+    /// In a search for pairs, the rows with a cosine of 1. Any method finds them, so they add nothing to the recall.
+    pub copies: Vec<usize>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(super) enum Message {
+    /// Starts the measurement.
+    Ready { version: String, settings: String },
+    /// Cancels it, because a just-in-time compiler has started. `Ready` will come again.
+    Compiling,
+    /// Ends it.
+    Done,
+    /// The contender is not installed.
+    Skipped { reason: String },
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+pub(super) fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    fs::write(path, serde_json::to_vec(value)?)
+}
+
+pub(super) fn read_rows(path: &Path) -> io::Result<Rows> {
+    Ok(files::load(path, &ReadOptions::default()).map_err(io::Error::other)?.rows)
+}
+
+pub(super) fn dense(rows: &Rows) -> io::Result<DenseView<'_>> {
+    rows.dense().ok_or_else(|| io::Error::other("expected dense rows"))
+}
+
+pub(super) fn write_dense(path: &Path, rows: DenseView<'_>) -> io::Result<()> {
+    let mut file = BufWriter::new(File::create(path)?);
+    files::write_npy(&mut file, rows)?;
+    file.flush()
+}
