@@ -14,8 +14,9 @@ from pathlib import Path
 import faiss
 import numpy as np
 import tensorchain as tc
+from indexes import Faiss, fast_scan
 from recall_curves import approximate, plot
-from timing import SINGLE_QUERIES, K, filled, one_by_one, ours, ours_of, race, recall_of, show, theirs, timed
+from timing import SINGLE_QUERIES, K, one_by_one, ours, ours_of, race, recall_of, show, theirs, timed
 
 QUERIES = 1_000
 SMALL_ROWS = 100_000
@@ -23,23 +24,29 @@ SMALL_ROWS = 100_000
 
 
 def exact(rows: np.ndarray, queries: np.ndarray, roofs: list[float] | None) -> None:
-    index, plain, flat = ours_of(rows), ours_of(rows), filled(rows, "Flat")
+    index = ours_of(rows)
+    plain = ours_of(rows)
+    flat = Faiss("Flat").build(rows, threads=1)
     seconds, _ = timed(partial(index.prepare, threads=1))
     print(f"preparing takes {seconds:.1f} s and {index.prepared_bytes / rows.size:.2f} bytes a component")
     assert recall_of(theirs(flat)(queries[:100]), ours(index)(queries[:100])) > 0.999
+
     own, peer = race(3, partial(ours(index), queries), partial(theirs(flat), queries))
     show("exact, batch, prepared", own / QUERIES, "flat", peer / QUERIES)
     single, before = race(3, partial(one_by_one, ours(index), queries), partial(one_by_one, ours(plain), queries))
     show("exact, one query, prepared", single / SINGLE_QUERIES, "ours, not prepared", before / SINGLE_QUERIES)
     against_fast_scan(index, rows, queries)
     if roofs:
-        products, read = 2 * rows.size * QUERIES / own / 1e9, rows.size * SINGLE_QUERIES / single / 1e9
+        products = 2 * rows.size * QUERIES / own / 1e9
+        read = rows.size * SINGLE_QUERIES / single / 1e9
         print(f"against a scan of all bytes at the roofs: {products / roofs[0]:.0%} and {read / roofs[1]:.0%}")
 
 
 def against_fast_scan(index: tc.Index, rows: np.ndarray, queries: np.ndarray) -> None:
-    codes = f"PQ{rows.shape[1] // 2}x4fs,RFlat"
-    scan, truth, recall = filled(rows, codes), ours(index)(queries), 0.0
+    codes = fast_scan(rows.shape[1])
+    scan = Faiss(codes).build(rows, threads=1)
+    truth = ours(index)(queries)
+    recall = 0.0
     while recall < 0.999 and scan.k_factor < 1_000:
         scan.k_factor *= 2
         recall = recall_of(theirs(scan)(queries), truth)
@@ -80,6 +87,7 @@ def main() -> None:
     )
     parser.add_argument("--indexes", type=Path, metavar="DIR", help="keep the approximate indexes here for another run")
     arguments = parser.parse_args()
+
     faiss.omp_set_num_threads(1)
     rows = np.load(arguments.file).astype(np.float32, copy=False)
     faiss.normalize_L2(rows)
@@ -88,6 +96,7 @@ def main() -> None:
     small = np.ascontiguousarray(rows[:: -(-len(rows) // SMALL_ROWS)])
     title = f"{len(rows):,} x {rows.shape[1]}"
     print(f"{arguments.file.name}, {title}; FAISS {faiss.__version__}")
+
     if "exact" in arguments.only:
         exact(rows, queries, arguments.roofs)
     if "all-rows" in arguments.only:

@@ -1,16 +1,17 @@
 """The approximate part of lists.py: our graph and our lists against other indexes, at equal measured recall."""
 
 import importlib.util
+import math
 import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import faiss
 import numpy as np
 import tensorchain as tc
-from timing import K, Search, filled, one_by_one, ours_of, race, recall_of, show, timed
+from indexes import Adapter, Faiss, Scann, Search, Symphony, fast_scan, least_effort
+from timing import K, one_by_one, ours_of, race, recall_of, show, timed
 
 TARGETS = (0.95, 0.99)
 CURVE = (0.8, 0.9, 0.95, 0.99)
@@ -40,12 +41,15 @@ class Race:
     """The rows and the queries, and a folder that keeps each index with the time that building it took."""
 
     def __init__(self, rows: np.ndarray, queries: np.ndarray, folder: Path):
-        self.rows, self.queries, self.folder = rows, queries, folder / f"{zlib.crc32(rows.data):08x}"
+        self.rows = rows
+        self.queries = queries
+        self.folder = folder / f"{zlib.crc32(rows.data):08x}"
         self.truth = tc.search(rows, queries, K)[1]
         self.folder.mkdir(parents=True, exist_ok=True)
 
     def built(self, name: str, build: Callable[[], Any], save: Callable[[Any, str], Any]) -> tuple[float, str]:
-        file, record = self.folder / name, self.folder / f"{name}.seconds"
+        file = self.folder / name
+        record = self.folder / f"{name}.seconds"
         if not record.exists():
             seconds, index = timed(build)
             save(index, str(file))
@@ -58,16 +62,7 @@ class Race:
         return recall_of(np.where(ids >= 0, cosines, -2), self.truth)
 
     def least_effort(self, method: Method, recall: float) -> int | None:
-        """Doubles a peer's effort until it is enough, then bisects to within 3 %."""
-        low, high = 0, 1
-        while self.recall(method.search(high)) < recall:
-            if high >= MOST_EFFORT:
-                return None
-            low, high = high, 2 * high
-        while high - low > max(1, high // 32):
-            middle = (low + high) // 2
-            low, high = (low, middle) if self.recall(method.search(middle)) >= recall else (middle, high)
-        return high
+        return least_effort(lambda effort: self.recall(method.search(effort)) >= recall, 1, MOST_EFFORT, precision=32)
 
     def least_target(self, method: Method, recall: float) -> float:
         """The lowest recall to ask ours for, so that these queries get `recall`."""
@@ -94,82 +89,33 @@ def own(contest: Race, method: str) -> Method:
     seconds, file = contest.built(method, build, tc.Index.save)
     index = tc.Index.open(file)
     print(f"our {method}: {index.prepared_bytes / contest.rows.size:.2f} bytes a component", flush=True)
-    return Method(
-        f"Tensor Chain, {method}", seconds, lambda recall: lambda rows: index.search(rows, K, recall=recall, threads=1)[0]
-    )
+
+    def search(recall: float) -> Search:
+        return lambda queries: index.search(queries, K, recall=recall, threads=1)[0]
+
+    return Method(f"Tensor Chain, {method}", seconds, search)
 
 
-def symphony(contest: Race) -> Method:
-    from rabitqlib import SymqgIndex
-
-    def build() -> Any:
-        index = SymqgIndex(contest.rows.shape[1], seed=1)
-        index.add(contest.rows, num_threads=1)
-        return index
-
-    seconds, file = contest.built("symphony", build, SymqgIndex.save)
-    index = SymqgIndex.load(file)
-    return Method("SymphonyQG", seconds, lambda beam: lambda rows: index.search(rows, K, beam, num_threads=1)[0])
-
-
-def hnsw(contest: Race) -> Method:
-    seconds, file = contest.built("hnsw", partial(filled, contest.rows, "HNSW32,SQfp16"), faiss.write_index)
-    index = faiss.read_index(file)
-
-    def search(beam: int) -> Search:
-        options = faiss.SearchParametersHNSW(efSearch=beam)
-        return lambda rows: index.search(rows, K, params=options)[1]
-
-    return Method("FAISS HNSW32,SQfp16", seconds, search)
-
-
-def fast_scan(contest: Race) -> Method:
-    rows, (count, dim) = contest.rows, contest.rows.shape
-
-    def build() -> Any:
-        index = faiss.index_factory(dim, f"IVF{2 * int(count**0.5)},PQ{dim // 2}x4fs,RFlat", faiss.METRIC_INNER_PRODUCT)
-        index.train(rows[:: -(-count // TRAINING_ROWS)])
-        index.add(rows)
-        return index
-
-    seconds, file = contest.built("fast-scan", build, faiss.write_index)
-    index = faiss.read_index(file)
-
-    def search(probes: int) -> Search:
-        options = faiss.IndexRefineSearchParameters(k_factor=8, base_index_params=faiss.IVFSearchParameters(nprobe=probes))
-        return lambda rows: index.search(rows, K, params=options)[1]
-
-    return Method("FAISS IVF,PQx4fs,RFlat", seconds, search)
-
-
-def scann_tree(contest: Race) -> Method:
-    from scann import scann_ops_pybind
-
-    def build() -> Any:
-        builder = scann_ops_pybind.builder(contest.rows, K, "dot_product")
-        builder.set_n_training_threads(1)
-        builder.tree(2 * int(len(contest.rows) ** 0.5), 1, TRAINING_ROWS, spherical=True, soar_lambda=1.5)
-        return builder.score_ah(2, anisotropic_quantization_threshold=0.2).reorder(10 * K).build()
-
-    def save(index: Any, folder: str) -> None:
-        Path(folder).mkdir(exist_ok=True)
-        index.serialize(folder)
-
-    seconds, folder = contest.built("scann", build, save)
-    index = scann_ops_pybind.load_searcher(folder)
-
-    def search(leaves: int, rows: np.ndarray) -> np.ndarray:
-        if len(rows) == 1:
-            return np.asarray(index.search(rows[0], leaves_to_search=leaves)[0])[None]
-        return np.asarray(index.search_batched(rows, leaves_to_search=leaves)[0])
-
-    return Method("ScaNN with SOAR", seconds, lambda leaves: partial(search, leaves))
+def adapted(contest: Race, name: str, file_name: str, adapter: Adapter) -> Method:
+    seconds, file = contest.built(file_name, partial(adapter.build, contest.rows, threads=1), adapter.save)
+    return Method(name, seconds, partial(adapter.search, adapter.load(file), K, threads=1))
 
 
 def peers(contest: Race) -> Iterator[Method]:
-    for package, make in [("rabitqlib", symphony), ("faiss", hnsw), ("scann", scann_tree), ("faiss", fast_scan)]:
+    count, dim = contest.rows.shape
+    lists = 2 * int(count**0.5)
+    ivf = Faiss(f"IVF{lists},{fast_scan(dim)}", training_step=math.ceil(count / TRAINING_ROWS), k_factor=8)
+    table: list[tuple[str, str, str, Adapter]] = [
+        ("SymphonyQG", "rabitqlib", "symphony", Symphony()),
+        ("FAISS HNSW32,SQfp16", "faiss", "hnsw", Faiss("HNSW32,SQfp16")),
+        ("ScaNN with SOAR", "scann", "scann", Scann(K, lists, TRAINING_ROWS)),
+        ("FAISS IVF,PQx4fs,RFlat", "faiss", "fast-scan", ivf),
+    ]
+    for name, package, file_name, adapter in table:
         if importlib.util.find_spec(package):
-            yield make(contest)
+            # Loading the library must not count as building the index.
+            importlib.import_module(package)
+            yield adapted(contest, name, file_name, adapter)
         else:
             print(f"SKIPPED: {package} is not installed")
 
@@ -177,10 +123,12 @@ def peers(contest: Race) -> Iterator[Method]:
 def approximate(rows: np.ndarray, queries: np.ndarray, folder: Path) -> dict[str, list[Point]]:
     """Prints the comparisons, and returns the curve of each method."""
     contest = Race(rows, queries, folder)
-    ours, others = [own(contest, "graph"), own(contest, "lists")], list(peers(contest))
+    ours = [own(contest, "graph"), own(contest, "lists")]
+    others = list(peers(contest))
     for peer in others:
         for method in ours:
             show(f"{method.name}, building", method.building, peer.name, peer.building)
+
     curves: dict[str, list[Point]] = {method.name: [] for method in ours + others}
     for recall in CURVE:
         searches = {method.name: method.search(contest.least_target(method, recall)) for method in ours}

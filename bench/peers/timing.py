@@ -4,7 +4,6 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import faiss
 import numpy as np
 import tensorchain as tc
 
@@ -46,13 +45,6 @@ def ours(index: tc.Index, recall: float | None = None) -> Search:
 
 def theirs(index: Any) -> Search:
     return lambda queries: index.search(queries, K)[0]
-
-
-def filled(rows: np.ndarray, factory: str) -> Any:
-    index = faiss.index_factory(rows.shape[1], factory, faiss.METRIC_INNER_PRODUCT)
-    index.train(rows)
-    index.add(rows)
-    return index
 
 
 def ours_of(rows: np.ndarray) -> tc.Index:
