@@ -26,6 +26,25 @@ impl Dense {
         Self { values, rows: count, dim }
     }
 
+    /// A copy of at most `count` rows from the start.
+    pub(crate) fn first(rows: DenseView<'_>, count: usize) -> Self {
+        Self::copy(rows.iter().take(count), rows.dim())
+    }
+
+    /// Copies of the first `count` rows and of the others.
+    pub(crate) fn split(rows: DenseView<'_>, count: usize) -> (Self, Self) {
+        (Self::first(rows, count), Self::copy(rows.iter().skip(count), rows.dim()))
+    }
+
+    /// One row. Unlike [`view`](Self::view), this does not check every value first.
+    pub(crate) fn row(&self, row: usize) -> &[f32] {
+        &self.values[row * self.dim..][..self.dim]
+    }
+
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &[f32]> {
+        (0..self.rows).map(|row| self.row(row))
+    }
+
     /// The rows.
     pub fn view(&self) -> Result<DenseView<'_>, KernelError> {
         DenseView::new(&self.values, self.rows, self.dim)
@@ -53,9 +72,7 @@ impl Dense {
 /// A corpus and its queries, from 100 clusters: `search-one`, `search-batch` and `search-batch-int8`.
 pub fn corpus_and_queries(rows: usize, queries: usize, dim: usize) -> Result<(Dense, Dense), GenerateError> {
     let all = clustered_dense(rows.saturating_add(queries), dim, 100, 0.5, 2)?;
-    let view = all.view()?;
-    let row = |from: usize, to: usize| (from..to).map(move |row| view.row(row));
-    Ok((Dense::copy(row(0, rows), dim), Dense::copy(row(rows, rows + queries), dim)))
+    Ok(Dense::split(all.view()?, rows))
 }
 
 /// Points from 256 clusters for `kmeans-train` and `nearest-centroid`, and rows for `classes` and `int8-convert`.
@@ -91,7 +108,9 @@ pub fn transaction_rows(rows: usize, dim: u32) -> Result<SparseBatch<'static>, G
         let batch = if count > 0 { Some(zipf_sparse(count, dim, 1.0, nnz, nnz as u64)?) } else { None };
         batches.push((batch, 0));
     }
-    let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut values = Vec::new();
     for row in 0..rows {
         if let Some((Some(batch), taken)) = batches.get_mut(width(row)) {
             let (positions, numbers) = batch.row(*taken);
@@ -123,7 +142,8 @@ mod tests {
 
     #[test]
     fn transactions_have_the_widths_of_the_everyday_mix() {
-        let (rows, mix) = (transaction_rows(300, 1_000).unwrap(), profile_mix(300, 1).unwrap());
+        let rows = transaction_rows(300, 1_000).unwrap();
+        let mix = profile_mix(300, 1).unwrap();
         assert_eq!(rows.indptr(), mix.indptr());
         assert_eq!(transaction_rows(10, 1).unwrap().dim(), 1);
     }

@@ -3,6 +3,7 @@
 pub(crate) mod disk_folder;
 pub mod gpu;
 pub mod inputs;
+pub(crate) mod named;
 pub mod options;
 pub mod progress;
 pub(crate) mod roofline;

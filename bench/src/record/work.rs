@@ -1,7 +1,4 @@
 //! Describes a workload and its input, independently of the implementation that runs it.
-//!
-//! The shapes of the nine named workloads are defined only here, so that our kernels and every peer are timed on the
-//! same work under the same name.
 
 use std::collections::BTreeMap;
 

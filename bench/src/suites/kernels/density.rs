@@ -31,7 +31,8 @@ fn both_ways(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> Result<
     let thresholds = Thresholds::default();
     let deltas = Kernels::detect()?.delta(batch)?.value;
     let dense = dense(batch);
-    let (deltas, dense) = (&deltas, dense.view()?);
+    let deltas = &deltas;
+    let dense = dense.view()?;
     let kernels = bench.kernels()?;
     let expected = Kernels::scalar()?.cosine_conflicts(dense, &thresholds).value;
     let mut contenders = Vec::new();
@@ -42,8 +43,8 @@ fn both_ways(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> Result<
             return Err(wrong(work, KERNELS, handle.level().name(), handle.threads()));
         }
         let case = |name: &str| work.case(name).on(handle.level(), handle.threads());
-        let (sparse, dense_rows) =
-            (case(&format!("{KERNELS}, sparse deltas")), case(&format!("{KERNELS}, dense rows")));
+        let sparse = case(&format!("{KERNELS}, sparse deltas"));
+        let dense_rows = case(&format!("{KERNELS}, dense rows"));
         let thresholds = &thresholds;
         let run = Box::new(move || drop(handle.conflict_matrix(deltas.into(), None, thresholds)));
         contenders.push(Contender { case: sparse, run });

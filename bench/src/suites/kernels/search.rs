@@ -1,14 +1,11 @@
 //! `search-one`, `search-batch` and `search-batch-int8`: exact top-10 search, checked against the oracle for eight
 //! queries.
 
-use tensor_kernels::{
-    ByteView, CpuLevel, DenseView, Int8Mode, Int8Rows, KernelError, Kernels, Metric, Neighbor, SearchOptions,
-    SearchRows, Wanted,
-};
+use tensor_kernels::{ByteView, CpuLevel, DenseView, Int8Mode, KernelError, Kernels, Neighbor, SearchRows};
 
 use crate::error::BenchError;
-use crate::harness::inputs::{self, Dense};
-use crate::harness::options::or_default;
+use crate::harness::inputs::Dense;
+use crate::harness::named::SEARCH_OPTIONS;
 use crate::harness::roofline::Limit;
 use crate::harness::runner::Bench;
 use crate::record::names::KERNELS;
@@ -16,84 +13,39 @@ use crate::record::work::Work;
 
 /// Queries that the oracle answers too.
 const SAMPLE: usize = 8;
-const OPTIONS: SearchOptions<'static> = SearchOptions::new(Metric::Dot, Wanted::Top(10));
 
-pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
-    let many = if bench.options.quick { 20 } else { 1_000 };
-    if let Some(data) = bench.data() {
-        return in_data(bench, data.dense()?, many, &data.name);
-    }
-    let rows = if bench.options.quick { 2_000 } else { 100_000 };
-    for dim in or_default(&bench.options.dim, &[128, 768]) {
-        for n in or_default(&bench.options.n, &[rows]) {
-            let dim = dim as usize;
-            let counts = or_default(&bench.options.queries, &[1, many]);
-            let name = |queries: usize| match queries {
-                _ if bench.options.is_matrix() => Some("search"),
-                1 if dim == 768 => Some("search-one"),
-                1 => None,
-                _ => Some("search-batch"),
-            };
-            let named =
-                counts.iter().filter_map(|&count| Some((count, Work::search(name(count)?, count, n, dim))));
-            let asked: Vec<_> = named.filter(|(_, work)| bench.wants(work)).collect();
-            if let Some(most) = asked.iter().map(|&(count, _)| count).max() {
-                // One input serves every number of queries.
-                let (corpus, queries) = inputs::corpus_and_queries(n, most, dim)?;
-                for (count, work) in asked {
-                    search(bench, &work, corpus.view()?, &queries, count)?;
-                }
-            }
-            let work = Work::search_codes("search-batch-int8", many, n, dim);
-            if !bench.options.is_matrix() && bench.wants(&work) {
-                let (corpus, queries) = inputs::corpus_and_queries(n, many, dim)?;
-                let [corpus, queries] = [codes(&corpus)?, codes(&queries)?];
-                // The codes without their scales, which is what the peers multiply.
-                let [corpus, queries] =
-                    [&corpus, &queries].map(|rows| ByteView::new(rows.codes(), rows.rows(), rows.dim()));
-                let (corpus, queries) = (corpus?, queries?);
-                in_packed(bench, &work, corpus.into(), queries.into())?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The last rows of the user's data ask for the nearest of the others.
-fn in_data(bench: &mut Bench, rows: DenseView<'_>, many: usize, name: &str) -> Result<(), BenchError> {
-    let most = rows.rows() / 2;
-    for count in or_default(&bench.options.queries, &[1, many]) {
-        let count = count.min(most);
-        let corpus: Vec<&[f32]> = rows.iter().take(rows.rows() - count).collect();
-        let queries: Vec<&[f32]> = rows.iter().skip(corpus.len()).collect();
-        let (corpus, queries) =
-            (Dense::copy(corpus.into_iter(), rows.dim()), Dense::copy(queries.into_iter(), rows.dim()));
-        let work = Work::search("search", count, corpus.rows(), rows.dim()).of(name);
-        if bench.wants(&work) {
-            search(bench, &work, corpus.view()?, &queries, count)?;
-        }
-    }
-    Ok(())
-}
-
-/// Measures search both in a corpus that was packed beforehand and in unpacked rows.
-fn search(
+/// Measures search in int8 codes without their scales, which is what the peers multiply.
+pub(super) fn codes(
     bench: &mut Bench,
     work: &Work,
     corpus: DenseView<'_>,
-    queries: &Dense,
-    count: usize,
+    queries: DenseView<'_>,
 ) -> Result<(), BenchError> {
-    let queries = DenseView::new(&queries.values()[..count * queries.dim()], count, queries.dim())?;
+    let kernels = Kernels::detect()?;
+    let corpus = kernels.int8_quantize(corpus, Int8Mode::Symmetric).value;
+    let corpus = ByteView::new(corpus.codes(), corpus.rows(), corpus.dim())?;
+    let queries = kernels.int8_quantize(queries, Int8Mode::Symmetric).value;
+    let queries = ByteView::new(queries.codes(), queries.rows(), queries.dim())?;
+    in_packed(bench, work, corpus.into(), queries.into())
+}
+
+/// Measures search both in a corpus that was packed beforehand and in unpacked rows.
+pub(super) fn floats(
+    bench: &mut Bench,
+    work: &Work,
+    corpus: DenseView<'_>,
+    queries: DenseView<'_>,
+) -> Result<(), BenchError> {
     in_packed(bench, work, corpus.into(), queries.into())?;
+
     let name = format!("{KERNELS}, not packed");
     let check = |answer: &Vec<_>| like_the_oracle(corpus.into(), queries.into(), answer);
     let kernels = bench.levels_and_gpu(&[best()?])?;
     let before = bench.record.cases.len();
-    bench.ours_as(&name, work, Some(limit(count)), &kernels, check, |kernels| {
-        Ok(kernels.search(corpus, queries, OPTIONS.metric, OPTIONS.wanted)?.value)
+    bench.ours_as(&name, work, Some(limit(queries.rows())), &kernels, check, |kernels| {
+        Ok(kernels.search(corpus, queries, SEARCH_OPTIONS.metric, SEARCH_OPTIONS.wanted)?.value)
     })?;
-    right(bench, before);
+    record_full_recall(bench, before);
     Ok(())
 }
 
@@ -113,9 +65,9 @@ fn in_packed(
     let kernels = bench.levels_and_gpu(&[best()?])?;
     let before = bench.record.cases.len();
     bench.ours(&work, Some(limit(queries.rows())), &kernels, check, |kernels| {
-        Ok(kernels.search_corpus(&packed, queries, &OPTIONS)?.value)
+        Ok(kernels.search_corpus(&packed, queries, &SEARCH_OPTIONS)?.value)
     })?;
-    right(bench, before);
+    record_full_recall(bench, before);
     Ok(())
 }
 
@@ -130,13 +82,8 @@ fn limit(queries: usize) -> Limit {
 }
 
 /// The answers from `before` on are the oracle's: nothing was missed.
-fn right(bench: &mut Bench, before: usize) {
+fn record_full_recall(bench: &mut Bench, before: usize) {
     bench.record.cases[before..].iter_mut().for_each(|case| case.recall = Some(1.0));
-}
-
-/// Each row as int8, under a scale that does not count here.
-fn codes(rows: &Dense) -> Result<Int8Rows, BenchError> {
-    Ok(Kernels::detect()?.int8_quantize(rows.view()?, Int8Mode::Symmetric).value)
 }
 
 /// Whether the oracle gives the same lists for the first queries.
@@ -148,7 +95,7 @@ fn like_the_oracle(
     let oracle = Kernels::scalar()?;
     let corpus = oracle.corpus(corpus).value;
     let some = match queries {
-        SearchRows::F32(rows) => sample(rows, SAMPLE)?,
+        SearchRows::F32(rows) => Dense::first(rows, SAMPLE),
         SearchRows::Bytes(rows) => {
             let values = |row| rows.row(row).iter().map(|&code| f32::from(code)).collect();
             let some: Vec<Vec<f32>> = (0..rows.rows().min(SAMPLE)).map(values).collect();
@@ -156,12 +103,6 @@ fn like_the_oracle(
         }
         SearchRows::Half(_) => return Ok(false), // no workload has such
     };
-    let found = oracle.search_corpus(&corpus, some.view()?, &OPTIONS)?.value;
+    let found = oracle.search_corpus(&corpus, some.view()?, &SEARCH_OPTIONS)?.value;
     Ok(answer.len() == queries.rows() && answer[..found.len()] == found)
-}
-
-/// A copy of the first rows.
-pub(super) fn sample(rows: DenseView<'_>, most: usize) -> Result<Dense, KernelError> {
-    let first: Vec<&[f32]> = rows.iter().take(most).collect();
-    Ok(Dense::copy(first.into_iter(), rows.dim()))
 }

@@ -43,8 +43,10 @@ pub(super) fn scores(
             return Err(wrong(work, KERNELS, handle.level().name(), handle.threads()));
         }
         let mut case = work.case(KERNELS).on(handle.level(), handle.threads());
-        (case.max_error, case.exact) = (worst, worst == 0.0);
-        let (out, pairs) = (&out, &pairs);
+        case.max_error = worst;
+        case.exact = worst == 0.0;
+        let out = &out;
+        let pairs = &pairs;
         let run = move || {
             let _ =
                 std::hint::black_box(handle.all_pairs_scores_into(pairs, similarity, &mut out.borrow_mut()));

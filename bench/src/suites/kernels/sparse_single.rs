@@ -1,10 +1,8 @@
 //! `sparse-one-pair`: cosine and Jaccard of one pair of sparse vectors, both prepared outside the timing.
 
-use tensor_kernels::{PreparedSparse, SparseVec};
+use tensor_kernels::{PreparedSparse, SparseBatch, SparseVec};
 
 use crate::error::BenchError;
-use crate::harness::inputs;
-use crate::harness::options::or_default;
 use crate::harness::runner::{Bench, Contender, wrong};
 use crate::record::names::KERNELS;
 use crate::record::work::Work;
@@ -12,35 +10,15 @@ use crate::record::work::Work;
 /// Pairs that are computed by hand too.
 const SAMPLE: usize = 100;
 
-pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
-    let pairs = if bench.options.quick { 100 } else { 2_000 };
-    let name = if bench.options.is_matrix() { "sparse pair" } else { "sparse-one-pair" };
-    for dim in or_default(&bench.options.dim, &[768]) {
-        for density in or_default(&bench.options.density, &[0.05]) {
-            let work = Work::sparse_pair(name, pairs, dim, density);
-            if bench.wants(&work) {
-                one_after_another(bench, &work, pairs, dim, density)?;
-            }
-        }
-    }
-    Ok(())
-}
-
-fn one_after_another(
-    bench: &mut Bench,
-    work: &Work,
-    pairs: usize,
-    dim: u32,
-    density: f64,
-) -> Result<(), BenchError> {
-    let batch = inputs::even_sparse(2 * pairs, dim, density)?;
-    let mut vectors = Vec::with_capacity(2 * pairs);
+pub(super) fn pairs(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> Result<(), BenchError> {
+    let mut vectors = Vec::with_capacity(batch.rows());
     for row in 0..batch.rows() {
         let (indices, values) = batch.row(row);
-        vectors.push(PreparedSparse::new(SparseVec::new(dim, indices.to_vec(), values.to_vec())?));
+        vectors.push(PreparedSparse::new(SparseVec::new(batch.dim(), indices.to_vec(), values.to_vec())?));
     }
     let vectors = &vectors;
     let two = || vectors.chunks_exact(2).map(|two| (&two[0], &two[1]));
+
     let kernels = bench.kernels()?;
     let mut contenders = Vec::new();
     // A pair is answered on the caller's thread.
@@ -63,7 +41,8 @@ fn one_after_another(
 
 /// The two formulas over dense copies, f64 sums in ascending position.
 fn by_hand(left: &SparseVec, right: &SparseVec) -> (f64, f64) {
-    let (a, b) = (left.to_dense(), right.to_dense());
+    let a = left.to_dense();
+    let b = right.to_dense();
     let sum = |x: &[f32], y: &[f32]| x.iter().zip(y).map(|(&x, &y)| f64::from(x) * f64::from(y)).sum::<f64>();
     let both = a.iter().zip(&b).filter(|&(&x, &y)| x != 0.0 && y != 0.0).count();
     let either = a.iter().zip(&b).filter(|&(&x, &y)| x != 0.0 || y != 0.0).count();

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use tensor_kernels::Metric;
+
 /// An element that NumPy knows.
 pub trait Element: Copy {
     /// Its type in a header.
@@ -62,6 +64,15 @@ pub fn read(path: &Path) -> io::Result<Vec<f64>> {
 #[must_use]
 pub fn integer(n: usize) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
+}
+
+/// The position of a metric in `METRICS` of `peers/knn.py`.
+pub fn metric_code(metric: Metric) -> i64 {
+    match metric {
+        Metric::Cosine => 0,
+        Metric::Dot => 1,
+        Metric::L2 => 2,
+    }
 }
 
 #[cfg(test)]

@@ -4,22 +4,23 @@
 //! is prepared before timing. Its result is checked against the oracle like ours, and the table shows its error.
 //! Peers from the Cargo registry are linked in with the feature `peers`; peers from PyPI run as child processes
 //! of the user's Python. A peer that is missing or fails gets a row with the reason, and the others continue.
+//!
+//! A command selects rows from the tables in `cases`. Each row becomes one of the `workloads`, which holds the input,
+//! our call and the check. A `race` then times it in turns with each peer, and `table` prints the result.
 
 mod cases;
 pub(super) mod child;
 mod contender;
+mod dense_inputs;
 mod everyday;
 mod exchange;
-mod knn;
 mod levels;
 #[cfg(feature = "peers")]
 mod linked;
-mod lloyd;
 pub(super) mod oracle;
 mod race;
 mod real_data;
 pub(crate) mod scoreboard;
-mod search;
 mod setting;
 mod sparse_inputs;
 mod sweep;
@@ -37,9 +38,8 @@ use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Case;
 use crate::record::names::{BASELINE, alias};
-use cases::named::WORKLOADS;
+use cases::{knn, named};
 use child::{Listed, Python};
-use knn::KnnWork;
 use race::{Outcome, Race};
 use targets::{Target, has_vnni};
 use workloads::Workload;
@@ -153,15 +153,15 @@ impl<'a> Comparison<'a> {
 
     fn measure_generated(&mut self) -> Result<(), BenchError> {
         let quick = self.bench.options.quick;
-        for generated in knn::GENERATED {
-            let id = generated.id();
+        for case in knn::generated() {
+            let id = knn::id(case.name, &case.setting);
             if self.wants(&id) {
-                self.measure(&id, || Ok(Box::new(generated.make(quick)?)))?;
+                self.measure(&id, || Ok(Box::new(case.workload(quick)?)))?;
             }
         }
-        for (id, make) in WORKLOADS {
-            if self.wants(id) {
-                self.measure(id, || make(quick))?;
+        for case in named::all(quick) {
+            if self.wants(case.id) {
+                self.measure(case.id, || named::workload(&case))?;
             }
         }
         Ok(())
@@ -179,15 +179,12 @@ impl<'a> Comparison<'a> {
 
     fn measure_file(&mut self, file: &UserData, metric: Metric) -> Result<(), BenchError> {
         let rows = file.dense()?;
-        let (corpus, _) = knn::split(rows.rows());
         // Our copy, and a peer's f32 and f64 copies.
         let bytes = 16.0 * rows.rows() as f64 * rows.dim() as f64;
-        let mut ks = knn::FILE_KS.map(|k| k.min(corpus)).to_vec();
-        ks.dedup();
-        for k in ks {
-            let id = knn::id(&file.name, k);
-            if self.wants(&id) && self.bench.fits(&knn::describe(&file.name, rows, metric, k), bytes) {
-                self.measure(&id, || Ok(Box::new(KnnWork::new(&file.name, rows, metric, k)?)))?;
+        for setting in knn::of_file(rows.rows(), metric) {
+            let id = knn::id(&file.name, &setting);
+            if self.wants(&id) && self.bench.fits(&knn::work(&file.name, rows.dim(), &setting), bytes) {
+                self.measure(&id, || Ok(Box::new(knn::workload(&file.name, rows, setting, None)?)))?;
             }
         }
         Ok(())
@@ -228,7 +225,8 @@ impl<'a> Comparison<'a> {
 
     /// Runs the linked peers, and the Python peers of `family`, whose names contain `named`.
     fn run_peers(&mut self, race: &mut Race<'_>, family: &str, named: &str) -> Result<(), BenchError> {
-        let (id, workload, threads, options) = (race.id, race.workload, race.threads, self.options);
+        let Race { id, workload, threads, .. } = *race;
+        let options = self.options;
         let is_chosen = |name: &str| name.contains(&options.peer) && name.contains(named);
         for (name, peer) in workload.linked(threads) {
             if is_chosen(name) {
@@ -236,14 +234,17 @@ impl<'a> Comparison<'a> {
                 self.print(&table::row(race.against(name, Ok(peer))?));
             }
         }
+
         let wanted =
             |peer: &&Listed| peer.workload == family && is_chosen(&peer.peer) && workload.admits(&peer.peer);
         let peers: Vec<Listed> = self.listed.iter().filter(wanted).cloned().collect();
         let is_forced = !self.bench.options.isa.is_empty() || CpuLevel::from_env()?.is_some();
-        let (folder, forced) = (tempfile::tempdir()?, is_forced.then_some(race.level));
+        let folder = tempfile::tempdir()?;
+        let forced = is_forced.then_some(race.level);
         if !peers.is_empty() {
             workload.write(folder.path())?;
         }
+
         for peer in &peers {
             if has_baseline(workload, &race.cases()) {
                 break;

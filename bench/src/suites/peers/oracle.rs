@@ -1,6 +1,6 @@
 //! f64 reference arithmetic for checking results, and the int8 codes that both sides of a workload get.
 
-use tensor_kernels::{Int8Mode, Kernels};
+use tensor_kernels::{Int8Mode, Kernels, Metric};
 
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
@@ -30,6 +30,39 @@ fn sum(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f64) -> f64 {
         }
     }
     sums.iter().sum::<f64>() + a_rest.iter().zip(b_rest).map(|(&x, &y)| term(x, y)).sum::<f64>()
+}
+
+pub fn norm(row: &[f32]) -> f64 {
+    dot(row, row).sqrt()
+}
+
+/// A row with its norm, which many scores share.
+#[derive(Clone, Copy)]
+pub struct Normed<'a> {
+    values: &'a [f32],
+    norm: f64,
+}
+
+impl<'a> Normed<'a> {
+    pub fn new(values: &'a [f32]) -> Self {
+        Self { values, norm: norm(values) }
+    }
+}
+
+/// The f64 score of two rows. Greater is nearer.
+pub fn score(metric: Metric, a: Normed<'_>, b: Normed<'_>) -> f64 {
+    match metric {
+        Metric::Dot => dot(a.values, b.values),
+        Metric::Cosine if a.norm == 0.0 || b.norm == 0.0 => 0.0,
+        Metric::Cosine => dot(a.values, b.values) / (a.norm * b.norm),
+        Metric::L2 => -squared_distance(a.values, b.values).sqrt(),
+    }
+}
+
+/// The squared distance of a row from the nearest of the centroids, which lie row by row.
+pub fn nearest_squared_distance(row: &[f32], centroids: &[f32]) -> f64 {
+    let distances = centroids.chunks_exact(row.len()).map(|centroid| squared_distance(row, centroid));
+    distances.fold(f64::INFINITY, f64::min)
 }
 
 /// The rows as int8, each under its own scale.

@@ -53,7 +53,8 @@ impl<'a> Race<'a> {
         kernels: &'a Kernels,
         budget: Budget,
     ) -> Result<Self, BenchError> {
-        let (work, threads) = (workload.work(), kernels.threads());
+        let work = workload.work();
+        let threads = kernels.threads();
         let mut ours = workload.ours(kernels)?;
         let mut our_verdict = None;
         if let Some(ours) = &mut ours {
@@ -63,7 +64,7 @@ impl<'a> Race<'a> {
             }
             our_verdict = Some(verdict);
         }
-        let (our_samples, outcomes) = (Vec::new(), Vec::new());
+
         Ok(Self {
             id,
             workload,
@@ -72,9 +73,9 @@ impl<'a> Race<'a> {
             level: kernels.level(),
             budget,
             ours,
-            our_samples,
+            our_samples: Vec::new(),
             our_verdict,
-            outcomes,
+            outcomes: Vec::new(),
         })
     }
 
@@ -136,7 +137,8 @@ impl<'a> Race<'a> {
     }
 
     fn outcome(&self, name: &str) -> Outcome {
-        let (id, name) = (self.id.to_owned(), name.to_owned());
+        let id = self.id.to_owned();
+        let name = name.to_owned();
         Outcome { id, name, threads: self.threads, case: None, failure: None, ratio: None }
     }
 
@@ -149,7 +151,8 @@ impl<'a> Race<'a> {
         };
         let verdict = judge.check(&answer);
         drop(answer);
-        let (mut samples, mut spent) = (Vec::new(), Duration::ZERO);
+        let mut samples = Vec::new();
+        let mut spent = Duration::ZERO;
         while (samples.len() < self.budget.runs && spent < time_limit(self.budget))
             || spent < self.budget.time
         {
@@ -191,7 +194,9 @@ impl<'a> Race<'a> {
         let cpu_s = samples.iter().map(|(_, cpu)| cpu.as_secs_f64()).collect();
         let case = self.work.case(name).on(isa, self.threads);
         let mut case = case.timed((wall_s, cpu_s), self.work.units, self.work.unit);
-        (case.exact, case.max_error, case.recall) = (verdict.exact, verdict.max_error, verdict.recall);
+        case.exact = verdict.exact;
+        case.max_error = verdict.max_error;
+        case.recall = verdict.recall;
         if let Some(inertia) = verdict.inertia {
             case.params.insert("inertia".to_owned(), inertia);
         }
@@ -216,7 +221,7 @@ mod tests {
     use std::collections::VecDeque;
 
     use super::*;
-    use crate::suites::peers::cases::named::WORKLOADS;
+    use crate::suites::peers::cases::named;
 
     /// A peer that answers what it is told to and fails when it has no more answers.
     struct Scripted(VecDeque<Vec<f64>>);
@@ -233,8 +238,9 @@ mod tests {
 
     #[test]
     fn runs_are_counted_where_no_time_is_asked_for() {
-        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "sparse-one-pair").unwrap();
-        let (workload, kernels) = (make(true).unwrap(), Kernels::detect().unwrap());
+        let id = "sparse-one-pair";
+        let workload = named::quick(id);
+        let kernels = Kernels::detect().unwrap();
         let mut race = Race::new(id, &*workload, &kernels, Budget { runs: 3, time: Duration::ZERO }).unwrap();
         race.against("peer", Ok(Box::new(Scripted(vec![vec![]].into())))).unwrap();
         for outcome in race.finish().unwrap() {
@@ -244,8 +250,8 @@ mod tests {
 
     #[test]
     fn right_wrong_and_broken_peers_all_get_their_line() {
-        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "sparse-one-pair").unwrap();
-        let workload = make(true).unwrap();
+        let id = "sparse-one-pair";
+        let workload = named::quick(id);
         let kernels = Kernels::detect().unwrap();
         let budget = Budget { runs: 3, time: Duration::from_millis(10) };
         let right = workload.ours(&kernels).unwrap().unwrap().answer().unwrap();

@@ -7,9 +7,9 @@ use tensor_datasets::files::{TextOptions, load_texts};
 use tensor_datasets::{Sha256, Terms, tfidf};
 
 use super::Comparison;
-use super::lloyd::LloydWork;
 use super::oracle::unit_rows;
 use super::workloads::joins::{JoinWork, Task};
+use super::workloads::kmeans::KMeansWork;
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::harness::user_data::UserData;
@@ -20,6 +20,7 @@ const TEXT_JOINS: [(&str, Option<&str>, f64); 3] =
 const DENSE_JOIN: &str = "embeddings/join0.9";
 const DENSE_JOIN_TARGET: f64 = 8.0;
 const KMEANS: &str = "embeddings/kmeans";
+const CLUSTERS: usize = 256;
 
 impl Comparison<'_> {
     /// The time of a join grows with the square of the rows, so only the first ones are used.
@@ -67,7 +68,7 @@ impl Comparison<'_> {
             })?;
         }
         if self.wants(KMEANS) {
-            self.measure(KMEANS, || Ok(Box::new(LloydWork::new(KMEANS, &input, rows))))?;
+            self.measure(KMEANS, || Ok(Box::new(KMeansWork::lloyd(KMEANS, &input, rows, CLUSTERS))))?;
         }
         Ok(())
     }

@@ -1,35 +1,59 @@
-//! One configuration of a dense kernel call, and how its input is derived from a data set.
+//! A task on dense rows with all its parameters: the vocabulary of the tables of cases.
 
-use tensor_kernels::{
-    ByteView, DenseView, FloatSlice, HalfKind, HalfRows, HalfView, KernelError, Kernels, Metric, SearchRows,
-    Wanted,
-};
+use tensor_kernels::{HalfKind, Metric};
 
-use super::knn::{norm, score};
-use super::oracle::{codes_of, sampled, widened};
-use super::workloads::Workload;
-use super::workloads::distances::DistancesWork;
-use super::workloads::kmeans::SeededWork;
-use super::workloads::lists::ListsWork;
-use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 
+/// The top 10 by cosine of 200 queries in 50,000 prepared rows.
+pub const SEARCH: Setting = Setting::of(Task::Search);
+/// The ten nearest points of every point, without an index.
+pub const NEIGHBOURS: Setting = Setting::of(Task::AllNeighbours).metric(Metric::L2).store(Store::Plain);
+/// The pairs of points within a radius that gives each about ten partners.
+pub const RADIUS: Setting = Setting { task: Task::Join, ..NEIGHBOURS.reach(Reach::Partners(10)) };
+/// Seeding and ten rounds on 50,000 rows.
+pub const KMEANS: Setting = Setting::of(Task::KMeans).metric(Metric::L2);
+
 /// What is computed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Task {
-    /// The nearest rows of a batch of queries.
+    /// The nearest rows of each query.
     Search,
-    /// The same, with one call for each query.
-    SingleSearches,
+    /// The top 10 by cosine in a trained index: at this recall, or exactly.
+    TrainedSearch { recall: Option<f64> },
+    /// The top 10 by Hamming distance, in hashes of the rows.
+    Hamming { bits: usize },
+    /// The Euclidean distance of every query from every row.
+    Distances,
+    /// The same, rounded to f32.
+    DistancesF32,
     /// The nearest rows of every row.
     AllNeighbours,
     /// The pairs of rows that reach a threshold.
     Join,
+    /// k centroids, with each library's own seeding.
     KMeans,
-    /// The score of every query with every row.
-    Distances,
-    /// The same, rounded to f32.
-    DistancesF32,
+    /// The nearest of k centroids for every row.
+    NearestCentroid,
+    /// The conflict classes of all pairs.
+    ConflictClasses,
+    /// The pairs whose |cosine| reaches this.
+    ConflictList { cosine: &'static str },
+    /// The rows as int8.
+    Quantize,
+}
+
+impl Task {
+    /// Whether it takes queries besides the rows.
+    pub const fn has_queries(self) -> bool {
+        matches!(
+            self,
+            Self::Search
+                | Self::TrainedSearch { .. }
+                | Self::Hamming { .. }
+                | Self::Distances
+                | Self::DistancesF32
+        )
+    }
 }
 
 /// A threshold in place of k.
@@ -79,6 +103,8 @@ pub struct Setting {
     /// `None` for that of the data.
     pub dim: Option<usize>,
     pub queries: usize,
+    /// Whether each query gets a call of its own.
+    pub one_at_a_time: bool,
     /// Neighbours or clusters.
     pub k: usize,
     /// The rounds of k-means; `None` to run until it converges.
@@ -101,60 +127,76 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// The top 10 of 200 queries in 50,000 prepared rows.
-    pub const SEARCH: Self = Self {
-        task: Task::Search,
-        rows: 50_000,
-        dim: None,
-        queries: 200,
-        k: 10,
-        rounds: Some(10),
-        reach: None,
-        metric: Metric::Cosine,
-        element: Element::F32,
-        filter: None,
-        removed: 0.0,
-        order: Order::Given,
-        alike: 0,
-        duplicates: 0.0,
-        store: Store::Prepared,
-        has_bands: false,
-    };
-
-    /// The workload on `data`, which has at least two rows and is called `name`.
-    pub fn workload(
-        &self,
-        id: &str,
-        name: &str,
-        data: DenseView<'_>,
-    ) -> Result<Box<dyn Workload>, BenchError> {
-        let (rows, queries) = self.input(data)?;
-        self.workload_on(id, name, rows, queries)
+    /// A task with the defaults, which the methods below replace.
+    pub const fn of(task: Task) -> Self {
+        Self {
+            task,
+            rows: 50_000,
+            dim: None,
+            queries: 200,
+            one_at_a_time: false,
+            k: 10,
+            rounds: Some(10),
+            reach: None,
+            metric: Metric::Cosine,
+            element: Element::F32,
+            filter: None,
+            removed: 0.0,
+            order: Order::Given,
+            alike: 0,
+            duplicates: 0.0,
+            store: Store::Prepared,
+            has_bands: false,
+        }
     }
 
-    /// The workload on the result of [`input`](Self::input).
-    pub fn workload_on(
-        &self,
-        id: &str,
-        name: &str,
-        rows: Typed,
-        queries: Typed,
-    ) -> Result<Box<dyn Workload>, BenchError> {
-        let input = self.describe(name, &rows.wide);
-        Ok(match self.task {
-            Task::KMeans => Box::new(SeededWork::new(id, &input, self, rows)),
-            Task::Distances | Task::DistancesF32 => Box::new(DistancesWork::new(
-                id,
-                &input,
-                rows.wide,
-                queries.wide,
-                self.task == Task::DistancesF32,
-            )),
-            _ => Box::new(ListsWork::new(id, &input, *self, rows, queries)?),
-        })
+    pub const fn rows(self, rows: usize) -> Self {
+        Self { rows, ..self }
     }
 
-    fn describe(&self, name: &str, rows: &Dense) -> String {
+    pub const fn dim(self, dim: usize) -> Self {
+        Self { dim: Some(dim), ..self }
+    }
+
+    pub const fn queries(self, queries: usize) -> Self {
+        Self { queries, ..self }
+    }
+
+    pub const fn k(self, k: usize) -> Self {
+        Self { k, ..self }
+    }
+
+    pub const fn reach(self, reach: Reach) -> Self {
+        Self { reach: Some(reach), ..self }
+    }
+
+    pub const fn metric(self, metric: Metric) -> Self {
+        Self { metric, ..self }
+    }
+
+    pub const fn element(self, element: Element) -> Self {
+        Self { element, ..self }
+    }
+
+    pub const fn order(self, order: Order) -> Self {
+        Self { order, ..self }
+    }
+
+    pub const fn store(self, store: Store) -> Self {
+        Self { store, ..self }
+    }
+
+    pub const fn one_at_a_time(self) -> Self {
+        Self { one_at_a_time: true, ..self }
+    }
+
+    /// Searches an index with a filter that passes this share of the ids.
+    pub const fn filter(self, share: f64) -> Self {
+        Self { filter: Some(share), store: ONE_ADD, ..self }
+    }
+
+    /// Describes the rows, which were derived from the data set `name`.
+    pub fn describe(&self, name: &str, rows: &Dense) -> String {
         let element = match self.element {
             Element::F32 => "f32".to_owned(),
             Element::Half(kind) => kind.to_string(),
@@ -173,6 +215,7 @@ impl Setting {
             ONE_ADD => Some("Index".to_owned()),
             Store::Index(step) => Some(format!("Index filled {step} at a time")),
         };
+
         let parts = [
             Some(format!("{name}, {} x {} {element}, {}", rows.rows(), rows.dim(), self.metric)),
             (self.alike > 0).then(|| format!("{} rows nearly equal", self.alike)),
@@ -183,150 +226,5 @@ impl Setting {
             self.filter.map(|share| format!("filter passes {} %", share * 100.0)),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
-    }
-
-    /// The rows and the queries. The queries are spread over the same part of the data, and are not among the rows.
-    pub fn input(&self, data: DenseView<'_>) -> Result<(Typed, Typed), BenchError> {
-        let asked = if matches!(self.task, Task::AllNeighbours | Task::Join | Task::KMeans) {
-            0
-        } else {
-            self.queries
-        };
-        let used = self.rows.saturating_add(asked).min(data.rows());
-        let asked = asked.min(used / 2);
-        let queries: Vec<usize> = (0..asked).map(|at| (2 * at + 1) * used / (2 * asked)).collect();
-        let mut rows: Vec<usize> = (0..used).filter(|row| queries.binary_search(row).is_err()).collect();
-        for at in (1..rows.len()).filter(|&at| uniform(at, 1) < self.duplicates) {
-            rows[at] = rows[(uniform(at, 2) * at as f64) as usize];
-        }
-        let dim = self.dim.unwrap_or(data.dim());
-        let (mut values, queries) = (resized(data, &rows, dim), resized(data, &queries, dim));
-        for at in dim..self.alike.min(rows.len() / 2) * dim {
-            values[at] = values[at % dim] * (1.0 + 1e-3 * (uniform(at, 3) as f32 - 0.5));
-        }
-        let view = DenseView::new(&values, rows.len(), dim)?;
-        let keys = self.keys(view, if queries.is_empty() { view.row(0) } else { &queries })?;
-        let mut order: Vec<usize> = (0..rows.len()).collect();
-        order.sort_by(|&a, &b| keys[a].total_cmp(&keys[b]));
-        let rows = Dense::copy(order.iter().map(|&row| view.row(row)), dim);
-        Ok((
-            Typed::new(rows, self.element)?,
-            Typed::new(Dense::copy(queries.chunks_exact(dim), dim), self.element)?,
-        ))
-    }
-
-    /// What the rows are sorted by.
-    fn keys(&self, rows: DenseView<'_>, queries: &[f32]) -> Result<Vec<f64>, KernelError> {
-        let dim = rows.dim();
-        Ok(match self.order {
-            Order::Given => vec![0.0; rows.rows()],
-            Order::Shuffled => (0..rows.rows()).map(|row| uniform(row, 4)).collect(),
-            Order::ByNorm => rows.iter().map(norm).collect(),
-            Order::ByScore => {
-                let sum: Vec<f32> = (0..dim).map(|at| queries[at..].iter().step_by(dim).sum()).collect();
-                let sum = (&sum[..], norm(&sum));
-                rows.iter().map(|row| score(self.metric, (row, norm(row)), sum)).collect()
-            }
-            Order::ByCluster => {
-                let centres: Vec<usize> = sampled(rows.rows(), 64).collect();
-                let centres = Dense::copy(centres.iter().map(|&row| rows.row(row)), dim);
-                let nearest =
-                    Kernels::detect()?.search(centres.view()?, rows, self.metric, Wanted::Top(1))?;
-                nearest.value.iter().flatten().map(|centre| f64::from(centre.row)).collect()
-            }
-        })
-    }
-}
-
-/// These rows, cut to `dim` columns or continued with the columns of distant rows.
-fn resized(data: DenseView<'_>, rows: &[usize], dim: usize) -> Vec<f32> {
-    let continued =
-        |&row: &usize| (0..).flat_map(move |part| data.row((row + part * 7_919) % data.rows())).take(dim);
-    rows.iter().flat_map(continued).copied().collect()
-}
-
-/// A number in 0..1 that depends only on its arguments: SplitMix64's output function.
-pub fn uniform(at: usize, stream: u64) -> f64 {
-    let mut x = (at as u64 ^ (stream << 48)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    ((x ^ (x >> 31)) >> 11) as f64 / (1u64 << 53) as f64
-}
-
-/// Rows in our element type, and the same values as f32 for the peers and the oracle.
-pub struct Typed {
-    pub wide: Dense,
-    narrow: Narrow,
-}
-
-enum Narrow {
-    None,
-    Half(HalfRows),
-    Codes(Vec<i8>),
-}
-
-impl Typed {
-    fn new(rows: Dense, element: Element) -> Result<Self, BenchError> {
-        let dim = rows.dim();
-        Ok(match element {
-            Element::F32 => Self { wide: rows, narrow: Narrow::None },
-            Element::Half(kind) => {
-                let kernels = Kernels::detect()?;
-                let half = kernels.half_narrow(rows.view()?, kind)?.value;
-                let wide = Dense::copy(kernels.half_widen(half.view()).value.chunks_exact(dim), dim);
-                Self { wide, narrow: Narrow::Half(half) }
-            }
-            Element::Int8 => {
-                let codes = codes_of(&rows)?;
-                Self { wide: widened(&codes, dim), narrow: Narrow::Codes(codes) }
-            }
-        })
-    }
-
-    /// The values, unchecked, if they are floats.
-    pub fn floats(&self) -> Option<FloatSlice<'_>> {
-        match &self.narrow {
-            Narrow::None => Some(FloatSlice::F32(self.wide.values())),
-            Narrow::Half(half) => Some(match half.view().kind() {
-                HalfKind::F16 => FloatSlice::F16(bytemuck::cast_slice(half.view().bits())),
-                HalfKind::Bf16 => FloatSlice::Bf16(bytemuck::cast_slice(half.view().bits())),
-            }),
-            Narrow::Codes(_) => None,
-        }
-    }
-
-    /// Checks the values, as a caller who has only an array must.
-    pub fn view(&self) -> Result<SearchRows<'_>, KernelError> {
-        let (rows, dim) = (self.wide.rows(), self.wide.dim());
-        Ok(match &self.narrow {
-            Narrow::None => self.wide.view()?.into(),
-            Narrow::Half(half) => {
-                HalfView::from_bits(half.view().kind(), half.view().bits(), rows, dim)?.into()
-            }
-            Narrow::Codes(codes) => ByteView::new(codes, rows, dim)?.into(),
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn input(setting: Setting) -> (Vec<f32>, Vec<f32>) {
-        let data = [5.0, 1.0, 4.0, 2.0, 6.0, 3.0, 9.0];
-        let setting = Setting { rows: 4, queries: 2, metric: Metric::Dot, ..setting };
-        let (rows, queries) = setting.input(DenseView::new(&data, 7, 1).unwrap()).unwrap();
-        (rows.wide.values().to_vec(), queries.wide.values().to_vec())
-    }
-
-    #[test]
-    fn rows_keep_their_order_unless_the_setting_changes_it() {
-        let base = Setting::SEARCH;
-        assert_eq!(input(base), (vec![5.0, 4.0, 2.0, 3.0], vec![1.0, 6.0]));
-        assert_eq!(input(Setting { order: Order::ByScore, ..base }).0, [2.0, 3.0, 4.0, 5.0]);
-        assert_eq!(input(Setting { duplicates: 1.0, ..base }).0, [5.0; 4]);
-        assert_eq!(input(Setting { dim: Some(2), ..base }).1, [1.0, 2.0, 6.0, 9.0]);
-        let alike = input(Setting { alike: 2, ..base }).0;
-        assert!(alike[1] != 5.0 && (alike[1] - 5.0).abs() < 0.01 && alike[2] == 2.0, "{alike:?}");
     }
 }

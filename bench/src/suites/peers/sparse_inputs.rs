@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use tensor_kernels::{DenseView, KernelError, SparseBatch, SparseMetric};
 
-use super::cases::everyday::TEXTS;
+use super::cases::TEXTS;
+use super::dense_inputs::uniform;
 use super::oracle::sampled;
-use super::setting::uniform;
 
 const QUERIES: usize = 2_000;
 
@@ -41,7 +41,8 @@ pub struct SparseInput {
 type Row = BTreeMap<u32, f32>;
 
 fn batch(dim: u32, rows: impl Iterator<Item = Row>) -> Result<SparseBatch<'static>, KernelError> {
-    let (mut indptr, mut entries) = (vec![0], (Vec::new(), Vec::new()));
+    let mut indptr = vec![0];
+    let mut entries = (Vec::new(), Vec::new());
     for row in rows {
         entries.extend(row);
         indptr.push(entries.0.len());
@@ -55,7 +56,8 @@ fn set(columns: impl Iterator<Item = u32>) -> Row {
 
 /// Sets to be compared by their Jaccard index. Some of them are the queries.
 fn of_sets(dim: u32, count: usize, row: impl Fn(usize) -> Row) -> Result<SparseInput, KernelError> {
-    let (rows, queries) = (batch(dim, (0..count).map(&row))?, batch(dim, sampled(count, QUERIES).map(&row))?);
+    let rows = batch(dim, (0..count).map(&row))?;
+    let queries = batch(dim, sampled(count, QUERIES).map(&row))?;
     Ok(SparseInput { rows, queries, metric: SparseMetric::Jaccard })
 }
 
@@ -109,7 +111,8 @@ pub fn shingles(texts: &[String], documents: usize) -> Result<SparseInput, Kerne
 /// BM25 weights with Lucene's formula, k1 = 1.5 and b = 0.75. A query is the first eight words of a text.
 pub fn bm25(texts: &[String]) -> Result<SparseInput, KernelError> {
     let (texts, dim) = words(texts);
-    let (mut rows, mut frequencies) = (vec![Row::new(); texts.len()], vec![0f32; dim as usize]);
+    let mut rows = vec![Row::new(); texts.len()];
+    let mut frequencies = vec![0f32; dim as usize];
     for (row, text) in rows.iter_mut().zip(&texts) {
         text.iter().for_each(|&word| *row.entry(word).or_default() += 1.0);
         row.keys().for_each(|&word| frequencies[word as usize] += 1.0);

@@ -2,12 +2,20 @@
 
 use tensor_kernels::{DenseView, Kernels};
 
-use super::cases::sweep::{self as axes, Point};
-use super::{Comparison, check_searchable, table};
+use super::cases::sweep::{Point, axes, bases};
+use super::{Comparison, check_searchable, table, workloads};
 use crate::error::BenchError;
 use crate::harness::inputs::points;
 use crate::record::sweep::{CHOICE, PREFIX, VALUE, findings};
 use crate::report::text;
+
+/// One axis on one data set.
+struct Curve<'a> {
+    id: String,
+    /// The name of the data set.
+    name: &'a str,
+    data: DenseView<'a>,
+}
 
 impl Comparison<'_> {
     /// Sweeps each `--data` file, or generated clusters, and prints the findings.
@@ -29,18 +37,20 @@ impl Comparison<'_> {
     }
 
     fn sweep_data(&mut self, name: &str, data: DenseView<'_>) -> Result<(), BenchError> {
-        let (handles, quick) = (self.kernels.clone(), self.bench.options.quick);
+        let handles = self.kernels.clone();
+        let quick = self.bench.options.quick;
         let fewest = handles.first().ok_or(BenchError::NothingToRun)?;
-        for (task, base) in axes::bases(quick) {
-            for axis in axes::of(task, base, data.rows(), quick) {
+        for (task, base) in bases(quick) {
+            let curve = |property| Curve { id: format!("{PREFIX}{task}/{property}/{name}"), name, data };
+            for axis in axes(base, data.rows(), quick) {
                 for (at, point) in axis.points.iter().enumerate() {
-                    self.measure_point((&axis.name, at), point, (name, data), fewest)?;
+                    self.measure_point(&curve(axis.property), at, point, fewest)?;
                 }
             }
             // Choices, because more threads should take no more processor time than the fewest do.
             for (at, kernels) in handles.iter().enumerate().filter(|_| handles.len() > 1) {
                 let point = Point { label: kernels.threads().to_string(), value: None, setting: base };
-                self.measure_point((&format!("{task}/threads"), at), &point, (name, data), kernels)?;
+                self.measure_point(&curve("threads"), at, &point, kernels)?;
             }
         }
         Ok(())
@@ -48,29 +58,31 @@ impl Comparison<'_> {
 
     fn measure_point(
         &mut self,
-        (axis, at): (&str, usize),
+        curve: &Curve<'_>,
+        at: usize,
         point: &Point,
-        (name, data): (&str, DenseView<'_>),
         kernels: &Kernels,
     ) -> Result<(), BenchError> {
-        let id = format!("{PREFIX}{axis}/{name}");
-        if !self.wants(&id) {
+        let id = curve.id.as_str();
+        if !self.wants(id) {
             return Ok(());
         }
-        self.begin(&id);
-        let workload = point.setting.workload(&id, name, data)?;
-        let mut race = self.start(&id, &*workload, kernels)?;
-        self.run_peers(&mut race, workload.family().unwrap_or(&id), "")?;
+        self.begin(id);
+        let workload = workloads::dense(id, curve.name, curve.data, point.setting)?;
+
+        let mut race = self.start(id, &*workload, kernels)?;
+        self.run_peers(&mut race, workload.family().unwrap_or(id), "")?;
         for (name, forced) in workload.forced(kernels)? {
             self.print(&table::row(race.against(&name, Ok(forced))?));
         }
         let mut outcomes = race.finish()?;
+
         let (key, value) = point.value.map_or((CHOICE, at as f64), |value| (VALUE, value));
         for case in outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut()) {
             case.variant = format!("{}: {}", point.label, case.variant);
             case.params.insert(key.to_owned(), value);
         }
-        self.record(&id, kernels.threads(), outcomes, &[]);
+        self.record(id, kernels.threads(), outcomes, &[]);
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use tensor_kernels::CpuLevel;
 
-use super::cases::named::WORKLOADS;
+use super::cases::named;
 
 /// The highest inertia that our clustering may have, as a multiple of a peer's.
 pub const INERTIA: f64 = 1.01;
@@ -34,7 +34,7 @@ impl<'a> Target<'a> {
     /// The floor and the target of the named workloads, which depend on whether the processor has an int8 dot product.
     /// Other workloads name their own.
     pub fn of(workload: &'a str, has_vnni: bool) -> Vec<Self> {
-        if !WORKLOADS.iter().any(|(id, _)| *id == workload) {
+        if !named::all(false).iter().any(|case| case.id == workload) {
             return Vec::new();
         }
         let target = Self::against(workload, "", if has_vnni { 2.5 } else { 1.3 });

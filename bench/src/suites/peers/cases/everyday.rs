@@ -3,124 +3,134 @@
 use tensor_datasets::Terms;
 use tensor_kernels::{HalfKind, Metric};
 
-use crate::suites::peers::setting::{Element, ONE_ADD, Order, Reach, Setting, Store, Task};
+use super::Data::Gaussian;
+use super::{Case, Input, PLACES, SENTENCES, TOKENS, case, dense};
+use crate::suites::peers::setting::{
+    Element, KMEANS, NEIGHBOURS, ONE_ADD, Order, RADIUS, Reach, SEARCH, Setting, Store, Task,
+};
 
-/// Where the rows of a case come from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Data {
-    /// A file in the user's directory.
-    File(&'static str),
-    /// Standard normal points of this dimension, where no real set is large or wide enough.
-    Gaussian(usize),
-}
-
-pub const SENTENCES: Data = Data::File("sentences.npy");
-pub const TOKENS: Data = Data::File("tokens.npy");
-const PLACES: Data = Data::File("places.npy");
-pub const TEXTS: &str = "short-texts.txt";
-
-#[derive(Debug, Clone, Copy)]
-pub enum Input {
-    Dense(Data, Setting),
-    /// The top 10 of each line of [`TEXTS`].
-    Texts(Terms),
-    /// The generated workload of conflict classes at 128 columns.
-    Classes,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub enum Against {
-    /// The fastest accurate peer whose name contains this.
-    Peer(&'static str),
-    /// Our kernels on the same data in another setting.
-    Own(&'static str, Setting),
-}
-
+/// A case, and the ratios to its baseline that it must and that it should reach.
 #[derive(Debug)]
 pub struct Everyday {
-    pub id: String,
-    pub input: Input,
-    pub against: Against,
+    pub case: Case,
+    /// Takes the place of the peers.
+    pub own: Option<OwnBaseline>,
     pub floor: f64,
     pub target: f64,
 }
 
+/// Our kernels on the same data in another setting.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnBaseline {
+    pub name: &'static str,
+    pub input: Input,
+}
+
+impl Case {
+    fn goals(self, floor: f64, target: f64) -> Everyday {
+        Everyday { case: self, own: None, floor, target }
+    }
+
+    /// The case should be as fast as we are on `input`.
+    fn against_own(self, name: &'static str, input: Input, floor: f64) -> Everyday {
+        Everyday { own: Some(OwnBaseline { name, input }), ..self.goals(floor, 1.0) }
+    }
+}
+
 /// Every case. `vnni` says whether the processor has an int8 dot product.
 pub fn all(vnni: bool) -> Vec<Everyday> {
-    let mut cases = Vec::new();
-    let mut add = |id: &str, input, against, (floor, target)| {
-        cases.push(Everyday { id: id.to_owned(), input, against, floor, target });
-    };
-    let (base, faiss) = (Setting::SEARCH, Against::Peer("faiss"));
-    let sentences = |setting| Input::Dense(SENTENCES, setting);
+    let groups = [filters(), grown_indexes(), orders(), searches(), points(), other_tasks(vnni), steps()];
+    groups.into_iter().flatten().collect()
+}
 
-    for (name, share, goals) in
-        [("0.1", 0.001, (0.55, 1.0)), ("1", 0.01, (1.1, 1.8)), ("10", 0.1, (1.8, 2.7))]
-    {
-        let setting = Setting { filter: Some(share), store: ONE_ADD, ..base };
-        add(&format!("filter/{name}-percent"), sentences(setting), faiss, goals);
-    }
-    for (name, k, removed) in [("top100", 100, 0.0), ("top1000", 1_000, 0.0), ("removals", 100, 0.1)] {
-        let setting = Setting { k, removed, store: Store::Index(100), ..base };
-        let own = Against::Own("ours after one add", Setting { store: ONE_ADD, ..setting });
-        add(&format!("grown-index/{name}"), sentences(setting), own, (0.8, 1.0));
-    }
-    for (name, data, setting) in [
-        ("alike-first", SENTENCES, Setting { alike: 900, ..base }),
-        ("by-score", SENTENCES, Setting { order: Order::ByScore, ..base }),
-        ("by-score-one-query", SENTENCES, Setting { order: Order::ByScore, queries: 1, ..base }),
-        ("by-norm", TOKENS, Setting { order: Order::ByNorm, metric: Metric::Dot, ..base }),
-        ("by-cluster", SENTENCES, Setting { order: Order::ByCluster, ..base }),
-        ("token-table", TOKENS, base),
-    ] {
-        let own = Against::Own("ours, shuffled", Setting { order: Order::Shuffled, ..setting });
-        add(&format!("order/{name}"), Input::Dense(data, setting), own, (0.7, 1.0));
-    }
-    for (name, element) in [("f32", Element::F32), ("f16", Element::Half(HalfKind::F16))] {
-        let setting = Setting { element, queries: 1, store: Store::Plain, ..base };
-        add(&format!("no-index/{name}"), sentences(setting), faiss, (0.9, 1.3));
-    }
-    add("many-results/top100", sentences(Setting { k: 100, ..base }), faiss, (1.8, 2.7));
-    add("many-results/top1000", sentences(Setting { k: 1_000, ..base }), faiss, (1.5, 2.7));
-    for (name, data, rows) in [
-        ("places-30k", PLACES, 30_000),
-        ("places-200k", PLACES, 200_000),
-        ("3d-100k", Data::Gaussian(3), 100_000),
-        ("4d-100k", Data::Gaussian(4), 100_000),
-        ("2d-million", Data::Gaussian(2), 1_000_000),
-    ] {
-        let neighbours =
-            Setting { task: Task::AllNeighbours, rows, metric: Metric::L2, store: Store::Plain, ..base };
-        let pairs = Setting { task: Task::Join, reach: Some(Reach::Partners(10)), ..neighbours };
-        for (kind, setting) in [("neighbours", neighbours), ("radius", pairs)] {
-            add(&format!("{kind}/{name}"), Input::Dense(data, setting), Against::Peer("cKDTree"), (1.0, 3.0));
-        }
-    }
-    for (name, terms, floor) in [("3-grams", Terms::Trigrams, 1.5), ("words", Terms::Words, 2.0)] {
-        add(&format!("short-texts/{name}"), Input::Texts(terms), Against::Peer("sp_matmul_rs"), (floor, 4.0));
-    }
-    // The floors are 1.2 times the ratios of commit 861618f.
-    for (k, ratio) in [(256, if vnni { 0.74 } else { 0.53 }), (2_048, if vnni { 1.5 } else { 0.75 })] {
-        let setting = Setting { task: Task::KMeans, k, metric: Metric::L2, ..base };
-        add(&format!("seeded-kmeans/k{k}"), sentences(setting), faiss, (1.2 * ratio, 2.0));
-    }
-    add("narrow-classes/128", Input::Classes, Against::Peer(""), (1.2, 1.8));
-    let distances = Setting { task: Task::Distances, metric: Metric::L2, ..base };
-    add("distances/l2", sentences(distances), Against::Peer("scikit-learn"), (0.7, 1.0));
-    let rounded = Setting { task: Task::DistancesF32, ..distances };
-    add("distances/l2-f32", sentences(rounded), Against::Peer("scikit-learn"), (1.1, 1.5));
-    let singles = Setting { task: Task::SingleSearches, queries: 40, ..base };
-    let within = |score| Setting { reach: Some(Reach::Score(score)), ..singles };
-    add(
-        "step/threshold-digits",
-        sentences(within(0.80001)),
-        Against::Own("ours at 0.8", within(0.8)),
-        (0.8, 1.0),
-    );
-    for (name, data) in [("sentences", SENTENCES), ("tokens", TOKENS)] {
-        let top = |k| Setting { k, rows: 120_000, ..singles };
-        let own = Against::Own("ours at k = 255", top(255));
-        add(&format!("step/k256-{name}"), Input::Dense(data, top(256)), own, (0.8, 1.0));
-    }
-    cases
+fn filters() -> Vec<Everyday> {
+    vec![
+        dense("filter/0.1-percent", SENTENCES, SEARCH.filter(0.001)).against("faiss").goals(0.55, 1.0),
+        dense("filter/1-percent", SENTENCES, SEARCH.filter(0.01)).against("faiss").goals(1.1, 1.8),
+        dense("filter/10-percent", SENTENCES, SEARCH.filter(0.1)).against("faiss").goals(1.8, 2.7),
+    ]
+}
+
+fn grown_indexes() -> Vec<Everyday> {
+    let row = |id, setting: Setting| {
+        let one_add = Input::Dense(SENTENCES, setting.store(ONE_ADD));
+        dense(id, SENTENCES, setting.store(Store::Index(100))).against_own("ours after one add", one_add, 0.8)
+    };
+    vec![
+        row("grown-index/top100", SEARCH.k(100)),
+        row("grown-index/top1000", SEARCH.k(1_000)),
+        row("grown-index/removals", Setting { removed: 0.1, ..SEARCH.k(100) }),
+    ]
+}
+
+fn orders() -> Vec<Everyday> {
+    let row = |id, data, setting: Setting| {
+        let shuffled = Input::Dense(data, setting.order(Order::Shuffled));
+        dense(id, data, setting).against_own("ours, shuffled", shuffled, 0.7)
+    };
+    vec![
+        row("order/alike-first", SENTENCES, Setting { alike: 900, ..SEARCH }),
+        row("order/by-score", SENTENCES, SEARCH.order(Order::ByScore)),
+        row("order/by-score-one-query", SENTENCES, SEARCH.order(Order::ByScore).queries(1)),
+        row("order/by-norm", TOKENS, SEARCH.order(Order::ByNorm).metric(Metric::Dot)),
+        row("order/by-cluster", SENTENCES, SEARCH.order(Order::ByCluster)),
+        row("order/token-table", TOKENS, SEARCH),
+    ]
+}
+
+fn searches() -> Vec<Everyday> {
+    let no_index = SEARCH.queries(1).store(Store::Plain);
+    let no_index_f16 = no_index.element(Element::Half(HalfKind::F16));
+    vec![
+        dense("no-index/f32", SENTENCES, no_index).against("faiss").goals(0.9, 1.3),
+        dense("no-index/f16", SENTENCES, no_index_f16).against("faiss").goals(0.9, 1.3),
+        dense("many-results/top100", SENTENCES, SEARCH.k(100)).against("faiss").goals(1.8, 2.7),
+        dense("many-results/top1000", SENTENCES, SEARCH.k(1_000)).against("faiss").goals(1.5, 2.7),
+    ]
+}
+
+fn points() -> Vec<Everyday> {
+    let row = |id, data, setting| dense(id, data, setting).against("cKDTree").goals(1.0, 3.0);
+    vec![
+        row("neighbours/places-30k", PLACES, NEIGHBOURS.rows(30_000)),
+        row("radius/places-30k", PLACES, RADIUS.rows(30_000)),
+        row("neighbours/places-200k", PLACES, NEIGHBOURS.rows(200_000)),
+        row("radius/places-200k", PLACES, RADIUS.rows(200_000)),
+        row("neighbours/3d-100k", Gaussian(3), NEIGHBOURS.rows(100_000)),
+        row("radius/3d-100k", Gaussian(3), RADIUS.rows(100_000)),
+        row("neighbours/4d-100k", Gaussian(4), NEIGHBOURS.rows(100_000)),
+        row("radius/4d-100k", Gaussian(4), RADIUS.rows(100_000)),
+        row("neighbours/2d-million", Gaussian(2), NEIGHBOURS.rows(1_000_000)),
+        row("radius/2d-million", Gaussian(2), RADIUS.rows(1_000_000)),
+    ]
+}
+
+fn other_tasks(vnni: bool) -> Vec<Everyday> {
+    // The floors of k-means are 1.2 times the ratios of commit 861618f.
+    let floor_256 = 1.2 * if vnni { 0.74 } else { 0.53 };
+    let floor_2048 = 1.2 * if vnni { 1.5 } else { 0.75 };
+    let distances = Setting::of(Task::Distances).metric(Metric::L2);
+    let distances_f32 = Setting::of(Task::DistancesF32).metric(Metric::L2);
+    vec![
+        case("short-texts/3-grams", Input::Texts(Terms::Trigrams)).against("sp_matmul_rs").goals(1.5, 4.0),
+        case("short-texts/words", Input::Texts(Terms::Words)).against("sp_matmul_rs").goals(2.0, 4.0),
+        dense("seeded-kmeans/k256", SENTENCES, KMEANS.k(256)).against("faiss").goals(floor_256, 2.0),
+        dense("seeded-kmeans/k2048", SENTENCES, KMEANS.k(2_048)).against("faiss").goals(floor_2048, 2.0),
+        case("narrow-classes/128", Input::Classes(128)).goals(1.2, 1.8),
+        dense("distances/l2", SENTENCES, distances).against("scikit-learn").goals(0.7, 1.0),
+        dense("distances/l2-f32", SENTENCES, distances_f32).against("scikit-learn").goals(1.1, 1.5),
+    ]
+}
+
+/// A small change of a parameter should change the time little.
+fn steps() -> Vec<Everyday> {
+    let singles = SEARCH.queries(40).one_at_a_time();
+    let within = |score| Input::Dense(SENTENCES, singles.reach(Reach::Score(score)));
+    let sentences = |k| Input::Dense(SENTENCES, singles.rows(120_000).k(k));
+    let tokens = |k| Input::Dense(TOKENS, singles.rows(120_000).k(k));
+    vec![
+        case("step/threshold-digits", within(0.80001)).against_own("ours at 0.8", within(0.8), 0.8),
+        case("step/k256-sentences", sentences(256)).against_own("ours at k = 255", sentences(255), 0.8),
+        case("step/k256-tokens", tokens(256)).against_own("ours at k = 255", tokens(255), 0.8),
+    ]
 }

@@ -1,39 +1,62 @@
-//! The list of the workloads that have peers.
+//! Builds the workloads of the [named table](crate::harness::named) for `peers`.
 
 use crate::error::BenchError;
-use crate::suites::peers::search::SearchWork;
+use crate::harness::inputs;
+use crate::harness::named::{self, Named, Pattern, SEARCH_OPTIONS, Sizes, TOP, Task};
+use crate::suites::peers::dense_inputs::Typed;
+use crate::suites::peers::setting::{Element, SEARCH};
 use crate::suites::peers::workloads::Workload;
 use crate::suites::peers::workloads::classes::PairsWork;
-use crate::suites::peers::workloads::int8::{Direction, Int8Work};
-use crate::suites::peers::workloads::nearest::{KMeansWork, NearestWork};
+use crate::suites::peers::workloads::int8::{Conversion, Int8Work};
+use crate::suites::peers::workloads::kmeans::KMeansWork;
+use crate::suites::peers::workloads::lists::{ListsWork, Suite};
+use crate::suites::peers::workloads::nearest::NearestWork;
 use crate::suites::peers::workloads::sparse_pair::SparsePairWork;
-use crate::suites::peers::workloads::sparse_scores::{Score, SparseWork};
+use crate::suites::peers::workloads::sparse_scores::SparseWork;
 
-/// Makes the input of a workload when its turn comes.
-pub type Maker = fn(quick: bool) -> Result<Box<dyn Workload>, BenchError>;
+/// The rows that have peers. No other library computes our conflict classes of sparse rows.
+pub fn all(quick: bool) -> Vec<Named> {
+    let mut cases = named::all(&Sizes::with_peers(quick));
+    cases.retain(|case| !matches!(case.task, Task::SparseClasses(_)));
+    cases
+}
 
-/// Every workload that has peers, by the name that scripts and bars use. `quick` makes inputs that show only that
-/// everything runs.
-pub const WORKLOADS: &[(&str, Maker)] = &[
-    ("search-one", |quick| Ok(Box::new(SearchWork::one(quick)?))),
-    ("search-batch/128", |quick| Ok(Box::new(SearchWork::many(128, quick)?))),
-    ("search-batch/768", |quick| Ok(Box::new(SearchWork::many(768, quick)?))),
-    ("search-batch-int8/128", |quick| Ok(Box::new(SearchWork::codes(128, quick)?))),
-    ("search-batch-int8/768", |quick| Ok(Box::new(SearchWork::codes(768, quick)?))),
-    ("classes/128", |quick| Ok(Box::new(PairsWork::f32(128, quick)?))),
-    ("classes/768", |quick| Ok(Box::new(PairsWork::f32(768, quick)?))),
-    ("classes-int8/128", |quick| Ok(Box::new(PairsWork::codes(128, quick)?))),
-    ("classes-int8/768", |quick| Ok(Box::new(PairsWork::codes(768, quick)?))),
-    ("sparse-even/cosine", |quick| Ok(Box::new(SparseWork::even(Score::Cosine, quick)?))),
-    ("sparse-even/jaccard", |quick| Ok(Box::new(SparseWork::even(Score::Jaccard, quick)?))),
-    ("sparse-zipf/cosine", |quick| Ok(Box::new(SparseWork::zipf(Score::Cosine, quick)?))),
-    ("sparse-zipf/jaccard", |quick| Ok(Box::new(SparseWork::zipf(Score::Jaccard, quick)?))),
-    ("kmeans-train", |quick| Ok(Box::new(KMeansWork::new(quick)?))),
-    ("nearest-centroid", |quick| Ok(Box::new(NearestWork::new(quick)?))),
-    ("int8-convert/quantize", |quick| Ok(Box::new(Int8Work::new(Direction::Quantize, quick)?))),
-    ("int8-convert/dequantize", |quick| Ok(Box::new(Int8Work::new(Direction::Dequantize, quick)?))),
-    ("sparse-one-pair", |quick| Ok(Box::new(SparsePairWork::new(quick)?))),
-];
+/// Generates the input of one of [`all`].
+pub fn workload(case: &Named) -> Result<Box<dyn Workload>, BenchError> {
+    let work = case.work();
+    let points = || inputs::points(case.rows, case.dim);
+    Ok(match case.task {
+        Task::Search { queries } => Box::new(search(case, queries, Element::F32)?),
+        Task::SearchInt8 { queries } => Box::new(search(case, queries, Element::Int8)?),
+        Task::Classes => Box::new(PairsWork::floats(work, &points()?)),
+        Task::ClassesInt8 => Box::new(PairsWork::codes(work, &points()?)?),
+        Task::SparseScores(pattern, score) => {
+            Box::new(SparseWork::new(work, score, &case.sparse_rows(pattern)?)?)
+        }
+        Task::SparseClasses(_) => return Err(BenchError::NothingMatches { filter: case.id.to_owned() }),
+        Task::SinglePairs { density } => {
+            Box::new(SparsePairWork::new(work, &case.sparse_rows(Pattern::Even(density))?)?)
+        }
+        Task::KMeans { k } => Box::new(KMeansWork::named(work, points()?, k)?),
+        Task::NearestCentroid { k } => Box::new(NearestWork::named(work, points()?, k)?),
+        Task::Quantize => Box::new(Int8Work::new(work, Conversion::QuantizeInto, points()?)?),
+        Task::Dequantize => Box::new(Int8Work::new(work, Conversion::DequantizeInto, points()?)?),
+    })
+}
+
+fn search(case: &Named, queries: usize, element: Element) -> Result<ListsWork, BenchError> {
+    let setting = SEARCH.metric(SEARCH_OPTIONS.metric).k(TOP);
+    let (rows, queries) = inputs::corpus_and_queries(case.rows, queries, case.dim)?;
+    let rows = Typed::new(rows, element)?;
+    let queries = Typed::new(queries, element)?;
+    ListsWork::new(case.work(), Suite::Named, setting, rows, queries)
+}
+
+/// The workload with this id, as `--quick` makes it.
+#[cfg(test)]
+pub fn quick(id: &str) -> Box<dyn Workload> {
+    workload(all(true).iter().find(|case| case.id == id).unwrap()).unwrap()
+}
 
 #[cfg(test)]
 mod tests {
@@ -46,8 +69,8 @@ mod tests {
     #[test]
     fn no_workload_takes_what_is_no_number_for_an_answer() {
         let kernels = Kernels::detect().unwrap();
-        for (id, make) in WORKLOADS {
-            let workload = make(true).unwrap();
+        for Named { id, .. } in all(true) {
+            let workload = quick(id);
             let mut answer = workload.ours(&kernels).unwrap().unwrap().answer().unwrap();
             assert!(workload.check(&answer).max_error <= workload.tolerance(), "{id}");
             // The first that every workload checks: the second of the first row, or of all.

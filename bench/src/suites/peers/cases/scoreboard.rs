@@ -1,141 +1,48 @@
 //! The cases of the scoreboard. The name of each begins with its kernel.
 
-use tensor_datasets::Terms;
-use tensor_kernels::Metric;
+use std::collections::BTreeSet;
 
-use super::everyday::{self as everyday, Against, Data, SENTENCES, TEXTS, TOKENS};
+use tensor_datasets::Terms;
+
+use super::Data::Gaussian;
+use super::everyday::{self, Everyday};
+use super::{COLOURS, Case, IMAGES, Input, SENTENCES, TABLE, TOKENS, case, dense};
 use crate::error::BenchError;
-use crate::suites::peers::setting::{ONE_ADD, Reach, Setting, Store, Task};
+use crate::suites::peers::setting::{KMEANS, RADIUS, SEARCH, Setting, Task};
 use crate::suites::peers::sparse_inputs::SparseData;
 
-const COLOURS: Data = Data::File("colours.npy");
-const IMAGES: Data = Data::File("images.npy");
-const TABLE: Data = Data::File("table.npy");
-
-#[derive(Debug)]
-pub struct Case {
-    pub id: String,
-    pub input: Input,
-    /// Only peers whose name contains this run. The others are known to be far slower.
-    pub peer: &'static str,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub enum Input {
-    /// The setting says which rows and columns of the data are used.
-    Dense(Data, Setting, Call),
-    /// The top 10 by cosine of every short text.
-    Texts(Terms),
-    /// The pairs that reach a Jaccard index or, without one, the top 10 of some queries.
-    Sparse(SparseData, Option<&'static str>),
-}
-
-/// What is done with dense rows.
-#[derive(Debug, Clone, Copy)]
-pub enum Call {
-    /// The task of the setting.
-    Task,
-    /// The same search in a trained index: at this recall, or exactly.
-    Indexed(Option<f64>),
-    /// The same search by Hamming distance, in hashes of this many bits.
-    Hamming(usize),
-    NearestCentroid,
-    ConflictClasses,
-    /// Lists the pairs whose |cosine| reaches this.
-    ConflictList(&'static str),
-    Quantize,
-}
-
-impl Case {
-    fn new(id: impl Into<String>, input: Input) -> Self {
-        Self { id: id.into(), input, peer: "" }
-    }
-
-    fn dense(id: impl Into<String>, data: Data, setting: Setting, call: Call) -> Self {
-        Self::new(id, Input::Dense(data, setting, call))
-    }
-
-    /// The file that it reads, unless its input is generated.
-    pub fn file(&self) -> Option<&'static str> {
-        match self.input {
-            Input::Dense(Data::File(name), ..) => Some(name),
-            Input::Dense(Data::Gaussian(_), ..) => None,
-            Input::Texts(_) => Some(TEXTS),
-            Input::Sparse(data, _) => data.file(),
-        }
-    }
-}
-
-/// The cases that a comma-separated filter selects. A whole name selects that case alone, even if others contain it.
-pub fn selected(filter: Option<&str>) -> Result<Vec<Case>, BenchError> {
-    let cases = all();
-    let mut is_chosen = vec![false; cases.len()];
-    for part in filter.unwrap_or_default().split(',').filter(|part| !part.is_empty()) {
-        let is_name = cases.iter().any(|case| case.id == part);
-        let matches = |case: &Case| if is_name { case.id == part } else { case.id.contains(part) };
-        if !cases.iter().any(matches) {
-            return Err(BenchError::NothingMatches { filter: part.to_owned() });
-        }
-        is_chosen.iter_mut().zip(&cases).for_each(|(is_chosen, case)| *is_chosen |= matches(case));
-    }
-    let takes_all = !is_chosen.contains(&true);
-    Ok(cases
-        .into_iter()
-        .zip(is_chosen)
-        .filter(|(_, is_chosen)| takes_all || *is_chosen)
-        .map(|(case, _)| case)
-        .collect())
-}
+/// All rows of [`COLOURS`].
+const PIXELS: usize = 273_280;
+const TABLE_ROWS: usize = 68_000;
 
 pub fn all() -> Vec<Case> {
-    [search(), sparse(), hamming(), conflicts(), kmeans(), int8()].into_iter().flatten().collect()
-}
-
-/// So many rows from the start of the data, cut to `dim` columns, and no queries.
-const fn first(rows: usize, dim: Option<usize>) -> Setting {
-    Setting { rows, dim, queries: 0, metric: Metric::L2, ..Setting::SEARCH }
+    [search(), sparse(), conflicts(), kmeans(), int8()].into_iter().flatten().collect()
 }
 
 fn search() -> Vec<Case> {
-    let base = Setting::SEARCH;
-    let filtered = Setting { filter: Some(0.01), store: ONE_ADD, ..base };
-    let mut cases = Vec::from(
-        [
-            ("batch/sentences", SENTENCES, base),
-            ("batch/1000-rows", SENTENCES, Setting { rows: 1_000, ..base }),
-            ("filter/1-percent-tokens", TOKENS, Setting { rows: 100_000, ..filtered }),
-            ("filter/1-percent-images", IMAGES, filtered),
-            ("many-results/top1000-tokens", TOKENS, Setting { rows: 100_000, k: 1_000, ..base }),
-            ("many-results/top1000-images", IMAGES, Setting { k: 1_000, ..base }),
-        ]
-        .map(|(name, data, setting)| Case::dense(format!("search/{name}"), data, setting, Call::Task)),
-    );
-    let pairs = Setting {
-        task: Task::Join,
-        reach: Some(Reach::Partners(10)),
-        store: Store::Plain,
-        ..first(68_000, Some(2))
-    };
-    cases.push(Case { peer: "cKDTree", ..Case::dense("search/radius/table-2d", TABLE, pairs, Call::Task) });
-    for case in everyday::all(false) {
-        if let (everyday::Input::Dense(data, setting), Against::Peer(peer)) = (case.input, case.against)
-            && setting.task != Task::KMeans
-        {
-            cases
-                .push(Case { peer, ..Case::dense(format!("search/{}", case.id), data, setting, Call::Task) });
-        }
-    }
+    let mut cases = vec![
+        dense("search/batch/sentences", SENTENCES, SEARCH),
+        dense("search/batch/1000-rows", SENTENCES, SEARCH.rows(1_000)),
+        dense("search/filter/1-percent-tokens", TOKENS, SEARCH.rows(100_000).filter(0.01)),
+        dense("search/filter/1-percent-images", IMAGES, SEARCH.filter(0.01)),
+        dense("search/many-results/top1000-tokens", TOKENS, SEARCH.rows(100_000).k(1_000)),
+        dense("search/many-results/top1000-images", IMAGES, SEARCH.k(1_000)),
+        dense("search/radius/table-2d", TABLE, RADIUS.rows(TABLE_ROWS).dim(2)).against("cKDTree"),
+    ];
+
     for (name, data, rows) in [("sentences", SENTENCES, 48_000), ("tokens", TOKENS, 100_000)] {
         for (goal, recall) in [("exact", None), ("0.99", Some(0.99)), ("0.95", Some(0.95))] {
-            for (calls, task) in [("one", Task::SingleSearches), ("batch", Task::Search)] {
-                let setting = Setting { task, rows, queries: 500, ..base };
-                cases.push(Case::dense(
-                    format!("search/index/{name}-{goal}-{calls}"),
-                    data,
-                    setting,
-                    Call::Indexed(recall),
-                ));
-            }
+            let setting = Setting::of(Task::TrainedSearch { recall }).rows(rows).queries(500);
+            cases.push(dense(format!("search/index/{name}-{goal}-one"), data, setting.one_at_a_time()));
+            cases.push(dense(format!("search/index/{name}-{goal}-batch"), data, setting));
+        }
+    }
+
+    // The everyday searches that have a peer.
+    for Everyday { case, own, .. } in everyday::all(false) {
+        let is_search = matches!(case.input, Input::Dense(_, setting) if setting.task != Task::KMeans);
+        if is_search && own.is_none() {
+            cases.push(Case { id: format!("search/{}", case.id), ..case });
         }
     }
     cases.sort_by(|a, b| a.id.cmp(&b.id));
@@ -143,81 +50,89 @@ fn search() -> Vec<Case> {
 }
 
 fn sparse() -> Vec<Case> {
-    let cases = [
-        ("jaccard-top/molecules", Input::Sparse(SparseData::Molecules, None)),
-        ("jaccard-top/sign-bits", Input::Sparse(SparseData::SignBits, None)),
-        ("jaccard-top/3-grams", Input::Sparse(SparseData::Trigrams, None)),
-        ("jaccard-pairs/molecules", Input::Sparse(SparseData::Molecules, Some("0.7"))),
-        ("jaccard-pairs/sign-bits", Input::Sparse(SparseData::SignBits, Some("0.7"))),
-        ("jaccard-pairs/shingles", Input::Sparse(SparseData::Shingles, Some("0.8"))),
-        ("dot/bm25", Input::Sparse(SparseData::Bm25, None)),
-        ("dot/learned", Input::Sparse(SparseData::Learned, None)),
-        ("cosine/words", Input::Texts(Terms::Words)),
-        ("cosine/3-grams", Input::Texts(Terms::Trigrams)),
-    ];
-    cases.map(|(name, input)| Case::new(format!("sparse/{name}"), input)).into()
-}
-
-fn hamming() -> Vec<Case> {
-    let of_width = |bits| {
-        [("one", Task::SingleSearches, 100), ("batch", Task::Search, 2_000)].map(|(calls, task, queries)| {
-            let setting = Setting { task, rows: 48_000, queries, ..Setting::SEARCH };
-            Case::dense(format!("sparse/hamming/{bits}-{calls}"), SENTENCES, setting, Call::Hamming(bits))
-        })
-    };
-    [256, 1_024, 2_048].into_iter().flat_map(of_width).collect()
+    let hamming = |bits| Setting::of(Task::Hamming { bits }).rows(48_000);
+    vec![
+        case("sparse/jaccard-top/molecules", Input::SparseSearch(SparseData::Molecules)),
+        case("sparse/jaccard-top/sign-bits", Input::SparseSearch(SparseData::SignBits)),
+        case("sparse/jaccard-top/3-grams", Input::SparseSearch(SparseData::Trigrams)),
+        case("sparse/jaccard-pairs/molecules", Input::SparseJoin(SparseData::Molecules, "0.7")),
+        case("sparse/jaccard-pairs/sign-bits", Input::SparseJoin(SparseData::SignBits, "0.7")),
+        case("sparse/jaccard-pairs/shingles", Input::SparseJoin(SparseData::Shingles, "0.8")),
+        case("sparse/dot/bm25", Input::SparseSearch(SparseData::Bm25)),
+        case("sparse/dot/learned", Input::SparseSearch(SparseData::Learned)),
+        case("sparse/cosine/words", Input::Texts(Terms::Words)),
+        case("sparse/cosine/3-grams", Input::Texts(Terms::Trigrams)),
+        dense("sparse/hamming/256-one", SENTENCES, hamming(256).queries(100).one_at_a_time()),
+        dense("sparse/hamming/256-batch", SENTENCES, hamming(256).queries(2_000)),
+        dense("sparse/hamming/1024-one", SENTENCES, hamming(1_024).queries(100).one_at_a_time()),
+        dense("sparse/hamming/1024-batch", SENTENCES, hamming(1_024).queries(2_000)),
+        dense("sparse/hamming/2048-one", SENTENCES, hamming(2_048).queries(100).one_at_a_time()),
+        dense("sparse/hamming/2048-batch", SENTENCES, hamming(2_048).queries(2_000)),
+    ]
 }
 
 fn conflicts() -> Vec<Case> {
-    let cases = [
-        ("classes/gaussian-128", Data::Gaussian(128), Call::ConflictClasses),
-        ("classes/sentences", SENTENCES, Call::ConflictClasses),
-        ("classes/gaussian-768", Data::Gaussian(768), Call::ConflictClasses),
-        ("list/sentences-0.1", SENTENCES, Call::ConflictList("0.1")),
-        ("list/sentences-0.5", SENTENCES, Call::ConflictList("0.5")),
-    ];
-    cases
-        .map(|(name, data, call)| Case::dense(format!("conflicts/{name}"), data, first(4_096, None), call))
-        .into()
+    let classes = Setting::of(Task::ConflictClasses).rows(4_096);
+    let list = |cosine| Setting::of(Task::ConflictList { cosine }).rows(4_096);
+    vec![
+        dense("conflicts/classes/gaussian-128", Gaussian(128), classes),
+        dense("conflicts/classes/sentences", SENTENCES, classes),
+        dense("conflicts/classes/gaussian-768", Gaussian(768), classes),
+        dense("conflicts/list/sentences-0.1", SENTENCES, list("0.1")),
+        dense("conflicts/list/sentences-0.5", SENTENCES, list("0.5")),
+    ]
 }
 
 fn kmeans() -> Vec<Case> {
-    let (colours, sentences, fewer) = (first(273_280, None), first(50_000, None), first(20_000, None));
-    let (narrow, table) = (|dim| first(50_000, Some(dim)), |dim| first(68_000, Some(dim)));
-    let trainings = [
-        ("colours", COLOURS, colours, 256, Some(25)),
-        ("colours", COLOURS, colours, 64, Some(25)),
-        ("sentences8", SENTENCES, narrow(8), 256, Some(25)),
-        ("table16", TABLE, table(16), 256, Some(25)),
-        ("table32", TABLE, table(32), 256, Some(25)),
-        ("sentences", SENTENCES, sentences, 256, Some(10)),
-        ("sentences", SENTENCES, fewer, 2_048, Some(10)),
-        ("colours", COLOURS, colours, 16, None),
-        ("table16", TABLE, table(16), 8, None),
-        ("sentences", SENTENCES, fewer, 256, None),
-        ("tokens", TOKENS, fewer, 64, None),
-        ("images", IMAGES, fewer, 10, None),
+    let rounds = |rounds| Setting { rounds: Some(rounds), ..KMEANS };
+    let converged = Setting { rounds: None, ..KMEANS };
+    let predict = Setting::of(Task::NearestCentroid);
+    vec![
+        dense("kmeans/rounds/colours-k256", COLOURS, rounds(25).rows(PIXELS).k(256)),
+        dense("kmeans/rounds/colours-k64", COLOURS, rounds(25).rows(PIXELS).k(64)),
+        dense("kmeans/rounds/sentences8-k256", SENTENCES, rounds(25).dim(8).k(256)),
+        dense("kmeans/rounds/table16-k256", TABLE, rounds(25).rows(TABLE_ROWS).dim(16).k(256)),
+        dense("kmeans/rounds/table32-k256", TABLE, rounds(25).rows(TABLE_ROWS).dim(32).k(256)),
+        dense("kmeans/rounds/sentences-k256", SENTENCES, rounds(10).k(256)),
+        dense("kmeans/rounds/sentences-k2048", SENTENCES, rounds(10).rows(20_000).k(2_048)),
+        dense("kmeans/converged/colours-k16", COLOURS, converged.rows(PIXELS).k(16)),
+        dense("kmeans/converged/table16-k8", TABLE, converged.rows(TABLE_ROWS).dim(16).k(8)),
+        dense("kmeans/converged/sentences-k256", SENTENCES, converged.rows(20_000).k(256)),
+        dense("kmeans/converged/tokens-k64", TOKENS, converged.rows(20_000).k(64)),
+        dense("kmeans/converged/images-k10", IMAGES, converged.rows(20_000).k(10)),
+        dense("kmeans/predict/colours-k16", COLOURS, predict.rows(PIXELS).k(16)),
+        dense("kmeans/predict/sentences8-k256", SENTENCES, predict.dim(8).k(256)),
+        dense("kmeans/predict/sentences128-k256", SENTENCES, predict.dim(128).k(256)),
+        dense("kmeans/predict/sentences-k256", SENTENCES, predict.k(256)),
     ]
-    .map(|(name, data, rows, k, rounds)| {
-        let group = if rounds.is_some() { "rounds" } else { "converged" };
-        let setting = Setting { task: Task::KMeans, k, rounds, ..rows };
-        Case::dense(format!("kmeans/{group}/{name}-k{k}"), data, setting, Call::Task)
-    });
-    let predictions = [
-        ("colours", COLOURS, colours, 16),
-        ("sentences8", SENTENCES, narrow(8), 256),
-        ("sentences128", SENTENCES, narrow(128), 256),
-        ("sentences", SENTENCES, sentences, 256),
-    ]
-    .map(|(name, data, rows, k)| {
-        Case::dense(format!("kmeans/predict/{name}-k{k}"), data, Setting { k, ..rows }, Call::NearestCentroid)
-    });
-    trainings.into_iter().chain(predictions).collect()
 }
 
 fn int8() -> Vec<Case> {
+    let quantize = Setting::of(Task::Quantize);
     vec![
-        Case::dense("int8/quantize/sentences", SENTENCES, first(50_000, None), Call::Quantize),
-        Case::dense("int8/quantize/table16", TABLE, first(68_000, Some(16)), Call::Quantize),
+        dense("int8/quantize/sentences", SENTENCES, quantize),
+        dense("int8/quantize/table16", TABLE, quantize.rows(TABLE_ROWS).dim(16)),
     ]
+}
+
+/// The cases that a comma-separated filter selects. A whole name selects that case alone, even if others contain it.
+pub fn selected(filter: Option<&str>) -> Result<Vec<Case>, BenchError> {
+    let mut cases = all();
+    let mut chosen = BTreeSet::new();
+    for part in filter.unwrap_or_default().split(',').filter(|part| !part.is_empty()) {
+        let matching: Vec<&str> = cases.iter().map(|case| &*case.id).filter(|id| id.contains(part)).collect();
+        if matching.is_empty() {
+            return Err(BenchError::NothingMatches { filter: part.to_owned() });
+        }
+        if matching.contains(&part) {
+            chosen.insert(part.to_owned());
+        } else {
+            chosen.extend(matching.into_iter().map(str::to_owned));
+        }
+    }
+
+    if !chosen.is_empty() {
+        cases.retain(|case| chosen.contains(&case.id));
+    }
+    Ok(cases)
 }

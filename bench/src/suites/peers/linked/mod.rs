@@ -15,13 +15,14 @@ use bytemuck::Pod;
 use tensor_kernels::AlignedBuf;
 
 use super::contender::{Contender, Resident};
-use super::search::{K, SearchWork};
+use super::dense_inputs::Typed;
 use super::workloads::Linked;
 use super::workloads::classes::PairsWork;
 use super::workloads::int8::Int8Work;
 use super::workloads::nearest::NearestWork;
 use super::workloads::sparse_pair::SparsePairWork;
 use super::workloads::sparse_scores::SparseWork;
+use crate::harness::named::TOP;
 use products::{Product, faer_product, ndarray_product};
 
 /// The libraries that multiply matrices of f32.
@@ -47,19 +48,20 @@ fn keeping<'a, E: Pod, T: 'a>(
 }
 
 /// The linked peers for `search-one`, `search-batch` and `search-batch-int8`.
-pub fn search(work: &SearchWork, threads: usize) -> Vec<Linked<'_>> {
+pub fn search<'a>(corpus: &'a Typed, queries: &'a Typed, threads: usize) -> Vec<Linked<'a>> {
     let rows = |found: &Vec<u32>| found.iter().map(|&row| f64::from(row)).collect();
-    if let Some((corpus, queries)) = &work.codes {
-        return numkong::search_codes(corpus, queries, work.corpus.dim(), threads)
+    if let (Some(codes), Some(queries)) = (corpus.codes(), queries.codes()) {
+        return numkong::search_codes(codes, queries, corpus.wide.dim(), threads)
             .map(|run| ("numkong linked 7.8, packed i8", boxed(run, rows)))
             .into_iter()
             .collect();
     }
-    let (corpus, queries) = (&work.corpus, &work.queries);
+    let corpus = &corpus.wide;
+    let queries = &queries.wide;
     let mut peers: Vec<Linked<'_>> = Vec::new();
     for (name, product) in PRODUCTS {
         let run =
-            move || blocks::nearest(corpus.values(), queries.values(), corpus.dim(), K, threads, product);
+            move || blocks::nearest(corpus.values(), queries.values(), corpus.dim(), TOP, threads, product);
         peers.push((name, boxed(run, rows)));
     }
     if queries.rows() == 1 {
@@ -71,7 +73,8 @@ pub fn search(work: &SearchWork, threads: usize) -> Vec<Linked<'_>> {
 
 /// The linked peers for `classes` and `classes-int8`.
 pub fn pairs(work: &PairsWork, threads: usize) -> Vec<Linked<'_>> {
-    let (rows, count) = (&work.rows, work.rows.rows());
+    let rows = &work.rows;
+    let count = work.rows.rows();
     let answer = move |square: &[u8], &(): &()| work.sampled(|row, at| f64::from(square[row * count + at]));
     if let Some(codes) = &work.codes {
         return numkong::code_classes(codes, rows.dim(), threads)
@@ -114,7 +117,7 @@ pub fn nearest(work: &NearestWork, threads: usize) -> Vec<Linked<'_>> {
 
 /// The linked peers for `int8-convert`.
 pub fn int8(work: &Int8Work, threads: usize) -> Vec<Linked<'_>> {
-    vec![numkong::int8(work, threads)]
+    numkong::int8(work, threads).into_iter().collect()
 }
 
 /// The linked peers for `sparse-one-pair`.

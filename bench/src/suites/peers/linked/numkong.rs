@@ -3,14 +3,13 @@
 use numkong::{
     Dot, EachScale, PackedMatrix, ReduceMinMax, SparseDot, SparseIntersect, Tensor, cast, configure_thread,
 };
-use tensor_kernels::SparseBatch;
+use tensor_kernels::{Similarity, SparseBatch};
 
-use super::super::search::K;
 use super::blocks::{BLOCK, Best, PANEL, class_of, deal, offer, spread, top};
 use super::keeping;
+use crate::harness::named::TOP;
 use crate::suites::peers::workloads::Linked;
-use crate::suites::peers::workloads::int8::{Direction, Int8Work};
-use crate::suites::peers::workloads::sparse_scores::Score;
+use crate::suites::peers::workloads::int8::{Conversion, Int8Work, scales};
 
 /// Columns of one product of rows among themselves: little of it lies left of the diagonal.
 const TRIANGLE_PANEL: usize = 256;
@@ -22,7 +21,7 @@ pub fn one_query(corpus: &[f32], query: &[f32], threads: usize) -> Vec<u32> {
         configure_thread();
         share.chunks_exact(dim).map(|row| f32::dot(row, query).unwrap_or(f64::NAN)).collect()
     });
-    top(&scores, K)
+    top(&scores, TOP)
 }
 
 /// Splits the codes into tensors of `rows` rows.
@@ -60,9 +59,10 @@ pub fn search_codes(
     Some(move || {
         spread(&blocks, 1, threads, |share| {
             configure_thread();
-            let (mut found, mut out) = (Vec::new(), None);
+            let mut found = Vec::new();
+            let mut out = None;
             for block in share {
-                let mut best = vec![Best::new(K); block.shape()[0]];
+                let mut best = vec![Best::new(TOP); block.shape()[0]];
                 for (at, panel) in panels.iter().enumerate() {
                     if let Some(scores) = products(block, panel, &mut out) {
                         offer(&mut best, scores, at * PANEL);
@@ -79,7 +79,8 @@ pub fn search_codes(
 pub fn code_classes(codes: &[i8], dim: usize, threads: usize) -> Option<impl FnMut(&mut [u8]) + use<>> {
     let norm = |row: &[i8]| row.iter().map(|&x| f32::from(x) * f32::from(x)).sum::<f32>().sqrt();
     let inverse: Vec<f32> = codes.chunks_exact(dim).map(|row| norm(row).recip()).collect();
-    let (blocks, panels) = (tensors(codes, dim, BLOCK)?, tensors(codes, dim, TRIANGLE_PANEL)?);
+    let blocks = tensors(codes, dim, BLOCK)?;
+    let panels = tensors(codes, dim, TRIANGLE_PANEL)?;
     let count = inverse.len();
     Some(move |square: &mut [u8]| {
         configure_thread();
@@ -115,7 +116,7 @@ pub fn code_classes(codes: &[i8], dim: usize, threads: usize) -> Option<impl FnM
 }
 
 /// Scores of all pairs, one call a pair; only the part right of the diagonal is filled.
-pub fn all_pairs(rows: &SparseBatch<'_>, score: Score, threads: usize, square: &mut [f32]) {
+pub fn all_pairs(rows: &SparseBatch<'_>, score: Similarity, threads: usize, square: &mut [f32]) {
     std::thread::scope(|scope| {
         for hand in deal(square.chunks_exact_mut(rows.rows()).enumerate(), threads) {
             scope.spawn(|| {
@@ -124,8 +125,8 @@ pub fn all_pairs(rows: &SparseBatch<'_>, score: Score, threads: usize, square: &
                     for (right, out) in line.iter_mut().enumerate().skip(left + 1) {
                         let (j, w) = rows.row(right);
                         *out = match score {
-                            Score::Cosine => u32::sparse_dot(i, j, v, w) as f32,
-                            Score::Jaccard => jaccard(i, j) as f32,
+                            Similarity::Cosine => u32::sparse_dot(i, j, v, w) as f32,
+                            Similarity::Jaccard => jaccard(i, j) as f32,
                         };
                     }
                 }
@@ -143,30 +144,32 @@ fn jaccard(left: &[u32], right: &[u32]) -> f64 {
 pub fn pairs(rows: &SparseBatch<'_>) -> Vec<f64> {
     let mut scores = Vec::with_capacity(rows.rows());
     for left in (0..rows.rows() / 2 * 2).step_by(2) {
-        let ((i, v), (j, w)) = (rows.row(left), rows.row(left + 1));
+        let (i, v) = rows.row(left);
+        let (j, w) = rows.row(left + 1);
         scores.extend([u32::sparse_dot(i, j, v, w), jaccard(i, j)]);
     }
     scores
 }
 
 /// Codes by the least and greatest value, a scaling and a cast of each row; and the way back.
-pub fn int8(work: &Int8Work, threads: usize) -> Linked<'_> {
-    let (rows, expected) = (&work.rows, &work.codes);
+pub fn int8(work: &Int8Work, threads: usize) -> Option<Linked<'_>> {
+    let rows = &work.rows;
+    let expected = &work.codes;
     let len = expected.codes().len();
-    match work.direction {
-        Direction::Quantize => {
+    match work.conversion {
+        Conversion::Quantize => None,
+        Conversion::QuantizeInto => {
             let run = move |codes: &mut [i8]| quantize_rows(rows.values(), codes, rows.dim(), threads);
-            let answer =
-                |codes: &[i8], scales: &Vec<f32>| Int8Work::sampled_codes(codes, scales.iter().copied());
-            ("numkong linked 7.8, min-max, scale, cast", keeping(len, run, answer))
+            let answer = |codes: &[i8], scales: &Vec<f32>| work.sampled_codes(codes, scales);
+            Some(("numkong linked 7.8, min-max, scale, cast", keeping(len, run, answer)))
         }
-        Direction::Dequantize => {
-            let scales: Vec<f32> = expected.scales().iter().map(|scale| scale.scale).collect();
+        Conversion::DequantizeInto => {
+            let scales = scales(expected);
             let run = move |values: &mut [f32]| {
                 dequantize_rows(expected.codes(), values, &scales, rows.dim(), threads);
             };
-            let answer = |values: &[f32], &(): &()| Int8Work::sampled_values(values);
-            ("numkong linked 7.8, cast, scale", keeping(len, run, answer))
+            let answer = |values: &[f32], &(): &()| work.sampled(values);
+            Some(("numkong linked 7.8, cast, scale", keeping(len, run, answer)))
         }
     }
 }

@@ -1,9 +1,9 @@
 //! sprs: sparse matrix products, always on one thread.
 
 use sprs::{CsMat, CsVec};
-use tensor_kernels::SparseBatch;
+use tensor_kernels::{Similarity, SparseBatch};
 
-use crate::suites::peers::workloads::sparse_scores::{Score, SparseWork};
+use crate::suites::peers::workloads::sparse_scores::SparseWork;
 
 /// A sparse product.
 pub type Product = CsMat<f32>;
@@ -16,7 +16,7 @@ fn matrix(rows: &SparseBatch<'_>) -> CsMat<f32> {
 
 /// All pairs of unit rows; the Jaccard index has no form here.
 pub fn cosine(work: &SparseWork) -> Option<impl FnMut() -> Product> {
-    (work.score == Score::Cosine).then(|| {
+    (work.score == Similarity::Cosine).then(|| {
         let rows = matrix(&work.rows);
         let turned = rows.transpose_view().to_csr();
         move || &rows * &turned
@@ -47,7 +47,8 @@ pub fn pairs(rows: &SparseBatch<'_>) -> impl FnMut() -> Vec<f64> + use<> {
     move || {
         let mut scores = Vec::with_capacity(vectors.len());
         for pair in vectors.chunks_exact(2) {
-            let ((a, a_ones), (b, b_ones)) = (&pair[0], &pair[1]);
+            let (a, a_ones) = &pair[0];
+            let (b, b_ones) = &pair[1];
             let shared = f64::from(a_ones.dot(b_ones));
             let together = (a.nnz() + b.nnz()) as f64 - shared;
             scores.extend([f64::from(a.dot(b)), shared / together]);

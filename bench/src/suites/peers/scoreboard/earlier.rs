@@ -7,14 +7,14 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tensor_kernels::{ISA_ENV, Kernels};
 
-use super::super::child::Script;
-use super::super::contender::Contender;
 use super::{ScoreboardOptions, cases};
 use crate::error::{BenchError, PeerError};
 use crate::harness::options::Options;
 use crate::harness::runner::Bench;
 use crate::record::work::Work;
 use crate::suites::peers::cases::folder::Folder;
+use crate::suites::peers::child::Script;
+use crate::suites::peers::contender::Contender;
 
 /// The command with which `program` serves a case, at the level and with the threads of `kernels`.
 pub fn command(program: &Path, folder: &Path, id: &str, kernels: &Kernels, quick: bool) -> Command {
@@ -50,7 +50,7 @@ pub(crate) fn serve(
         return Ok(reply(json!({ "error": "it has no such case" }))?);
     };
     let workload =
-        Folder::read(&board.folder, std::slice::from_ref(&case), options.quick)?.workload(&case)?;
+        Folder::read(&board.folder, std::slice::from_ref(&case), options.quick)?.workload(id, case.input)?;
     let kernels = Bench::new(options)?.kernels()?.pop().ok_or(BenchError::NothingToRun)?;
     let mut ours = workload.ours(&kernels)?.ok_or(PeerError::NotInstalled)?;
     reply(json!({ "isa": ours.isa(), "work": workload.work().variant }))?;

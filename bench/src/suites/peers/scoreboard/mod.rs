@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use tensor_kernels::Kernels;
 
+use super::cases::Case;
 use super::cases::folder::Folder;
 use super::cases::scoreboard as cases;
 use super::race::Outcome;
@@ -67,7 +68,7 @@ pub(crate) fn run(
     }
     for case in &cases {
         run.begin(&case.id);
-        let workload = folder.workload(case)?;
+        let workload = folder.workload(&case.id, case.input)?;
         for kernels in run.kernels.clone() {
             run.measure_on_scoreboard(case, &*workload, &kernels, options)?;
         }
@@ -83,12 +84,13 @@ pub(crate) fn run(
 impl Comparison<'_> {
     fn measure_on_scoreboard(
         &mut self,
-        case: &cases::Case,
+        case: &Case,
         workload: &dyn Workload,
         kernels: &Kernels,
         options: &ScoreboardOptions,
     ) -> Result<(), BenchError> {
-        let (id, quick) = (case.id.as_str(), self.bench.options.quick);
+        let id = case.id.as_str();
+        let quick = self.bench.options.quick;
         let wrong = |name| wrong(&workload.work(), name, kernels.level().name(), kernels.threads());
         let mut race = self.start(id, workload, kernels)?;
         if let Some(program) = &options.earlier {

@@ -1,4 +1,4 @@
-//! `classes`: conflict classes of all pairs of 4,096 dense rows, from f32 or int8.
+//! The conflict classes of all pairs of dense rows, from f32 or int8.
 //!
 //! The class of a pair is 0, 1 or 2: how many of [`LIMITS`] the size of its cosine reaches.
 
@@ -11,7 +11,7 @@ use tensor_kernels::{ByteView, ClassMatrix, ConflictClass, CosineRows, Kernels, 
 
 use super::{Verdict, Workload};
 use crate::error::BenchError;
-use crate::harness::inputs::{Dense, points};
+use crate::harness::inputs::Dense;
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
 use crate::suites::peers::exchange;
@@ -35,11 +35,13 @@ pub struct PairsWork {
 }
 
 impl PairsWork {
-    /// Rows of f32.
-    pub fn f32(dim: usize, quick: bool) -> Result<Self, BenchError> {
-        let count = if quick { 300 } else { 4_096 };
-        let rows = unit_rows(&points(count, dim)?);
-        Ok(Self { work: Work::dense_pairs("classes", count, dim, "f32"), rows, codes: None })
+    pub fn floats(work: Work, rows: &Dense) -> Self {
+        Self { work, rows: unit_rows(rows), codes: None }
+    }
+
+    pub fn codes(work: Work, rows: &Dense) -> Result<Self, BenchError> {
+        let codes = codes_of(&unit_rows(rows))?;
+        Ok(Self { work, rows: widened(&codes, rows.dim()), codes: Some(codes) })
     }
 
     /// The caller's rows, which `input` describes.
@@ -48,21 +50,7 @@ impl PairsWork {
             variant: format!("{input}, classes of all pairs"),
             ..Work::dense_pairs(id, rows.rows(), rows.dim(), "f32")
         };
-        Self { work, rows: unit_rows(rows), codes: None }
-    }
-
-    /// The same rows as int8.
-    pub fn codes(dim: usize, quick: bool) -> Result<Self, BenchError> {
-        let rows = Self::f32(dim, quick)?.rows;
-        let work = Work::dense_pairs("classes-int8", rows.rows(), dim, "int8 codes");
-        let codes = codes_of(&rows)?;
-        Ok(Self { work, rows: widened(&codes, dim), codes: Some(codes) })
-    }
-
-    /// The same work, recorded under another name.
-    pub fn named(mut self, id: &str) -> Self {
-        id.clone_into(&mut self.work.workload);
-        self
+        Self::floats(work, rows)
     }
 
     /// The classes of the sampled rows, 0 on the diagonal and left of it.
@@ -73,10 +61,6 @@ impl PairsWork {
             .flat_map(|row| (0..count).map(move |at| (row, at)))
             .map(|(r, a)| class(r, a))
             .collect()
-    }
-
-    fn row(&self, row: usize) -> &[f32] {
-        &self.rows.values()[row * self.rows.dim()..][..self.rows.dim()]
     }
 }
 
@@ -138,7 +122,8 @@ impl Workload for PairsWork {
     /// The error of a wrong class is how far its cosine lies from the limit it was put on the wrong side of.
     fn check(&self, answer: &[f64]) -> Verdict {
         let count = self.rows.rows();
-        let norms: Vec<f64> = (0..count).map(|row| dot(self.row(row), self.row(row)).sqrt()).collect();
+        let norms: Vec<f64> =
+            (0..count).map(|row| dot(self.rows.row(row), self.rows.row(row)).sqrt()).collect();
         let checked = sampled(count, CHECKED);
         if answer.len() != checked.clone().count() * count {
             return Verdict::WRONG;
@@ -146,7 +131,8 @@ impl Workload for PairsWork {
         let mut worst = 0.0f64;
         for (line, left) in answer.chunks_exact(count).zip(checked) {
             for right in left + 1..count {
-                let size = (dot(self.row(left), self.row(right)) / (norms[left] * norms[right])).abs();
+                let size =
+                    (dot(self.rows.row(left), self.rows.row(right)) / (norms[left] * norms[right])).abs();
                 let class = EXACT_LIMITS.iter().filter(|&&limit| size >= limit).count();
                 if !(0.0..=2.0).contains(&line[right]) {
                     return Verdict::WRONG;
@@ -164,13 +150,17 @@ impl Workload for PairsWork {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::harness::inputs::points;
 
     #[test]
     fn a_wrong_class_is_seen() {
-        for work in [PairsWork::f32(128, true), PairsWork::codes(128, true)] {
-            let work = work.unwrap();
+        let rows = points(300, 128).unwrap();
+        let floats = PairsWork::of_rows("", "", &rows);
+        let codes = PairsWork::codes(floats.work(), &rows).unwrap();
+        for work in [floats, codes] {
             let class = |left: usize, right: usize| {
-                let (a, b) = (work.row(left), work.row(right));
+                let a = work.rows.row(left);
+                let b = work.rows.row(right);
                 let cosine = (dot(a, b) / (dot(a, a) * dot(b, b)).sqrt()).abs();
                 f64::from(u8::from(cosine >= EXACT_LIMITS[0]) + u8::from(cosine >= EXACT_LIMITS[1]))
             };

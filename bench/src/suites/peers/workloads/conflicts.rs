@@ -42,19 +42,24 @@ impl ConflictListWork {
     /// The error of a wrong class is the distance of its cosine from the range of that class.
     fn error(&self, answer: &[f64]) -> Option<f64> {
         let (triples, []) = answer.as_chunks::<3>() else { return None };
-        let (rows, count) = (self.rows.view().ok()?, self.rows.rows());
+        let rows = &self.rows;
+        let count = rows.rows();
         let mut classes = vec![0u8; count * count];
         for &[left, right, conflicts] in triples {
-            let (left, right) =
-                position(left).zip(position(right)).filter(|&(left, right)| left < right && right < count)?;
-            let class = &mut classes[left * count + right];
-            *class = (*class == 0).then_some(1 + u8::from(conflicts == 1.0))?;
+            let left = position(left)?;
+            let right = position(right)?;
+            if left >= right || right >= count || classes[left * count + right] != 0 {
+                return None;
+            }
+            classes[left * count + right] = 1 + u8::from(conflicts == 1.0);
         }
+
         let [low, high] = self.limits();
         let pairs =
             sampled(count, CHECKED).flat_map(|left| (left + 1..count).map(move |right| (left, right)));
         let errors = pairs.map(|(left, right)| {
-            let (a, b) = (rows.row(left), rows.row(right));
+            let a = rows.row(left);
+            let b = rows.row(right);
             let size = dot(a, b).abs() / (dot(a, a) * dot(b, b)).sqrt().max(f64::MIN_POSITIVE);
             let (from, to) =
                 [(0.0, low), (low, high), (high, 2.0)][usize::from(classes[left * count + right])];
@@ -86,7 +91,8 @@ impl Workload for ConflictListWork {
             let matrix = kernels.cosine_classes(rows, &thresholds).value;
             let all = rows.rows() * rows.rows().saturating_sub(1) / 2;
             let count = all - matrix.count(ConflictClass::Orthogonal) as usize;
-            let (mut found, mut at) = (AlignedBuf::<u64>::zeroed(4 * count), 0);
+            let mut found = AlignedBuf::<u64>::zeroed(4 * count);
+            let mut at = 0;
             let (slots, _) = found.as_chunks_mut();
             matrix.for_each_pair(|ConflictPair { left, right, class, rule }| {
                 slots[at] = [left.into(), right.into(), class as u64, rule.number().into()];

@@ -55,7 +55,8 @@ impl Workload for DistancesWork {
     }
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
-        let (rows, queries) = (self.rows.view()?, self.queries.view()?);
+        let rows = self.rows.view()?;
+        let queries = self.queries.view()?;
         if self.in_f32 {
             let run = move || kernels.score_matrix_f32(queries, rows, Metric::L2);
             return Ok(Some(Box::new(Resident::new(kernels.level().name(), run, |found| {

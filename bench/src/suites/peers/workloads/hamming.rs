@@ -10,9 +10,9 @@ use super::{Verdict, Workload, position};
 use crate::error::BenchError;
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::dense_inputs::uniform;
 use crate::suites::peers::exchange;
 use crate::suites::peers::oracle::sampled;
-use crate::suites::peers::setting::uniform;
 
 const TOP: usize = 10;
 /// Queries that are answered by brute force. Our own answer is the reference for the others, so a peer checks it there.
@@ -38,7 +38,8 @@ impl HammingWork {
         bits: usize,
         batch: usize,
     ) -> Result<Self, BenchError> {
-        let ([count, asked], width) = (sides.map(|side| side.rows()), bits / 8);
+        let [count, asked] = sides.map(|side| side.rows());
+        let width = bits / 8;
         let variant = format!("{name}, {count} x {bits} bits, top {TOP}, batch of {batch}");
         let work = Work::new(id, variant, (asked as f64, "queries"));
         let [rows, queries] = sides.map(|side| projected_signs(side, width));
@@ -56,7 +57,8 @@ impl HammingWork {
 
     fn run(&self, kernels: &Kernels) -> Result<Vec<Vec<usize>>, KernelError> {
         let view = |bytes| BitView::new(bytes, bytes.len() / self.width, self.width);
-        let (rows, mut found) = (view(&self.rows)?, Vec::new());
+        let rows = view(&self.rows)?;
+        let mut found = Vec::new();
         for queries in self.queries.chunks(self.batch * self.width) {
             let lists = kernels.search_bits(rows, view(queries)?, BitMetric::Hamming, Some(TOP), None)?.value;
             found.extend(lists.iter().map(|list| list.iter().map(|near| near.row as usize).collect()));
@@ -76,7 +78,8 @@ impl HammingWork {
 /// The signs of sparse random projections: each bit says which of two random components of the row is greater.
 fn projected_signs(rows: DenseView<'_>, width: usize) -> Vec<u8> {
     let pick = |bit| [11, 12].map(|seed| (uniform(bit, seed) * rows.dim() as f64) as usize);
-    let (compared, mut bytes) = (Vec::from_iter((0..8 * width).map(pick)), Vec::new());
+    let compared = Vec::from_iter((0..8 * width).map(pick));
+    let mut bytes = Vec::new();
     for row in rows.iter() {
         let append = |byte: u8, &[a, b]: &[usize; 2]| byte << 1 | u8::from(row[a] > row[b]);
         bytes.extend(compared.chunks(8).map(|eight| eight.iter().fold(0, append)));

@@ -63,7 +63,8 @@ impl Task {
                 kernels.dense_join(DensePairs::of(rows.view()?), Metric::Cosine, *threshold)?
             }
             Self::Top(rows) => {
-                let (corpus, all) = (kernels.sparse_corpus(rows)?.value, 0..rows.rows());
+                let corpus = kernels.sparse_corpus(rows)?.value;
+                let all = 0..rows.rows();
                 let lists =
                     kernels.search_sparse(&corpus, rows, all, SparseMetric::Cosine, Some(TOP), None)?.value;
                 let pairs = lists.into_iter().enumerate().flat_map(|(left, list)| {
@@ -82,7 +83,8 @@ impl Task {
                 dot(row(left), row(right))
             }
             Self::Sparse(rows, _) | Self::Top(rows) => {
-                let ((columns, values), (other_columns, others)) = (rows.row(left), rows.row(right));
+                let (columns, values) = rows.row(left);
+                let (other_columns, others) = rows.row(right);
                 let product = |(column, &value)| {
                     Some(f64::from(value) * f64::from(others[other_columns.binary_search(column).ok()?]))
                 };
@@ -188,7 +190,8 @@ impl Workload for JoinWork {
     fn check(&self, answer: &[f64]) -> Verdict {
         let (triples, []) = answer.as_chunks::<3>() else { return Verdict::WRONG };
         let row = |value| position(value).filter(|&row| row < self.task.rows());
-        let (mut pairs, mut worst) = (BTreeSet::new(), 0.0);
+        let mut pairs = BTreeSet::new();
+        let mut worst = 0.0;
         for &[left, right, score] in triples {
             let Some((left, right)) = row(left).zip(row(right)).filter(|&pair| pairs.insert(pair)) else {
                 return Verdict::WRONG;

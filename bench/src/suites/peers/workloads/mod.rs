@@ -1,4 +1,4 @@
-//! The interface of a peer workload: its input, our implementation and the check of a result.
+//! One [`Workload`] for each kind of task: its input, our implementation and the check of a result.
 
 pub mod classes;
 pub mod conflicts;
@@ -9,7 +9,6 @@ pub mod joins;
 pub mod kmeans;
 pub mod lists;
 pub mod nearest;
-pub mod quantize;
 pub mod recall;
 pub mod sparse_lists;
 pub mod sparse_pair;
@@ -18,12 +17,22 @@ pub mod sparse_scores;
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::Kernels;
+use tensor_kernels::{DenseView, Kernels};
 
 use super::contender::Contender;
+use super::setting::{Setting, Task};
 use crate::error::BenchError;
 use crate::record::Case;
 use crate::record::work::Work;
+use classes::PairsWork;
+use conflicts::ConflictListWork;
+use distances::DistancesWork;
+use hamming::HammingWork;
+use int8::Int8Work;
+use kmeans::KMeansWork;
+use lists::ListsWork;
+use nearest::NearestWork;
+use recall::RecallWork;
 
 /// How a result compares with the oracle's.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -140,6 +149,43 @@ pub trait Workload {
 
     /// How far an answer is from the oracle's.
     fn check(&self, answer: &[f64]) -> Verdict;
+}
+
+/// The workload of a setting on `data`, which has at least two rows and is called `name`.
+pub fn dense(
+    id: &str,
+    name: &str,
+    data: DenseView<'_>,
+    setting: Setting,
+) -> Result<Box<dyn Workload>, BenchError> {
+    let (rows, queries) = setting.input(data)?;
+    let batch = if setting.one_at_a_time { 1 } else { queries.wide.rows() };
+    let input = setting.describe(name, &rows.wide);
+    // For the tasks that have no choice of metric, element or store.
+    let shape = format!("{name}, {} x {} f32", rows.wide.rows(), rows.wide.dim());
+
+    Ok(match setting.task {
+        Task::Search | Task::AllNeighbours | Task::Join => {
+            Box::new(ListsWork::everyday(id, &input, setting, rows, queries)?)
+        }
+        Task::TrainedSearch { recall } => {
+            Box::new(RecallWork::new(id, &shape, &rows.wide, &queries.wide, batch, recall)?)
+        }
+        Task::Hamming { bits } => {
+            Box::new(HammingWork::new(id, name, [rows.wide.view()?, queries.wide.view()?], bits, batch)?)
+        }
+        Task::Distances | Task::DistancesF32 => {
+            let in_f32 = setting.task == Task::DistancesF32;
+            Box::new(DistancesWork::new(id, &input, rows.wide, queries.wide, in_f32))
+        }
+        Task::KMeans => Box::new(KMeansWork::seeded(id, &input, setting, rows)),
+        Task::NearestCentroid => Box::new(NearestWork::predict(id, &shape, rows.wide, setting.k)?),
+        Task::ConflictClasses => Box::new(PairsWork::of_rows(id, &shape, &rows.wide)),
+        Task::ConflictList { cosine } => {
+            Box::new(ConflictListWork::new(id, &shape, &rows.wide, cosine.parse()?))
+        }
+        Task::Quantize => Box::new(Int8Work::of_rows(id, &shape, rows.wide)?),
+    })
 }
 
 #[cfg(test)]

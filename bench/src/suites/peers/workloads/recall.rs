@@ -12,8 +12,7 @@ use crate::harness::inputs::Dense;
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
 use crate::suites::peers::exchange::{self, integer};
-use crate::suites::peers::knn::{norm, score};
-use crate::suites::peers::oracle::{sampled, unit_rows};
+use crate::suites::peers::oracle::{Normed, sampled, score, unit_rows};
 
 const TOP: usize = 10;
 /// The recall at which a peer is compared with our exact search.
@@ -47,8 +46,13 @@ impl RecallWork {
         batch: usize,
         recall: Option<f64>,
     ) -> Result<Self, BenchError> {
-        let (rows, queries, k) = (unit_rows(rows), unit_rows(queries), TOP.min(rows.rows()));
-        let (kernels, corpus, asked) = (Kernels::detect()?, rows.view()?, queries.view()?);
+        let rows = unit_rows(rows);
+        let queries = unit_rows(queries);
+        let k = TOP.min(rows.rows());
+        let kernels = Kernels::detect()?;
+        let corpus = rows.view()?;
+        let asked = queries.view()?;
+
         let truth = kernels.search(corpus, asked, Metric::Cosine, Wanted::Top(k))?.value;
         let mut cutoffs: Vec<f64> =
             truth.iter().map(|list| list.last().map_or(0.0, |last| last.score)).collect();
@@ -56,8 +60,10 @@ impl RecallWork {
             let mut scores: Vec<f64> = corpus.iter().map(|row| cosine(row, asked.row(query))).collect();
             cutoffs[query] = *scores.select_nth_unstable_by(k - 1, |a, b| b.total_cmp(a)).1;
         }
+
         let method = if recall.is_some() { TrainMethod::Graph } else { TrainMethod::Lists };
         let index = trained(&kernels, corpus, asked, method).map_err(io::Error::other)?;
+
         let goal = recall.map_or_else(|| "exact".to_owned(), |recall| format!("graph, recall {recall}"));
         let count = queries.rows();
         let calls =
@@ -68,9 +74,11 @@ impl RecallWork {
     }
 
     fn search(&self, kernels: &Kernels) -> Result<Vec<Vec<Hit>>, IndexError> {
-        let (dim, mut lists) = (self.queries.dim(), Vec::new());
+        let dim = self.queries.dim();
+        let mut lists = Vec::new();
         for values in self.queries.values().chunks(self.batch * dim) {
-            let (index, queries) = (&self.index, DenseView::new(values, values.len() / dim, dim)?);
+            let index = &self.index;
+            let queries = DenseView::new(values, values.len() / dim, dim)?;
             lists.extend(match self.recall {
                 Some(recall) => {
                     index
@@ -86,15 +94,22 @@ impl RecallWork {
 
     /// How far each row of an answer falls short of its query's last true neighbour.
     fn shortfalls(&self, answer: &[f64]) -> Option<Vec<f64>> {
-        (answer.len() == self.cutoffs.len() * self.k).then_some(())?;
-        let (rows, queries, mut seen) = (self.rows.view().ok()?, self.queries.view().ok()?, BTreeSet::new());
+        if answer.len() != self.cutoffs.len() * self.k {
+            return None;
+        }
+
+        let Self { rows, queries, .. } = self;
+        let mut seen = BTreeSet::new();
         let shortfall = |(at, &row): (usize, &f64)| {
             let query = at / self.k;
             // A peer that finds too few rows fills its list with -1.
             if row == -1.0 {
                 return Some(self.cutoffs[query] + 1.0);
             }
-            let row = position(row).filter(|&row| row < rows.rows() && seen.insert((query, row)))?;
+            let row = position(row)?;
+            if row >= rows.rows() || !seen.insert((query, row)) {
+                return None;
+            }
             Some(self.cutoffs[query] - cosine(rows.row(row), queries.row(query)))
         };
         answer.iter().enumerate().map(shortfall).collect()
@@ -102,7 +117,7 @@ impl RecallWork {
 }
 
 fn cosine(row: &[f32], query: &[f32]) -> f64 {
-    score(Metric::Cosine, (row, norm(row)), (query, norm(query)))
+    score(Metric::Cosine, Normed::new(row), Normed::new(query))
 }
 
 /// An index whose recall is measured on the queries that are timed, as each peer's is.
@@ -112,8 +127,10 @@ fn trained(
     queries: DenseView<'_>,
     method: TrainMethod,
 ) -> Result<Index, IndexError> {
-    let (mut index, mut options) = (Index::new(rows.dim())?, TrainOptions::new(Metric::Cosine).by(method));
-    (options.queries, options.max_k) = (Some(queries), TOP);
+    let mut index = Index::new(rows.dim())?;
+    let mut options = TrainOptions::new(Metric::Cosine).by(method);
+    options.queries = Some(queries);
+    options.max_k = TOP;
     index.add(&(0..rows.rows() as u64).collect::<Vec<_>>(), rows)?;
     index.train(kernels, &options)?;
     Ok(index)

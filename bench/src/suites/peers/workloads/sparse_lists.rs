@@ -43,7 +43,8 @@ impl SparseListsWork {
         input: SparseInput,
         threshold: Option<Threshold>,
     ) -> Result<Self, BenchError> {
-        let (rows, name) = (input.rows.rows(), data.file().unwrap_or("generated"));
+        let rows = input.rows.rows();
+        let name = data.file().unwrap_or("generated");
         let (wanted, queries) = match threshold {
             Some(threshold) => (format!("pairs at {threshold}"), rows),
             None => (format!("top {TOP}, batch of {}", input.queries.rows()), input.queries.rows()),
@@ -80,7 +81,8 @@ impl SparseListsWork {
     }
 
     fn score(&self, &(query, row): &(usize, usize)) -> f64 {
-        let ((asked, weights), (columns, values)) = (self.queries().row(query), self.input.rows.row(row));
+        let (asked, weights) = self.queries().row(query);
+        let (columns, values) = self.input.rows.row(row);
         let product = |(column, &weight)| {
             Some(f64::from(weight) * f64::from(values[columns.binary_search(column).ok()?]))
         };
@@ -105,7 +107,9 @@ impl SparseListsWork {
 
     /// Compares scores rank by rank, so that any choice among tied rows is right. Peers leave out scores of 0.
     fn check_top(&self, pairs: &PairSet) -> Verdict {
-        let (queries, mut worst, mut hits) = (self.queries().rows(), 0f64, 0);
+        let queries = self.queries().rows();
+        let mut worst = 0f64;
+        let mut hits = 0;
         for query in 0..queries {
             let [got, expected] = [pairs, &self.reference].map(|pairs| {
                 let mut scores: Vec<f64> =
@@ -126,7 +130,8 @@ impl SparseListsWork {
     fn check_join(&self, pairs: &PairSet, threshold: Threshold) -> Verdict {
         let right =
             pairs.intersection(&self.reference).filter(|pair| self.score(pair) >= threshold.to_f64()).count();
-        let (all, invented) = (self.reference.len(), pairs.len() - right);
+        let all = self.reference.len();
+        let invented = pairs.len() - right;
         let error = (all - right + invented) as f64 / (all + invented).max(1) as f64;
         let pairs = self.allows_approximate_peers().then_some([all, all - right, invented]);
         Verdict { recall: (error > 0.0).then_some(1.0 - error), pairs, ..Verdict::of(error) }

@@ -1,4 +1,4 @@
-//! `sparse-one-pair`: cosine and Jaccard of one sparse pair at a time, 768 dimensions 5 % full, both sides prepared.
+//! `sparse-one-pair`: cosine and Jaccard of one sparse pair at a time, both sides prepared.
 //! Rows have unit length, so that a peer's inner product is the cosine.
 
 use std::io;
@@ -9,30 +9,29 @@ use tensor_kernels::{Kernels, Measure, PreparedSparse, SparseBatch, SparseVec};
 use super::sparse_scores::{unit_length, write_csr};
 use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
-use crate::harness::inputs::even_sparse;
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
 
 /// Pairs of neighbouring rows: (0, 1), (2, 3), …
 pub struct SparsePairWork {
+    work: Work,
     /// The rows of which neighbours are pairs.
     pub rows: SparseBatch<'static>,
     vectors: Vec<SparseVec>,
 }
 
 impl SparsePairWork {
-    /// The workload: few enough pairs to stay in cache, enough to time.
-    pub fn new(quick: bool) -> Result<Self, BenchError> {
-        let rows = unit_length(&even_sparse(if quick { 40 } else { 2_000 }, 768, 0.05)?)?;
+    pub fn new(work: Work, rows: &SparseBatch<'_>) -> Result<Self, BenchError> {
+        let rows = unit_length(rows)?;
         let vector = |row| SparseVec::new(rows.dim(), rows.row(row).0.to_vec(), rows.row(row).1.to_vec());
         let vectors = (0..rows.rows()).map(vector).collect::<Result<_, _>>()?;
-        Ok(Self { rows, vectors })
+        Ok(Self { work, rows, vectors })
     }
 }
 
 impl Workload for SparsePairWork {
     fn work(&self) -> Work {
-        Work::sparse_pair("sparse-one-pair", self.vectors.len() / 2, 768, 0.05)
+        self.work.clone()
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {
@@ -76,10 +75,11 @@ impl Workload for SparsePairWork {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::suites::peers::cases::named;
 
     #[test]
     fn a_wrong_score_is_seen() {
-        let work = SparsePairWork::new(true).unwrap();
+        let work = named::quick("sparse-one-pair");
         let kernels = Kernels::detect().unwrap();
         let mut answer = work.ours(&kernels).unwrap().unwrap().answer().unwrap();
         assert!(work.check(&answer).exact);

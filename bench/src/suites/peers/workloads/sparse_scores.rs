@@ -1,5 +1,4 @@
-//! `sparse-even` and `sparse-zipf`: cosine or Jaccard of all pairs of sparse rows, at two shapes: 768 dimensions 5 %
-//! full, and 65,536 dimensions with 64 components a row drawn by Zipf's law.
+//! The cosine or Jaccard index of all pairs of sparse rows.
 
 use std::cell::RefCell;
 use std::io;
@@ -10,7 +9,6 @@ use tensor_kernels::{AlignedBuf, Kernels, Measure, Pairs, Similarity, SparseBatc
 
 use super::{Verdict, Workload, worse};
 use crate::error::BenchError;
-use crate::harness::inputs::{even_sparse, zipf_rows};
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
 use crate::suites::peers::exchange;
@@ -19,46 +17,16 @@ use crate::suites::peers::oracle::sampled;
 /// How many rows of the answer are checked.
 const CHECKED: usize = 64;
 
-/// Which score.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Score {
-    /// Σ aᵢbᵢ of rows of unit length.
-    Cosine,
-    /// Shared positions over all positions.
-    Jaccard,
-}
-
-impl Score {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Cosine => "cosine",
-            Self::Jaccard => "jaccard",
-        }
-    }
-}
-
 /// Sparse rows at unit length, which spares peers the scaling.
 pub struct SparseWork {
     work: Work,
-    pub score: Score,
+    pub score: Similarity,
     pub rows: SparseBatch<'static>,
 }
 
 impl SparseWork {
-    /// 768 dimensions, 5 % present.
-    pub fn even(score: Score, quick: bool) -> Result<Self, BenchError> {
-        let rows = unit_length(&even_sparse(if quick { 200 } else { 4_096 }, 768, 0.05)?)?;
-        let work = Work::sparse_pairs("sparse-even", score.name(), rows.rows(), 768, 0.05, "5 %");
-        Ok(Self { work, score, rows })
-    }
-
-    /// 65,536 dimensions, 64 present.
-    pub fn zipf(score: Score, quick: bool) -> Result<Self, BenchError> {
-        let rows = unit_length(&zipf_rows(if quick { 300 } else { 20_000 }, 65_536)?)?;
-        let density = 64.0 / 65_536.0;
-        let work =
-            Work::sparse_pairs("sparse-zipf", score.name(), rows.rows(), 65_536, density, "64 a row, zipf");
-        Ok(Self { work, score, rows })
+    pub fn new(work: Work, score: Similarity, rows: &SparseBatch<'_>) -> Result<Self, BenchError> {
+        Ok(Self { work, score, rows: unit_length(rows)? })
     }
 
     /// Flattens the sampled rows of a triangle of scores that `row` gives line by line.
@@ -100,15 +68,11 @@ impl Workload for SparseWork {
     /// Scores go into memory that is kept, as peers' do; indices over the rows are built in every run.
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let pairs = Pairs::of(&self.rows);
-        let similarity = match self.score {
-            Score::Cosine => Similarity::Cosine,
-            Score::Jaccard => Similarity::Jaccard,
-        };
         let places = usize::try_from(pairs.count()).unwrap_or(usize::MAX);
         let scores = Rc::new(RefCell::new(AlignedBuf::<f32>::zeroed(places)));
         let written = Rc::clone(&scores);
         let run = move || {
-            kernels.all_pairs_scores_into(&Pairs::of(&self.rows), similarity, &mut scores.borrow_mut())
+            kernels.all_pairs_scores_into(&Pairs::of(&self.rows), self.score, &mut scores.borrow_mut())
         };
         let answer = move |_: &_| {
             let scores = written.borrow();
@@ -134,7 +98,7 @@ impl Workload for SparseWork {
     fn check(&self, answer: &[f64]) -> Verdict {
         let count = self.rows.rows();
         let checked = sampled(count, CHECKED);
-        let measure = if self.score == Score::Cosine { Measure::Dot } else { Measure::Jaccard };
+        let measure = if self.score == Similarity::Cosine { Measure::Dot } else { Measure::Jaccard };
         let pairs: Vec<(u32, u32)> = checked
             .clone()
             .flat_map(|left| (left + 1..count).map(move |right| (left as u32, right as u32)))
@@ -148,10 +112,12 @@ impl Workload for SparseWork {
         let step = pairs.iter().zip(scores.value);
         let lines: Vec<&[f64]> = answer.chunks_exact(count).collect();
         let mut worst = 0.0f64;
-        let (mut line, mut last) = (0, pairs.first().map_or(0, |pair| pair.0));
+        let mut line = 0;
+        let mut last = pairs.first().map_or(0, |pair| pair.0);
         for (&(left, right), score) in step {
             if left != last {
-                (line, last) = (line + 1, left);
+                line += 1;
+                last = left;
             }
             worst = worse(worst, (lines[line][right as usize] - score).abs());
         }
@@ -162,11 +128,14 @@ impl Workload for SparseWork {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::harness::inputs::even_sparse;
 
     #[test]
     fn a_wrong_score_is_seen() {
-        for (score, measure) in [(Score::Cosine, Measure::Dot), (Score::Jaccard, Measure::Jaccard)] {
-            let work = SparseWork::even(score, true).unwrap();
+        for (score, measure) in [(Similarity::Cosine, Measure::Dot), (Similarity::Jaccard, Measure::Jaccard)]
+        {
+            let rows = even_sparse(200, 768, 0.05).unwrap();
+            let work = SparseWork::new(Work::new("", String::new(), (1.0, "pairs")), score, &rows).unwrap();
             let kernels = Kernels::scalar().unwrap();
             let count = work.rows.rows() as u32;
             let line = |row: usize| {
