@@ -1,4 +1,4 @@
-//! `tensor-bench peers` on the `knn` workloads and on the user's files. No Python library is needed.
+//! `tensor-bench peers` on generated rows and on the user's files. No Python library is needed.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -8,6 +8,7 @@ use tensor_bench::record::Record;
 use tensor_datasets::files::write_npy;
 use tensor_datasets::generate::{Distribution, dense_rows};
 
+use super::sweep::{assert_released_cases, run};
 use super::{bench, stderr};
 
 const QUICK: [&str; 8] = ["peers", "--quick", "--seconds", "0", "--runs", "1", "--threads", "1"];
@@ -28,6 +29,15 @@ fn variants(folder: &Path, flags: &[&str]) -> Vec<String> {
 fn save(path: &Path, rows: usize) {
     let rows = dense_rows(Distribution::Gaussian, rows, 4, 1).unwrap();
     write_npy(&mut std::fs::File::create(path).unwrap(), rows.view()).unwrap();
+}
+
+#[test]
+fn the_generated_workloads_keep_their_released_names_and_shapes() {
+    let folder = tempfile::tempdir().unwrap();
+    for command in ["peers", "search", "dense", "sparse", "kmeans", "int8"] {
+        let (_, record) = run(folder.path(), &[command, "--threads", "1"]);
+        assert_released_cases(command, &record);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::Path;
 use tensor_datasets::files::{write_npy, write_npz};
 use tensor_datasets::generate::{Distribution, bernoulli_sparse, dense_rows};
 
-use super::sweep::{parts, run, save};
+use super::sweep::{assert_released_cases, parts, run, save};
 use super::{bench, stderr};
 
 const ONE_CASE: [&str; 3] = ["scoreboard", "--filter", "conflicts/classes/gaussian-128"];
@@ -52,6 +52,7 @@ fn every_case_runs_and_missing_files_are_named_first() {
         write_npy(&mut fs::File::create(dir.join(name)).unwrap(), wide.view()).unwrap();
     }
     let (printed, record) = run(dir, &["scoreboard", "."]);
+    assert_released_cases("scoreboard", &record);
     assert_eq!(parts(&record, 0), ["conflicts", "int8", "kmeans", "search", "sparse"].into());
     assert_eq!(record.cases.iter().map(|case| &*case.workload).collect::<Vec<_>>(), listed("/"));
     assert!(printed.contains("SKIPPED against peers"), "{printed}");

@@ -23,6 +23,19 @@ pub(super) fn parts(record: &Record, part: usize) -> BTreeSet<&str> {
     record.cases.iter().map(|case| case.workload.split('/').nth(part).unwrap()).collect()
 }
 
+/// Checks that the record has every case that `released-cases.txt` lists for `command`, in that order.
+pub(super) fn assert_released_cases(command: &str, record: &Record) {
+    let (_, section) = include_str!("released-cases.txt").split_once(&format!("[{command}]\n")).unwrap();
+    let mut cases = record.cases.iter();
+    for line in section.lines().take_while(|line| !line.is_empty()) {
+        let is_found = cases.any(|case| match line.split_once(": ") {
+            Some((workload, variant)) => case.workload == workload && case.variant == variant,
+            None => case.workload == line,
+        });
+        assert!(is_found, "`{command}` has lost or moved its case {line}");
+    }
+}
+
 pub(super) fn save(path: &Path, rows: usize) {
     let rows = dense_rows(Distribution::Gaussian, rows, 4, 1).unwrap();
     write_npy(&mut std::fs::File::create(path).unwrap(), rows.view()).unwrap();
@@ -32,6 +45,7 @@ pub(super) fn save(path: &Path, rows: usize) {
 fn a_sweep_varies_every_property_and_each_curve_is_drawn() {
     let folder = tempfile::tempdir().unwrap();
     let (printed, record) = run(folder.path(), &["sweep", "--threads", "1,2"]);
+    assert_released_cases("sweep", &record);
     assert_eq!(parts(&record, 1), ["join", "kmeans", "search"].into());
     let properties = "batch batch-of-points prepared-batch prepared-k \
                       batch-without-index dimension duplicates element filter-per-mille history k metric order \
@@ -75,6 +89,7 @@ fn every_everyday_case_runs_and_a_missing_file_is_named_first() {
 
     std::fs::write(folder.path().join("short-texts.txt"), "a text editor\na text viewer\na game\n").unwrap();
     let (_, record) = run(folder.path(), &flags);
+    assert_released_cases("peers --everyday", &record);
     let groups = "distances filter grown-index many-results narrow-classes neighbours no-index order radius \
                   seeded-kmeans short-texts step";
     assert_eq!(parts(&record, 0), groups.split(' ').collect());
