@@ -84,7 +84,10 @@ def test_sparse_rows_have_the_duplicates_of_dense_ones(metric: str, threshold: f
         for data in (rows, csr_array(rows))
     )
     assert len(dense.removed) > 0
-    np.testing.assert_equal(sparse, dense)
+    assert sparse.removed.tolist() == dense.removed.tolist()
+    assert sparse.kept.tolist() == dense.kept.tolist()
+    # A search and a join can round tied cosines differently.
+    np.testing.assert_array_max_ulp(sparse.score, dense.score, 1)
 
 
 @pytest.mark.parametrize("threshold", [0.00005, 0.0001, 0.5])

@@ -133,3 +133,18 @@ fn errors_of_bits_and_shingles_name_their_cause() {
         assert!(code == expected && stderr.contains(says), "{line}: {code} {stderr}");
     }
 }
+
+#[test]
+fn sets_are_searched_up_to_a_threshold_of_0_0001_and_joined_above_it() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("rows.csv"), "x,y\n0,0\n0,0\n1,0\n1,1\n").unwrap();
+    for (threshold, detail, pairs) in [("0.0001", "search stages", 2), ("0.0002", "join method", 1)] {
+        let out = format!("{threshold}.csv");
+        let line = format!("pairs rows.csv --metric jaccard --threshold {threshold} --out {out} -v");
+        let (code, _, stderr) = run(dir.path(), &line);
+        assert!(code == 0 && stderr.contains(detail), "{stderr}");
+
+        let found = fs::read_to_string(dir.path().join(out)).unwrap();
+        assert_eq!(found.lines().skip(1).count(), pairs, "{found}");
+    }
+}

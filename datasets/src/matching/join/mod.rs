@@ -38,13 +38,16 @@ pub struct JoinOptions {
     pub threshold: Threshold,
     /// By Jaccard, leaves out the pairs of two empty rows, whose index is 1. Other metrics ignore it.
     pub skip_empty_rows: bool,
+    /// Searches sparse rows even where the sparse join applies. The pairs are the same, but the last bit of tied cosines
+    /// can differ.
+    pub search_sparse_rows: bool,
 }
 
 impl JoinOptions {
     /// All pairs within the threshold.
     #[must_use]
     pub const fn new(metric: RowMetric, threshold: Threshold) -> Self {
-        Self { metric, threshold, skip_empty_rows: false }
+        Self { metric, threshold, skip_empty_rows: false, search_sparse_rows: false }
     }
 
     fn skips_empty_sets(&self) -> bool {
@@ -122,7 +125,9 @@ pub fn join<'r, F: Frontend, R: Into<JoinRows<'r>>>(
         Some((left, right)) => match options.metric.similarity() {
             // No pair reaches such a threshold, so no index is built.
             Some(_) if options.threshold.to_f64() > 1.0 => Ok(()),
-            Some(similarity) if suits_sparse_join(options.threshold) => job.sparse(left, right, similarity),
+            Some(similarity) if suits_sparse_join(options.threshold) && !options.search_sparse_rows => {
+                job.sparse(left, right, similarity)
+            }
             _ => job.by_search(left, right),
         },
         None => Err(job.frontend.unsuitable_metric(options.metric)),
@@ -184,7 +189,7 @@ impl<F: Frontend> JoinJob<'_, '_, F> {
         right: RowsView<'_>,
         similarity: Similarity,
     ) -> Result<(), F::Error> {
-        let JoinOptions { metric, threshold, skip_empty_rows } = *self.options;
+        let JoinOptions { metric, threshold, skip_empty_rows, .. } = *self.options;
         let rows = to_sparse(self.frontend, left, metric)?;
         let others;
         let pairs = if self.has_two_tables {

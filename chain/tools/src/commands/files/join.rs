@@ -9,8 +9,8 @@ use super::comparison::Comparison;
 use super::input::Input;
 use crate::exit::Failure;
 
-/// Above this Jaccard threshold, the commands put empty rows in no pair.
-const SKIP_EMPTY_ROWS_ABOVE: f64 = 1e-4;
+/// Up to and including this threshold, the commands pair empty rows too, and print the scores of a search.
+const LOW_THRESHOLD: f64 = 1e-4;
 
 impl Comparison<'_> {
     /// Calls `visit(left, right, score)` for each pair within the threshold, in ascending order. Without `right`, the
@@ -23,7 +23,9 @@ impl Comparison<'_> {
         visit: &mut (dyn FnMut(usize, usize, f64) -> Result<(), Failure> + '_),
     ) -> Result<(), Failure> {
         let mut options = JoinOptions::new(self.metric.into(), threshold);
-        options.skip_empty_rows = threshold.to_f64() > SKIP_EMPTY_ROWS_ABOVE;
+        options.skip_empty_rows = threshold.to_f64() > LOW_THRESHOLD;
+        options.search_sparse_rows = threshold.to_f64() <= LOW_THRESHOLD;
+
         join(self.kernels, self, left, right, &options, &mut |pairs| {
             pairs.iter().try_for_each(|pair| visit(pair.left as usize, pair.right as usize, pair.score))
         })
