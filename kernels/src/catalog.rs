@@ -15,8 +15,8 @@ pub enum Agreement {
 /// One operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operation {
-    /// The name, which is also that of its files in `scalar/` and `simd/` (or `shared/`), its agreement test and its
-    /// cases in `tensor-bench kernels`.
+    /// The name, which is also that of its module in its kernel's folder, its agreement test and its cases in
+    /// `tensor-bench kernels`.
     pub name: &'static str,
     /// What it computes.
     pub formula: &'static str,

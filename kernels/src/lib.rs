@@ -47,7 +47,10 @@ mod accelerator;
 mod api;
 mod backend;
 mod catalog;
-mod corpus;
+mod coding;
+mod conflict;
+mod convert;
+mod dense;
 mod exact;
 #[cfg(feature = "gpu")]
 pub mod gpu;
@@ -56,10 +59,9 @@ mod index;
 mod kmeans;
 mod platform;
 mod run;
-mod scalar;
 mod search;
-mod shared;
 mod simd;
+mod sparse;
 mod types;
 pub mod wire;
 
@@ -90,12 +92,15 @@ pub use api::sha256::Sha256;
 pub use api::single::{ClassifiedPair, CodebookLookup};
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
-pub use corpus::Corpus;
+pub use conflict::check_regions::{Outside, Point, RecentEntries, Region, check_regions};
+pub use conflict::independent_set::independent_set;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
 pub use index::{
     Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainMethod, TrainOptions, Training,
 };
+pub use kmeans::residual::{HierarchicalCodes, entry_is_within, residual};
+pub use kmeans::stream::{KMeansStream, StreamRate};
 pub use kmeans::{
     KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows,
@@ -104,12 +109,9 @@ pub use platform::aligned::AlignedBuf;
 pub use platform::cpu_level::CpuLevel;
 pub use platform::isa::{ISA_ENV, Isa};
 pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
-pub use shared::check_regions::{Outside, Point, RecentEntries, Region, check_regions};
-pub use shared::independent_set::independent_set;
-pub use shared::kmeans_stream::{KMeansStream, StreamRate};
-pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
-pub use shared::sparse_search::SparseCorpus;
-pub use simd::variant::{Explanation, Variant};
+pub use search::corpus::Corpus;
+pub use sparse::search::SparseCorpus;
+pub use sparse::variant::{Explanation, Variant};
 pub use types::{Answers, Filter, Probing, Query, SearchMethod};
 pub use types::{BitMetric, BitPairs, BitView, DensePairs};
 pub use types::{

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::{is_test, read, root, sources, table};
 
 /// The first name after each `prefix` in the code, with `prefix{a::b, c}` counted as `a` and `c`.
-fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
+pub fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
     let name = |text: &'a str| {
         text.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
     };
@@ -33,7 +33,7 @@ fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
 
 /// A file without its tests and comments, and without the re-exports that keep deprecated items at their released
 /// paths.
-fn code(path: &Path) -> String {
+pub fn code(path: &Path) -> String {
     let text = read(path);
     let lines = text.split("mod tests {").next().unwrap_or_default().lines().map(str::trim_start);
     lines.filter(|line| !line.starts_with("//") && !line.starts_with("pub use crate::compat")).collect()

@@ -7,6 +7,7 @@
     reason = "a test that cannot go on has failed"
 )]
 
+mod kernels;
 mod layers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,29 +101,6 @@ fn sources() -> Vec<PathBuf> {
 /// Whether a source file holds only unit tests.
 fn is_test(path: &Path) -> bool {
     path.with_extension("").iter().any(|part| part.to_string_lossy().ends_with("tests"))
-}
-
-#[test]
-fn every_operation_of_the_catalogue_is_where_its_name_says() {
-    for operation in tensor_kernels::OPERATIONS {
-        let name = operation.name;
-        let exists = |module: &String| {
-            [".rs", "/mod.rs"].iter().any(|end| root().join(format!("{module}{end}")).exists())
-        };
-        let mut modules = vec![format!("tests/agreement/{name}")];
-        let of_backends = [format!("kernels/src/scalar/{name}"), format!("kernels/src/simd/{name}")];
-        if of_backends.iter().any(exists) {
-            modules.extend(of_backends);
-        } else {
-            modules.push(format!("kernels/src/shared/{name}")); // all backends share a function
-        }
-        if operation.backends.contains(&tensor_kernels::BackendKind::Gpu) {
-            modules.push(format!("kernels/src/gpu/{name}"));
-        }
-        for module in modules {
-            assert!(exists(&module), "operation {name} has no module {module}");
-        }
-    }
 }
 
 #[test]

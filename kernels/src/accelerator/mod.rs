@@ -12,11 +12,11 @@ use self::host::HostCosts;
 pub use self::join::JoinChunks;
 pub(crate) use self::join::{FOLDED_COLUMNS, is_folded};
 pub use self::task::Task;
-use crate::corpus::Corpus;
+use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
-use crate::shared::check_regions::{Point, Region};
+use crate::search::corpus::Corpus;
 use crate::types::{
     Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
     Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,

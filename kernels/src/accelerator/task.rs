@@ -1,6 +1,6 @@
 //! Operations of an accelerator that [`Request`](super::Request) does not list.
 
-use crate::shared::check_regions::{Point, Region};
+use crate::conflict::check_regions::{Point, Region};
 use crate::types::{
     Codebook, ConsensusCodebook, Decimal, DeltaBatch, DensePairs, DenseView, Pairs, Similarity,
 };

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::Kernels;
 use crate::exact::SetThreshold;
 use crate::run::{BackendKind, Run};
-use crate::shared::sets::packed::uses_planes;
+use crate::sparse::sets::packed::uses_planes;
 use crate::types::{BitMetric, BitPairs, BitView, KernelError, Neighbor, ScoredPair, Threshold};
 
 impl Kernels {

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use super::Kernels;
 use crate::accelerator::Task;
+use crate::conflict::check_regions::{Outside, Point, RecentEntries, Region, check_with_candidates};
 use crate::run::Run;
-use crate::shared::check_regions::{Outside, Point, RecentEntries, Region, check_with_candidates};
 use crate::types::KernelError;
 
 impl Kernels {

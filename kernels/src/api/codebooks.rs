@@ -3,10 +3,10 @@
 use super::kmeans::{Stopped, train_on};
 use super::{Kernels, same_dim};
 use crate::accelerator::{Request, Task};
+use crate::kmeans::residual::{HierarchicalCodes, hierarchical_codes};
+use crate::kmeans::stream::KMeansStream;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
 use crate::run::Run;
-use crate::shared::kmeans_stream::KMeansStream;
-use crate::shared::quantize::{HierarchicalCodes, hierarchical_codes};
 use crate::types::{
     Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor,
 };

@@ -8,7 +8,7 @@ use super::{Kernels, same_len};
 use crate::accelerator::Request;
 use crate::exact::ConflictInput;
 use crate::run::{Fallback, Run};
-use crate::simd::variant::Explanation;
+use crate::sparse::variant::Explanation;
 use crate::types::{
     Cancellation, ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets,
     Thresholds, Vectors,

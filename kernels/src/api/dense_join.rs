@@ -7,8 +7,8 @@ use std::time::Instant;
 use super::Kernels;
 use super::join_stream::JoinStream;
 use crate::accelerator::{Accelerator, Task};
+use crate::dense::score_matrix::Score;
 use crate::run::Run;
-use crate::shared::score_matrix::Score;
 use crate::types::{DensePairs, KernelError, Metric, ScoredPair, SearchRows, Threshold};
 
 /// The most scores of a matrix: 8 GiB.

@@ -8,10 +8,11 @@ use rayon::prelude::*;
 use super::{Kernels, same_dim, same_len};
 use crate::accelerator::{Accelerator, Task};
 use crate::backend::Engine;
+use crate::exact::nearest::quick_squared_distance;
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
-    SparsePoints, copy_rows, fit, for_metric, quick_squared_distance, random_rows, require_memory,
+    SparsePoints, copy_rows, fit, for_metric, random_rows, require_memory,
 };
 use crate::run::{Fallback, Run};
 use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};

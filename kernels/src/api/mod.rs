@@ -37,7 +37,7 @@ use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
-use crate::simd::pairs::is_small;
+use crate::sparse::scan::is_small;
 use crate::types::{Cancellation, Control, KernelError};
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.

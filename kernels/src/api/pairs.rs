@@ -4,7 +4,7 @@ use super::{Kernels, same_dim};
 use crate::accelerator::Request;
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
-use crate::simd::variant::Explanation;
+use crate::sparse::variant::Explanation;
 use crate::types::{
     Decimal, KernelError, Measure, PairScores, Pairs, PreparedSparse, ScoredPair, Similarity, SparseBatch,
     SparseVec,

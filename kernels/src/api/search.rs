@@ -6,9 +6,9 @@ use std::time::Instant;
 use super::{Kernels, same_dim, same_len};
 use crate::accelerator::Request;
 use crate::backend::Engine;
-use crate::corpus::Corpus;
-use crate::corpus::batching::BatchKey;
 use crate::run::Run;
+use crate::search::corpus::Corpus;
+use crate::search::corpus::batching::BatchKey;
 use crate::search::{Context, Job};
 use crate::types::{
     Answers, Cancellation, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask,

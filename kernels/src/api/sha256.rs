@@ -6,7 +6,7 @@ use super::Kernels;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::run::Run;
-use crate::scalar;
+use crate::simd;
 
 /// SHA-256 of many messages at once, on the caller's thread. It is [`Kernels::sha256`] without a thread pool or a
 /// report.
@@ -36,8 +36,8 @@ impl Sha256 {
         let mut digests = vec![[0; 32]; bodies.len()];
         match self.level {
             #[cfg(target_arch = "x86_64")]
-            Some(level) => crate::simd::sha256::sha256(level, prefix, bodies, &mut digests),
-            _ => scalar::sha256::sha256(prefix, bodies, &mut digests),
+            Some(level) => simd::sha256::lanes::sha256(level, prefix, bodies, &mut digests),
+            _ => simd::sha256::reference::sha256(prefix, bodies, &mut digests),
         }
         digests
     }

@@ -9,7 +9,7 @@ use super::join_stream::JoinStream;
 use crate::accelerator::{Accelerator, Task};
 use crate::exact::{ConflictInput, Cutoff};
 use crate::run::Run;
-use crate::simd::sparse_join::check_method;
+use crate::sparse::join::check_method;
 use crate::types::{
     ConflictPair, KernelError, Pairs, ScoredPair, SparseJoinExplanation, SparseJoinOptions, Thresholds,
 };

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Kernels, same_dim};
 use crate::run::Run;
-use crate::shared::sparse_search::{Goal, SparseCorpus};
+use crate::sparse::search::{Goal, SparseCorpus};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
 
 impl Kernels {

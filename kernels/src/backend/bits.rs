@@ -9,10 +9,10 @@ use super::joins::in_chunks;
 use crate::exact::SetThreshold;
 use crate::platform::pool::install;
 use crate::run::BackendKind;
-use crate::scalar;
-use crate::shared::sets::Goal;
-use crate::shared::sets::packed::{self, Search, is_small};
-use crate::simd::pairs::Tasks;
+use crate::sparse;
+use crate::sparse::scan::Tasks;
+use crate::sparse::sets::Goal;
+use crate::sparse::sets::packed::{self, Search, is_small};
 use crate::types::{BitPairs, BitView, Cancellation, Neighbor, ScoredPair};
 
 impl Engine {
@@ -29,7 +29,7 @@ impl Engine {
             return vec![Vec::new(); queries.rows()];
         }
         if self.kind() == BackendKind::Scalar {
-            let nearest = |query| scalar::bits::nearest(corpus, queries.row(query), k, threshold);
+            let nearest = |query| sparse::reference::bits::nearest(corpus, queries.row(query), k, threshold);
             return cancellation.rows(queries.rows()).map(nearest).collect();
         }
         let goal = Goal { k, threshold, only: None, triangle: false };
@@ -50,7 +50,7 @@ impl Engine {
         if self.kind() == BackendKind::Scalar {
             return cancellation
                 .rows(left.rows())
-                .try_for_each(|row| give(scalar::bits::pairs_of(pairs, row, threshold)));
+                .try_for_each(|row| give(sparse::reference::bits::pairs_of(pairs, row, threshold)));
         }
         let search = install(pool, || {
             Search::new(self.simd(), right, left, Goal::join(threshold, triangle), cancellation)

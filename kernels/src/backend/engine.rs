@@ -7,18 +7,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Backend;
-use crate::corpus::Corpus;
 use crate::kmeans::{DensePoints, FloatPoints};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
+use crate::search::corpus::Corpus;
 use crate::search::{Context, Job};
-use crate::shared::sparse_search::{self, Goal, SparseCorpus};
+use crate::sparse::search::{Goal, SparseCorpus};
 use crate::types::delta_panels::DeltaPanels;
 use crate::types::{
     Cancellation, Codebook, DeltaVector, DenseView, KernelError, Neighbor, SearchRows, SearchSpec,
     SearchStats, Segment, SparseBatch, Thresholds,
 };
-use crate::{scalar, simd};
+use crate::{conflict, kmeans, sparse};
 
 /// What computes on the CPU. Its methods take validated inputs.
 #[derive(Clone)]
@@ -93,7 +93,7 @@ impl Engine {
         goal: Goal<'_>,
         cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
-        sparse_search::search(self.simd(), corpus, queries, range, goal, cancellation)
+        sparse::search::search(self.simd(), corpus, queries, range, goal, cancellation)
     }
 
     /// For each new delta, the first dense row of a window that it conflicts with. With more than one thread, the
@@ -106,8 +106,8 @@ impl Engine {
         thresholds: &Thresholds,
     ) -> Vec<Option<u64>> {
         match self.level() {
-            CpuLevel::Scalar => scalar::conflict_window::first_conflicts(segments, deltas, thresholds),
-            _ => simd::conflict_window::first_conflicts(self.simd(), threads, segments, deltas, thresholds),
+            CpuLevel::Scalar => conflict::reference::window::first_conflicts(segments, deltas, thresholds),
+            _ => conflict::window::first_conflicts(self.simd(), threads, segments, deltas, thresholds),
         }
     }
 
@@ -119,8 +119,8 @@ impl Engine {
         thresholds: &Thresholds,
     ) -> Vec<(u32, u32)> {
         match self.level() {
-            CpuLevel::Scalar => scalar::conflict_window::conflicts_within(deltas, thresholds),
-            _ => simd::conflict_window::conflicts_within(self.simd(), threads, deltas, thresholds),
+            CpuLevel::Scalar => conflict::reference::window::conflicts_within(deltas, thresholds),
+            _ => conflict::window::conflicts_within(self.simd(), threads, deltas, thresholds),
         }
     }
 
@@ -130,7 +130,7 @@ impl Engine {
         points: DensePoints<'a>,
         cancellation: &Cancellation,
     ) -> Box<FloatPoints<'a>> {
-        simd::kmeans::points(self.level(), points, cancellation)
+        kmeans::simd::points(self.level(), points, cancellation)
     }
 
     /// The entries of [`quantize`](Self::quantize) without their scores, for a codebook that is not empty. It leaves
@@ -143,7 +143,7 @@ impl Engine {
     ) -> Vec<u32> {
         match self {
             Self::Simd(level) => {
-                simd::nearest::labels(*level, book.metric(), book.view(), rows, cancellation)
+                kmeans::nearest::labels(*level, book.metric(), book.view(), rows, cancellation)
             }
             _ => self
                 .quantize(book, rows, Cancellation::NONE)

@@ -6,20 +6,19 @@ use rayon::ThreadPool;
 use rayon::prelude::*;
 
 use super::Engine;
+use crate::dense::join::Join as DenseJoin;
+use crate::dense::kd_tree::cosine;
+use crate::dense::kd_tree::join::{self, TreeJoin};
+use crate::dense::score_matrix::{Score, Strip, is_mirrored, mirror};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::platform::aligned::zeroed_vec;
 use crate::platform::pool::install;
 use crate::run::BackendKind;
-use crate::shared::kd_tree::cosine;
-use crate::shared::kd_tree::join::{self, TreeJoin};
-use crate::shared::score_matrix::{Score, Strip, is_mirrored, mirror};
-use crate::simd::dense_join::Join as DenseJoin;
-use crate::simd::sparse_join;
 use crate::types::{
     Cancellation, ConflictClass, ConflictPair, Decimal, DensePairs, KernelError, Metric, Pairs, ScoredPair,
     SparseJoinExplanation, SparseJoinOptions, Threshold, Thresholds,
 };
-use crate::{scalar, simd};
+use crate::{conflict, dense, sparse};
 
 /// Left rows of one task: whole tiles, and enough to pay for a pass over the right rows.
 const TASK_ROWS: usize = 64;
@@ -56,7 +55,9 @@ impl Engine {
             let rows = task * TASK_ROWS..((task + 1) * TASK_ROWS).min(left);
             let found = match &join {
                 Some(join) => join.pairs_of(rows.clone()),
-                None => scalar::dense_join::pairs_of(pairs, rows.clone(), metric, threshold, cancellation),
+                None => {
+                    dense::reference::join::pairs_of(pairs, rows.clone(), metric, threshold, cancellation)
+                }
             };
             cancellation.advance(rows.map(|row| (right - pairs.first_partner(row)) as u64).sum());
             found
@@ -147,7 +148,7 @@ impl Engine {
                 cancellation,
             };
             match level {
-                Some(level) => simd::score_matrix::fill(level, strip),
+                Some(level) => dense::score_matrix::simd::fill(level, strip),
                 None => strip.fill(),
             }
         });
@@ -172,10 +173,10 @@ impl Engine {
                 if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
                     return ControlFlow::Continue(());
                 }
-                give(scalar::sparse_join::of_row(pairs, row, options.similarity, at_least))
+                give(sparse::reference::join::of_row(pairs, row, options.similarity, at_least))
             });
         };
-        let join = install(pool, || sparse_join::Join::new(level, pairs, options, at_least, cancellation));
+        let join = install(pool, || sparse::join::Join::new(level, pairs, options, at_least, cancellation));
         in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), &mut |chunk| give(chunk))
     }
 
@@ -186,7 +187,7 @@ impl Engine {
         at_least: Decimal,
         cancellation: &Cancellation,
     ) -> Option<SparseJoinExplanation> {
-        self.simd().map(|level| sparse_join::explain(level, pairs, options, at_least, cancellation))
+        self.simd().map(|level| sparse::join::explain(level, pairs, options, at_least, cancellation))
     }
 
     pub(crate) fn conflicting_pairs(
@@ -196,8 +197,8 @@ impl Engine {
         cancellation: &Cancellation,
     ) -> Vec<ConflictPair> {
         let filtered = self.simd().and_then(|level| match &input.comparison {
-            AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, cancellation),
-            AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, cancellation),
+            AnyComparison::Sparse(job) => conflict::join::conflicting(level, job, thresholds, cancellation),
+            AnyComparison::Deltas(job) => conflict::join::conflicting(level, job, thresholds, cancellation),
         });
         filtered.unwrap_or_else(|| {
             let (sender, receiver) = std::sync::mpsc::channel();

@@ -4,20 +4,20 @@ use std::ops::ControlFlow;
 
 use super::Engine::{Custom, Portable, Scalar, Simd};
 use super::{Backend, Engine, ScalarBackend, SimdBackend};
-use crate::corpus::Corpus;
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{DensePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, fit};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::run::BackendKind;
-use crate::simd::variant::Explanation;
+use crate::search::corpus::Corpus;
+use crate::sparse::variant::Explanation;
 use crate::types::{
     Cancellation, ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook,
     CosineRows, Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure,
     Metric, Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchSpec,
     SearchStats, Similarity, SparseBatch, Threshold, Thresholds,
 };
-use crate::{scalar, simd};
+use crate::{conflict, convert, dense, kmeans, sparse};
 
 /// Makes each entry a method of [`Engine`], and of [`Backend`] for the two public backends.
 ///
@@ -92,94 +92,94 @@ operations! {
     }
 
     fn conflict_matrix(input: &ConflictInput<'_>, at: &Thresholds; cancellation) -> ConflictList {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_matrix(job, at, cancellation)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_matrix(level, job, at, cancellation)),
+        Scalar | Portable => with_job!(input, |job| conflict::reference::matrix::conflict_matrix(job, at, cancellation)),
+        Simd(level) => with_job!(input, |job| conflict::matrix::conflict_matrix(level, job, at, cancellation)),
     }
 
     fn conflict_counts(input: &ConflictInput<'_>, at: &Thresholds; cancellation) -> ConflictCounts {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_counts(job, at, cancellation)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_counts(level, job, at, cancellation)),
+        Scalar | Portable => with_job!(input, |job| conflict::reference::matrix::conflict_counts(job, at, cancellation)),
+        Simd(level) => with_job!(input, |job| conflict::matrix::conflict_counts(level, job, at, cancellation)),
     }
 
     fn conflict_rows(
         input: &ConflictInput<'_>, at: &Thresholds, sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync); cancellation
     ) -> ControlFlow<()> {
-        Scalar | Portable => with_job!(input, |job| scalar::conflict_matrix::conflict_rows(job, at, sink, cancellation)),
-        Simd(level) => with_job!(input, |job| simd::conflict_matrix::conflict_rows(level, job, at, sink, cancellation)),
+        Scalar | Portable => with_job!(input, |job| conflict::reference::matrix::conflict_rows(job, at, sink, cancellation)),
+        Simd(level) => with_job!(input, |job| conflict::matrix::conflict_rows(level, job, at, sink, cancellation)),
     }
 
     fn explain_conflicts(input: &ConflictInput<'_>) -> Option<Explanation> {
         Scalar | Portable => None,
-        Simd(level) => Some(with_job!(input, |job| simd::conflict_matrix::explain(level, job))),
+        Simd(level) => Some(with_job!(input, |job| conflict::matrix::explain(level, job))),
     }
 
     fn cosine_classes(rows: CosineRows<'_>, at: &Thresholds, out: &mut ClassMatrix; cancellation) {
-        Scalar | Portable => scalar::cosine_classes::cosine_classes(rows, at, out, cancellation),
-        Simd(level) => simd::cosine_classes::cosine_classes(level, rows, at, out, cancellation),
+        Scalar | Portable => conflict::reference::cosine_classes::cosine_classes(rows, at, out, cancellation),
+        Simd(level) => conflict::cosine_classes::cosine_classes(level, rows, at, out, cancellation),
     }
 
     fn cosine_conflicts(rows: CosineRows<'_>, at: &Thresholds; cancellation) -> ConflictList {
         Scalar | Portable => {
             let mut matrix = ClassMatrix::of(rows.rows());
-            scalar::cosine_classes::cosine_classes(rows, at, &mut matrix, cancellation);
+            conflict::reference::cosine_classes::cosine_classes(rows, at, &mut matrix, cancellation);
             matrix.to_list()
         },
-        Simd(level) => simd::cosine_classes::cosine_conflicts(level, rows, at, cancellation),
+        Simd(level) => conflict::cosine_classes::cosine_conflicts(level, rows, at, cancellation),
     }
 
     fn all_pairs(pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal; cancellation) -> Vec<ScoredPair> {
-        Scalar | Portable => scalar::all_pairs::all_pairs(pairs, similarity, at_least, cancellation),
-        Simd(level) => simd::all_pairs::all_pairs(level, pairs, similarity, at_least, cancellation),
+        Scalar | Portable => sparse::reference::all_pairs::all_pairs(pairs, similarity, at_least, cancellation),
+        Simd(level) => sparse::all_pairs::all_pairs(level, pairs, similarity, at_least, cancellation),
     }
 
     fn all_pairs_scores(pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]; cancellation) {
-        Scalar | Portable => scalar::all_pairs_scores::all_pairs_scores(pairs, similarity, scores, cancellation),
-        Simd(level) => simd::all_pairs_scores::all_pairs_scores(level, pairs, similarity, scores, cancellation),
+        Scalar | Portable => sparse::reference::all_pairs_scores::all_pairs_scores(pairs, similarity, scores, cancellation),
+        Simd(level) => sparse::all_pairs_scores::all_pairs_scores(level, pairs, similarity, scores, cancellation),
     }
 
     fn explain_all_pairs(pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
         Scalar | Portable => None,
-        Simd(level) => Some(simd::sparse_join::explain_scan(level, pairs, similarity)),
+        Simd(level) => Some(sparse::join::explain_scan(level, pairs, similarity)),
     }
 
     fn delta(rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {
-        Scalar | Portable => scalar::delta::delta(rows),
-        Simd(level) => simd::delta::delta(level, rows),
+        Scalar | Portable => convert::reference::delta::delta(rows),
+        Simd(level) => convert::delta::delta(level, rows),
     }
 
     fn sparse_pair(left: &SparseBatch<'_>, right: &SparseBatch<'_>, pairs: &[(u32, u32)], by: Measure) -> Vec<f64> {
-        Scalar | Portable => scalar::sparse_pair::sparse_pair(left, right, pairs, by),
-        Simd(level) => simd::sparse_pair::sparse_pair(level, left, right, pairs, by),
+        Scalar | Portable => sparse::reference::pair::sparse_pair(left, right, pairs, by),
+        Simd(level) => sparse::pair::sparse_pair(level, left, right, pairs, by),
     }
 
     fn prepared_pair(left: &PreparedSparse, right: &PreparedSparse) -> PairScores {
-        Scalar | Portable => scalar::prepared_pair::prepared_pair(left, right),
-        Simd(level) => simd::prepared_pair::prepared_pair(level, left, right),
+        Scalar | Portable => sparse::reference::prepared_pair::prepared_pair(left, right),
+        Simd(level) => sparse::prepared_pair::prepared_pair(level, left, right),
     }
 
     fn prepared_one_to_many(query: &PreparedSparse, rows: &[PreparedSparse]) -> Vec<PairScores> {
-        Scalar | Portable => rows.iter().map(|row| scalar::prepared_pair::prepared_pair(query, row)).collect(),
-        Simd(level) => simd::prepared_pair::prepared_one_to_many(level, query, rows),
+        Scalar | Portable => rows.iter().map(|row| sparse::reference::prepared_pair::prepared_pair(query, row)).collect(),
+        Simd(level) => sparse::prepared_pair::prepared_one_to_many(level, query, rows),
     }
 
     fn int8_quantize(rows: DenseView<'_>, out: &mut Int8Rows) {
-        Scalar | Portable => scalar::int8::quantize(rows, out),
-        Simd(level) => simd::int8::quantize(level, rows, out),
+        Scalar | Portable => convert::reference::int8::quantize(rows, out),
+        Simd(level) => convert::int8::quantize(level, rows, out),
     }
 
     fn int8_dequantize(rows: &Int8Rows, out: &mut [f32]) {
-        Scalar | Portable => scalar::int8::dequantize(rows, out),
-        Simd(level) => simd::int8::dequantize(level, rows, out),
+        Scalar | Portable => convert::reference::int8::dequantize(rows, out),
+        Simd(level) => convert::int8::dequantize(level, rows, out),
     }
 
     fn half_widen(rows: HalfView<'_>, out: &mut [f32]) {
-        Scalar | Portable => scalar::half::widen(rows, out),
-        Simd(level) => simd::half::widen(level, rows, out),
+        Scalar | Portable => convert::reference::half::widen(rows, out),
+        Simd(level) => convert::half::widen(level, rows, out),
     }
 
     fn half_narrow(rows: DenseView<'_>, kind: HalfKind) -> Result<HalfRows, KernelError> {
-        Scalar | Portable => scalar::half::narrow(rows, kind),
-        Simd(level) => simd::half::narrow(level, rows, kind),
+        Scalar | Portable => convert::reference::half::narrow(rows, kind),
+        Simd(level) => convert::half::narrow(level, rows, kind),
     }
 
     fn search(corpus: &Corpus<'_>, queries: SearchRows<'_>, options: &SearchOptions<'_>; cancellation) -> Vec<Vec<Neighbor>> {
@@ -193,18 +193,18 @@ operations! {
     }
 
     fn quantize(book: &Codebook, rows: DenseView<'_>; cancellation) -> Vec<Option<Neighbor>> {
-        Scalar => scalar::quantize::quantize(book, rows, cancellation),
+        Scalar => kmeans::reference::quantize::quantize(book, rows, cancellation),
         Portable => {
             let nearest = SearchSpec::new(book.metric(), Some(1), None);
-            let (found, _) = simd::search::float::portable::search(book.view().into(), rows.into(), nearest, cancellation);
+            let (found, _) = dense::search::float::portable::search(book.view().into(), rows.into(), nearest, cancellation);
             found.into_iter().map(|found| found.first().copied()).collect()
         },
-        Simd(level) => simd::quantize::quantize(level, book, rows, cancellation),
+        Simd(level) => kmeans::quantize::quantize(level, book, rows, cancellation),
     }
 
     fn quantize_deltas(book: &ConsensusCodebook, deltas: &DeltaBatch, metric: Metric) -> Vec<Option<Neighbor>> {
-        Scalar | Portable => scalar::quantize::quantize_deltas(book, deltas, metric),
-        Simd(level) => simd::quantize::quantize_deltas(level, book, deltas, metric),
+        Scalar | Portable => kmeans::reference::quantize::quantize_deltas(book, deltas, metric),
+        Simd(level) => kmeans::quantize::quantize_deltas(level, book, deltas, metric),
     }
 
     fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; cancellation) -> Result<KMeans, KernelError> {
@@ -215,8 +215,8 @@ operations! {
     }
 
     fn kmeans_codes(codes: &[i8], dim: u32, options: &KMeansCodesOptions) -> Result<KMeansCodes, KernelError> {
-        Scalar => scalar::kmeans_codes::kmeans_codes(codes, dim, options),
-        Portable => simd::kmeans::portable::kmeans_codes(codes, dim, options),
-        Simd(level) => simd::kmeans_codes::kmeans_codes(level, codes, dim, options),
+        Scalar => kmeans::reference::codes::kmeans_codes(codes, dim, options),
+        Portable => kmeans::simd::portable::kmeans_codes(codes, dim, options),
+        Simd(level) => kmeans::simd::codes::kmeans_codes(level, codes, dim, options),
     }
 }

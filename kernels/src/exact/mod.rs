@@ -10,6 +10,7 @@ mod deltas;
 mod directions;
 mod dyadic;
 mod entry;
+pub(crate) mod nearest;
 mod pair;
 mod predicates;
 mod products;

@@ -11,12 +11,12 @@ use super::{
 };
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
-use crate::corpus::Corpus;
+use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::shared::check_regions::{Point, Region};
+use crate::search::corpus::Corpus;
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows,

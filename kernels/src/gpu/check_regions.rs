@@ -10,8 +10,8 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::pair_lists::{Chunk, PairLists, Rule};
 use super::unit_rows::{self, LEAST_COSINE};
+use crate::conflict::check_regions::{Point, Region, entry_cone};
 use crate::run::Fallback;
-use crate::shared::check_regions::{Point, Region, entry_cone};
 use crate::types::{Cancellation, ConsensusCodebook, Decimal};
 
 /// Most entries that are proposed for one point. A filter that leaves more saves little.

@@ -17,9 +17,9 @@ use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::verified;
+use crate::conflict::reference::matrix::ExactClassifier;
 use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, with_zero_rows};
 use crate::run::Fallback;
-use crate::scalar::conflict_matrix::ExactClassifier;
 use crate::types::{ConflictList, DeltaBatch, Thresholds};
 
 /// The comparisons, if the device is to be asked at all.

@@ -17,11 +17,11 @@ use super::fault::Fault;
 use super::pair_lists::{Chunk, PairLists, Rule, strips};
 use super::tile_rows::TileRows;
 use crate::accelerator::host::Phase;
+use crate::coding::row_coder::{Extent, RowCoder};
+use crate::coding::sample;
+use crate::dense::join::{Scorer, Space};
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::simd::coding::row_coder::{Extent, RowCoder};
-use crate::simd::coding::sample;
-use crate::simd::dense_join::{Scorer, Space};
 use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};
 
 const MOST_DIMENSIONS: usize = 1 << 14;

@@ -5,14 +5,14 @@
 use super::device::Gpu;
 use super::fault::Fault;
 use super::{all_pairs, dense_join, int8, kmeans, quantize, search};
-use crate::corpus::Corpus;
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
-use crate::scalar;
+use crate::search::corpus::Corpus;
 use crate::types::{
     ByteView, Cancellation, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError,
     Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
 };
+use crate::{convert, dense, sparse};
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
 const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
@@ -44,7 +44,13 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
                         let found =
                             search::search(gpu, level, &corpus, queries, &options, Cancellation::NONE)?;
                         if found
-                            != scalar::search::search(view, queries, (&options).into(), Cancellation::NONE).0
+                            != dense::reference::search::search(
+                                view,
+                                queries,
+                                (&options).into(),
+                                Cancellation::NONE,
+                            )
+                            .0
                         {
                             return Ok(false);
                         }
@@ -64,7 +70,7 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let options = KMeansCodesOptions { k, max_iterations: 2, seed: 1, exponent: 0, epoch: 0 };
         let points = CodePoints::new(&codes, dim, &options).map_err(refused)?;
         let found = kmeans::kmeans_codes(gpu, level, points, dim, &options)?;
-        if found != scalar::kmeans_codes::kmeans_codes(&codes, dim, &options).map_err(refused)? {
+        if found != crate::kmeans::reference::codes::kmeans_codes(&codes, dim, &options).map_err(refused)? {
             return Ok(false);
         }
     }
@@ -82,7 +88,7 @@ pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
             let found = quantize::quantize(gpu, level, &book, asked, Cancellation::NONE)?;
-            if found != scalar::quantize::quantize(&book, asked, Cancellation::NONE) {
+            if found != crate::kmeans::reference::quantize::quantize(&book, asked, Cancellation::NONE) {
                 return Ok(false);
             }
         }
@@ -103,7 +109,7 @@ pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
     let view = DenseView::new(&values, rows, dim).map_err(refused)?;
     for mode in [Int8Mode::Symmetric, Int8Mode::MinMax] {
         let mut expected = Int8Rows::zeroed_like(mode, rows, dim);
-        scalar::int8::quantize(view, &mut expected);
+        convert::reference::int8::quantize(view, &mut expected);
         if int8::quantize(gpu, view, mode)? != expected {
             return Ok(false);
         }
@@ -128,7 +134,12 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
             let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
             if found
-                != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least, Cancellation::NONE)
+                != sparse::reference::all_pairs::all_pairs(
+                    &pairs,
+                    Similarity::Jaccard,
+                    at_least,
+                    Cancellation::NONE,
+                )
             {
                 return Ok(false);
             }
@@ -151,7 +162,7 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
             let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
             if found
-                != scalar::all_pairs::all_pairs(
+                != sparse::reference::all_pairs::all_pairs(
                     &Pairs::of(&batch),
                     Similarity::Cosine,
                     at_least,
@@ -178,7 +189,9 @@ pub(super) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
             while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
                 found.extend(chunk);
             }
-            if found != scalar::dense_join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE) {
+            if found
+                != dense::reference::join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE)
+            {
                 return Ok(false);
             }
         }

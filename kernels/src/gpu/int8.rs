@@ -17,8 +17,8 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::submit::Dispatch;
 use crate::accelerator::host::Phase;
+use crate::convert::reference::int8::extremes;
 use crate::run::Fallback;
-use crate::scalar::int8::extremes;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
 
 /// Groups of four values in one submission: 16 MiB. A row must fit.

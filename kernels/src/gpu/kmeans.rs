@@ -22,12 +22,12 @@ use super::fault::Fault;
 use super::memory::{Lease, buffer_size};
 use super::submit::Dispatch;
 use super::tile_rows::{Secret, TileRows, WORD_BYTES, WeightedSums};
+use crate::kmeans::simd::codes::Rows as CpuRows;
 use crate::kmeans::{
     Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, Seeds, nearest_code, train_codes,
 };
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::simd::kmeans_codes::Rows as CpuRows;
 
 /// Assignments of a round that the CPU makes again.
 const SAMPLE: usize = 16;

@@ -9,11 +9,11 @@ use super::device::{Gpu, OpenError, Options};
 use super::host_costs::host_costs;
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
-use crate::corpus::Corpus;
+use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
-use crate::shared::check_regions::{Point, Region};
+use crate::search::corpus::Corpus;
 use crate::types::{
     Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
     Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,

@@ -4,11 +4,11 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::nearest::{Filter, Shortlist, Source};
 use super::tile_rows::Secret;
-use crate::corpus::Corpus;
+use crate::dense::search::listed::Listed;
+use crate::kmeans;
 use crate::platform::isa::Level;
+use crate::search::corpus::Corpus;
 use crate::search::{Context, Job};
-use crate::simd;
-use crate::simd::search::listed::Listed;
 use crate::types::{
     Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions,
     SearchRows, Wanted,
@@ -66,7 +66,7 @@ pub(super) fn on_cpu(
         return Vec::new();
     }
     let rows = SearchRows::from(rows);
-    simd::quantize::quantize(
+    kmeans::quantize::quantize(
         level,
         book,
         rows.view_of(&rows.gather(some.iter().copied())),
@@ -87,7 +87,7 @@ pub(super) fn quantize_deltas(
 ) -> Result<Vec<Option<Neighbor>>, Fault> {
     let filter = Filter::new(gpu, level, metric, Source::Codes(book));
     let entries = filter.entries(Source::Codes(book))?;
-    let found = simd::quantize::quantize_deltas(level, book, deltas, metric);
+    let found = kmeans::quantize::quantize_deltas(level, book, deltas, metric);
     let is_listed = |(list, nearest): (&Shortlist, &Option<Neighbor>)| {
         list.ids().zip(*nearest).is_none_or(|(ids, nearest)| ids.contains(&nearest.row))
     };

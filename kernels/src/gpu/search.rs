@@ -17,11 +17,11 @@ use self::scan::DeviceScan;
 use super::device::Gpu;
 use super::fault::Fault;
 use crate::accelerator::host::Phase;
-use crate::corpus::Corpus;
+use crate::dense::search::listed::Listed;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
+use crate::search::corpus::Corpus;
 use crate::search::{Context, Job};
-use crate::simd::search::listed::Listed;
 use crate::types::{Cancellation, Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// The greatest dimension: products stay within ±2³⁰.

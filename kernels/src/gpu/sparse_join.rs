@@ -15,7 +15,7 @@ use super::tile_rows::TileRows;
 use super::unit_rows::{self, LEAST_COSINE};
 use crate::accelerator::{FOLDED_COLUMNS, is_folded};
 use crate::run::Fallback;
-use crate::scalar::sparse_join::scored;
+use crate::sparse::reference::join::scored;
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// Whether the device supports a join, and it has enough pairs.

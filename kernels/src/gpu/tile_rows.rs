@@ -23,9 +23,9 @@ use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE};
 
 use super::level::host_level;
 use crate::accelerator::host::Phase;
-use crate::platform::bit_count::set_bits;
+use crate::coding::row_coder::RowCoder;
+use crate::platform::bits::set_bits;
 use crate::platform::isa::{Level, compiled_for};
-use crate::simd::coding::row_coder::RowCoder;
 
 /// Bytes and bits of a word.
 pub(super) const WORD_BYTES: usize = 4;

@@ -7,7 +7,7 @@ use super::fault::Fault;
 use super::level::host_level;
 use super::pair_lists::{Strip, strips};
 use super::tile_rows::TileRows;
-use crate::simd::coding::row_coder::{Extent, MAX_CODE, RowCoder};
+use crate::coding::row_coder::{Extent, MAX_CODE, RowCoder};
 use crate::types::Decimal;
 
 /// The least threshold for which the filter is used. Rounding widens a threshold by up to about this much, so below it

@@ -16,7 +16,7 @@ use super::checksum::draws;
 use super::coded_rows::CodedRows;
 use super::level::host_level;
 use crate::platform::isa::compiled_for;
-use crate::platform::vectors::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Pairs that are weighed and compared together, while their sums are in the first-level cache.
 const BLOCK: usize = 128;

@@ -10,9 +10,9 @@ use super::codes::{Codes, CodesView, Key, allocate, four};
 use super::walk::{Network, Walker};
 use super::{DEGREE, Graph, mix};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::byte_dots::ByteBlock;
 use crate::platform::isa::{Level, compiled_for};
 use crate::search::Context;
+use crate::simd::byte_dots::ByteBlock;
 use crate::types::{KernelError, Metric};
 
 /// With more, a product of two codes could overflow.

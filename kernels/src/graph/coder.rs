@@ -4,8 +4,8 @@
 //! outlier columns, so that all components have a similar size. Each vector has its own step, so norms may be uneven.
 
 use super::mix;
-use crate::platform::byte_dots::{ByteBlock, MAX_BYTE};
 use crate::platform::isa::{Level, compiled_for};
+use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
 use crate::types::Metric;
 
 const BLOCK: usize = size_of::<ByteBlock>();

@@ -2,10 +2,11 @@
 
 use super::coder::{Code, Terms};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::bit_count::counted_bits;
-use crate::platform::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibble_dots};
 use crate::platform::isa::Level;
-use crate::platform::vectors::{at_most, prefetch};
+use crate::platform::prefetch::prefetch;
+use crate::simd::bit_count::counted_bits;
+use crate::simd::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibble_dots};
+use crate::simd::vectors::at_most;
 use crate::types::KernelError;
 
 /// Prefetch distance in a list of nodes.

@@ -7,7 +7,7 @@ use super::codes::Key;
 use super::walk::{Network, Walker};
 use super::{DEGREE, Graph};
 use crate::platform::isa::{Level, compiled_for};
-use crate::platform::vectors::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Walkers that are kept for later searches.
 const MAX_IDLE: usize = 64;

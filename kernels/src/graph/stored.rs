@@ -6,7 +6,7 @@ use super::coder::{Coder, MAX_STEP, MIN_STEP, blocks};
 use super::codes::{Codes, allocate};
 use super::{DEGREE, Graph, MAX_DIM, MAX_ROWS};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::byte_dots::{ByteBlock, MAX_BYTE};
+use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
 use crate::types::{KernelError, Metric};
 
 /// The sizes of the arrays, and the coder's scale.

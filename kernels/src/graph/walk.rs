@@ -3,7 +3,7 @@
 use super::coder::Code;
 use super::codes::{CodesView, Key};
 use crate::platform::isa::{Level, compiled_for};
-use crate::platform::vectors::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Nodes whose edges are followed together, so that the waits for their neighbours overlap.
 const EXPANDED_AT_ONCE: usize = 4;

@@ -8,7 +8,7 @@ use bytemuck::cast_slice;
 use crc32c::crc32c;
 
 use super::IndexError;
-use crate::simd::bands::{Codes, Guard};
+use crate::dense::bands::{Codes, Guard};
 use crate::types::{Bytes, MappedRows, check_dense};
 
 /// Rows that have not been read, with what verifies them. The first damage that is found is kept.

@@ -11,10 +11,10 @@ use crc32c::{crc32c, crc32c_append};
 use super::IndexError;
 use super::file::read_array;
 use super::open_file::{MappedFiles, OpenFile};
+use crate::dense::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
 use crate::platform::aligned::AlignedBuf;
 use crate::search::ivf::Centroids;
 use crate::search::{Context, Prepared};
-use crate::simd::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
 use crate::types::{Bytes, SearchRows};
 
 const MAGIC: [u8; 8] = *b"TCCODES\0";

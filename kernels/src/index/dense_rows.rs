@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use super::checks::Checks;
 use super::segment::Rows;
-use crate::corpus::Corpus;
 use crate::platform::aligned::AlignedBuf;
+use crate::search::corpus::Corpus;
 use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, Source, get_or_make};
 use crate::types::{DenseView, MappedRows, Metric, SearchRows};
 

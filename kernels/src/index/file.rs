@@ -16,10 +16,10 @@ use super::segment::Segment;
 use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::{Index, IndexError, codes_file, graph_file};
 use crate::api::Kernels;
+use crate::dense::bands::Guard;
 use crate::graph::Graph;
 use crate::platform::files::{Directory, replace};
 use crate::search::ivf::Centroids;
-use crate::simd::bands::Guard;
 use crate::types::{Codebook, MappedRows, Metric};
 
 const MAGIC: [u8; 8] = *b"TCINDEX\0";

@@ -7,10 +7,10 @@ use super::lists::Lists;
 use super::search::Masks;
 use super::{Hit, Index};
 use crate::api::Kernels;
+use crate::dense::bands::Members;
 use crate::run::{Run, RunInfo};
 use crate::search::Job;
 use crate::search::ivf::NearestLists;
-use crate::simd::bands::Members;
 use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 
 /// The most pairs of a query and a list that are held at once.

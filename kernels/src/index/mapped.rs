@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use super::file::Reading;
 use super::{Approximate, Hit, Index, IndexError, Training, codes_file};
 use crate::api::Kernels;
+use crate::dense::bands::Guard;
 use crate::run::Run;
-use crate::simd::bands::Guard;
 use crate::types::{Answers, KernelError, Metric, Query, SearchRows, Threshold};
 
 /// A saved [`Index`], read-only, that may be larger than memory.

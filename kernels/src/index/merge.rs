@@ -1,8 +1,8 @@
 //! Joins the results of an index's segments for one query, in exact order.
 
 use super::{Hit, Index};
+use crate::dense;
 use crate::exact::ScoreError;
-use crate::scalar;
 use crate::types::{Cancellation, DenseView, Metric, SearchSpec};
 
 /// One query, and how far the scores of its results can be from the exact ones.
@@ -67,7 +67,8 @@ impl<'a> Merge<'a> {
         let rows = DenseView::from_checked(&values, hits.len(), self.query.len());
         let query = DenseView::from_checked(self.query, 1, self.query.len());
         let all = SearchSpec::new(self.spec.metric, None, None);
-        let (ranked, _) = scalar::search::search(rows.into(), query.into(), all, Cancellation::NONE);
+        let (ranked, _) =
+            dense::reference::search::search(rows.into(), query.into(), all, Cancellation::NONE);
         let ranked: Vec<Hit> = ranked.iter().flatten().map(|near| hits[near.row as usize]).collect();
         hits.copy_from_slice(&ranked);
     }

@@ -9,10 +9,10 @@ use super::merge::Merge;
 use super::segment::Segment;
 use super::{Index, IndexError, Training};
 use crate::api::Kernels;
-use crate::corpus::Corpus;
 use crate::graph::Graph;
 use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
+use crate::search::corpus::Corpus;
 use crate::search::{Job, Preparation, Source, costs};
 use crate::types::{
     Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,

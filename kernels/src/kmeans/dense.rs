@@ -3,9 +3,10 @@
 use rayon::prelude::*;
 
 use super::fit::weight_of;
-use super::nearest::squared_distance;
+use crate::exact::nearest::squared_distance;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::memory::is_available;
+use crate::simd::vectors::greatest_magnitude;
 use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows};
 
 /// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
@@ -352,16 +353,6 @@ fn normalize(values: &[f64], out: &mut [f32]) {
             *out = (x / norm) as f32;
         }
     }
-}
-
-/// The greatest magnitude of some finite values; 0 of none.
-pub(crate) fn greatest_magnitude(values: &[f32]) -> f32 {
-    let greater = |greatest: f32, x: &f32| if x.abs() < greatest { greatest } else { x.abs() };
-    let ((blocks, rest), mut lanes) = (values.as_chunks::<16>(), [0.0; 16]);
-    for block in blocks {
-        lanes.iter_mut().zip(block).for_each(|(lane, x)| *lane = greater(*lane, x));
-    }
-    lanes.iter().chain(rest).fold(0.0, greater)
 }
 
 /// [`factors_for`] all components of these rows.

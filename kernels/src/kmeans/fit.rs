@@ -2,8 +2,8 @@
 
 use super::draws::Draws;
 use super::lloyd::{self, Clusters, Trained};
-use super::nearest::squared_distance;
 use super::{FloatPoints, KMeans, KMeansFitOptions, KMeansInit, require_memory};
+use crate::exact::nearest::squared_distance;
 use crate::types::{Codebook, KernelError};
 
 /// Trains on `points`. The weights in `options` are theirs and positive; `given` holds the centroids of

@@ -3,9 +3,9 @@
 use half::f16;
 
 use super::draws::Draws;
-use super::nearest::squared_distance;
 use super::*;
 use crate::api::Kernels;
+use crate::exact::nearest::squared_distance;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Threads;
 use crate::types::{Codebook, Control, DenseView, HalfView, KernelError, Metric, SparseBatch};

@@ -11,23 +11,26 @@ mod fit;
 #[cfg(test)]
 mod fit_tests;
 mod lloyd;
-mod nearest;
+pub(crate) mod nearest;
 mod options;
+pub(crate) mod quantize;
+pub(crate) mod reference;
+pub(crate) mod residual;
+mod scores;
 mod seeding;
+pub(crate) mod simd;
 mod sparse;
+pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
 mod weighted_seeding;
 
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
-pub(crate) use dense::{
-    DensePoints, copy_rows, for_metric, greatest_magnitude, on_directions, require_memory,
-};
+pub(crate) use dense::{DensePoints, copy_rows, for_metric, on_directions, require_memory};
 pub use dense::{KMeans, KMeansOptions};
 pub(crate) use fit::{fit, random_rows};
 pub(crate) use lloyd::{Clusters, Move, Plain, Rounds};
-pub(crate) use nearest::{nearest, quick_squared_distance};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
 pub(crate) use seeding::{
     BLOCK, SeedDistances, Seeds, TASK, Weight, draw_rows, potential, potentials, seed_rows, trials,

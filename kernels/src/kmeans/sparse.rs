@@ -11,9 +11,9 @@ use rayon::prelude::*;
 
 use super::dense::{factors_for, round_mean};
 use super::fit::weight_of;
-use super::nearest::squared_distance;
 use super::{BLOCK, Clusters, Points, SeedDistances, Seeds, TASK, float_seeds, potentials};
 use crate::exact::Dyadic;
+use crate::exact::nearest::squared_distance;
 use crate::types::{Cancellation, Metric, SparseBatch};
 
 /// The columns and values of a row.

@@ -4,10 +4,10 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::backend::Engine;
+use crate::kmeans::{reference, simd};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::types::{DenseView, KernelError, Metric};
-use crate::{scalar, simd};
 
 /// Runs `by_level` at every SIMD level of this machine on one thread and on two.
 fn at_every_level<T: Send>(by_level: impl Fn(Level) -> T + Sync) -> Vec<(CpuLevel, usize, T)> {
@@ -40,13 +40,13 @@ fn kmeans(data: &[f32], dim: usize, options: KMeansOptions) -> KMeans {
 }
 
 fn kmeans_codes(codes: &[i8], dim: u32, options: KMeansCodesOptions) -> KMeansCodes {
-    let oracle = scalar::kmeans_codes::kmeans_codes(codes, dim, &options).unwrap();
+    let oracle = reference::codes::kmeans_codes(codes, dim, &options).unwrap();
     for (isa, threads, result) in
-        at_every_level(|level| simd::kmeans_codes::kmeans_codes(level, codes, dim, &options).unwrap())
+        at_every_level(|level| simd::codes::kmeans_codes(level, codes, dim, &options).unwrap())
     {
         assert_eq!(result, oracle, "{isa}, {threads} threads");
     }
-    assert_eq!(simd::kmeans::portable::kmeans_codes(codes, dim, &options).unwrap(), oracle, "portable");
+    assert_eq!(simd::portable::kmeans_codes(codes, dim, &options).unwrap(), oracle, "portable");
     oracle
 }
 
@@ -174,7 +174,7 @@ fn refuses_what_it_cannot_cluster() {
         assert_eq!(result, Err(unsupported.clone()));
     }
     let refuse = |codes: &[i8], dim, options: KMeansCodesOptions| {
-        scalar::kmeans_codes::kmeans_codes(codes, dim, &options).unwrap_err()
+        reference::codes::kmeans_codes(codes, dim, &options).unwrap_err()
     };
     assert_eq!(refuse(&[1], 0, code_options(1)), KernelError::ZeroDimension);
     assert!(matches!(refuse(&[1], 65_537, code_options(1)), KernelError::TooLarge { got: 65_537, .. }));
@@ -253,7 +253,7 @@ fn ties_go_to_the_lowest_centroid() {
         let result = kmeans(&data, 6, KMeansOptions { max_iterations, ..options(20, Metric::L2) });
         let centroids = result.codebook.centroids();
         for (x, &id) in data.chunks(6).zip(&result.assignments) {
-            let distance = |c: &[f32]| nearest::squared_distance(x, c);
+            let distance = |c: &[f32]| crate::exact::nearest::squared_distance(x, c);
             let least = centroids.chunks(6).map(distance).fold(f64::INFINITY, f64::min);
             if max_iterations == 0 {
                 // Seeds are integers: these sums are exact.

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::Prepared;
 use super::copies::Copies;
-use crate::shared::kd_tree::Tree;
-use crate::simd::bands::Profile;
-use crate::simd::search::int8::PackedRows;
+use crate::dense::bands::Profile;
+use crate::dense::kd_tree::Tree;
+use crate::dense::search::int8::PackedRows;
 use crate::types::Metric;
 
 #[derive(Debug, Default)]

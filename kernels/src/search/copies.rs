@@ -1,7 +1,7 @@
 //! Finds large groups of equal rows, such as rows of zeros. No filter can tell them apart, but ties go to the lower
 //! row, so all but the first `k` of a group can be left out of a search.
 
-use crate::simd::coding::sample;
+use crate::coding::sample;
 use crate::types::{Cancellation, RowMask, SearchRows, SearchSpec};
 
 /// A group that has a hundredth of the rows is nearly always drawn three times.

@@ -4,10 +4,10 @@
 //! decide, and `tensor-bench sweep` checks those.
 
 use super::plan::{Availability, Shape};
+use crate::dense::bands::{BAND, bands};
+use crate::dense::search::float::unbundled;
+use crate::dense::search::int8::FEW_QUERIES;
 use crate::platform::cpu_level::CpuLevel;
-use crate::simd::bands::{BAND, bands};
-use crate::simd::search::float::unbundled;
-use crate::simd::search::int8::FEW_QUERIES;
 use crate::types::Metric;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 
@@ -25,7 +25,7 @@ pub(super) const MAX_PASSING_VALUES: usize = 1 << 30;
 /// Whether bands are worth their PCA, whose time grows with the cube of the width, and the padding of each list to
 /// whole panels. Without trained `lists`, there must also be two bands, or no columns are saved.
 pub(super) fn suits_bands(rows: usize, dim: usize, lists: Option<usize>) -> bool {
-    dim <= crate::simd::bands::MAX_DIM
+    dim <= crate::dense::bands::MAX_DIM
         && rows >= dim * dim / 128
         && lists.map_or(rows >= 4_096 && dim >= 112, |lists| rows >= (8 * lists).max(1_024))
 }

@@ -5,13 +5,12 @@
 use std::sync::{Arc, OnceLock};
 
 use super::{Cache, Context, Job, Source, costs};
-use crate::kmeans::{DensePoints, KMeans, KMeansFitOptions, KMeansInit, fit, random_rows};
+use crate::dense::bands::{CodedCentroids, Located, MAX_DIM, Probe};
+use crate::dense::search::Search;
+use crate::kmeans::{self, DensePoints, KMeans, KMeansFitOptions, KMeansInit, fit, nearest, random_rows};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::simd::bands::{CodedCentroids, Located, MAX_DIM, Probe};
-use crate::simd::search::Search;
-use crate::simd::{kmeans, nearest};
 use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows, SearchSpec};
 
 /// Rows for each centroid, and rounds of k-means, where lists only order the rows.
@@ -54,7 +53,7 @@ pub(crate) fn fit_on_cpu(
     options: &KMeansFitOptions<'_>,
 ) -> Result<KMeans, KernelError> {
     let points = DensePoints::in_place(sample, dim, options.metric);
-    fit(&*kmeans::points(context.level, points, context.cancellation), dim, options, &[])
+    fit(&*kmeans::simd::points(context.level, points, context.cancellation), dim, options, &[])
 }
 
 impl Centroids {

@@ -6,6 +6,7 @@
 
 mod cache;
 mod copies;
+pub(crate) mod corpus;
 pub(crate) mod costs;
 pub(crate) mod ivf;
 mod plan;

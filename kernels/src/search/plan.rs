@@ -5,9 +5,9 @@
 //! the best choice in hindsight, and calls that would not gain never cause any building.
 
 use super::costs;
+use crate::dense::bands::{self, Profile};
+use crate::dense::kd_tree;
 use crate::platform::cpu_level::CpuLevel;
-use crate::shared::kd_tree;
-use crate::simd::bands::{self, Profile};
 use crate::simd::tile::DIM_LIMIT;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{Goal, KernelError, Metric};

@@ -1,5 +1,5 @@
 //! Prepares rows for many searches: sorts them into IVF lists, and quantises their PCA coordinates into
-//! [bands](crate::simd::bands).
+//! [bands](crate::dense::bands).
 //!
 //! The lists may define an approximate search. The codes never affect an answer, and a level without SIMD has none.
 
@@ -9,10 +9,10 @@ use super::cache::get_or_make;
 use super::ivf::Centroids;
 use super::plan::{Availability, Shape, plan};
 use super::{Context, Source, costs};
+use crate::dense::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
 use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
 use crate::types::{Bytes, Cancellation, Metric, SearchMethod, SearchRows, SearchSpec};
 
 /// How a segment of an index is prepared for one metric.

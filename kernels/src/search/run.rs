@@ -8,17 +8,17 @@ use super::copies::Copies;
 use super::plan::Availability::Ready;
 use super::plan::{Plan, Shape, plan};
 use super::{Cache, Context, Source, costs};
+use crate::dense;
+use crate::dense::bands::{Banded, Members, Probe, Profile};
+use crate::dense::kd_tree;
+use crate::dense::search::Search;
+use crate::dense::search::float::portable;
+use crate::dense::search::int8::{PackedRows, WithinLists};
+#[cfg(feature = "gpu")]
+use crate::dense::search::listed::Listed;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
-use crate::scalar;
-use crate::shared::kd_tree;
-use crate::simd::bands::{Banded, Members, Probe, Profile};
-use crate::simd::search::Search;
-use crate::simd::search::float::portable;
-use crate::simd::search::int8::{PackedRows, WithinLists};
-#[cfg(feature = "gpu")]
-use crate::simd::search::listed::Listed;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
     Answers, Cancellation, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats,
@@ -225,7 +225,7 @@ impl<'a> Job<'a> {
             }
             (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
             (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),
-            (Direct, None, _) => scalar::search::search(rows, queries, spec, cancellation),
+            (Direct, None, _) => dense::reference::search::search(rows, queries, spec, cancellation),
             (_, Some(level), _) => with(level, &|search| search.by_floats(queries)),
             (_, None, _) => portable::search(rows, queries, spec, cancellation),
         }

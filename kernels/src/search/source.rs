@@ -8,12 +8,12 @@ use super::ivf::Offload;
 use super::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use super::plan::{Shape, plan};
 use super::{Cache, Preparation, costs};
+use crate::dense::bands::{Guard, Profile};
+use crate::dense::search::Search;
 use crate::exact::Refiner;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::platform::pool::install;
-use crate::simd::bands::{Guard, Profile};
-use crate::simd::search::Search;
 use crate::types::SearchMethod::Bands;
 use crate::types::{Cancellation, Goal, Neighbor, Query, RowMask, SearchRows, SearchSpec};
 

@@ -6,11 +6,11 @@ use std::cmp::Ordering;
 use num_bigint::{BigInt, Sign};
 use proptest::prelude::*;
 
+use super::corpus::Corpus;
 use super::{Context, Job};
-use crate::corpus::Corpus;
+use crate::dense;
+use crate::dense::search::float::portable;
 use crate::platform::isa::Level;
-use crate::scalar;
-use crate::simd::search::float::portable;
 use crate::types::{
     Answers, Cancellation, Decimal, DenseView, Metric, Neighbor, SearchMethod, SearchOptions, SearchRows,
     SearchSpec, Wanted,
@@ -96,7 +96,7 @@ fn search(
 }
 
 fn reference(corpus: SearchRows<'_>, queries: SearchRows<'_>, spec: SearchSpec<'_>) -> Vec<Vec<Neighbor>> {
-    let (mut expected, _) = scalar::search::search(corpus, queries, spec, Cancellation::NONE);
+    let (mut expected, _) = dense::reference::search::search(corpus, queries, spec, Cancellation::NONE);
     spec.metric.clamp_lists(&mut expected);
     expected
 }

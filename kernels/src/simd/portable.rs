@@ -8,15 +8,15 @@ use std::ops::{Add, Range};
 use bytemuck::{Pod, Zeroable};
 use wide::{f32x4, i16x8, u32x4};
 
-use super::stream::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Rows whose sums share a vector, one lane each.
-pub(super) const GROUP: usize = 4;
+pub(crate) const GROUP: usize = 4;
 /// Bytes between the end of a group and the memory that it prefetches.
 const AHEAD: usize = 1_024;
 
 /// What is summed over the dimensions of a pair. Two zeros add nothing.
-pub(super) trait Term {
+pub(crate) trait Term {
     type Value: Pod;
     /// The values of one vector, at any alignment.
     type Values: Pod;
@@ -27,12 +27,12 @@ pub(super) trait Term {
 
 /// The most roundings that an f32 product meets in its sum: its own, one for each further vector, and two to add the
 /// lanes.
-pub(super) const fn depth(dim: usize) -> usize {
+pub(crate) const fn depth(dim: usize) -> usize {
     dim.div_ceil(4) + 2
 }
 
 /// Σ aᵢbᵢ in f32.
-pub(super) struct Product;
+pub(crate) struct Product;
 
 impl Term for Product {
     type Value = f32;
@@ -46,7 +46,7 @@ impl Term for Product {
 }
 
 /// Σ (aᵢ − bᵢ)² in f32.
-pub(super) struct Distance;
+pub(crate) struct Distance;
 
 impl Term for Distance {
     type Value = f32;
@@ -61,7 +61,7 @@ impl Term for Distance {
 }
 
 /// Σ (aᵢ − bᵢ)² of bytes that were widened to 16 bits, modulo 2³².
-pub(super) struct CodeDistance;
+pub(crate) struct CodeDistance;
 
 impl Term for CodeDistance {
     type Value = i16;
@@ -76,7 +76,7 @@ impl Term for CodeDistance {
 }
 
 /// Rows that are padded with zeros to whole vectors.
-pub(super) struct Padded<T: Term> {
+pub(crate) struct Padded<T: Term> {
     dim: usize,
     /// Vectors of a row.
     width: usize,
@@ -86,7 +86,7 @@ pub(super) struct Padded<T: Term> {
 
 impl<T: Term> Padded<T> {
     /// `rows` rows of `dim` values, each written by `fill`.
-    pub(super) fn new(rows: usize, dim: usize, fill: impl FnMut(usize, &mut [T::Value])) -> Self {
+    pub(crate) fn new(rows: usize, dim: usize, fill: impl FnMut(usize, &mut [T::Value])) -> Self {
         let width = (dim * size_of::<T::Value>()).div_ceil(size_of::<T::Values>());
         let mut padded = Self { dim, width, rows, vectors: vec![T::Values::zeroed(); rows * width] };
         padded.refill(0..rows, fill);
@@ -94,13 +94,13 @@ impl<T: Term> Padded<T> {
     }
 
     /// Scratch space for [`group`](Self::group).
-    pub(super) fn scratch(dim: usize) -> Self {
+    pub(crate) fn scratch(dim: usize) -> Self {
         Self::new(GROUP, dim, |_, _| ())
     }
 
     /// Copies the first [`GROUP`] of `rows` here. If there are fewer, the other lanes hold earlier rows or zeros.
     #[inline(always)]
-    pub(super) fn group(
+    pub(crate) fn group(
         &mut self,
         rows: Range<usize>,
         fill: impl FnMut(usize, &mut [T::Value]),
@@ -117,11 +117,11 @@ impl<T: Term> Padded<T> {
         }
     }
 
-    pub(super) const fn rows(&self) -> usize {
+    pub(crate) const fn rows(&self) -> usize {
         self.rows
     }
 
-    pub(super) fn row(&self, row: usize) -> &[T::Value] {
+    pub(crate) fn row(&self, row: usize) -> &[T::Value] {
         &bytemuck::cast_slice(self.vectors(row))[..self.dim]
     }
 
@@ -132,13 +132,13 @@ impl<T: Term> Padded<T> {
 }
 
 /// Rows of equally many whole vectors.
-pub(super) struct Group<'a, T: Term>(pub(super) [&'a [T::Values]; GROUP]);
+pub(crate) struct Group<'a, T: Term>(pub(crate) [&'a [T::Values]; GROUP]);
 
 impl<T: Term> Group<'_, T> {
     /// The sums of each row with itself and with the first of `others`, in the one pass that reads the rows from
     /// memory.
     #[inline(always)]
-    pub(super) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
+    pub(crate) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
         let other = others.vectors(0);
         let rows = self.cut(other.len());
         let (mut own, mut sums) = ([T::Sums::zeroed(); GROUP], [T::Sums::zeroed(); GROUP]);
@@ -155,7 +155,7 @@ impl<T: Term> Group<'_, T> {
 
     /// Calls `take(other, sums)` for each of `others` from `first` on, in ascending order.
     #[inline(always)]
-    pub(super) fn with_each(
+    pub(crate) fn with_each(
         &self,
         others: &Padded<T>,
         mut first: usize,

@@ -5,21 +5,21 @@
 
 use pulp::Simd;
 
-use super::stream::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Adding it rounds a magnitude below 2²² to an integer, half to even, and leaves that integer's two's complement in
 /// the low bits: at 1.5 · 2²³ the unit in the last place is 1. Subtracting it again gives the integer as a float.
-pub(super) const ROUNDER: f32 = 12_582_912.0;
+pub(crate) const ROUNDER: f32 = 12_582_912.0;
 /// Floats that wait to be turned into bytes.
-pub(super) const BLOCK: usize = 256;
+pub(crate) const BLOCK: usize = 256;
 
 /// Prefetch distance, in bytes.
-pub(super) const AHEAD: usize = 3 << 10;
+pub(crate) const AHEAD: usize = 3 << 10;
 
 /// The low bytes of as many floats as there are codes.
 #[inline(always)]
 #[expect(clippy::cast_possible_truncation, reason = "the low byte is the code")]
-pub(super) fn to_bytes(shifted: &[f32; BLOCK], codes: &mut [i8]) {
+pub(crate) fn to_bytes(shifted: &[f32; BLOCK], codes: &mut [i8]) {
     for (code, shifted) in codes.iter_mut().zip(shifted) {
         *code = shifted.to_bits() as i8;
     }
@@ -27,7 +27,7 @@ pub(super) fn to_bytes(shifted: &[f32; BLOCK], codes: &mut [i8]) {
 
 /// The greatest magnitude in a row without NaN. It prefetches `ahead` bytes past each value.
 #[inline(always)]
-pub(super) fn greatest_magnitude<S: Simd>(simd: S, values: &[f32], ahead: usize) -> f32 {
+pub(crate) fn greatest_magnitude<S: Simd>(simd: S, values: &[f32], ahead: usize) -> f32 {
     const CHAINS: usize = 4;
     let (vectors, tail) = S::as_simd_f32s(values);
     let mut greatest = [simd.abs_f32s(simd.partial_load_f32s(tail)); CHAINS];

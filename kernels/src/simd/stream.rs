@@ -6,8 +6,6 @@
 
 use bytemuck::Pod;
 
-pub(super) use crate::platform::vectors::prefetch;
-
 /// Outputs of fewer bytes are stored plainly: their next reader finds them in a cache.
 const STREAM_FROM: usize = if cfg!(test) { 1 << 12 } else { 8 << 20 };
 /// Bytes of a stage that holds more than one row: little, so that loads and streaming stores take turns.
@@ -17,7 +15,7 @@ const STAGE: usize = 1 << 10;
 const LINE: usize = 64;
 
 /// Rows on their way to an output of `T`.
-pub(super) struct Stage<T> {
+pub(crate) struct Stage<T> {
     /// Scratch space for a few rows. It is empty if the output is small enough to be written in place.
     scratch: Vec<T>,
     rows: usize,
@@ -25,7 +23,7 @@ pub(super) struct Stage<T> {
 
 impl<T: Pod> Stage<T> {
     /// A stage for an output of `len` values in rows of `dim` ≥ 1.
-    pub(super) fn new(len: usize, dim: usize) -> Self {
+    pub(crate) fn new(len: usize, dim: usize) -> Self {
         let rows = (STAGE / size_of::<T>() / dim).max(1);
         let streams = cfg!(target_arch = "x86_64") && len * size_of::<T>() >= STREAM_FROM;
         let scratch = if streams { vec![T::zeroed(); rows * dim] } else { Vec::new() };
@@ -33,19 +31,19 @@ impl<T: Pod> Stage<T> {
     }
 
     /// Rows that are filled together.
-    pub(super) const fn rows(&self) -> usize {
+    pub(crate) const fn rows(&self) -> usize {
         self.rows
     }
 
     /// Where to put the values of `out`, at most [`rows`](Self::rows) rows: then [`send`](Self::send) them.
     #[inline(always)]
-    pub(super) fn scratch<'a>(&'a mut self, out: &'a mut [T]) -> &'a mut [T] {
+    pub(crate) fn scratch<'a>(&'a mut self, out: &'a mut [T]) -> &'a mut [T] {
         if self.scratch.is_empty() { out } else { &mut self.scratch[..out.len()] }
     }
 
     /// Moves what was put into the scratch space to `out`.
     #[inline(always)]
-    pub(super) fn send(&self, out: &mut [T]) {
+    pub(crate) fn send(&self, out: &mut [T]) {
         if !self.scratch.is_empty() {
             copy(bytemuck::cast_slice(&self.scratch[..out.len()]), bytemuck::cast_slice_mut(out));
         }
@@ -65,7 +63,7 @@ impl<T> Drop for Stage<T> {
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 #[expect(unsafe_code, reason = "streaming stores exist only as intrinsics on pointers")]
-pub(super) fn copy(from: &[u8], to: &mut [u8]) {
+pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
     use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_stream_si128};
 
     assert_eq!(from.len(), to.len());
@@ -89,25 +87,17 @@ pub(super) fn copy(from: &[u8], to: &mut [u8]) {
 /// Copies equally many bytes; this architecture has no streaming stores that we use.
 #[cfg(not(target_arch = "x86_64"))]
 #[inline(always)]
-pub(super) fn copy(from: &[u8], to: &mut [u8]) {
+pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
     to.copy_from_slice(from);
 }
 
 /// Orders what was streamed before whatever tells another thread that it is there.
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the fence is an intrinsic"))]
-pub(super) fn finish() {
+pub(crate) fn finish() {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: SSE is part of x86-64; a fence changes no memory.
     unsafe {
         std::arch::x86_64::_mm_sfence();
-    }
-}
-
-/// Starts loading the first lines of a row; the hardware prefetcher follows from there.
-#[inline(always)]
-pub(super) fn prefetch_lines<T>(row: &[T]) {
-    for line in row.iter().step_by(64 / size_of::<T>()).take(24) {
-        prefetch(line, 0);
     }
 }
 

@@ -6,6 +6,7 @@
 #[cfg(any(test, feature = "ndarray"))]
 mod arrays;
 mod bit_view;
+pub(crate) mod buckets;
 mod byte_view;
 mod class_matrix;
 mod codebook;

@@ -1,7 +1,7 @@
 //! Which rows of a corpus a search may return.
 
 use super::KernelError;
-use crate::platform::bit_count::set_bits;
+use crate::platform::bits::set_bits;
 
 /// Rows of a word.
 const WORD: usize = 32;

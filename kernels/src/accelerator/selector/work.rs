@@ -1,9 +1,9 @@
 //! Estimates the size of a request from its shape alone.
 
 use crate::accelerator::{FOLDED_COLUMNS, Request, Task, is_folded};
+use crate::conflict::check_regions::{Point, Region};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::Class;
-use crate::shared::check_regions::{Point, Region};
 use crate::types::{CosineRows, DensePairs, Pairs, Similarity};
 
 /// Rounds of k-means until it has settled, where more are allowed.

@@ -10,11 +10,10 @@ use super::super::fault::Fault;
 use super::super::nearest::{Filter, Part, Shortlist, Source};
 use super::super::quantize::on_cpu;
 use super::super::tile_rows::Secret;
-use crate::kmeans::{
-    Clusters, DensePoints, KMeans, KMeansFitOptions, Points, Seeds, fit, for_metric, nearest,
-};
+use crate::exact::nearest::nearest;
+use crate::kmeans::simd::Rows as CpuRows;
+use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansFitOptions, Points, Seeds, fit, for_metric};
 use crate::platform::isa::Level;
-use crate::simd::kmeans::Rows as CpuRows;
 use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric};
 
 /// Clusters the rows: the answer of every backend. The inner error is the call's own: invalid input, or cancellation.

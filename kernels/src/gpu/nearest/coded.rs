@@ -23,8 +23,8 @@ use rayon::prelude::*;
 use tensor_shaders::nearest::{MOST_OFFSET, Terms};
 
 use super::super::tile_rows::TileRows;
+use crate::coding::row_coder::RowCoder;
 use crate::platform::isa::Level;
-use crate::simd::coding::row_coder::RowCoder;
 use crate::types::{ConsensusCodebook, DeltaBatch, DenseView, Metric};
 
 /// Rows from which the centre is taken, at least.

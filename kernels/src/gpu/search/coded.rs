@@ -1,6 +1,6 @@
 //! Rows and queries in integers, and how far that can put a key wrong.
 //!
-//! Vectors are [split](crate::simd::coding::heads) as on the CPU: into a *head* along the corpus' few dominant
+//! Vectors are [split](crate::coding::heads) as on the CPU: into a *head* along the corpus' few dominant
 //! directions, and a *tail*. Only tails become signed bytes, so a common mean or a few large columns do not coarsen the
 //! codes. For the cosine, all vectors are scaled to length 1. What is coded of a row x is r = x − c, where c is the
 //! centre of the heads. A query q orders rows by a *key*. With the query's *base* added, that is the key of the CPU's
@@ -39,10 +39,10 @@ use std::ops::Range;
 use tensor_shaders::search::Query;
 
 use super::side::{Heads, Vector, Vectors};
+use crate::coding::heads::{Head, HeadFrame, squared_length};
+use crate::coding::selection::RowSelection;
 use crate::gpu::tile_rows::TileRows;
 use crate::platform::isa::Level;
-use crate::simd::coding::heads::{Head, HeadFrame, squared_length};
-use crate::simd::coding::selection::RowSelection;
 use crate::types::{Metric, SearchRows, Wanted};
 
 /// What the product of two heads can be off by.

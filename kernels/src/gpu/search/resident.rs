@@ -15,9 +15,9 @@ use super::coded::{Coding, RowBounds};
 use super::side::{HeadSums, Heads, Vectors};
 use super::{MOST_QUERIES, WORK_BYTES};
 use crate::accelerator::host::Phase;
-use crate::corpus::Corpus;
+use crate::coding::heads::MAX_DIRECTIONS;
 use crate::platform::isa::Level;
-use crate::simd::coding::heads::MAX_DIRECTIONS;
+use crate::search::corpus::Corpus;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are filled up to whole ones.

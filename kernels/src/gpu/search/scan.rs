@@ -11,12 +11,12 @@ use super::resident::{Mask, ResidentRows, STRIP_TILES};
 use super::side::HeadSums;
 use super::{MOST_QUERIES, WORK_BYTES, strip_tiles};
 use crate::accelerator::host::Phase;
+use crate::dense::search::listed::Listed;
 use crate::gpu::device::Gpu;
 use crate::gpu::fault::Fault;
 use crate::gpu::memory::Lease;
 use crate::gpu::submit::Dispatch;
 use crate::gpu::tile_rows::{WORD_BYTES, add, multiply};
-use crate::simd::search::listed::Listed;
 use crate::types::{SearchOptions, SearchRows, Wanted};
 
 /// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.

@@ -4,8 +4,8 @@ use tensor_shaders::ranked_search::SCALE_BITS;
 use tensor_shaders::search::FRACTION;
 use tensor_shaders::tile::{FOUR, Row, word_at};
 
+use crate::coding::heads::{Head, MAX_DIRECTIONS};
 use crate::gpu::tile_rows::{add, weighted};
-use crate::simd::coding::heads::{Head, MAX_DIRECTIONS};
 
 /// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
 const MOST_LENGTH: f64 = 32_768.0;

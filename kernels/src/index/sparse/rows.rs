@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use crate::api::Kernels;
 use crate::index::segment::Rows;
 use crate::run::Run;
-use crate::shared::sparse_search::{Goal, SparseCorpus};
+use crate::sparse::search::{Goal, SparseCorpus};
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch};
 

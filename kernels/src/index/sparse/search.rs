@@ -12,7 +12,7 @@ use crate::exact::SparseRefiner;
 use crate::index::Hit;
 use crate::index::segment::{Rows, Segment};
 use crate::run::{Run, RunInfo};
-use crate::shared::sparse_search::Goal;
+use crate::sparse::search::Goal;
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold};
 

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::ordinary::stats;
 use super::{METRICS, agreed_on, bits, levels, reference, search};
-use crate::corpus::Corpus;
+use crate::coding::sample;
 use crate::kmeans::draws::Draws;
 use crate::platform::cpu_level::CpuLevel;
 use crate::search::Context;
+use crate::search::corpus::Corpus;
 use crate::search::ivf::Centroids;
-use crate::simd::coding::sample;
 use crate::types::{
     Answers, Codebook, DenseView, Metric, RowMask, SearchMethod, SearchOptions, SearchSpec, Wanted,
 };

@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::{METRICS, agreed, bits, levels, reference, search};
-use crate::corpus::Corpus;
+use crate::search::corpus::Corpus;
 use crate::types::{
     Cancellation, DenseView, Metric, SearchMethod, SearchSpec, SearchStats, Threshold, Wanted,
 };

@@ -1,9 +1,9 @@
 //! What the planner chooses, for levels that this machine need not have.
 
+use crate::dense::bands::Profile;
 use crate::platform::cpu_level::CpuLevel;
 use crate::search::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use crate::search::plan::{Plan, Shape, plan};
-use crate::simd::bands::Profile;
 use crate::types::SearchMethod::{Bands, Direct, Float, Int8, Tree};
 use crate::types::{Goal, Metric};
 

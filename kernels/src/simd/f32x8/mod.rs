@@ -7,18 +7,18 @@
 #[cfg_attr(not(target_arch = "x86_64"), path = "portable.rs")]
 mod arch;
 
-pub(super) use arch::{Cpu, F32x8, I32x8};
+pub(crate) use arch::{Cpu, F32x8, I32x8};
 
-pub(super) use crate::platform::bit_count::set_bits as bits;
+pub(crate) use crate::platform::bits::set_bits as bits;
 
 impl Cpu {
     #[inline(always)]
-    pub(super) fn zero(self) -> F32x8 {
+    pub(crate) fn zero(self) -> F32x8 {
         self.splat(0.0)
     }
 
     #[inline(always)]
-    pub(super) fn load_pair(self, values: &[f32; 16]) -> Pair {
+    pub(crate) fn load_pair(self, values: &[f32; 16]) -> Pair {
         let halves = values.as_chunks().0;
         Pair { cpu: self, halves: [self.load(&halves[0]), self.load(&halves[1])] }
     }
@@ -26,7 +26,7 @@ impl Cpu {
 
 impl F32x8 {
     #[inline(always)]
-    pub(super) fn sum(self) -> f32 {
+    pub(crate) fn sum(self) -> f32 {
         let halves = self + self.swap_halves();
         let pairs = halves + halves.swap_pairs();
         (pairs + pairs.swap_neighbours()).to_array()[0]
@@ -34,7 +34,7 @@ impl F32x8 {
 
     /// The least lane, in every lane.
     #[inline(always)]
-    pub(super) fn least(self) -> Self {
+    pub(crate) fn least(self) -> Self {
         let halves = self.min(self.swap_halves());
         let pairs = halves.min(halves.swap_pairs());
         pairs.min(pairs.swap_neighbours())
@@ -42,42 +42,42 @@ impl F32x8 {
 
     /// The greatest lane, in every lane.
     #[inline(always)]
-    pub(super) fn greatest(self) -> Self {
+    pub(crate) fn greatest(self) -> Self {
         let halves = self.max(self.swap_halves());
         let pairs = halves.max(halves.swap_pairs());
         pairs.max(pairs.swap_neighbours())
     }
 
     #[inline(always)]
-    pub(super) fn first(self) -> f32 {
+    pub(crate) fn first(self) -> f32 {
         self.to_array()[0]
     }
 
     /// A bit for each lane that is at most the other's.
     #[inline(always)]
-    pub(super) fn at_most(self, other: Self) -> u32 {
+    pub(crate) fn at_most(self, other: Self) -> u32 {
         self.le(other).signs()
     }
 }
 
 /// Sixteen lanes.
 #[derive(Clone, Copy)]
-pub(super) struct Pair {
+pub(crate) struct Pair {
     cpu: Cpu,
-    pub(super) halves: [F32x8; 2],
+    pub(crate) halves: [F32x8; 2],
 }
 
 impl Pair {
     /// A bit for each lane that is at most `limit`.
     #[inline(always)]
-    pub(super) fn at_most(self, limit: f32) -> u32 {
+    pub(crate) fn at_most(self, limit: f32) -> u32 {
         let limit = self.cpu.splat(limit);
         self.halves[0].at_most(limit) | (self.halves[1].at_most(limit) << 8)
     }
 
     /// With infinity in one lane.
     #[inline(always)]
-    pub(super) fn without(self, lane: u32) -> Self {
+    pub(crate) fn without(self, lane: u32) -> Self {
         let (Self { cpu, halves: [low, high] }, infinity) = (self, self.cpu.splat(f32::INFINITY));
         let low = cpu.equal(&[0, 1, 2, 3, 4, 5, 6, 7], lane).select(infinity, low);
         let high = cpu.equal(&[8, 9, 10, 11, 12, 13, 14, 15], lane).select(infinity, high);
@@ -86,7 +86,7 @@ impl Pair {
 
     /// The least value, and a lane that holds it.
     #[inline(always)]
-    pub(super) fn least(self) -> (f32, usize) {
+    pub(crate) fn least(self) -> (f32, usize) {
         let least = self.halves[0].min(self.halves[1]).least().first();
         (least, self.at_most(least).trailing_zeros() as usize % 16)
     }
@@ -94,7 +94,7 @@ impl Pair {
 
 /// Eight rows of one length, which are read with one row in each lane.
 #[derive(Clone, Copy)]
-pub(super) struct EightRows<'a> {
+pub(crate) struct EightRows<'a> {
     rows: [&'a [f32]; 8],
     dim: usize,
 }
@@ -102,7 +102,7 @@ pub(super) struct EightRows<'a> {
 impl<'a> EightRows<'a> {
     /// Takes the first `dim` values of `row(lane)`.
     #[inline(always)]
-    pub(super) fn new(dim: usize, row: impl Fn(usize) -> &'a [f32]) -> Self {
+    pub(crate) fn new(dim: usize, row: impl Fn(usize) -> &'a [f32]) -> Self {
         let mut rows: [&[f32]; 8] = [&[]; 8];
         for (lane, out) in rows.iter_mut().enumerate() {
             *out = &row(lane)[..dim];
@@ -112,9 +112,9 @@ impl<'a> EightRows<'a> {
 
     /// Starts loading a quarter of the cache lines around a quad of columns, so four quads load them all.
     #[inline(always)]
-    pub(super) fn prefetch(&self, quad: usize) {
+    pub(crate) fn prefetch(&self, quad: usize) {
         for row in &self.rows.as_chunks::<2>().0[quad % 4] {
-            super::stream::prefetch(*row, quad / 4 * 64);
+            crate::platform::prefetch::prefetch(*row, quad / 4 * 64);
         }
     }
 }
@@ -136,7 +136,7 @@ static POSITIONS: [[u32; 8]; 256] = {
 /// Appends `first` plus the position of each set bit of an eight-bit mask to `list[..len]`, without a branch, and
 /// returns the new length. The list needs space for eight more entries.
 #[inline(always)]
-pub(super) fn append(list: &mut [u32], len: usize, first: usize, mask: u32) -> usize {
+pub(crate) fn append(list: &mut [u32], len: usize, first: usize, mask: u32) -> usize {
     let mut positions = POSITIONS[mask as usize % 256];
     for position in &mut positions {
         *position = position.wrapping_add(first as u32);

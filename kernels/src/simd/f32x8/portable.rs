@@ -10,13 +10,13 @@ use super::EightRows;
 use crate::platform::isa::Level;
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct Cpu;
+pub(crate) struct Cpu;
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct F32x8(f32x8);
+pub(crate) struct F32x8(f32x8);
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct I32x8(i32x8);
+pub(crate) struct I32x8(i32x8);
 
 #[inline(always)]
 fn padded<const N: usize>(values: &[f32]) -> [f32; N] {

@@ -13,15 +13,15 @@ use crate::platform::isa::Level;
 
 /// Proof that this machine can compute with [`F32x8`].
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct Cpu(V3);
+pub(crate) struct Cpu(V3);
 
 /// Eight f32 lanes. A comparison returns a mask, whose lanes have all bits set or none.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct F32x8(V3, __m256);
+pub(crate) struct F32x8(V3, __m256);
 
 /// Eight i32 lanes, with wrapping arithmetic.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simd) struct I32x8(V3, __m256i);
+pub(crate) struct I32x8(V3, __m256i);
 
 /// A mask of the first `count` ≤ 8 lanes.
 #[inline(always)]

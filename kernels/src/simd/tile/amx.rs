@@ -20,7 +20,7 @@ const HEIGHT: usize = 16;
 
 impl Amx {
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
-    pub(in crate::simd) fn configure(self) -> Configured {
+    pub(crate) fn configure(self) -> Configured {
         let held = HELD.get();
         HELD.set(held + 1);
         if held > 0 {
@@ -97,7 +97,7 @@ impl Amx {
 struct Shapes([u8; 64]);
 
 /// Holds this thread's tile configuration; not to be sent to another thread.
-pub(in crate::simd) struct Configured(PhantomData<*const ()>);
+pub(crate) struct Configured(PhantomData<*const ()>);
 
 thread_local! {
     /// Guards of this thread.

@@ -17,7 +17,7 @@ use crate::platform::tokens_arm::{Dot, I8mm};
 const VECTORS: usize = SIDE / 4;
 
 /// An instruction that multiplies bytes of a panel with bytes of a row.
-pub(in crate::simd) trait Instruction: Copy {
+pub(crate) trait Instruction: Copy {
     /// The bytes of a panel, `code + 128`, as the instruction takes them.
     fn operand(bytes: uint8x16_t) -> uint8x16_t;
     /// The value from which the sums of a row start, given the one for unsigned panels.

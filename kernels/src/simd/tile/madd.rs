@@ -10,18 +10,18 @@ const TWO_ONES: i32 = 0x0001_0001;
 
 /// The vector of this number among some words.
 #[inline(always)]
-pub(in crate::simd) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
+pub(crate) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
     bytemuck::pod_read_unaligned(bytemuck::cast_slice(&words[vector * S::LANES..][..S::LANES]))
 }
 
 /// Writes what [`load`] reads.
 #[inline(always)]
-pub(in crate::simd) fn store<S: Madd>(words: &mut [i32], vector: usize, value: S::Words) {
+pub(crate) fn store<S: Madd>(words: &mut [i32], vector: usize, value: S::Words) {
     words[vector * S::LANES..][..S::LANES].copy_from_slice(bytemuck::cast_slice(&[value]));
 }
 
 /// A level that multiplies pairs of 16 bits.
-pub(in crate::simd) trait Madd: Copy + Sync {
+pub(crate) trait Madd: Copy + Sync {
     type Words: Pod;
     const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
 
@@ -118,7 +118,7 @@ impl Madd for V4 {
 /// The lanes of AVX-512 in plain loops, so that its shapes are tested on any machine.
 #[cfg(test)]
 #[derive(Clone, Copy)]
-pub(in crate::simd) struct Emulated;
+pub(crate) struct Emulated;
 
 #[cfg(test)]
 impl Madd for Emulated {

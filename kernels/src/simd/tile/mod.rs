@@ -9,9 +9,9 @@
 #[cfg(target_arch = "x86_64")]
 mod amx;
 #[cfg(target_arch = "aarch64")]
-pub(super) mod dot;
+pub(crate) mod dot;
 #[cfg(target_arch = "x86_64")]
-pub(super) mod madd;
+pub(crate) mod madd;
 #[cfg(target_arch = "x86_64")]
 mod narrow;
 mod pack;
@@ -20,7 +20,7 @@ mod plain;
 #[cfg(target_arch = "x86_64")]
 mod split;
 #[cfg(target_arch = "x86_64")]
-pub(super) mod vnni;
+pub(crate) mod vnni;
 
 use std::ops::Range;
 #[cfg(target_arch = "x86_64")]
@@ -31,7 +31,7 @@ use pulp::{Simd, WithSimd};
 #[cfg(target_arch = "x86_64")]
 use self::vnni::Dpbusd;
 use crate::platform::isa::Level;
-use crate::simd::stream::prefetch;
+use crate::platform::prefetch::prefetch;
 pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
 
 /// Rows of a panel, and rows of a block of the other side.
@@ -47,7 +47,7 @@ pub(crate) const SEVEN_BITS: u8 = 64;
 const FEW: usize = 4;
 /// Bytes ahead at which panels are prefetched: a few rows would leave the processor waiting for memory.
 #[cfg(target_arch = "x86_64")]
-pub(super) const AHEAD: usize = 4096;
+pub(crate) const AHEAD: usize = 4096;
 
 /// The dot products of a block of rows with a panel: `dots[i][j]` belongs to the `i`-th row of the block
 /// and the `j`-th row of the panel. Rows and lanes behind the last ones hold nothing of meaning.
@@ -79,14 +79,14 @@ pub(crate) fn products(
 
 /// Must be held by a thread while it multiplies blocks: the tile registers' configuration, where there are such.
 #[cfg(target_arch = "x86_64")]
-pub(super) type Prepared = Option<amx::Configured>;
+pub(crate) type Prepared = Option<amx::Configured>;
 /// Nothing to hold here.
 #[cfg(not(target_arch = "x86_64"))]
-pub(super) struct Prepared;
+pub(crate) struct Prepared;
 
 /// What multiplying blocks needs.
 #[cfg(target_arch = "x86_64")]
-pub(super) fn prepare(level: Level) -> Prepared {
+pub(crate) fn prepare(level: Level) -> Prepared {
     match level {
         Level::Amx(_, amx) => Some(amx.configure()),
         _ => None,
@@ -95,7 +95,7 @@ pub(super) fn prepare(level: Level) -> Prepared {
 
 /// Nothing to prepare here.
 #[cfg(not(target_arch = "x86_64"))]
-pub(super) const fn prepare(_: Level) -> Prepared {
+pub(crate) const fn prepare(_: Level) -> Prepared {
     Prepared
 }
 
@@ -136,20 +136,20 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
 /// Products that start on a cache line.
 #[derive(Clone, Default)]
 #[repr(align(64))]
-pub(super) struct Aligned(pub(super) Dots);
+pub(crate) struct Aligned(pub(crate) Dots);
 
 /// A block of at most 32 rows, padded with rows of zeros to 32.
 #[derive(Clone, Copy)]
 pub(crate) struct Block<'a> {
     /// 32 rows of `stride` bytes; what lies behind the dimension is zero.
-    pub(super) codes: &'a [i8],
+    pub(crate) codes: &'a [i8],
     /// A multiple of 64.
-    pub(super) stride: usize,
+    pub(crate) stride: usize,
     /// For each row −128 · Σ codes, sixteen times: the value from which its sums start, because panels hold
     /// `code + 128`.
-    pub(super) starts: &'a [[i32; 16]; SIDE],
+    pub(crate) starts: &'a [[i32; 16]; SIDE],
     /// Rows that count.
-    pub(super) rows: usize,
+    pub(crate) rows: usize,
     #[cfg(target_arch = "x86_64")]
     dim: usize,
     /// Made by the first product at a level without VNNI.
@@ -161,7 +161,7 @@ impl Block<'_> {
     /// The products with one panel, on a thread that holds [`prepare`]'s guard. Only the first `rows` rows of `dots`
     /// are sure to be written.
     #[inline(always)]
-    pub(super) fn times(self, level: Level, panel: &[u8], dots: &mut Dots) {
+    pub(crate) fn times(self, level: Level, panel: &[u8], dots: &mut Dots) {
         match level {
             #[cfg(target_arch = "x86_64")]
             Level::Amx(_, amx) if self.rows > FEW => amx.times(self, panel, dots),
@@ -188,7 +188,7 @@ impl Block<'_> {
 
     /// The codes of `R` rows from row `first` on, four to a word; each slice has `quads` words.
     #[inline(always)]
-    pub(super) fn words<const R: usize>(&self, first: usize, quads: usize) -> [&[i32]; R] {
+    pub(crate) fn words<const R: usize>(&self, first: usize, quads: usize) -> [&[i32]; R] {
         let mut rows: [&[i32]; R] = [&[]; R];
         for (r, row) in rows.iter_mut().enumerate() {
             let codes = &self.codes[(first + r) * self.stride..][..self.stride];

@@ -8,7 +8,7 @@ use bytemuck::Zeroable;
 
 use super::madd::{Madd, load, store};
 use super::{Block, Dots, SIDE};
-use crate::simd::stream::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// Words of a row that are taken apart at a time.
 const STRETCH: usize = 64;

@@ -13,7 +13,7 @@ use bytemuck::Zeroable;
 use super::madd::{Madd, load, store};
 use super::{AHEAD, Block, Dots, SIDE, narrow};
 use crate::platform::aligned::AlignedBuf;
-use crate::simd::stream::prefetch;
+use crate::platform::prefetch::prefetch;
 
 /// If more than one word in this many has a rest, widening is faster.
 const WORDS_PER_REST: usize = 5;

@@ -10,11 +10,11 @@ use std::arch::x86_64::{
 use bytemuck::Pod;
 
 use super::{AHEAD, Block, Dots, SIDE};
+use crate::platform::prefetch::prefetch;
 use crate::platform::tokens::{AvxVnni, Vnni};
-use crate::simd::stream::prefetch;
 
 /// A level that has `vpdpbusd` and `vpdpwssd`.
-pub(in crate::simd) trait Dpbusd: Copy {
+pub(crate) trait Dpbusd: Copy {
     type Words: Pod;
     const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
 
@@ -173,7 +173,7 @@ impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_,
 /// VNNI on `N` lanes in plain loops, so that the tiles of both widths are tested on any machine.
 #[cfg(test)]
 #[derive(Clone, Copy)]
-pub(in crate::simd) struct Model<const N: usize>;
+pub(crate) struct Model<const N: usize>;
 
 #[cfg(test)]
 impl<const N: usize> Dpbusd for Model<N> {

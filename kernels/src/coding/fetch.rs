@@ -1,0 +1,52 @@
+//! Reads rows of any element type as f32.
+
+use crate::convert::half::widen_block;
+use crate::platform::isa::Level;
+use crate::platform::prefetch::{prefetch, prefetch_lines};
+use crate::simd::rounding::AHEAD;
+use crate::types::SearchRows;
+
+/// [`SearchRows::row`], widened in SIMD.
+#[inline(always)]
+pub(crate) fn row<'a>(level: Level, rows: SearchRows<'a>, row: usize, scratch: &'a mut [f32]) -> &'a [f32] {
+    match rows {
+        SearchRows::F32(rows) => rows.row(row),
+        SearchRows::Half(half) => {
+            widen_block(level, half.kind(), &half.bits()[row * half.dim()..][..half.dim()], scratch);
+            scratch
+        }
+        SearchRows::Bytes(bytes) => {
+            let scale = bytes.scale(row).unwrap_or(1.0);
+            for (out, &code) in scratch.iter_mut().zip(bytes.row(row)) {
+                *out = (f32::from(code) * scale).clamp(f32::MIN, f32::MAX);
+            }
+            scratch
+        }
+    }
+}
+
+/// Several rows. Those that are not stored as f32 are written to `scratch`, which grows as needed.
+pub(crate) fn rows<'a>(
+    level: Level,
+    rows: SearchRows<'a>,
+    indices: impl ExactSizeIterator<Item = usize>,
+    scratch: &'a mut Vec<f32>,
+) -> Vec<&'a [f32]> {
+    if let SearchRows::F32(rows) = rows {
+        return indices.map(|index| rows.row(index)).collect();
+    }
+    scratch.resize(indices.len() * rows.dim(), 0.0);
+    let buffers = scratch.chunks_exact_mut(rows.dim().max(1));
+    let widen = |(index, scratch)| {
+        // Consecutive rows are the usual case.
+        rows.stored(index).iter().step_by(64).for_each(|line| prefetch(line, AHEAD));
+        row(level, rows, index, scratch)
+    };
+    indices.zip(buffers).map(widen).collect()
+}
+
+/// Starts loading a row that will be read next.
+#[inline(always)]
+pub(crate) fn prefetch_row(rows: SearchRows<'_>, row: usize) {
+    prefetch_lines(rows.stored(row));
+}

@@ -1,0 +1,39 @@
+//! Int8 quantisation of vectors, and proved bounds on their distances from the products of the codes.
+//!
+//! 1. A [`Frame`] scales and centres vectors, which changes no ranking.
+//! 2. A [`Quantizer`] rounds each one to int8 with its own step size, and measures the quantisation error.
+//! 3. One side of a product is stored as [`CodedRows`]. They are row-major, so any list of rows can be multiplied. The
+//!    other side is stored as [`Panels`], with one vector in each lane, so that no sum crosses lanes.
+//! 4. A [`Multiplier`] computes the exact integer products, and [`PanelTerms`] turn them into intervals.
+//!
+//! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its
+//! vectors. Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
+//!
+//! Codes depend on the level. They only ever filter, so answers do not.
+
+mod coder;
+pub(crate) mod fetch;
+mod frame;
+pub(crate) mod heads;
+mod layout;
+pub(crate) mod principal;
+mod products;
+mod quantizer;
+mod rounder;
+#[cfg(feature = "gpu")]
+pub(crate) mod row_coder;
+pub(crate) mod sample;
+#[cfg(test)]
+pub(crate) mod samples;
+pub(crate) mod selection;
+#[cfg(test)]
+mod tests;
+pub(crate) mod wide;
+
+pub(crate) use coder::{Coder, PanelTerms, Terms};
+pub(crate) use frame::MAX_DIM;
+pub(crate) use frame::{FAR, Frame, MAX_NORM, Rounding, TINY};
+pub(crate) use layout::{CodedRows, PANEL, Panels};
+pub(crate) use products::{BATCH, Dots, Multiplier, Product};
+pub(crate) use quantizer::{Quantized, Quantizer, SEGMENT, Segment};
+pub(crate) use rounder::Rounder;

@@ -1,0 +1,178 @@
+//! Classifies all pairs by cosine alone, using tiled integer matrix products.
+//!
+//! Every row is rounded, to [`bytes`] or to 16 bits (`units`). The products of 32 × 32 rows then give each cosine
+//! within a proved bound, which decides all pairs that are not close to a threshold; those are decided exactly
+//! ([`strip`]).
+
+mod bytes;
+mod digits;
+mod strip;
+#[cfg(test)]
+mod tests;
+#[cfg(target_arch = "x86_64")]
+mod units;
+
+use std::ops::{Range, RangeInclusive};
+
+use rayon::prelude::*;
+
+use self::bytes::Bytes;
+use self::strip::{WriteStrip, through};
+#[cfg(target_arch = "x86_64")]
+use self::units::{Dot2, Fused, Units};
+use crate::exact::Directions;
+use crate::platform::isa::Level;
+use crate::simd::tile::{DIM_LIMIT, SIDE};
+use crate::types::{
+    CLASS_BLOCK, Cancellation, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds,
+};
+
+/// Blocks of 32 rows in a task, which are multiplied with a panel while it is in a near cache: few enough that each
+/// thread gets several tasks, and that a list of pairs takes little room.
+const BLOCKS_PER_TASK: RangeInclusive<usize> = 4..=16;
+/// Dimensions that tiles are made for.
+const DIMS: Range<usize> = 1..DIM_LIMIT;
+/// Components of deltas for each entry from which on the entries alone are faster.
+const SPARSE: usize = 512;
+
+const _: () = assert!(SIDE == CLASS_BLOCK, "a tile fills whole rows of a block of classes");
+
+/// The class of every pair.
+pub(crate) fn cosine_classes(
+    level: Level,
+    rows: CosineRows<'_>,
+    thresholds: &Thresholds,
+    matrix: &mut ClassMatrix,
+    cancellation: &Cancellation,
+) {
+    begin(rows, cancellation);
+    let shape = matrix.shape();
+    let step = shape.blocks() / (8 * rayon::current_num_threads());
+    let mut rest = matrix.rules_mut();
+    let mut strips = Vec::new();
+    for blocks in tasks(shape, step.clamp(*BLOCKS_PER_TASK.start(), *BLOCKS_PER_TASK.end())) {
+        let (own, behind) = rest.split_at_mut(strip_len(shape, &blocks));
+        strips.push((blocks, own));
+        rest = behind;
+    }
+    if fills_tiles(rows) {
+        let write_strip = filtered(level, rows, thresholds);
+        strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules, cancellation));
+    } else {
+        let judge = Directions::new(rows);
+        strips.into_par_iter().for_each(|(blocks, rules)| {
+            let first = shape.start(blocks.start);
+            for i in blocks.start * SIDE..(blocks.end * SIDE).min(rows.rows()) {
+                for j in partners(rows, i, cancellation) {
+                    rules[shape.position(i, j) - first] = judge.rule(i, j, thresholds);
+                }
+            }
+        });
+    }
+}
+
+/// The pairs that are not orthogonal. Memory: the pairs, and `128 · rows` bytes a thread.
+pub(crate) fn cosine_conflicts(
+    level: Level,
+    rows: CosineRows<'_>,
+    thresholds: &Thresholds,
+    cancellation: &Cancellation,
+) -> ConflictList {
+    begin(rows, cancellation);
+    let shape = ClassShape::new(rows.rows());
+    if !fills_tiles(rows) {
+        let judge = Directions::new(rows);
+        let of_row = |i| {
+            partners(rows, i, cancellation).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>()
+        };
+        let found: Vec<_> = (0..rows.rows()).into_par_iter().map(of_row).collect();
+        return shape.conflict_list(found.concat());
+    }
+    let write_strip = filtered(level, rows, thresholds);
+    let found: Vec<_> = tasks(shape, *BLOCKS_PER_TASK.start())
+        .into_par_iter()
+        .map_init(Vec::new, |rules, blocks| {
+            if cancellation.is_cancelled() {
+                return Vec::new();
+            }
+            // All rows that exist are written; behind the last one nothing of the task before may be left.
+            rules.clear();
+            rules.resize(strip_len(shape, &blocks), 0);
+            write_strip(blocks.clone(), rules, cancellation);
+            let mut pairs = Vec::new();
+            if !cancellation.is_cancelled() {
+                shape.list(blocks, rules, &mut pairs);
+            }
+            pairs
+        })
+        .collect();
+    shape.conflict_list(found.concat())
+}
+
+/// Progress counts pairs.
+fn begin(rows: CosineRows<'_>, cancellation: &Cancellation) {
+    let rows = rows.rows() as u64;
+    cancellation.begin(rows * rows.saturating_sub(1) / 2);
+}
+
+/// The rows behind row `i`, counted as progress; none once the call is cancelled.
+fn partners(rows: CosineRows<'_>, i: usize, cancellation: &Cancellation) -> Range<usize> {
+    let partners = if cancellation.is_cancelled() { 0..0 } else { i + 1..rows.rows() };
+    cancellation.advance(partners.len() as u64);
+    partners
+}
+
+/// Tasks of `step` blocks of rows.
+fn tasks(shape: ClassShape, step: usize) -> Vec<Range<usize>> {
+    let blocks = shape.blocks();
+    (0..blocks).step_by(step).map(|first| first..(first + step).min(blocks)).collect()
+}
+
+fn strip_len(shape: ClassShape, blocks: &Range<usize>) -> usize {
+    shape.start(blocks.end) - shape.start(blocks.start)
+}
+
+/// Whether tiles are made for such rows: all their components are expanded.
+fn fills_tiles(rows: CosineRows<'_>) -> bool {
+    let is_sparse = match rows {
+        CosineRows::Deltas(deltas) => deltas.indices().len() < deltas.rows() * deltas.dim() as usize / SPARSE,
+        CosineRows::F32(_) | CosineRows::Bytes(_) => false,
+    };
+    DIMS.contains(&rows.dim()) && !is_sparse
+}
+
+/// Strips by the filter that is fastest for these rows at this level.
+fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
+    #[cfg(target_arch = "x86_64")]
+    if needs_units(level, rows) {
+        match level {
+            Level::Avx2(madd) => return by_units(madd, level, rows, thresholds),
+            Level::Avx512(madd) => return by_units(madd, level, rows, thresholds),
+            Level::AvxVnni(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
+            Level::CascadeLake(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
+            Level::Avx512Vnni(_, ice_lake) => {
+                return by_units(Fused(ice_lake.vnni()), level, rows, thresholds);
+            }
+            Level::Amx(..) => {}
+        }
+    }
+    through(Bytes::new(level, rows, thresholds), level, rows, thresholds)
+}
+
+#[cfg(target_arch = "x86_64")]
+fn by_units<'a>(
+    madd: impl Dot2 + 'a,
+    level: Level,
+    rows: CosineRows<'a>,
+    thresholds: &'a Thresholds,
+) -> WriteStrip<'a> {
+    through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
+}
+
+/// Whether one 16-bit product is faster than bytes. Rounded rows take up to three products of bytes a tile, and scaling
+/// them costs as much again. That pays only with VNNI, and only for long rows, whose cosines scatter less around the
+/// thresholds.
+#[cfg(target_arch = "x86_64")]
+fn needs_units(level: Level, rows: CosineRows<'_>) -> bool {
+    !matches!(rows, CosineRows::Bytes(_)) && (level.lacks_vnni() || rows.dim() <= 256)
+}

@@ -1,0 +1,188 @@
+//! Classifies some blocks of rows against all later rows, in tiles of 32 × 32 pairs. A [`Filter`] decides what it can,
+//! and exact refinement the rest.
+
+use std::ops::Range;
+
+use pulp::{Simd, WithSimd};
+
+use crate::exact::Directions;
+use crate::platform::isa::Level;
+use crate::platform::prefetch::prefetch_lines;
+use crate::simd::tile::{self, SIDE};
+use crate::types::{Cancellation, ClassShape, CosineRows, Rule, Thresholds};
+
+/// Bytes of the panels that stay in the second-level cache while the blocks of a strip pass.
+const PANELS_BYTES: usize = 512 << 10;
+
+/// Marks a pair that its cosine's bound leaves open; no rule has this number.
+pub(super) const OPEN: u8 = 0xFF;
+pub(super) const SAME: u8 = Rule::SAME_DIRECTION.number();
+pub(super) const OPPOSITE: u8 = Rule::OPPOSITE_DIRECTION.number();
+pub(super) const OTHERWISE: u8 = Rule::OTHERWISE.number();
+/// As in a [`ClassMatrix`](crate::ClassMatrix), whatever the rule.
+pub(super) const ORTHOGONAL: u8 = 0;
+
+/// All rows in a form that gives their cosines within a proved bound.
+pub(super) trait Filter: Sync {
+    /// Bytes of 32 rows; not 0.
+    fn panel_bytes(&self) -> usize;
+
+    /// Completes the tiles of a block of rows with some panels. Must be `#[inline(always)]`, so that it is compiled for
+    /// the level.
+    fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>);
+}
+
+/// Writes the rules of all pairs of some blocks of rows with the rows behind them.
+pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8], &Cancellation) + Sync + 'a>;
+
+/// Strips of these rows, by a filter that holds them.
+pub(super) fn through<'a>(
+    filter: impl Filter + 'a,
+    level: Level,
+    rows: CosineRows<'a>,
+    thresholds: &'a Thresholds,
+) -> WriteStrip<'a> {
+    let (shape, judge) = (ClassShape::new(rows.rows()), Directions::new(rows));
+    let scan = Scan { of: rows, rows: rows.rows(), shape, judge, thresholds };
+    Box::new(move |blocks, rules, cancellation| {
+        let _tiles = tile::prepare(level);
+        level.dispatch(Pass {
+            filter: &filter,
+            strip: Strip { scan: &scan, blocks, rules, open: Vec::new() },
+            cancellation,
+        });
+    })
+}
+
+/// What all strips share.
+struct Scan<'a> {
+    of: CosineRows<'a>,
+    rows: usize,
+    shape: ClassShape,
+    judge: Directions<'a>,
+    thresholds: &'a Thresholds,
+}
+
+/// The rules of some blocks of rows.
+pub(super) struct Strip<'a> {
+    scan: &'a Scan<'a>,
+    blocks: Range<usize>,
+    rules: &'a mut [u8],
+    /// The open pairs of the last tile. They wait for the products of the next, while their rows are fetched.
+    open: Vec<(usize, usize)>,
+}
+
+impl Strip<'_> {
+    #[inline(always)]
+    pub(super) fn tile(&mut self, block: usize, panel: usize) -> Tile<'_> {
+        if !self.open.is_empty() {
+            self.judge();
+        }
+        let shape = self.scan.shape;
+        let corner = shape.start(block) - shape.start(self.blocks.start) + (panel - block) * SIDE;
+        Tile { scan: self.scan, block, panel, rules: &mut self.rules[corner..], open: &mut self.open }
+    }
+
+    #[inline(never)]
+    fn judge(&mut self) {
+        let (scan, first) = (self.scan, self.scan.shape.start(self.blocks.start));
+        for (i, j) in self.open.drain(..) {
+            self.rules[scan.shape.position(i, j) - first] = scan.judge.rule(i, j, scan.thresholds);
+        }
+    }
+}
+
+struct Pass<'a, F> {
+    filter: &'a F,
+    strip: Strip<'a>,
+    cancellation: &'a Cancellation,
+}
+
+impl<F: Filter> WithSimd for Pass<'_, F> {
+    type Output = ();
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, _: S) {
+        let Self { filter, mut strip, cancellation } = self;
+        let (together, panels) = ((PANELS_BYTES / filter.panel_bytes()).max(1), strip.scan.shape.blocks());
+        for start in
+            (strip.blocks.start..panels).step_by(together).take_while(|_| !cancellation.is_cancelled())
+        {
+            for block in strip.blocks.clone() {
+                filter.tiles(&mut strip, block, start.max(block)..panels.min(start + together));
+            }
+            cancellation.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
+        }
+        strip.judge();
+    }
+}
+
+/// The pairs of a block of rows with a panel.
+pub(super) struct Tile<'a> {
+    scan: &'a Scan<'a>,
+    pub(super) block: usize,
+    pub(super) panel: usize,
+    /// The tile's first row begins here.
+    rules: &'a mut [u8],
+    open: &'a mut Vec<(usize, usize)>,
+}
+
+impl Tile<'_> {
+    /// Writes the rules that a filter has for each row, [`OPEN`] among them; returns how many these are.
+    #[inline(always)]
+    pub(super) fn write(&mut self, rules_of: impl Fn(usize) -> [u8; SIDE]) -> usize {
+        let (scan, block, panel) = (self.scan, self.block, self.panel);
+        let columns = SIDE.min(scan.rows - panel * SIDE);
+        let is_whole = block < panel && columns == SIDE;
+        let rows = self.rules.chunks_mut(scan.shape.width(block)).take(scan.rows - block * SIDE);
+        let mut open = [0; SIDE];
+        for (lane, row) in (0..SIDE).zip(rows) {
+            let mut rules = rules_of(lane);
+            if !is_whole {
+                // Lanes behind the last row are no pairs, and of a block with itself only those of a row with one
+                // behind it.
+                let first = if block == panel { lane + 1 } else { 0 };
+                rules[..first].fill(0);
+                rules[columns..].fill(0);
+            }
+            for (open, rule) in open.iter_mut().zip(rules) {
+                *open += rule >> 7; // of all numbers only `OPEN` has the top bit
+            }
+            if let Some(row) = row.first_chunk_mut() {
+                *row = rules;
+            }
+        }
+        open.iter().map(|&open| usize::from(open)).sum()
+    }
+
+    /// Leaves the open pairs to exact refinement.
+    #[inline(never)]
+    pub(super) fn judge(&mut self) {
+        let (scan, first_row) = (self.scan, self.block * SIDE);
+        for (i, rules) in
+            (first_row..scan.rows).take(SIDE).zip(self.rules.chunks(scan.shape.width(self.block)))
+        {
+            let (words, _) = rules[..SIDE].as_chunks::<8>();
+            if words.iter().fold(0, |open, word| open | open_of(word)) == 0 {
+                continue;
+            }
+            for (first, word) in (self.panel * SIDE..).step_by(8).zip(words) {
+                let mut open = open_of(word);
+                while open != 0 {
+                    let j = first + open.trailing_zeros() as usize / 8;
+                    open &= open - 1;
+                    self.open.push((i, j));
+                    if let CosineRows::F32(rows) = scan.of {
+                        [i, j].into_iter().for_each(|row| prefetch_lines(rows.row(row)));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The top bit of each rule that is `OPEN`: of all their numbers only this one has it.
+#[inline(always)]
+fn open_of(word: &[u8; 8]) -> u64 {
+    u64::from_le_bytes(*word) & 0x8080_8080_8080_8080
+}

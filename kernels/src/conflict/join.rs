@@ -1,0 +1,77 @@
+//! Conflicting pairs by prefix filters.
+//!
+//! A pair conflicts only if the magnitude of its cosine or its Jaccard index reaches a threshold, so one filter for
+//! each finds all candidates.
+
+use rayon::prelude::*;
+
+use super::matrix::WANTS;
+use super::reference::matrix::ExactClassifier;
+use crate::exact::{Comparison, ExactRows};
+use crate::platform::isa::Level;
+use crate::sparse::join::choice::{estimate, expected_ns, may_pay, survey};
+use crate::sparse::join::prefix::PrefixFilter;
+use crate::sparse::join::probe::Probe;
+use crate::sparse::scan::Tasks;
+use crate::types::{Cancellation, ConflictClass, ConflictPair, Similarity, Thresholds};
+
+/// Classifying a candidate merges its two rows twice: nanoseconds for each entry of an average row.
+const CLASSIFY_NS: f64 = 8.0;
+
+/// The conflicting pairs, ascending; `None` if a scan is expected to be faster.
+pub(crate) fn conflicting<B: ExactRows>(
+    level: Level,
+    job: &Comparison<'_, B>,
+    thresholds: &Thresholds,
+    cancellation: &Cancellation,
+) -> Option<Vec<ConflictPair>> {
+    let scan_ns = expected_ns(&survey(level, job, WANTS));
+    if !may_pay(scan_ns, 2 * entries(job)) {
+        return None;
+    }
+    let filters = filters(job, thresholds, cancellation);
+    let candidate_ns = CLASSIFY_NS * job.right.indices().len() as f64 / job.right.rows().max(1) as f64;
+    let estimates = filters.iter().map(|filter| estimate(level, filter, cancellation));
+    let filters_ns: f64 = estimates.map(|work| work.ns + work.candidates as f64 * candidate_ns).sum();
+    (filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, cancellation))
+}
+
+fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {
+    job.left.indices().len() + if job.triangle { 0 } else { job.right.indices().len() }
+}
+
+pub(crate) fn filters<'a, B: ExactRows>(
+    job: &Comparison<'a, B>,
+    thresholds: &Thresholds,
+    cancellation: &Cancellation,
+) -> [PrefixFilter<'a>; 2] {
+    [(Similarity::Cosine, thresholds.conflict), (Similarity::Jaccard, thresholds.structural)]
+        .map(|(similarity, at_least)| PrefixFilter::new(job, similarity, at_least, cancellation))
+}
+
+/// The conflicting pairs among the candidates of the filters, ascending.
+pub(crate) fn classify<B: ExactRows>(
+    level: Level,
+    job: &Comparison<'_, B>,
+    thresholds: &Thresholds,
+    filters: &[PrefixFilter<'_>],
+    cancellation: &Cancellation,
+) -> Vec<ConflictPair> {
+    let classifier = ExactClassifier::new(job, thresholds);
+    let tasks = Tasks::begin(job.left.rows(), entries(job), job.triangle, cancellation);
+    let run = |probe: &mut Probe, task: usize| {
+        let (mut found, mut candidates) = (Vec::new(), Vec::new());
+        for i in tasks.rows(task).take_while(|_| !cancellation.is_cancelled()) {
+            for filter in filters {
+                candidates.extend_from_slice(probe.candidates(level, filter, i));
+            }
+            candidates.sort_unstable();
+            candidates.dedup();
+            let verdicts = candidates.drain(..).filter_map(|j| classifier.verdict(i, j as usize));
+            found.extend(verdicts.filter(|pair| pair.class == ConflictClass::Conflicting));
+        }
+        tasks.finish(task, cancellation);
+        found
+    };
+    (0..tasks.count()).into_par_iter().map_init(Probe::default, run).collect::<Vec<_>>().concat()
+}

@@ -1,0 +1,335 @@
+//! Conflicts of new deltas with dense rows of a window, and with each other.
+//!
+//! Without keys, two non-zero deltas conflict if |cos| ≥ t or if their Jaccard index reaches its own threshold. The
+//! Jaccard index is counted in bits. The cosine is bounded after each band of 64 columns, and a tile of pairs is left
+//! as soon as none of them can reach t. At t = 0.95, one band usually rules out a pair of unrelated embeddings.
+//!
+//! # The bound
+//! A row w keeps its own codes, and n = ‖w‖. A new delta q is scaled to c = round(s·q), where s gives its longest band
+//! the norm 8,192. Let S = s·‖q‖ ≥ 8,191. Each code is off by at most ½ + 2⁻¹¹, so r = ‖c − s·q‖ ≤ 0.501·√nnz < S / 15.
+//!
+//! A band of c has a norm below 8,197, and one of w at most 8 · 32,639. By Cauchy–Schwarz, no partial sum of a band's
+//! product reaches 2³¹. With P the product of the bands so far, and q′ and w′ the remaining columns,
+//!
+//! S·n·|cos| ≤ |P| + r·n + s·‖q′‖·‖w′‖, and after the last band S·n·|cos| ≥ |P| − r·n.
+//!
+//! Both sides are computed in f32, with one rounding for each of the B bands and fewer than 16 others. No term exceeds
+//! (S + r)·n, so (B + 16)·2⁻²³·S is added to r. A pair between the two bounds is decided in integers.
+
+use std::array::from_fn;
+use std::ops::Range;
+
+use bytemuck::cast;
+use wide::{i16x16, i32x8};
+
+use crate::exact::{cosine_magnitude_below, jaccard_at_least};
+use crate::platform::isa::{Level, compiled_for};
+use crate::platform::pool::map_tasks;
+#[cfg(target_arch = "x86_64")]
+use crate::simd::tile::madd::Madd;
+use crate::types::delta_panels::{BAND, BandedDelta, DeltaPanels, LANES, Panel};
+use crate::types::{DeltaVector, Segment, Thresholds};
+
+/// The norm of a new delta's longest band after scaling.
+const BAND_NORM: f64 = 8_192.0;
+/// Adding it rounds an f32 to an integer, and leaves that integer's two's complement in the low bits.
+const ROUNDER: f32 = (3 << 22) as f32;
+/// New deltas in a tile. Their sums fill half the registers of AVX2.
+const TILE: usize = 4;
+/// New deltas in a task. Their first bands stay in the nearest cache while the window passes.
+const TASK: usize = 128;
+
+/// For each delta, the first row from its own start on that it conflicts with.
+pub(crate) fn first_conflicts(
+    level: Option<Level>,
+    threads: usize,
+    segments: &[&Segment<DeltaPanels>],
+    deltas: &[(&DeltaVector, u64)],
+    thresholds: &Thresholds,
+) -> Vec<Option<u64>> {
+    let end = segments.last().and_then(|segment| segment.numbers.last()).map_or(0, |last| last + 1);
+    let mut order: Vec<usize> = (0..deltas.len()).filter(|&at| deltas[at].1 < end).collect();
+    // Deltas that start at about the same row share a tile.
+    order.sort_unstable_by_key(|&at| deltas[at].1);
+    let parts = segments.chunks(segments.len().div_ceil(threads).max(1));
+    let tasks = parts.flat_map(|part| order.chunks(TASK).map(move |some| (part, some)));
+    let found = map_tasks(threads, tasks, |(part, some)| {
+        let mut probes = Probe::all(level, some.iter().map(|&at| (at, deltas[at].0)), thresholds);
+        let mut found = Vec::new();
+        for segment in part {
+            for probe in &mut probes {
+                probe.rows = segment.position_of(deltas[probe.id].1)..segment.numbers.len();
+            }
+            Scan { panels: &segment.rows, thresholds, is_first_enough: true }.run(level, &mut probes);
+            let first = |probe: &Probe| Some((probe.id, segment.numbers[*probe.hits.last()?]));
+            probes.retain(|probe| first(probe).map(|hit| found.push(hit)).is_none());
+        }
+        found
+    });
+    let mut first = vec![None; deltas.len()];
+    // The tasks are in the order of the window.
+    found.concat().into_iter().for_each(|(at, row)| _ = first[at].get_or_insert(row));
+    first
+}
+
+/// The pairs (earlier, later) that conflict, ascending.
+pub(crate) fn conflicts_within(
+    level: Option<Level>,
+    threads: usize,
+    deltas: &[&DeltaVector],
+    thresholds: &Thresholds,
+) -> Vec<(u32, u32)> {
+    let mut panels = DeltaPanels::new(deltas.first().map_or(0, |delta| delta.dim()));
+    deltas.iter().for_each(|delta| panels.push(delta));
+    let found = map_tasks(threads, (0..deltas.len()).step_by(TASK), |start| {
+        let mut probes =
+            Probe::all(level, deltas.iter().copied().enumerate().skip(start).take(TASK), thresholds);
+        probes.iter_mut().for_each(|probe| probe.rows = probe.id + 1..deltas.len());
+        Scan { panels: &panels, thresholds, is_first_enough: false }.run(level, &mut probes);
+        let mut pairs = Vec::new();
+        for Probe { id, mut hits, .. } in probes {
+            // Both rules may have found a row.
+            hits.sort_unstable();
+            hits.dedup();
+            pairs.extend(hits.into_iter().map(|row| (id as u32, row as u32)));
+        }
+        pairs
+    });
+    found.concat()
+}
+
+/// A new delta that is not zero, prepared for scans.
+struct Probe {
+    /// Its position in the caller's list.
+    id: usize,
+    delta: BandedDelta,
+    bands: Vec<ScaledBand>,
+    /// S·t − r and S·t + r, the products with a unit row below which there is no conflict, and from which there is one.
+    cuts: [f32; 2],
+    /// The rows that it is still to be compared with.
+    rows: Range<usize>,
+    /// Rows that it conflicts with. If the first one is enough, each is below those before it.
+    hits: Vec<usize>,
+}
+
+struct ScaledBand {
+    /// c, two codes to a word.
+    pairs: [i32; BAND / 2],
+    /// s·‖q′‖.
+    tail: f32,
+}
+
+impl Probe {
+    fn all<'d>(
+        level: Option<Level>,
+        deltas: impl Iterator<Item = (usize, &'d DeltaVector)>,
+        thresholds: &Thresholds,
+    ) -> Vec<Self> {
+        let prepare = |(id, delta)| {
+            compiled_for(
+                level.map(Level::narrowed),
+                #[inline(always)]
+                || Self::new(id, delta, thresholds.conflict.to_f64()),
+            )
+        };
+        deltas.filter(|(_, delta)| !delta.is_zero()).map(prepare).collect()
+    }
+
+    #[inline(always)]
+    fn new(id: usize, delta: &DeltaVector, threshold: f64) -> Self {
+        let delta = BandedDelta::new(delta);
+        let longest = delta.squares.iter().copied().max().unwrap_or(1);
+        let scale = (BAND_NORM / (longest as f64).sqrt()) as f32;
+        let mut bands = Vec::with_capacity(delta.codes.len());
+        for (codes, tail) in delta.codes.iter().zip(delta.tails()) {
+            let mut scaled = [0; BAND];
+            for (scaled, &code) in scaled.iter_mut().zip(codes) {
+                *scaled = (f32::from(code) * scale + ROUNDER).to_bits() as i16;
+            }
+            bands.push(ScaledBand { pairs: cast(scaled), tail: (f64::from(scale) * tail) as f32 });
+        }
+        let norm = f64::from(scale) * (delta.summary.squared_norm as f64).sqrt();
+        let roundings = (bands.len() + 16) as f64 * f64::from(f32::EPSILON) * norm;
+        let error = 0.501 * f64::from(delta.summary.nnz).sqrt() + roundings;
+        let cuts = [-error, error].map(|error| (norm * threshold + error) as f32);
+        Self { id, delta, bands, cuts, rows: 0..0, hits: Vec::new() }
+    }
+
+    /// Its rows in a panel.
+    #[inline(always)]
+    fn rows_in(&self, panel: usize) -> Range<usize> {
+        self.rows.start.max(panel * LANES)..self.rows.end.min((panel + 1) * LANES)
+    }
+}
+
+/// A comparison of probes with the rows of some panels.
+#[derive(Clone, Copy)]
+struct Scan<'a> {
+    panels: &'a DeltaPanels,
+    thresholds: &'a Thresholds,
+    is_first_enough: bool,
+}
+
+impl Scan<'_> {
+    fn run(self, level: Option<Level>, probes: &mut [Probe]) {
+        #[cfg(target_arch = "x86_64")]
+        if let Some(level) = level {
+            return match level.avx512() {
+                Some(simd) => simd.vectorize(
+                    #[inline(always)]
+                    || self.with(simd, probes),
+                ),
+                None => level.avx2().vectorize(
+                    #[inline(always)]
+                    || self.with(level.avx2(), probes),
+                ),
+            };
+        }
+        compiled_for(
+            level,
+            #[inline(always)]
+            || self.with(Portable, probes),
+        );
+    }
+
+    #[inline(always)]
+    fn with(self, simd: impl Products, probes: &mut [Probe]) {
+        if self.thresholds.structural.ten_thousandths() <= 10_000 {
+            for probe in probes.iter_mut() {
+                self.by_positions(probe);
+            }
+        }
+        let open = || probes.iter().map(|probe| &probe.rows).filter(|rows| !rows.is_empty());
+        let (start, end) = (open().map(|rows| rows.start).min(), open().map(|rows| rows.end).max());
+        let (tiles, rest) = probes.as_chunks_mut::<TILE>();
+        for panel in start.unwrap_or(0) / LANES..end.unwrap_or(0).div_ceil(LANES) {
+            for probes in tiles.iter_mut() {
+                self.by_cosine(simd, panel, probes);
+            }
+            for probe in rest.iter_mut() {
+                self.by_cosine(simd, panel, std::array::from_mut(probe));
+            }
+        }
+    }
+
+    /// The Jaccard rule, exactly.
+    #[inline(always)]
+    fn by_positions(self, probe: &mut Probe) {
+        for row in probe.rows.clone() {
+            let mut shared = 0;
+            for (own, other) in probe.delta.positions.iter().zip(self.panels.positions(row)) {
+                shared += u64::from((own & other).count_ones());
+            }
+            let union = u64::from(probe.delta.summary.nnz + self.panels.summaries[row].nnz) - shared;
+            if jaccard_at_least(shared, union, self.thresholds.structural) && self.note(probe, row) {
+                return;
+            }
+        }
+    }
+
+    /// The cosine rules, for `R` probes and one panel.
+    #[inline(always)]
+    fn by_cosine<const R: usize>(self, simd: impl Products, number: usize, probes: &mut [Probe; R]) {
+        if probes.iter().all(|probe| probe.rows_in(number).is_empty()) {
+            return;
+        }
+        let (norms, mut products) = (&self.panels.norms[number], [[0.0_f32; LANES]; R]);
+        for (band, panels) in self.panels.bands.iter().enumerate() {
+            let (panel, scaled): (_, [_; R]) = (&panels[number], from_fn(|r| &probes[r].bands[band]));
+            let sums = simd.products(panel, scaled);
+            let mut signs = [u32::MAX; LANES];
+            for r in 0..R {
+                for lane in 0..LANES {
+                    products[r][lane] += sums[r][lane] as f32;
+                    let most = products[r][lane].abs() + scaled[r].tail * panel.tails[lane];
+                    signs[lane] &= (most - probes[r].cuts[0] * norms[lane]).to_bits();
+                }
+            }
+            if signs.iter().fold(u32::MAX, |all, sign| all & sign) >> 31 == 1 {
+                return;
+            }
+        }
+        for (probe, products) in probes.iter_mut().zip(products) {
+            self.decide(probe, number, products);
+        }
+    }
+
+    /// Notes the conflicts of a probe in a panel, from its products with all columns.
+    #[inline(never)]
+    fn decide(self, probe: &mut Probe, panel: usize, products: [f32; LANES]) {
+        for row in probe.rows_in(panel) {
+            let (product, norm) = (products[row % LANES].abs(), self.panels.norms[panel][row % LANES]);
+            let [least, certain] = probe.cuts.map(|cut| cut * norm);
+            let conflicts = product >= certain || product >= least && self.conflicts_exactly(probe, row);
+            if conflicts && self.note(probe, row) {
+                return;
+            }
+        }
+    }
+
+    fn conflicts_exactly(self, Probe { delta, .. }: &Probe, row: usize) -> bool {
+        let codes = self.panels.codes(row).zip(delta.codes.as_flattened());
+        let dot = codes.map(|(a, &b)| i64::from(a) * i64::from(b)).sum();
+        let (own, other) = (delta.summary.squared_norm, self.panels.summaries[row].squared_norm);
+        other > 0 && !cosine_magnitude_below(dot, own, other, self.thresholds.conflict)
+    }
+
+    /// Records a conflict, and returns whether later rows no longer matter.
+    #[inline(always)]
+    fn note(self, probe: &mut Probe, row: usize) -> bool {
+        probe.hits.push(row);
+        if self.is_first_enough {
+            probe.rows.end = row;
+        }
+        self.is_first_enough
+    }
+}
+
+/// A level's product of pairs of 16 bits.
+trait Products: Copy {
+    /// The dot product of each band with each lane of the panel.
+    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R];
+}
+
+#[cfg(target_arch = "x86_64")]
+impl<M: Madd> Products for M {
+    #[inline(always)]
+    #[expect(clippy::needless_range_loop, reason = "indices of registers")]
+    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
+        use crate::simd::tile::madd::{load, store};
+        let (vectors, mut sums) = (LANES / M::LANES, [[<M::Words as bytemuck::Zeroable>::zeroed(); 2]; R]);
+        for step in 0..BAND / 2 {
+            let words: [i32; LANES] = cast(panel.pairs[step]);
+            for r in 0..R {
+                for v in 0..vectors {
+                    sums[r][v] = self.dot2(sums[r][v], load::<M>(&words, v), bands[r].pairs[step]);
+                }
+            }
+        }
+        let mut products = [[0; LANES]; R];
+        for r in 0..R {
+            for v in 0..vectors {
+                store::<M>(&mut products[r], v, sums[r][v]);
+            }
+        }
+        products
+    }
+}
+
+/// The 128-bit vectors of any processor.
+#[derive(Clone, Copy)]
+struct Portable;
+
+impl Products for Portable {
+    #[inline(always)]
+    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
+        bands.map(|band| {
+            let mut sums = [i32x8::splat(0); 2];
+            for (&lanes, &pair) in panel.pairs.iter().zip(&band.pairs) {
+                let (halves, pair): ([i16x16; 2], i16x16) = (cast(lanes), cast([pair; 8]));
+                sums = [sums[0] + halves[0].dot(pair), sums[1] + halves[1].dot(pair)];
+            }
+            cast(sums)
+        })
+    }
+}

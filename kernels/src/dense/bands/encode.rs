@@ -1,0 +1,173 @@
+//! Writes the blocks of [`codes`](super::codes).
+
+use bytemuck::cast_slice_mut;
+use rayon::prelude::*;
+
+use super::codes::{
+    BLOCK, Codes, FACTOR_UNIT, Layout, Line, MAX_CODE_LENGTH, band_word, base_word, storable_step,
+};
+use super::fixed::{Fixed, dot};
+use super::{BAND, CodedCentroids, Members, Projection};
+use crate::coding::{PANEL, fetch};
+use crate::platform::isa::Level;
+use crate::simd::f32x8::Cpu;
+use crate::types::{Cancellation, SearchRows};
+
+/// The offset of a row without a bound. Its negative is that of a lane without a row.
+const UNBOUNDED: f32 = 1e38;
+
+pub(crate) struct Encoder<'a> {
+    pub(crate) level: Level,
+    pub(crate) rows: SearchRows<'a>,
+    pub(crate) centroids: &'a CodedCentroids,
+    pub(crate) members: &'a Members,
+    pub(crate) projection: &'a Projection,
+}
+
+impl Encoder<'_> {
+    /// Writes the blocks from `first` on to zeros that start on a cache line. Progress counts rows.
+    pub(crate) fn encode(&self, first: usize, out: &mut [u8], cancellation: &Cancellation) {
+        let blocks = out.par_chunks_exact_mut(Codes::block_bytes(self.rows.dim())).enumerate();
+        blocks.filter(|_| !cancellation.is_cancelled()).for_each(|(block, out)| {
+            let mut panel = ((first + block) * BLOCK) as u32;
+            let end = self.members.panels().min(panel + BLOCK as u32);
+            while panel < end {
+                let list = self.members.list_of_panel(panel);
+                let rows =
+                    &self.members.of(list)[(panel - self.members.panels_of(list).start) as usize * PANEL..];
+                let rows = &rows[..rows.len().min((end - panel) as usize * PANEL)];
+                Cpu::of(self.level).run(
+                    #[inline(always)]
+                    || self.encode_panels(list, rows, panel % BLOCK as u32, cast_slice_mut(out)),
+                );
+                cancellation.advance(rows.len() as u64);
+                panel += rows.len().div_ceil(PANEL) as u32;
+            }
+        });
+    }
+
+    /// Writes some rows of one list to the panels of a block from `first` on.
+    #[inline(always)]
+    fn encode_panels(&self, list: u32, rows: &[u32], first: u32, out: &mut [Line]) {
+        let (cpu, layout) = (Cpu::of(self.level), Layout::of(self.rows.dim()));
+        let (residuals, bases) = self.residuals(list, rows);
+        let rotated = self.projection.rotate(cpu, &Vec::from_iter(&residuals));
+        for (panel, order) in (first..).zip(similar_together(cpu, &rotated).chunks(PANEL)) {
+            (out[layout.bases(panel)], out[layout.rows(panel)]) =
+                ([base_word(-UNBOUNDED, 0); PANEL], [-1; PANEL]);
+            for (lane, &(_, at)) in order.iter().enumerate() {
+                (out[layout.bases(panel)][lane], out[layout.rows(panel)][lane]) =
+                    (bases[at], rows[at].cast_signed());
+                let lengths = self.projection.lengths(cpu, &residuals[at], &rotated[at]);
+                for (band, (values, [length, tail])) in
+                    rotated[at].as_chunks().0.iter().zip(lengths).enumerate()
+                {
+                    let words = encode_band(cpu, values, length, tail);
+                    out[layout.band(panel, band)..]
+                        .iter_mut()
+                        .zip(words)
+                        .for_each(|(line, word)| line[lane] = word);
+                }
+            }
+        }
+    }
+
+    /// The residual and the [`base_word`] of each row.
+    #[inline(always)]
+    fn residuals(&self, list: u32, rows: &[u32]) -> (Vec<Fixed>, Vec<i32>) {
+        let (base, mut scratch) = (self.centroids.base(list), self.rows.scratch());
+        let (base_square, mut residuals, mut words) = (dot(&base, &base), Vec::new(), Vec::new());
+        for (at, &row) in rows.iter().enumerate() {
+            fetch::prefetch_row(self.rows, *rows.get(at + 1).unwrap_or(&row) as usize);
+            let (mut values, extra) =
+                self.centroids.place(fetch::row(self.level, self.rows, row as usize, &mut scratch));
+            let offset = extra - (1.0 - self.projection.epsilon()) * dot(&values, &values) as f32 / 2.0;
+            // Least squares, rounded toward zero.
+            let factor = (dot(&values, &base) / base_square / f64::from(FACTOR_UNIT)) as u8;
+            for (x, base) in values.iter_mut().zip(&base) {
+                *x -= f32::from(factor) * FACTOR_UNIT * base;
+            }
+            let residual = Fixed::new(&values);
+            words.push(base_word(if residual.square.is_finite() { offset } else { UNBOUNDED }, factor));
+            residuals.push(residual);
+        }
+        (residuals, words)
+    }
+}
+
+/// The words of one row in a [`Band`](super::codes::Band), with the best of a few steps.
+#[inline(always)]
+fn encode_band(cpu: Cpu, values: &[f32; BAND], length: f32, tail: f32) -> [i32; 9] {
+    let mut peak = cpu.zero();
+    for x in values.as_chunks().0 {
+        peak = cpu.load(x).abs().max(peak);
+    }
+    // Rounding adds at most 4 steps to a length.
+    let least = length / (MAX_CODE_LENGTH - 4.1);
+    let (mut best, mut codes) = ([f32::INFINITY, 0.0], [[0; 8]; 8]);
+    // The first step clips nothing, and so loses at most 4 steps. The others suit a normal distribution.
+    for step in [least.max(peak.greatest().first() / 7.99), length / 28.0, length / 25.0, length / 22.0] {
+        let step = storable_step(step);
+        let loss = round(cpu, values, step, &mut codes);
+        if loss <= 4.01 && loss * step < best[0] {
+            best = [loss * step, step];
+        }
+    }
+    let mut words = [band_word(best[1], round(cpu, values, best[1], &mut codes), tail); 9];
+    for (words, &codes) in words.as_chunks_mut::<4>().0.iter_mut().zip(codes.as_chunks().0) {
+        words
+            .iter_mut()
+            .zip(cpu.pack(codes).as_chunks().0)
+            .for_each(|(word, [low, high])| *word = low | high << 4);
+    }
+    words
+}
+
+/// Writes the codes, and returns the length of what they lose, in steps.
+#[inline(always)]
+fn round(cpu: Cpu, values: &[f32; BAND], step: f32, codes: &mut [[i32; 8]; 8]) -> f32 {
+    let mut lost = cpu.zero();
+    for (x, codes) in values.as_chunks().0.iter().zip(codes) {
+        let steps = cpu.load(x).mul_add(cpu.splat(step.recip()), cpu.splat(7.5));
+        *codes = steps.max(cpu.zero()).min(cpu.splat(15.0)).round();
+        let rest = steps - cpu.convert(codes);
+        lost = rest.mul_add(rest, lost);
+    }
+    lost.sum().sqrt()
+}
+
+/// The positions of the vectors in an order in which those of a panel tend to be ruled out together: they are halved
+/// along the widest direction of their first band until only panels are left.
+#[inline(always)]
+fn similar_together(cpu: Cpu, vectors: &[Vec<f32>]) -> Vec<(f32, usize)> {
+    let mut order = Vec::from_iter((0..vectors.len()).map(|at| (0.0, at)));
+    let mut parts = vec![&mut order[..]];
+    while let Some(part) = parts.pop() {
+        if part.len() <= PANEL {
+            continue;
+        }
+        // Power iteration on the coordinates of the vectors along that direction.
+        part.iter_mut().enumerate().for_each(|(place, (along, _))| *along = f32::from(place == 0));
+        for _ in 0..4 {
+            let mean = part.iter().map(|entry| entry.0).sum::<f32>() / part.len() as f32;
+            let scale = part.iter().map(|entry| (entry.0 - mean).abs()).sum::<f32>().recip();
+            let mut direction = [cpu.zero(); BAND / 8];
+            for &(along, at) in &*part {
+                for (sum, x) in direction.iter_mut().zip(vectors[at][..BAND].as_chunks().0) {
+                    *sum = cpu.load(x).mul_add(cpu.splat((along - mean) * scale), *sum);
+                }
+            }
+            for (along, at) in &mut *part {
+                let mut sum = cpu.zero();
+                for (&direction, x) in direction.iter().zip(vectors[*at][..BAND].as_chunks().0) {
+                    sum = cpu.load(x).mul_add(direction, sum);
+                }
+                *along = sum.sum();
+            }
+        }
+        let half = part.len().div_ceil(2 * PANEL) * PANEL;
+        part.select_nth_unstable_by(half, |a, b| a.0.total_cmp(&b.0));
+        parts.extend(<[_; 2]>::from(part.split_at_mut(half)));
+    }
+    order
+}

@@ -1,0 +1,41 @@
+//! Decides and scores the pairs that a filter has left.
+
+use crate::coding::fetch;
+use crate::dense::search::Search;
+use crate::exact::Refiner;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchSpec, Threshold};
+
+/// Candidates that are scored between two checks for cancellation.
+const SCORED_AT_ONCE: usize = 512;
+
+pub(crate) struct Scorer<'a> {
+    pairs: DensePairs<'a>,
+    threshold: Threshold,
+    search: Search<'a>,
+}
+
+impl<'a> Scorer<'a> {
+    pub(crate) fn new(level: Level, pairs: DensePairs<'a>, metric: Metric, threshold: Threshold) -> Self {
+        let spec = SearchSpec::new(metric, None, Some(threshold));
+        Self { pairs, threshold, search: Search::new(level, pairs.right, spec, 1, Cancellation::NONE) }
+    }
+
+    /// The pairs within the threshold, given left rows with their candidates. They keep their order.
+    pub(crate) fn pairs_among(
+        &self,
+        candidates: impl Iterator<Item = (usize, Vec<u32>)>,
+        cancellation: &Cancellation,
+    ) -> Vec<ScoredPair> {
+        let (mut found, mut scratch) = (Vec::new(), self.pairs.left.scratch());
+        for (left, candidates) in candidates {
+            for candidates in candidates.chunks(SCORED_AT_ONCE).take_while(|_| !cancellation.is_cancelled()) {
+                let query = fetch::row(self.search.level, self.pairs.left, left, &mut scratch);
+                let refiner = Refiner::new(self.search.spec.metric, self.pairs.right, query);
+                let scored = self.search.candidates(&refiner, query, candidates);
+                found.extend(refiner.pairs_within(left as u32, scored, self.threshold));
+            }
+        }
+        found
+    }
+}

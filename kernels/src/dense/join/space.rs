@@ -1,0 +1,127 @@
+//! Turns every metric into one test on centred rows: a pair is within the threshold if a·b ≥ need(a) + need(b).
+//!
+//! Let x be a row, or its unit vector for a cosine, m the centre, a = x − m and t the threshold. A dot product is
+//! a·b + m·a + m·b + m·m, so need(a) = t/2 − m·a − m·m/2. A squared distance is ‖a‖² + ‖b‖² − 2a·b, so
+//! need(a) = ‖a‖²/2 − t²/4. Centring keeps a common mean from using up the precision of the codes.
+
+use pulp::Simd;
+
+#[cfg(feature = "gpu")]
+use crate::coding::row_coder::RowCoder;
+use crate::coding::sample::{Sample, median};
+use crate::coding::selection::RowSelection;
+use crate::coding::{principal, wide};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, Metric, SearchRows, Threshold};
+
+/// The most rows, and the most components, from which the centre is taken.
+const SAMPLE_ROWS: usize = 255;
+const SAMPLE_VALUES: usize = 1 << 20;
+/// The same for the principal directions.
+const DIRECTION_ROWS: usize = 4_096;
+const DIRECTION_VALUES: usize = 1 << 22;
+/// Rough directions filter almost as well as converged ones.
+const ITERATIONS: usize = 5;
+
+/// What both sides of a join share.
+pub(crate) struct Space<'a> {
+    pub(super) level: Level,
+    pub(super) metric: Metric,
+    pub(super) threshold: Threshold,
+    pub(super) cancellation: &'a Cancellation,
+    /// A typical length of centred rows. The filter measures in this unit to stay within the range of f32.
+    pub(super) unit: f64,
+    centre: AlignedBuf<f64>,
+    centre_square: f64,
+    gamma: f64,
+}
+
+impl<'a> Space<'a> {
+    /// Centres on the median of each column of a sample, which outliers do not move.
+    pub(crate) fn new(
+        level: Level,
+        rows: SearchRows<'_>,
+        metric: Metric,
+        threshold: Threshold,
+        cancellation: &'a Cancellation,
+    ) -> Self {
+        let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
+        let (centre, gamma) = (wide::vector(dim), wide::gamma(dim));
+        let mut space =
+            Self { level, metric, threshold, cancellation, unit: 1.0, centre, centre_square: 0.0, gamma };
+        // The medians of all rows would take a small join longer than its products.
+        let count = (rows.rows() / 16).clamp(15, SAMPLE_ROWS).min((SAMPLE_VALUES / stride).max(1));
+        let vectors = space.sample(rows, count.min(rows.rows()));
+        for (column, centre) in space.centre[..dim].iter_mut().enumerate() {
+            *centre = median(vectors[column..].iter().step_by(stride).copied().collect());
+        }
+        space.centre_square = space.centre.iter().map(|m| m * m).sum();
+        let square = |x: &[f64]| x.iter().zip(space.centre.iter()).map(|(x, m)| (x - m) * (x - m)).sum();
+        let typical = median(vectors.chunks_exact(stride).map(square).collect()).sqrt();
+        Self { unit: if typical > 1e-50 { typical } else { 1.0 }, ..space }
+    }
+
+    /// The leading principal directions of centred rows.
+    pub(super) fn directions(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
+        let most = DIRECTION_ROWS.min(DIRECTION_VALUES / wide::padded(rows.dim()));
+        let sample = self.sample(rows, (rows.rows() / 16).max(2 * count).min(most));
+        principal::directions(self.level, &sample, (rows.dim(), count), ITERATIONS, self.cancellation)
+    }
+
+    /// Some centred rows, one padded vector after the other.
+    fn sample(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
+        let (level, selection, as_units) =
+            (self.level, RowSelection::all(rows.rows()), self.metric == Metric::Cosine);
+        let (mut vectors, _) = level.dispatch(Sample { level, rows, selection, count, as_units });
+        for vector in vectors.chunks_exact_mut(self.centre.len()) {
+            vector.iter_mut().zip(self.centre.iter()).for_each(|(x, centre)| *x -= centre);
+        }
+        vectors
+    }
+
+    /// Centres a row in a padded vector.
+    #[inline(always)]
+    pub(super) fn centre<S: Simd>(&self, simd: S, vector: &mut [f64]) {
+        if self.metric == Metric::Cosine {
+            wide::normalise(simd, vector);
+        }
+        wide::add_multiple(simd, vector, -1.0, &self.centre);
+    }
+
+    /// Centres the row that a coder has loaded, and returns its [`need`](Self::need).
+    #[cfg(feature = "gpu")]
+    pub(crate) fn centre_loaded(&self, coder: &mut RowCoder<'_>) -> f64 {
+        struct Centre<'a>(&'a Space<'a>, &'a mut [f64]);
+
+        impl pulp::WithSimd for Centre<'_> {
+            type Output = f64;
+
+            #[inline(always)]
+            fn with_simd<S: Simd>(self, simd: S) -> f64 {
+                let Self(space, vector) = self;
+                space.centre(simd, vector);
+                space.need(simd, vector, wide::dot(simd, vector, vector))
+            }
+        }
+
+        self.level.dispatch(Centre(self, &mut coder.vector))
+    }
+
+    /// A lower bound on need(a), given ‖a‖².
+    ///
+    /// The sums are off by at most γ/2 of ‖a‖² + ‖m‖². Normalising and centring move a pair's product by at most γ
+    /// times the mean of ‖x‖² ≤ 2(‖a‖² + ‖m‖²) over its rows. A distance does not depend on m.
+    #[inline(always)]
+    pub(super) fn need<S: Simd>(&self, simd: S, vector: &[f64], square: f64) -> f64 {
+        let t = self.threshold.clamped();
+        let (need, magnitude) = if self.metric == Metric::L2 {
+            let radius = t.max(0.0);
+            (square / 2.0 - radius * radius / 4.0, radius * radius)
+        } else {
+            let along_centre = wide::dot(simd, vector, &self.centre);
+            ((t - self.centre_square) / 2.0 - along_centre, t.abs() + self.centre_square)
+        };
+        need - 4.0 * self.gamma * (square + magnitude)
+    }
+}

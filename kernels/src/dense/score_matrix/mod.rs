@@ -1,0 +1,287 @@
+//! All scores of dense rows, as f64 sums in ascending dimension.
+//!
+//! Right rows lie side by side, one in each lane, so the loops vectorise without changing the order of any sum.
+
+pub(crate) mod simd;
+
+use bytemuck::Pod;
+use rayon::prelude::*;
+
+use crate::exact::cosine_score;
+use crate::platform::aligned::AlignedBuf;
+use crate::types::{Cancellation, DensePairs, Metric, SearchRows};
+
+/// Right rows side by side: enough independent sums to hide the latency of an addition.
+pub(crate) const LANES: usize = 32;
+/// Lanes that fill a cache line. Each band of them is read from front to back.
+pub(crate) const BAND: usize = 8;
+/// Left rows that meet a panel together.
+pub(crate) const GROUP: usize = 4;
+
+/// From this dimension on, a score is copied faster than it is computed.
+const MIRRORED_DIM: usize = 32;
+/// From this dimension on, distances in f32 come from dot products.
+const DOT_PRODUCT_DIM: usize = 32;
+
+/// The type of a matrix's entries.
+pub(crate) trait Score: Pod + Send + Sync {
+    const IS_ROUNDED: bool;
+
+    fn nearest(score: f64) -> Self;
+}
+
+impl Score for f64 {
+    const IS_ROUNDED: bool = false;
+
+    #[inline(always)]
+    fn nearest(score: f64) -> Self {
+        score
+    }
+}
+
+impl Score for f32 {
+    const IS_ROUNDED: bool = true;
+
+    #[inline(always)]
+    fn nearest(score: f64) -> Self {
+        score as Self
+    }
+}
+
+/// Consecutive rows of the matrix, to be filled.
+pub(crate) struct Strip<'a, T> {
+    pub(crate) pairs: DensePairs<'a>,
+    pub(crate) metric: Metric,
+    /// The left row of the first scores.
+    pub(crate) first: usize,
+    /// Scores with lower right rows are left out. A multiple of 32.
+    pub(crate) first_right: usize,
+    pub(crate) scores: &'a mut [T],
+    pub(crate) cancellation: &'a Cancellation,
+}
+
+/// Computes the dot products, or squared distances, of a group of left rows with each lane of a panel.
+pub(crate) trait GroupSums {
+    /// The group is `[dimension][row]`, the panel `[band][dimension][lane]`. Only the first `lanes` are needed. Must be
+    /// `#[inline(always)]`, so that it is compiled for the level.
+    fn sums<const IS_L2: bool>(
+        &self,
+        group: &[[f64; GROUP]],
+        panel: &[[f64; BAND]],
+        lanes: usize,
+    ) -> [[f64; LANES]; GROUP];
+}
+
+struct RowByRow;
+
+impl GroupSums for RowByRow {
+    #[inline(always)]
+    fn sums<const IS_L2: bool>(
+        &self,
+        group: &[[f64; GROUP]],
+        panel: &[[f64; BAND]],
+        _: usize,
+    ) -> [[f64; LANES]; GROUP] {
+        std::array::from_fn(|row| sums::<IS_L2>(group, row, panel))
+    }
+}
+
+impl<T: Score> Strip<'_, T> {
+    pub(crate) fn fill(self) {
+        self.fill_by(RowByRow);
+    }
+
+    #[inline(always)] // so that it is compiled for the level of the caller
+    pub(crate) fn fill_by(self, kernel: impl GroupSums) {
+        let Self { pairs: DensePairs { left, right, .. }, metric, first, first_right, scores, cancellation } =
+            self;
+        let (dim, width) = (right.dim(), right.rows());
+        let height = scores.len() / width;
+        let (mut groups, mut squares) = (vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim], Vec::new());
+        let mut buffers = [(); GROUP].map(|()| left.scratch());
+        for (number, start) in (first..first + height).step_by(GROUP).enumerate() {
+            squares.extend(side_by_side(left, start, &mut buffers, &mut groups[number * dim..][..dim]));
+        }
+        let (mut panel, mut buffers) =
+            (AlignedBuf::<f64>::zeroed(LANES * dim), [(); BAND].map(|()| right.scratch()));
+        let panel = panel.as_chunks_mut::<BAND>().0;
+        // After rows that were too close for dot products, the next ones probably are too.
+        let mut pause = 0_usize;
+        cancellation.advance((height * first_right) as u64);
+        for start in (first_right..width).step_by(LANES) {
+            if cancellation.is_cancelled() {
+                return;
+            }
+            let (lanes, mut lane_squares) = (LANES.min(width - start), [0.0; LANES]);
+            for (band, squares) in
+                lane_squares.as_chunks_mut().0.iter_mut().enumerate().take(lanes.div_ceil(BAND))
+            {
+                *squares =
+                    side_by_side(right, start + band * BAND, &mut buffers, &mut panel[band * dim..][..dim]);
+            }
+            for (number, scores) in scores.chunks_mut(GROUP * width).enumerate() {
+                let (group, rows) = (&groups[number * dim..][..dim], GROUP.min(height - number * GROUP));
+                if T::IS_ROUNDED && metric == Metric::L2 && dim >= DOT_PRODUCT_DIM && pause == 0 {
+                    let (mut sums, mut are_sure) =
+                        (some_sums::<false>(&kernel, group, (rows, lanes), panel), true);
+                    for (row, sums) in sums.iter_mut().enumerate().take(rows) {
+                        are_sure &= to_distances(sums, squares[number * GROUP + row], &lane_squares, dim);
+                        store(sums, &mut scores[row * width + start..][..lanes]);
+                    }
+                    if are_sure {
+                        continue;
+                    }
+                    pause = 8;
+                }
+                pause = pause.saturating_sub(1);
+                let sums = match metric {
+                    Metric::L2 => some_sums::<true>(&kernel, group, (rows, lanes), panel),
+                    Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, (rows, lanes), panel),
+                };
+                for (row, sums) in sums.iter().enumerate().take(rows) {
+                    let square = squares[number * GROUP + row];
+                    let mut sums = *sums;
+                    match metric {
+                        Metric::Dot => {}
+                        Metric::Cosine => {
+                            for (sum, other) in sums.iter_mut().zip(lane_squares) {
+                                *sum = cosine_score(*sum, square, other);
+                            }
+                        }
+                        Metric::L2 => {
+                            for sum in &mut sums {
+                                *sum = sum.sqrt();
+                            }
+                        }
+                    }
+                    store(&sums, &mut scores[row * width + start..][..lanes]);
+                }
+            }
+            cancellation.advance((height * lanes) as u64);
+        }
+    }
+}
+
+#[inline(always)]
+fn store<T: Score>(scores: &[f64; LANES], out: &mut [T]) {
+    for (out, &score) in out.iter_mut().zip(scores) {
+        *out = T::nearest(score);
+    }
+}
+
+/// Turns dot products into distances, which takes a third of the operations of summing squared differences. Returns
+/// whether each is sure to round to the same f32 as the root of that sum does.
+///
+/// # Error bound
+/// Let u = 2⁻⁵³ and S = ‖x‖² + ‖y‖². The computed S and 2x·y are each off by at most dim · uS. The sum of squared
+/// differences is off by (dim + 2)u of itself, which is at most 2S. So the two results are within 4(dim + 4)uS of each
+/// other, with the roundings here; 1 % more covers higher orders. Taking the root and rounding are monotonic.
+#[inline(always)]
+fn to_distances(dots: &mut [f64; LANES], square: f64, others: &[f64; LANES], dim: usize) -> bool {
+    let (gamma, mut are_sure) = (2.02 * (dim + 4) as f64 * f64::EPSILON, true);
+    for (dot, other) in dots.iter_mut().zip(others) {
+        let (sum, error) = (square + other - 2.0 * *dot, gamma * (square + other));
+        *dot = (sum + error).sqrt();
+        are_sure &= (sum - error).sqrt() as f32 == *dot as f32;
+    }
+    are_sure
+}
+
+/// The sums of the first `rows` of a group.
+#[inline(always)]
+fn some_sums<const IS_L2: bool>(
+    kernel: &impl GroupSums,
+    group: &[[f64; GROUP]],
+    (rows, lanes): (usize, usize),
+    panel: &[[f64; BAND]],
+) -> [[f64; LANES]; GROUP] {
+    if rows == GROUP {
+        return kernel.sums::<IS_L2>(group, panel, lanes);
+    }
+    let mut all = [[0.0; LANES]; GROUP];
+    for (row, all) in all.iter_mut().enumerate().take(rows) {
+        *all = sums::<IS_L2>(group, row, panel);
+    }
+    all
+}
+
+/// The dot products, or squared distances, of one row of a group with each lane.
+#[inline(always)]
+fn sums<const IS_L2: bool>(group: &[[f64; GROUP]], row: usize, panel: &[[f64; BAND]]) -> [f64; LANES] {
+    let mut sums = [0.0; LANES];
+    for (at, xs) in group.iter().enumerate() {
+        let x = xs[row];
+        for (band, sums) in sums.as_chunks_mut::<BAND>().0.iter_mut().enumerate() {
+            for (sum, y) in sums.iter_mut().zip(panel[band * group.len() + at]) {
+                *sum += if IS_L2 { (x - y) * (x - y) } else { x * y };
+            }
+        }
+    }
+    sums
+}
+
+/// Writes `N` rows from `first` on as `[dimension][row]`, and returns their squared lengths. Behind the last row it
+/// repeats.
+#[inline(always)]
+fn side_by_side<const N: usize>(
+    rows: SearchRows<'_>,
+    first: usize,
+    buffers: &mut [Vec<f32>; N],
+    out: &mut [[f64; N]],
+) -> [f64; N] {
+    let mut values: [&[f32]; N] = [&[]; N];
+    for (lane, scratch) in buffers.iter_mut().enumerate() {
+        values[lane] = &rows.row((first + lane).min(rows.rows() - 1), scratch)[..out.len()];
+    }
+    let mut squares = [0.0; N];
+    for at in 0..out.len() {
+        let mut column = [0.0; N];
+        for lane in 0..N {
+            column[lane] = f64::from(values[lane][at]);
+            squares[lane] += column[lane] * column[lane];
+        }
+        out[at] = column;
+    }
+    squares
+}
+
+/// Whether both sides are the same rows, and long enough that copying a score is faster than computing it. No score
+/// depends on which row is the left one.
+pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
+    let DensePairs { left, right, .. } = pairs;
+    matches!((left, right), (SearchRows::F32(_), SearchRows::F32(_)))
+        && left.dim() >= MIRRORED_DIM
+        && left.rows() == right.rows()
+        && left.rows() > 0
+        && std::ptr::eq(left.stored(0), right.stored(0))
+}
+
+/// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first`
+/// on.
+pub(crate) fn mirror<T: Score>(
+    scores: &mut [T],
+    width: usize,
+    first: usize,
+    height: usize,
+    cancellation: &Cancellation,
+) {
+    let rows = scores.len() / width;
+    if rows <= height || cancellation.is_cancelled() {
+        return;
+    }
+    let half = (rows / 2).next_multiple_of(height);
+    let (upper, lower) = scores.split_at_mut(half * width);
+    lower.par_chunks_mut(LANES * width).enumerate().for_each(|(task, lower)| {
+        for start in (0..half).step_by(BAND).take_while(|_| !cancellation.is_cancelled()) {
+            for (row, scores) in (first + half + task * LANES..).zip(lower.chunks_exact_mut(width)) {
+                for (at, score) in (start..).zip(&mut scores[first + start..][..BAND]) {
+                    *score = upper[at * width + row];
+                }
+            }
+        }
+    });
+    rayon::join(
+        || mirror(upper, width, first, height, cancellation),
+        || mirror(lower, width, first + half, height, cancellation),
+    );
+}

@@ -1,0 +1,285 @@
+//! The f32 scan, which reads the rows directly when there are too few queries to justify quantising them. [`bounds`]
+//! defines its keys and proves their error bound.
+//!
+//! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
+//! component at a time; a few queries are taken one by one along the row.
+
+pub(super) mod bounds;
+pub(super) mod dots;
+pub(crate) mod portable;
+
+use std::convert::identity;
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use pulp::Simd;
+
+use self::bounds::RowTerms;
+use self::dots::BUNDLE;
+use super::shortlist::{self, Shortlist};
+use super::{QueryRow, Search};
+use crate::coding::fetch;
+use crate::coding::selection::spread;
+use crate::convert::half::{widen_bf16, widen_f16};
+use crate::platform::pool::map_tasks;
+use crate::types::{HalfKind, Neighbor, SearchRows};
+
+/// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
+/// stay in cache.
+const GROUP: usize = 8 * BUNDLE;
+/// Bytes of a row block, a fraction of any L2.
+const BLOCK_BYTES: usize = 128 << 10;
+/// The most rows of a block: shortlists are cut back only between blocks.
+const BLOCK_ROWS: usize = 2_048;
+/// Parts of a block that are read side by side: memory serves four streams a quarter faster than one.
+const STREAMS: usize = 4;
+/// Rows that are scored against one query at a time.
+const ROWS_AT_ONCE: usize = 8;
+
+/// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of
+/// them pays for adding up the lanes, however short the rows are.
+pub(crate) fn unbundled(queries: usize, dim: usize) -> usize {
+    Some(queries % BUNDLE).filter(|&rest| rest < (4 + dim / 16).min(BUNDLE / 2 - 2)).unwrap_or(0)
+}
+
+impl Search<'_> {
+    pub(crate) fn by_floats(&self, queries: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
+        self.in_batches(queries, BUNDLE..=GROUP, &|queries, shares| {
+            self.skipping_zeros(queries, |queries| Group::new(self, queries).search(shares))
+        })
+    }
+}
+
+/// Queries that share one pass over the corpus.
+struct Group<'a> {
+    search: &'a Search<'a>,
+    queries: &'a [QueryRow<'a>],
+    /// For each query its norm and its first cutoff; padded with zeros to whole bundles.
+    norms: Vec<f32>,
+    cutoffs: Vec<f32>,
+    /// How many of the queries are in bundles; the others go one by one.
+    in_bundles: usize,
+    /// One bundle after the other, `dim` long each.
+    bundles: Vec<[f32; BUNDLE]>,
+}
+
+/// What one worker knows after some blocks.
+struct Progress {
+    shortlists: Vec<Shortlist>,
+    /// The cutoff of each shortlist, padded to whole bundles.
+    cutoffs: Vec<f32>,
+    /// Terms of the current block's rows.
+    terms: Vec<RowTerms>,
+    /// Their dot products with the last query, if that is in no bundle.
+    last_dots: Vec<f32>,
+}
+
+impl<'a> Group<'a> {
+    fn new(search: &'a Search<'a>, queries: &'a [QueryRow<'a>]) -> Self {
+        let mut norms: Vec<f32> = queries.iter().map(|query| bounds::query_norm(query.square)).collect();
+        let cutoff = |query: &QueryRow<'_>| {
+            query
+                .limit
+                .map_or(f32::NEG_INFINITY, |limit| bounds::least_key(search.spec.metric, limit, query.square))
+        };
+        let mut cutoffs: Vec<f32> = queries.iter().map(cutoff).collect();
+        let in_bundles = queries.len() - unbundled(queries.len(), search.rows.dim());
+        let padded = queries.len().next_multiple_of(BUNDLE);
+        norms.resize(padded, 0.0);
+        cutoffs.resize(padded, f32::INFINITY);
+        let bundles = queries[..in_bundles].chunks(BUNDLE).flat_map(|bundle| {
+            let component = |query: &[f32], k: usize| query.get(k).copied().unwrap_or(0.0);
+            (0..search.rows.dim()).map(move |k| {
+                std::array::from_fn(|lane| bundle.get(lane).map_or(0.0, |query| component(query.values, k)))
+            })
+        });
+        Self { search, norms, cutoffs, in_bundles, bundles: bundles.collect(), queries }
+    }
+
+    fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
+        let (&Search { level, rows: corpus, cancellation, .. }, selection) =
+            (self.search, self.search.selection());
+        let block = (BLOCK_BYTES / (4 * corpus.dim())).clamp(1, BLOCK_ROWS).next_multiple_of(24);
+        let (order, next) = (Vec::from_iter(spread(selection.len().div_ceil(block))), AtomicUsize::new(0));
+        let scan = |_| {
+            let (mut progress, mut scratch) = (self.start(), Vec::new());
+            while let Some(index) =
+                order.get(next.fetch_add(1, Relaxed)).filter(|_| !cancellation.is_cancelled())
+            {
+                let rows = index * block..((index + 1) * block).min(selection.len());
+                cancellation.advance((self.queries.len() * rows.len()) as u64);
+                let shared = if self.queries.len() > 1 { rows.clone() } else { 0..0 };
+                let values = fetch::rows(level, corpus, selection.part(shared).iter(), &mut scratch);
+                level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
+                for (query, list) in self.queries.iter().zip(&mut progress.shortlists) {
+                    self.search.settle_if_crowded(query, list);
+                }
+            }
+            progress.shortlists
+        };
+        let lists = shortlist::merge(map_tasks(shares, 0..shares.min(order.len()), scan));
+        self.search.nearest_among(self.queries, lists.into_iter().map(Shortlist::into_rows))
+    }
+
+    fn start(&self) -> Progress {
+        let shortlist = |cutoff: &f32| Shortlist::new(self.search.spec.goal.k, *cutoff);
+        let shortlists = self.cutoffs[..self.queries.len()].iter().map(shortlist).collect();
+        Progress { shortlists, cutoffs: self.cutoffs.clone(), terms: Vec::new(), last_dots: Vec::new() }
+    }
+}
+
+/// Offers the rows of one block to every query.
+struct ScanBlock<'a> {
+    group: &'a Group<'a>,
+    /// Positions among the selected rows.
+    rows: Range<usize>,
+    /// Empty for a single query, which takes the rows straight from the corpus.
+    values: &'a [&'a [f32]],
+    progress: &'a mut Progress,
+}
+
+impl pulp::WithSimd for ScanBlock<'_> {
+    type Output = ();
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(mut self, simd: S) {
+        let Group { search, queries, in_bundles, .. } = *self.group;
+        // The pass that fetches the rows from memory has time to spare for one query.
+        let last = queries[in_bundles..].last();
+        if !self.first_pass(simd, last) {
+            return search.met_non_finite.store(true, Relaxed);
+        }
+        for at in 0..if last.is_some() { self.rows.len() } else { 0 } {
+            self.compare(queries.len() - 1, self.rows.start + at, self.progress.last_dots[at]);
+        }
+        for query in in_bundles..queries.len() - 1 {
+            self.one(simd, query);
+        }
+        // The registers hold the sums of R rows by one bundle of V vectors, with a few to spare.
+        match S::F32_LANES {
+            16 => self.bundles::<S, 2, 12>(simd),
+            8 => self.bundles::<S, 4, 2>(simd),
+            _ => self.bundles::<S, 8, 3>(simd),
+        }
+    }
+}
+
+impl ScanBlock<'_> {
+    /// Writes the terms of the rows and their dot products with a query. Returns whether all rows are finite.
+    #[inline(always)]
+    fn first_pass<S: Simd>(&mut self, simd: S, query: Option<&QueryRow<'_>>) -> bool {
+        let Search { level, rows: corpus, spec, .. } = *self.group.search;
+        let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
+        let selection = self.group.search.selection().part(self.rows.clone());
+        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
+        let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
+        let Progress { terms, last_dots, .. } = &mut *self.progress;
+        terms.resize(selection.len(), RowTerms::default());
+        last_dots.resize(selection.len(), 0.0);
+        let (mut buffers, apart) =
+            ([(); STREAMS].map(|()| corpus.scratch()), selection.len().div_ceil(STREAMS));
+        // Plain loops: lane code inside a closure may be compiled without the level.
+        for first in 0..apart {
+            let places: [usize; STREAMS] =
+                std::array::from_fn(|stream| (first + stream * apart).min(selection.len() - 1));
+            let sums = if let (SearchRows::Half(half), [], Some(query)) = (corpus, self.values, query) {
+                let rows = places.map(|at| bytemuck::cast_slice(corpus.stored(selection.row(at))));
+                match half.kind() {
+                    HalfKind::F16 => dots::squares_and_dots(simd, rows, widen_f16, query.values),
+                    HalfKind::Bf16 => dots::squares_and_dots(simd, rows, widen_bf16, query.values),
+                }
+            } else {
+                let mut rows = [&[][..]; STREAMS];
+                for ((row, at), scratch) in rows.iter_mut().zip(places).zip(&mut buffers) {
+                    *row = match self.values.get(at) {
+                        Some(row) => row,
+                        None => fetch::row(level, corpus, selection.row(at), scratch),
+                    };
+                }
+                dots::squares_and_dots(simd, rows, identity, query.map_or(rows[0], |query| query.values))
+            };
+            for (at, (square, dot)) in places.into_iter().zip(sums) {
+                if !shortlist::below(square, suspect) && !corpus.is_finite(selection.row(at)) {
+                    return false;
+                }
+                // The values only tell a row of zeros from one whose squares underflow.
+                let row = if square == 0.0 {
+                    fetch::row(level, corpus, selection.row(at), &mut buffers[0])
+                } else {
+                    &[]
+                };
+                (terms[at], last_dots[at]) = (bounds::row_terms(spec.metric, epsilon, square, row), dot);
+            }
+        }
+        true
+    }
+
+    /// Offers the row at a position to one query, unless it is below the cutoff.
+    #[inline(always)]
+    fn compare(&mut self, query: usize, position: usize, dot: f32) {
+        let terms = self.progress.terms[position - self.rows.start];
+        if !shortlist::below(terms.bounds(dot, self.group.norms[query]).1, self.progress.cutoffs[query]) {
+            self.offer(query, position, dot);
+        }
+    }
+
+    /// Offers the row at a position to the shortlist of one query.
+    #[inline(always)] // without the level, the fused operations of the bounds would be calls
+    fn offer(&mut self, query: usize, position: usize, dot: f32) {
+        let row = self.group.search.selection().row(position);
+        let terms = self.progress.terms[position - self.rows.start];
+        let shortlist = &mut self.progress.shortlists[query];
+        #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
+        shortlist.offer(row as u32, terms.bounds(dot, self.group.norms[query]));
+        self.progress.cutoffs[query] = shortlist.cutoff();
+    }
+
+    /// The `R` rows from `start` on; past the block's end its last row again.
+    #[inline(always)]
+    fn tile<const R: usize>(&self, start: usize) -> [&[f32]; R] {
+        std::array::from_fn(|r| self.values[(start + r).min(self.rows.end - 1) - self.rows.start])
+    }
+
+    /// One query along the rows.
+    #[inline(always)]
+    fn one<S: Simd>(&mut self, simd: S, query: usize) {
+        for start in self.rows.clone().step_by(ROWS_AT_ONCE) {
+            let dots: [f32; ROWS_AT_ONCE] =
+                dots::dots_of_rows(simd, self.tile(start), self.group.queries[query].values);
+            for (row, dot) in (start..self.rows.end).zip(dots) {
+                self.compare(query, row, dot);
+            }
+        }
+    }
+
+    /// Every bundle against `R` rows at a time.
+    #[inline(always)]
+    fn bundles<S: Simd, const V: usize, const R: usize>(&mut self, simd: S) {
+        let group = self.group;
+        for (index, bundle) in group.bundles.chunks(group.search.rows.dim().max(1)).enumerate() {
+            let queries = index * BUNDLE..((index + 1) * BUNDLE).min(group.queries.len());
+            let (norms, _) = group.norms[queries.start..].as_chunks::<BUNDLE>();
+            for start in self.rows.clone().step_by(R) {
+                let tile: [&[f32]; R] = self.tile(start);
+                let dots = dots::dots_of_bundle::<S, V, R>(simd, bundle, tile);
+                for (row, dots) in (start..self.rows.end).zip(&dots) {
+                    let terms = self.progress.terms[row - self.rows.start];
+                    let (cutoffs, _) = self.progress.cutoffs[queries.start..].as_chunks::<BUNDLE>();
+                    // Bit i: query i cannot leave the row out.
+                    let mut open = 0u32;
+                    for lane in 0..BUNDLE {
+                        let (_, upper) = terms.bounds(dots[lane], norms[0][lane]);
+                        open |= u32::from(!shortlist::below(upper, cutoffs[0][lane])) << lane;
+                    }
+                    while open != 0 {
+                        let lane = open.trailing_zeros() as usize;
+                        open &= open - 1;
+                        if queries.start + lane < queries.end {
+                            self.offer(queries.start + lane, row, dots[lane]);
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Exact search with SIMD: a scan with a proved error bound drops most rows, and the others are ranked exactly.
+//!
+//! The [planner](crate::search) calls one of these:
+//!
+//! * [`int8`] scans byte codes, with sixteen queries in the SIMD lanes.
+//! * [`float`] scans the rows themselves in f32.
+//! * [`bands`](super::bands) reads as few of a row's four-bit PCA codes as it needs.
+//! * [`direct`] has no filter, and scores every row.
+//!
+//! All of them end in [`rerank`]. Their candidates may differ between levels and thread counts; the result cannot.
+
+mod direct;
+pub(crate) mod float;
+pub(crate) mod int8;
+#[cfg(feature = "gpu")]
+pub(crate) mod listed;
+pub(super) mod rerank;
+pub(super) mod shortlist;
+
+use std::ops::RangeInclusive;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use crate::coding::selection::RowSelection;
+use crate::coding::{PANEL, fetch};
+use crate::platform::isa::Level;
+use crate::platform::pool::map_tasks;
+use crate::types::{Cancellation, Metric, Neighbor, SearchRows, SearchSpec, SearchStats, Threshold};
+
+/// The candidates that one batch of queries should not exceed.
+const BATCH_CANDIDATES: usize = 1 << 21;
+
+/// One search call: what all its stages share.
+pub(crate) struct Search<'a> {
+    pub(super) level: Level,
+    pub(super) rows: SearchRows<'a>,
+    /// Its `k`, if any, is at least 1 and below the number of rows.
+    pub(super) spec: SearchSpec<'a>,
+    /// With one thread, no pool is used.
+    pub(super) threads: usize,
+    /// Progress counts pairs of a query and a row.
+    pub(super) cancellation: &'a Cancellation,
+    pub(super) counts: Counts,
+    /// If rows keep their sums of squares: the bits of each, or 0 until it has been computed.
+    pub(crate) squares: &'a [AtomicU64],
+    /// The rows that the mask allows.
+    listed: OnceLock<Vec<u32>>,
+    /// Set by the f32 scan, which then skips rows.
+    met_non_finite: AtomicBool,
+}
+
+/// One query of a batch.
+#[derive(Clone, Copy)]
+pub(super) struct QueryRow<'a> {
+    /// Its position among all queries of the call.
+    pub(super) index: usize,
+    pub(super) values: &'a [f32],
+    /// The sum of squares that a cosine is defined by.
+    pub(super) square: f64,
+    /// A score that every wanted row reaches.
+    pub(super) limit: Option<f64>,
+}
+
+/// The work of the stages: fields of [`SearchStats`], and the bands of panels that were read.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) candidates: AtomicU64,
+    pub(super) bands: AtomicU64,
+    scored: AtomicU64,
+    exact: AtomicU64,
+}
+
+/// Answers a batch of queries, with the rows divided among this many threads.
+type AnswerBatch<'a> = dyn Fn(&[QueryRow<'_>], usize) -> Vec<Vec<Neighbor>> + Sync + 'a;
+
+impl<'a> Search<'a> {
+    /// A search for at least one row.
+    pub(crate) fn new(
+        level: Level,
+        rows: SearchRows<'a>,
+        mut spec: SearchSpec<'a>,
+        threads: usize,
+        cancellation: &'a Cancellation,
+    ) -> Self {
+        spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
+        let (rows, (counts, squares, listed, met_non_finite)) =
+            (rows.for_metric(spec.metric), Default::default());
+        Self { level, rows, spec, threads, cancellation, counts, squares, listed, met_non_finite }
+    }
+
+    pub(crate) fn stats(&self) -> SearchStats {
+        let Counts { candidates, scored, exact, .. } = &self.counts;
+        let [candidates, scored, exact] = [candidates, scored, exact].map(|count| count.load(Relaxed));
+        SearchStats { candidates, scored, exact, ..SearchStats::default() }
+    }
+
+    /// Whether the f32 scan has met a value that is not finite. Its answers then mean nothing.
+    pub(crate) fn met_non_finite(&self) -> bool {
+        self.met_non_finite.load(Relaxed)
+    }
+
+    /// The rows that the scans visit.
+    #[inline(always)]
+    fn selection(&self) -> RowSelection<'_> {
+        match self.spec.only {
+            Some(mask) => RowSelection::Listed(self.listed.get_or_init(|| mask.to_rows())),
+            None => RowSelection::all(self.rows.rows()),
+        }
+    }
+
+    fn threshold(&self) -> Option<f64> {
+        self.spec.goal.threshold.map(Threshold::clamped)
+    }
+
+    /// Answers the queries in batches of these `sizes`. If there are fewer batches than threads, each gets several.
+    pub(super) fn in_batches(
+        &self,
+        queries: SearchRows<'_>,
+        sizes: RangeInclusive<usize>,
+        answer: &AnswerBatch<'_>,
+    ) -> Vec<Vec<Neighbor>> {
+        self.in_plain_batches(queries, sizes, &|queries, shares| {
+            let values = Vec::from_iter(queries.iter().map(|query| query.values));
+            let squared = queries.iter().zip(rerank::squares(self.level, &values));
+            answer(&Vec::from_iter(squared.map(|(&query, square)| QueryRow { square, ..query })), shares)
+        })
+    }
+
+    /// The same without [`QueryRow::square`].
+    fn in_plain_batches(
+        &self,
+        queries: SearchRows<'_>,
+        sizes: RangeInclusive<usize>,
+        answer: &AnswerBatch<'_>,
+    ) -> Vec<Vec<Neighbor>> {
+        let total = queries.rows();
+        let most = (BATCH_CANDIDATES / shortlist::crowded_len(self.spec.goal.k)).max(PANEL).min(*sizes.end());
+        let batches = total.div_ceil(most).max(self.threads.min(total / sizes.start())).max(1);
+        let batches = if batches > self.threads { batches.next_multiple_of(self.threads) } else { batches };
+        let size = total.div_ceil(batches).max(1);
+        let size = if size > PANEL { size.next_multiple_of(PANEL) } else { size };
+        let answers = map_tasks(self.threads, (0..total).step_by(size), |first| {
+            let (range, mut scratch) = (first..total.min(first + size), Vec::new());
+            if self.cancellation.is_cancelled() {
+                return Vec::new();
+            }
+            let values = fetch::rows(self.level, queries, range.clone(), &mut scratch);
+            let query = |(index, values)| {
+                let limit =
+                    self.spec.limits.get::<usize>(index).copied().flatten().or_else(|| self.threshold());
+                QueryRow { index, values, square: f64::NAN, limit }
+            };
+            answer(&Vec::from_iter(range.zip(values).map(query)), self.threads.div_ceil(batches))
+        });
+        answers.into_iter().flatten().collect()
+    }
+
+    /// Leaves to a `scan` of all rows only the queries that need it. For a query of zeros, such as padding, all rows
+    /// tie by dot product and cosine, so the first `k` are the nearest.
+    pub(super) fn skipping_zeros(
+        &self,
+        queries: &[QueryRow<'_>],
+        scan: impl FnOnce(&[QueryRow<'_>]) -> Vec<Vec<Neighbor>>,
+    ) -> Vec<Vec<Neighbor>> {
+        let is_zero = |query: &QueryRow<'_>| query.square == 0.0 && self.spec.metric != Metric::L2;
+        let Some(k) = self.spec.goal.k.filter(|_| queries.iter().any(is_zero)) else { return scan(queries) };
+        let others: Vec<_> = queries.iter().copied().filter(|query| !is_zero(query)).collect();
+        let mut found = if others.is_empty() { Vec::new() } else { scan(&others) }.into_iter();
+        let first: Vec<u32> = self.selection().iter().take(k).map(|row| row as u32).collect();
+        let answer = |query| {
+            if is_zero(query) { self.rank(query.values, &first) } else { found.next().unwrap_or_default() }
+        };
+        queries.iter().map(answer).collect()
+    }
+}
+
+/// Adds to one of the [`Counts`].
+pub(super) fn count(counter: &AtomicU64, amount: usize) {
+    counter.fetch_add(amount as u64, Relaxed);
+}

@@ -1,0 +1,147 @@
+//! Puts scored rows in their exact order. Scores decide, except in stretches where each is within rounding of the next.
+
+use std::collections::HashSet;
+
+use crate::dense::search::shortlist::ordered;
+use crate::dense::search::{QueryRow, Search};
+use crate::exact::ScoreError;
+use crate::simd::short_sort::{SHORT, ShortSort};
+use crate::types::{Metric, Neighbor};
+
+/// The rows that have been scored for one query.
+#[derive(Clone, Default)]
+pub(crate) struct Ranking {
+    pub(crate) found: Vec<Neighbor>,
+    /// For a dot product, at least the greatest magnitude of any component of these rows.
+    pub(crate) greatest: f32,
+}
+
+/// Sorts one ranking after the other.
+pub(in crate::dense) struct Sorter<'a> {
+    search: &'a Search<'a>,
+    /// Turns a score into a number that is less for a nearer row.
+    sign: f64,
+    short: ShortSort,
+    keys: Vec<i64>,
+    copy: Vec<Neighbor>,
+    equal_pairs: HashSet<[u32; 2]>,
+}
+
+impl<'a> Sorter<'a> {
+    pub(crate) fn new(search: &'a Search<'a>) -> Self {
+        let sign = if search.spec.metric == Metric::L2 { 1.0 } else { -1.0 };
+        let (short, keys, copy, equal_pairs) = Default::default();
+        Self { search, sign, short, keys, copy, equal_pairs }
+    }
+
+    /// A score that every wanted row reaches, given the rows of this ranking.
+    pub(crate) fn limit(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) -> Option<f64> {
+        let (sign, error, found) = (self.sign, self.error(query, ranking), &mut ranking.found[..]);
+        let Some(k) = self.search.spec.goal.k.filter(|&k| k <= found.len()) else { return query.limit };
+        // A list that needs no pruning will be sorted anyway, and seldom gets more rows.
+        if found.len() <= (k + k / 8).max(SHORT / 2) {
+            self.sort(found);
+        } else {
+            found.select_nth_unstable_by_key(k - 1, |near| ordered_f64(sign * near.score));
+        }
+        let own = sign * found[k - 1].score + error.of(found[k - 1].score);
+        Some(sign * query.limit.map_or(own, |limit| own.min(sign * limit)))
+    }
+
+    /// Leaves the wanted rows, nearest first, ties by the lower row.
+    pub(crate) fn order(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) {
+        let (search, sign, error) = (self.search, self.sign, self.error(query, ranking));
+        let (k, threshold) = (search.spec.goal.k.unwrap_or(usize::MAX), search.threshold());
+        if search.cancellation.is_cancelled() {
+            return ranking.found.clear();
+        }
+        if let Some(limit) = if ranking.found.len() > k.saturating_mul(2).max(SHORT / 2) {
+            self.limit(query, ranking)
+        } else {
+            query.limit
+        } {
+            let most = sign * limit + 2.0 * error.of(limit);
+            ranking.found.retain(|near| sign * near.score <= most);
+        }
+        let found = &mut ranking.found;
+        self.sort(found);
+        let is_inside =
+            |score: f64| threshold.is_none_or(|t| sign * score < sign * t && !error.are_close(score, t));
+        let (mut start, mut len) = (0, 0);
+        while start < found.len() && len < k {
+            let (first, mut end) = (found[start], start + 1);
+            while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
+                end += 1;
+            }
+            if end == start + 1 && is_inside(first.score) {
+                found[len] = first;
+                len += 1;
+            } else if !is_inside(first.score) || !self.are_copies(&found[start..end]) {
+                let ranked =
+                    search.rank(query.values, &Vec::from_iter(found[start..end].iter().map(|near| near.row)));
+                found[len..][..ranked.len()].copy_from_slice(&ranked);
+                len += ranked.len();
+            } else {
+                found[start..end].sort_unstable_by_key(|near| near.row);
+                found.copy_within(start..end, len);
+                len += end - start;
+            }
+            start = end;
+        }
+        found.truncate(len.min(k));
+    }
+
+    /// Whether these rows are all equal. Queries meet the same pairs, and comparing long rows would fetch them again.
+    fn are_copies(&mut self, stretch: &[Neighbor]) -> bool {
+        let (rows, known) = (self.search.rows, &mut self.equal_pairs);
+        let is_copy = |other: &Neighbor| rows.are_identical(stretch[0].row as usize, other.row as usize);
+        if stretch.len() > 4 || rows.dim() < 256 {
+            return stretch[1..].iter().all(is_copy);
+        }
+        stretch[1..].iter().all(|other| {
+            let pair = [stretch[0].row, other.row];
+            known.contains(&pair) || is_copy(other) && known.insert(pair)
+        })
+    }
+
+    fn error(&self, query: &QueryRow<'_>, ranking: &Ranking) -> ScoreError {
+        ScoreError::new(self.search.spec.metric, query.values, || ranking.greatest)
+    }
+
+    /// Sorts by score. Plain integers sort fastest, so they take the leading bits of the scores first.
+    fn sort(&mut self, found: &mut [Neighbor]) {
+        let sign = self.sign;
+        let is_sorted = |found: &[Neighbor]| found.is_sorted_by_key(|near| sign * near.score);
+        if is_sorted(found) {
+            return;
+        }
+        if found.len() <= SHORT {
+            // Differences from one of the scores keep more of their digits.
+            let origin = found[0].score;
+            let bits = |near: &Neighbor| ((sign * (near.score - origin)) as f32).to_bits().cast_signed();
+            self.short.sort(Some(self.search.level), found, |at, near| {
+                ordered(bits(near)) & !0xFF | i32::from(at as u8)
+            });
+        } else {
+            let places = found.len().next_power_of_two().cast_signed() as i64 - 1;
+            self.keys.clear();
+            self.keys
+                .extend((0..).zip(&*found).map(|(at, near)| ordered_f64(sign * near.score) & !places | at));
+            self.keys.sort_unstable();
+            found[..].clone_into(&mut self.copy);
+            found
+                .iter_mut()
+                .zip(&self.keys)
+                .for_each(|(near, key)| *near = self.copy[(key & places) as usize]);
+        }
+        if !is_sorted(found) {
+            found.sort_unstable_by_key(|near| ordered_f64(sign * near.score));
+        }
+    }
+}
+
+/// An integer that sorts as the number does.
+const fn ordered_f64(value: f64) -> i64 {
+    let bits = value.to_bits().cast_signed();
+    bits ^ ((bits >> 63) & i64::MAX)
+}

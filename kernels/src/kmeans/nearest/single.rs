@@ -1,0 +1,83 @@
+//! The filter for one row at a time: f32 keys with the bound of [`narrow`](super::narrow), but with one centroid in
+//! each lane. It allocates nothing.
+
+use super::directions;
+use super::narrow::{key_terms, margin};
+use crate::coding::{FAR, Frame, MAX_NORM};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::simd::f32x8::Cpu;
+use crate::types::{Codebook, DenseView, Metric};
+
+/// Centroids whose keys are in registers at once.
+const BLOCK: usize = 64;
+/// With more columns the bound is too loose to decide, and with more values threads are faster.
+const MAX_COLUMNS: usize = 4096;
+const MAX_VALUES: usize = 1 << 22;
+
+/// A transposed codebook.
+#[derive(Debug)]
+pub(crate) struct Lookup {
+    cpu: Cpu,
+    frame: Frame,
+    /// For each block the [`key_terms`] of its centroids.
+    terms: AlignedBuf<[[f32; 8]; BLOCK / 8]>,
+    longest: f32,
+}
+
+impl Lookup {
+    /// `None` for a codebook that is empty or too large.
+    pub(crate) fn new(level: Level, book: &Codebook) -> Option<Self> {
+        let (k, dim) = (book.len(), book.dim());
+        if k == 0 || dim > MAX_COLUMNS || k * dim > MAX_VALUES {
+            return None;
+        }
+        let units = (book.metric() == Metric::Cosine).then(|| directions(book.view()));
+        let targets = DenseView::from_checked(units.as_deref().unwrap_or(book.centroids()), k, dim);
+        let frame = Frame::for_centroids(targets, targets, book.metric() == Metric::L2);
+        let (mut terms, mut longest) = (AlignedBuf::zeroed(k.div_ceil(BLOCK) * (dim + 1)), 0.0f32);
+        terms.iter_mut().step_by(dim + 1).for_each(|offsets| *offsets = [[FAR; 8]; BLOCK / 8]);
+        for (id, centroid) in targets.iter().enumerate() {
+            let block = &mut terms[id / BLOCK * (dim + 1)..];
+            let set = |at: usize, term| block[at].as_flattened_mut()[id % BLOCK] = term;
+            longest = longest.max(key_terms(&frame, centroid, set));
+        }
+        Some(Self { cpu: Cpu::of(level), frame, terms, longest })
+    }
+
+    /// The nearest centroid of a row of their dimension. `None` if f32 cannot tell, or if a value is not finite.
+    pub(crate) fn nearest(&self, x: &[f32]) -> Option<u32> {
+        let (cpu, frame) = (self.cpu, &self.frame);
+        cpu.run(
+            #[inline(always)]
+            move || {
+                let (mut least, mut second) = (cpu.splat(FAR), cpu.splat(FAR));
+                let (mut firsts, mut square, mut first) = (cpu.zero(), cpu.zero(), 0);
+                for block in self.terms.chunks_exact(x.len() + 1) {
+                    let mut keys = [cpu.zero(); BLOCK / 8];
+                    for (keys, offsets) in keys.iter_mut().zip(&block[0]) {
+                        *keys = cpu.load(offsets);
+                    }
+                    square = cpu.zero();
+                    for ((&x, &centre), factors) in x.iter().zip(frame.centre.as_flattened()).zip(&block[1..])
+                    {
+                        let y = cpu.splat(x).mul_sub(cpu.splat(frame.scale), cpu.splat(centre));
+                        square = y.mul_add(y, square);
+                        for (keys, factors) in keys.iter_mut().zip(factors) {
+                            *keys = y.mul_add(cpu.load(factors), *keys);
+                        }
+                    }
+                    for &keys in &keys {
+                        firsts = least.le(keys).select(firsts, cpu.splat(f32::from_bits(first)));
+                        (least, second, first) = (keys.min(least), keys.max(least).min(second), first + 8);
+                    }
+                }
+                let reach = least.least() + margin(cpu, frame, self.longest, square, least.least());
+                let (near, is_in_range) = (least.at_most(reach), square.first() <= MAX_NORM * MAX_NORM);
+                let (lane, firsts) = (near.trailing_zeros(), firsts.to_array());
+                let is_sure = is_in_range && near.is_power_of_two() && second.at_most(reach) == 0;
+                is_sure.then(|| firsts[lane as usize].to_bits() + lane)
+            },
+        )
+    }
+}

@@ -1,0 +1,103 @@
+//! The filter for long rows: a batch of them is coded and multiplied with every panel of centroids.
+
+use super::{MANY, Nearest, UNDECIDED};
+use crate::coding::{BATCH, CodedRows, Coder, MAX_NORM, Multiplier, PANEL, PanelTerms, Panels, Terms};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::compiled_for;
+use crate::platform::prefetch::prefetch_lines;
+use crate::simd::f32x8::{Cpu, bits};
+use crate::types::DenseView;
+
+type Lanes = [f32; PANEL];
+
+pub(super) fn label(nearest: &Nearest<'_>, panels: &Panels, rows: DenseView<'_>, out: &mut [u32]) {
+    let (level, cpu, count) = (nearest.level, Cpu::of(nearest.level), panels.terms.len());
+    let (mut coder, mut multiplier) = (Coder::new(level, &nearest.frame), Multiplier::new(level, panels));
+    let (batch, many) = (BATCH.min(out.len()), MANY.max(count * PANEL / 4));
+    let (mut coded, list) = (CodedRows::zeroed(batch, rows.dim()), Vec::from_iter(0..batch as u32));
+    // For each row the lower bounds of every panel. An odd stride spreads the rows over the sets of the cache.
+    let stride = count | 1;
+    let lower = &mut AlignedBuf::<Lanes>::zeroed(batch * stride)[..];
+    let (mut candidates, mut scratch) = (vec![0; count * PANEL + 1], Vec::new());
+    for (first, out) in (0..).step_by(BATCH).zip(out.chunks_mut(BATCH)) {
+        (0..out.len()).for_each(|at| coded.set(&mut coder, at, rows.row(first + at)));
+        let mut least = [[f32::INFINITY; PANEL]; BATCH];
+        for (panel, lanes) in panels.terms.iter().enumerate() {
+            if panel < BATCH && first + BATCH + panel < rows.rows() {
+                prefetch_lines(rows.row(first + BATCH + panel));
+            }
+            let dots = multiplier.times(&coded, &list[..out.len()], panel, panel > 0);
+            // With AMX this takes as long as the products, so it gets the level's widest vectors.
+            compiled_for(
+                Some(level),
+                #[inline(always)]
+                || bound_panel(cpu, *lanes, &coded.terms, dots, &mut lower[panel..], stride, &mut least),
+            );
+        }
+        cpu.run(
+            #[inline(always)]
+            || {
+                for (at, (out, row)) in out.iter_mut().zip(&coded.terms).enumerate() {
+                    let (lower, mut len) = (&lower[at * stride..][..count], 0);
+                    if row.norm <= MAX_NORM {
+                        len = list_candidates(nearest, panels, row, lower, &least[at], &mut candidates);
+                    }
+                    *out = match &mut candidates[..len] {
+                        &mut [only] => only,
+                        _ if len == 0 || len > many => UNDECIDED,
+                        several => {
+                            several.sort_unstable();
+                            nearest.refine(cpu, rows.row(first + at), several, &mut scratch)
+                        }
+                    };
+                }
+            },
+        );
+    }
+}
+
+/// Writes the lower bounds of each row for one panel, `stride` apart, and updates the row's least bound in each lane.
+#[inline(always)]
+fn bound_panel(
+    cpu: Cpu,
+    lanes: PanelTerms,
+    rows: &[Terms],
+    dots: &[[i32; PANEL]],
+    lower: &mut [Lanes],
+    stride: usize,
+    least: &mut [Lanes],
+) {
+    for (at, ((row, dots), least)) in rows.iter().zip(dots).zip(least).enumerate() {
+        let bounds = lanes.lower(row, dots);
+        // As a plain loop this becomes a masked store, which is very slow on AMD processors.
+        for (least, bounds) in least.as_chunks_mut().0.iter_mut().zip(bounds.as_chunks().0) {
+            *least = cpu.load(bounds).min(cpu.load(least)).to_array();
+        }
+        lower[at * stride] = bounds;
+    }
+}
+
+/// Lists and counts the centroids that may be as near as the one with the least lower bound. Only the lanes that hold
+/// such a centroid are read.
+#[inline(always)]
+fn list_candidates(
+    nearest: &Nearest<'_>,
+    panels: &Panels,
+    row: &Terms,
+    lower: &[Lanes],
+    least: &Lanes,
+    out: &mut [u32],
+) -> usize {
+    let least = Cpu::of(nearest.level).load_pair(least);
+    let (bound, lane) = least.least();
+    let panel =
+        (0..lower.len()).fold(0, |found, panel| if lower[panel][lane] <= bound { panel } else { found });
+    let (reach, mut len) = (panels.terms[panel].upper(nearest.frame.rounding(), row, lane, bound), 0);
+    for lane in bits(least.at_most(reach)) {
+        for (panel, bounds) in lower.iter().enumerate() {
+            out[len] = (panel * PANEL + lane) as u32;
+            len += usize::from(bounds[lane % PANEL] <= reach);
+        }
+    }
+    len
+}

@@ -1,0 +1,278 @@
+//! Computes cluster means from running sums, bit-identical to summing each cluster afresh in row order.
+//!
+//! # Error bound
+//! A term, which is a weight times a component, is exact in f64. Let M be the sum of the magnitudes of all terms that
+//! a running sum has ever taken in. No partial sum exceeds M but for rounding, so with u = 2⁻⁵³ each of its n additions
+//! and subtractions is off by at most uM. The same holds for each of the at most n additions of the fresh sum. So the
+//! two differ by less than 2nuM, and [`Sums::error`] adds a little for its own roundings.
+//!
+//! Division and rounding are monotonic. If both ends of the interval give one f32, the fresh sum gives it too.
+//! Otherwise that column is summed afresh.
+
+use rayon::prelude::*;
+
+use super::Rows;
+use crate::kmeans::{Move, TASK};
+use crate::platform::prefetch::prefetch_lines;
+use crate::simd::f32x8::Cpu;
+use crate::types::Metric;
+
+/// A smaller cluster keeps no sums: it is cheap to add up, and its mean often lies exactly between two f32.
+const MIN_MEMBERS: usize = 32;
+
+pub(super) struct Means<'a> {
+    rows: &'a Rows<'a>,
+    clusters: Vec<Cluster>,
+}
+
+#[derive(Default)]
+struct Cluster {
+    /// Whether the centroid is the mean of the members.
+    is_current: bool,
+    sums: Option<Sums>,
+    /// The rows that the sums do not reflect yet.
+    joined: Vec<u32>,
+    left: Vec<u32>,
+    /// The columns of the centroid that the sums could not decide.
+    open: Vec<usize>,
+}
+
+impl<'a> Means<'a> {
+    pub(super) fn new(rows: &'a Rows<'a>, k: usize) -> Self {
+        Self { rows, clusters: (0..k).map(|_| Cluster::default()).collect() }
+    }
+
+    /// The memory of the sums.
+    pub(super) fn bytes(rows: usize, dim: usize, k: usize) -> usize {
+        k.min(rows / MIN_MEMBERS) * dim * 2 * size_of::<f64>()
+    }
+
+    pub(super) fn record(&mut self, moves: &[Move]) {
+        for &Move { row, from, to } in moves {
+            self.clusters[from as usize].left.push(row);
+            self.clusters[to as usize].joined.push(row);
+        }
+    }
+
+    /// Moves the centroid of each cluster that has members to their mean.
+    pub(super) fn update(&mut self, labels: &[u32], centroids: &mut [f32]) {
+        let (rows, dim) = (self.rows, self.rows.points.dim());
+        let clusters = self.clusters.par_iter_mut().zip(centroids.par_chunks_exact_mut(dim));
+        clusters.for_each(|(cluster, centroid)| cluster.follow_moves(rows, centroid));
+
+        let is_open: Vec<bool> = self.clusters.iter().map(|cluster| !cluster.is_current).collect();
+        if !is_open.contains(&true) {
+            return;
+        }
+        let len = labels.len().div_ceil(rayon::current_num_threads()).max(8 * is_open.len()).max(TASK);
+        let list = |(part, labels)| members(labels, part * len, &is_open);
+        let parts: Vec<_> = labels.par_chunks(len).enumerate().map(list).collect();
+        let clusters = self.clusters.par_iter_mut().zip(centroids.par_chunks_exact_mut(dim)).enumerate();
+        clusters.filter(|&(id, _)| is_open[id] && !rows.cancellation.is_cancelled()).for_each(
+            |(id, (cluster, centroid))| {
+                let members = parts.iter().map(|part| &part[id][..]).collect::<Vec<_>>().concat();
+                cluster.sum_afresh(rows, &members, centroid);
+            },
+        );
+    }
+}
+
+/// The rows of each open cluster among those from `first` on, ascending.
+fn members(labels: &[u32], first: usize, is_open: &[bool]) -> Vec<Vec<u32>> {
+    let (mut members, mut open) = (vec![Vec::new(); is_open.len()], [0; TASK]);
+    for (first, labels) in (first..).step_by(TASK).zip(labels.chunks(TASK)) {
+        // A branch for each row would often be mispredicted.
+        let mut len = 0;
+        for (at, &label) in labels.iter().enumerate() {
+            open[len % TASK] = at;
+            len += usize::from(is_open[label as usize]);
+        }
+        open[..len].iter().for_each(|&at| members[labels[at] as usize].push((first + at) as u32));
+    }
+    members
+}
+
+impl Cluster {
+    /// Applies the moves to the sums, and writes the columns of the centroid that they decide.
+    fn follow_moves(&mut self, rows: &Rows<'_>, centroid: &mut [f32]) {
+        let (joined, left) = (self.joined.len(), self.left.len());
+        if joined + left == 0 {
+            return;
+        }
+        // Reading the members may be cheaper than reading the rows that moved.
+        self.sums.take_if(|sums| sums.members + joined - left < MIN_MEMBERS.max(joined + left));
+        self.is_current = self.sums.as_mut().is_some_and(|sums| {
+            sums.add(rows, &self.joined);
+            sums.subtract(rows, &self.left);
+            sums.round(rows, centroid, &mut self.open);
+            self.open.is_empty()
+        });
+        self.joined.clear();
+        self.left.clear();
+    }
+
+    /// Sums the open columns in ascending row, or all columns if that is cheaper or decides nothing.
+    fn sum_afresh(&mut self, rows: &Rows<'_>, members: &[u32], centroid: &mut [f32]) {
+        self.is_current = true;
+        let are_few = self.open.len() * 16 < centroid.len();
+        if are_few && self.sums.as_mut().is_some_and(|sums| sums.redo(rows, members, &self.open, centroid)) {
+            return;
+        }
+        if members.len() >= MIN_MEMBERS {
+            let sums = self.sums.insert(Sums::zeroed(centroid.len()));
+            sums.add(rows, members);
+            rows.points.round_sum(members, &mut sums.totals.clone(), centroid);
+        } else if !members.is_empty() {
+            mean(rows, members, centroid);
+        }
+    }
+}
+
+/// The running sums of one cluster.
+struct Sums {
+    members: usize,
+    /// n.
+    operations: usize,
+    totals: Vec<f64>,
+    /// M of each column.
+    magnitudes: Vec<f64>,
+    /// The sum of the weights, and its M.
+    mass: f64,
+    mass_magnitude: f64,
+}
+
+impl Sums {
+    fn zeroed(dim: usize) -> Self {
+        let (totals, magnitudes) = (vec![0.0; dim], vec![0.0; dim]);
+        Self { members: 0, operations: 0, totals, magnitudes, mass: 0.0, mass_magnitude: 0.0 }
+    }
+
+    fn add(&mut self, rows: &Rows<'_>, list: &[u32]) {
+        let (totals, magnitudes) = (&mut self.totals[..], &mut self.magnitudes[..]);
+        for_each_row(
+            rows,
+            list,
+            #[inline(always)]
+            |weight, row| {
+                for ((total, magnitude), &x) in totals.iter_mut().zip(&mut *magnitudes).zip(row) {
+                    let term = weight * f64::from(x);
+                    (*total, *magnitude) = (*total + term, *magnitude + term.abs());
+                }
+            },
+        );
+        let mass = rows.points.mass(list);
+        (self.mass, self.mass_magnitude) = (self.mass + mass, self.mass_magnitude + mass);
+        (self.members, self.operations) = (self.members + list.len(), self.operations + list.len());
+    }
+
+    fn subtract(&mut self, rows: &Rows<'_>, list: &[u32]) {
+        accumulate(rows, list, -1.0, &mut self.totals);
+        self.mass -= rows.points.mass(list);
+        (self.members, self.operations) = (self.members - list.len(), self.operations + list.len());
+    }
+
+    /// The most by which a running sum and the fresh one differ, as a multiple of M.
+    fn error(&self) -> f64 {
+        (self.operations as f64 * 1.01 + 2.0) * f64::EPSILON
+    }
+
+    /// An interval around what the fresh sums are divided by, unless it reaches zero.
+    ///
+    /// For the cosine that is their norm. By the triangle inequality it differs from the norm of the running sums by at
+    /// most the norm of their errors. Computing either norm adds less than (dim + 4)u of it.
+    fn divisors(&self, rows: &Rows<'_>) -> Option<[f64; 2]> {
+        let (divisor, error) = if rows.points.metric() == Metric::Cosine {
+            let norm = |values: &[f64]| values.iter().map(|x| x * x).sum::<f64>().sqrt();
+            let (length, rounding) = (norm(&self.totals), (self.totals.len() + 4) as f64 * f64::EPSILON);
+            (length, self.error() * norm(&self.magnitudes) + rounding * length)
+        } else {
+            (self.mass, rows.points.weights().map_or(0.0, |_| self.error() * self.mass_magnitude))
+        };
+        (error < divisor).then_some([divisor - error, divisor + error])
+    }
+
+    /// Writes the centroid, and lists the columns that may be wrong.
+    fn round(&self, rows: &Rows<'_>, centroid: &mut [f32], open: &mut Vec<usize>) {
+        open.clear();
+        let Some(divisors) = self.divisors(rows) else { return open.extend(0..centroid.len()) };
+        let error = self.error();
+        Cpu::of(rows.level).run(
+            #[inline(always)]
+            || {
+                for ((out, &total), magnitude) in centroid.iter_mut().zip(&self.totals).zip(&self.magnitudes)
+                {
+                    *out = quotient(total, error * magnitude, divisors);
+                }
+            },
+        );
+        for (column, out) in centroid.iter_mut().enumerate().filter(|(_, out)| !out.is_finite()) {
+            *out = 0.0; // a cancelled call must still leave numbers
+            open.push(column);
+        }
+    }
+
+    /// Replaces some columns by fresh sums, and returns whether those decide their components.
+    fn redo(&mut self, rows: &Rows<'_>, members: &[u32], columns: &[usize], centroid: &mut [f32]) -> bool {
+        let Some(divisors) = self.divisors(rows) else { return false };
+        let view = rows.points.view();
+        columns.iter().all(|&column| {
+            let term =
+                |&row: &u32| rows.points.weight(row as usize) * f64::from(view.row(row as usize)[column]);
+            let add = |(total, magnitude), term: f64| (total + term, magnitude + term.abs());
+            (self.totals[column], self.magnitudes[column]) = members.iter().map(term).fold((0.0, 0.0), add);
+            centroid[column] = quotient(self.totals[column], 0.0, divisors);
+            centroid[column].is_finite()
+        })
+    }
+}
+
+/// The f32 to which every quotient of `total` ± `error` and a divisor in the interval rounds, or NaN if they differ.
+#[inline(always)]
+fn quotient(total: f64, error: f64, [least, greatest]: [f64; 2]) -> f32 {
+    let (low, high) = (((total.abs() - error) / greatest) as f32, ((total.abs() + error) / least) as f32);
+    // An interval that ends at zero leaves the sign of a zero open.
+    let is_sure = (low.to_bits() == high.to_bits()) & ((error < total.abs()) | (error == 0.0));
+    if is_sure { low.copysign(total as f32) } else { f32::NAN }
+}
+
+/// The centroid of at least one member, by a fresh sum.
+pub(super) fn mean(rows: &Rows<'_>, members: &[u32], centroid: &mut [f32]) {
+    let mut sums = vec![0.0; centroid.len()];
+    accumulate(rows, members, 1.0, &mut sums);
+    Cpu::of(rows.level).run(
+        #[inline(always)]
+        || rows.points.round_sum(members, &mut sums, centroid),
+    );
+}
+
+/// Adds the listed rows to `sums`, or with a `sign` of −1 subtracts them.
+fn accumulate(rows: &Rows<'_>, list: &[u32], sign: f64, sums: &mut [f64]) {
+    for_each_row(
+        rows,
+        list,
+        #[inline(always)]
+        |weight, row| {
+            for (sum, &x) in sums.iter_mut().zip(row) {
+                *sum += sign * weight * f64::from(x);
+            }
+        },
+    );
+}
+
+/// Calls `take` with the weight and the values of each listed row. They are scattered, so later ones are prefetched.
+#[inline(always)]
+fn for_each_row(rows: &Rows<'_>, list: &[u32], mut take: impl FnMut(f64, &[f32])) {
+    let view = rows.points.view();
+    let ahead = (512 / view.dim()).clamp(2, 12);
+    Cpu::of(rows.level).run(
+        #[inline(always)]
+        || {
+            for (at, &row) in list.iter().enumerate() {
+                if let Some(&later) = list.get(at + ahead) {
+                    prefetch_lines(view.row(later as usize));
+                }
+                take(rows.points.weight(row as usize), view.row(row as usize));
+            }
+        },
+    );
+}

@@ -1,0 +1,149 @@
+//! SIMD k-means on f32 rows, bit-identical to the scalar reference.
+//!
+//! * [`seeding`] computes only the distances that a new centroid may shorten, and yields the first labels.
+//! * [`yinyang`] keeps bounds between rounds, and compares a row only with the groups of centroids that they leave
+//!   open.
+//! * [`means`] keeps running sums, so that a round reads only the rows that moved.
+//!
+//! The first two filter short rows in f32 and longer ones in [byte codes](crate::coding).
+
+pub(crate) mod codes;
+mod means;
+pub(crate) mod portable;
+mod seeding;
+#[cfg(test)]
+mod tests;
+mod yinyang;
+
+use rayon::prelude::*;
+
+use self::means::Means;
+use self::yinyang::Yinyang;
+use super::nearest;
+use super::scores::LabelledRows;
+use crate::coding::{CodedRows, Frame};
+use crate::kmeans::{Clusters, DensePoints, FloatPoints, Move, Plain, Points, Rounds, Seeds, TASK};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, DenseView, Metric};
+
+/// Dense rows, prepared for the k-means of a level.
+pub(crate) fn points<'a>(
+    level: CpuLevel,
+    points: DensePoints<'a>,
+    cancellation: &Cancellation,
+) -> Box<FloatPoints<'a>> {
+    let cancellation = cancellation.clone();
+    match Level::open(level) {
+        Some(level) if points.dim() <= crate::coding::MAX_DIM => {
+            Box::new(Rows::new(level, points, cancellation))
+        }
+        None if level != CpuLevel::Portable => {
+            Box::new(super::reference::dense::Rows::new(points, cancellation))
+        }
+        _ => Box::new(portable::Rows::new(points, cancellation)),
+    }
+}
+
+/// Rows of at most [`MAX_DIM`](crate::coding::MAX_DIM) columns.
+pub(crate) struct Rows<'a> {
+    level: Level,
+    points: DensePoints<'a>,
+    frame: Frame,
+    cancellation: Cancellation,
+}
+
+impl<'a> Rows<'a> {
+    pub(crate) fn new(level: Level, points: DensePoints<'a>, cancellation: Cancellation) -> Self {
+        Self { level, frame: Frame::around(points.view(), points.exponent()), points, cancellation }
+    }
+
+    #[cfg(feature = "gpu")]
+    pub(crate) const fn points(&self) -> &DensePoints<'a> {
+        &self.points
+    }
+
+    fn view_of<'c>(&self, centroids: &'c [f32]) -> DenseView<'c> {
+        DenseView::from_checked(centroids, centroids.len() / self.points.dim(), self.points.dim())
+    }
+}
+
+impl Points for Rows<'_> {
+    type Value = f32;
+    type Deviation = f64;
+
+    fn rows(&self) -> usize {
+        self.points.rows()
+    }
+
+    fn gather(&self, rows: &[usize]) -> Vec<f32> {
+        rows.iter().map(|&row| self.points.row(row)).collect::<Vec<_>>().concat()
+    }
+
+    fn cancellation(&self) -> Cancellation {
+        self.cancellation.clone()
+    }
+
+    fn working_bytes(&self, k: usize) -> usize {
+        let (rows, dim) = (self.rows(), self.points.dim());
+        rows.saturating_mul(CodedRows::bytes_per_row(dim)).saturating_add(Means::bytes(rows, dim, k))
+    }
+
+    fn seeds(&self, k: usize, seed: u64) -> Seeds {
+        seeding::seeds(self, k, seed)
+    }
+
+    fn rounds(&self, k: usize) -> Box<dyn Rounds<f32> + '_> {
+        if !self.frame.resolves(self.points.view()) {
+            return Box::new(Plain::new(self, k));
+        }
+        Box::new(Incremental { rows: self, means: Means::new(self, k), yinyang: None })
+    }
+
+    fn assign(&self, centroids: &[f32]) -> Vec<u32> {
+        nearest::labels(
+            self.level,
+            Metric::L2,
+            self.view_of(centroids),
+            self.points.view(),
+            &self.cancellation,
+        )
+    }
+
+    fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
+        let centroids = centroids.par_chunks_exact_mut(self.points.dim()).enumerate();
+        centroids
+            .filter(|&(id, _)| changed[id])
+            .for_each(|(id, out)| means::mean(self, clusters.members(id), out));
+    }
+
+    fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
+        let (centroids, mut deviations) = (self.view_of(centroids), vec![0.0; assignments.len()]);
+        let tasks = deviations.par_chunks_mut(TASK).zip(assignments.par_chunks(TASK)).enumerate();
+        tasks.filter(|_| !self.cancellation.is_cancelled()).for_each(|(task, (out, labels))| {
+            let rows = self.points.view().slice(task * TASK, labels.len());
+            LabelledRows { rows, centroids, labels }.squared_distances(self.level, out);
+        });
+        deviations
+    }
+}
+
+/// Rounds that build on the one before.
+struct Incremental<'a> {
+    rows: &'a Rows<'a>,
+    means: Means<'a>,
+    /// Made from the first means, which group better than the rows that were drawn.
+    yinyang: Option<Yinyang<'a>>,
+}
+
+impl Rounds<f32> for Incremental<'_> {
+    fn run(&mut self, old: &[f32], centroids: &mut [f32], labels: &mut [u32], refills: &[Move]) -> Vec<Move> {
+        self.means.record(refills);
+        self.means.update(labels, centroids);
+        let yinyang = self.yinyang.get_or_insert_with(|| Yinyang::new(self.rows, centroids));
+        refills.iter().for_each(|refill| yinyang.forget(refill.row as usize));
+        let moves = yinyang.reassign(old, centroids, labels);
+        self.means.record(&moves);
+        moves
+    }
+}

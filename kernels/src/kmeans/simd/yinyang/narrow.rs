@@ -1,0 +1,138 @@
+//! Scans a group for short rows, in f32. With sixteen rows in the lanes it finds only the least key of the other
+//! centroids. The few rows for which that is near enough are then looked at one by one.
+
+use super::groups::Groups;
+use super::task::{MAX_TASK_ROWS, Scan, Task, lesser, root_above, root_below, roots_above, roots_below};
+use crate::coding::{FAR, PANEL, Rounding};
+use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, TILE};
+use crate::simd::f32x8::{Cpu, EightRows, F32x8, bits};
+
+pub(super) struct FloatScan<'a> {
+    centroids: &'a FloatCentroids,
+    lanes: LaneRows,
+    /// The rows that may have a rival.
+    close: [u16; MAX_TASK_ROWS],
+    /// One row's squared distances from a group.
+    squares: Vec<[F32x8; 2]>,
+}
+
+impl<'a> FloatScan<'a> {
+    pub(super) fn new(cpu: Cpu, centroids: &'a FloatCentroids, groups: &Groups) -> Self {
+        let squares = vec![[cpu.zero(); 2]; groups.width / PANEL];
+        Self { centroids, lanes: LaneRows::new(cpu), close: [0; MAX_TASK_ROWS], squares }
+    }
+
+    /// Lower bounds on the distances of sixteen rows from a group's centroids, except their own.
+    #[inline(always)]
+    fn bound_others(&mut self, task: &Task<'_>, group: usize, rows: &[u32; 16]) -> [[f32; 8]; 2] {
+        let (cpu, view, frame, groups) = (task.cpu, task.view, &task.round.rows.frame, task.round.groups);
+        let mut own = [[0; 8]; 2];
+        for (half, rows) in rows.as_chunks::<8>().0.iter().enumerate() {
+            for lane in 0..8 {
+                own[half][lane] = task.labels[rows[lane] as usize];
+            }
+            self.lanes.fill(
+                cpu,
+                frame,
+                half,
+                &EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize)),
+            );
+        }
+        let (slots, mut least) = (groups.slots_in(group), [cpu.splat(FAR); 2]);
+        for (tile, ids) in (slots.start / TILE..).zip(groups.ids[slots].chunks(TILE)) {
+            let (keys, ids) = (self.centroids.keys(cpu, &self.lanes, tile), padded::<TILE>(ids));
+            for at in 0..TILE {
+                for half in 0..2 {
+                    // A mask is NaN, which `min` passes over.
+                    least[half] = (keys[at][half] | cpu.equal(&own[half], ids[at])).min(least[half]);
+                }
+            }
+        }
+        let mut bounds = [[0.0; 8]; 2];
+        for half in 0..2 {
+            let squares = self.lanes.lower(cpu, frame, half, least[half]);
+            bounds[half] = roots_below(cpu, squares);
+        }
+        bounds
+    }
+
+    /// Only the nearest centroids of a group can be rivals.
+    #[inline(always)]
+    fn find_rivals(&mut self, task: &mut Task<'_>, group: usize, row: usize) {
+        let (cpu, x, panels) = (task.cpu, task.view.row(row), task.round.groups.panels_in(group));
+        let (rounding, squares) = (Rounding::of_chain(x.len()), &mut self.squares[..panels.len()]);
+        let least = self.centroids.distances(cpu, &task.round.rows.frame, x, panels.start, squares);
+        let (reach, mut others) = (rounding.reach(cpu, least), cpu.splat(FAR));
+        for (first, squares) in (panels.start * PANEL..).step_by(32).zip(squares.as_flattened().chunks(4)) {
+            let mut nearest = 0;
+            for (part, &squares) in squares.iter().enumerate() {
+                nearest |= squares.at_most(reach) << (8 * part);
+                others = (squares | squares.le(reach)).min(others);
+            }
+            for lane in bits(nearest) {
+                task.add_rival(row, first + lane, rounding.lower(least.first()));
+            }
+        }
+        task.upper[row] = lesser(task.upper[row], root_above(rounding.upper(least.first())));
+        task.lower[group * task.upper.len() + row] = root_below(rounding.lower(others.least().first()));
+    }
+}
+
+impl Scan for FloatScan<'_> {
+    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]) {
+        task.cpu.run(
+            #[inline(always)]
+            || {
+                let (cpu, view, frame) = (task.cpu, task.view, &task.round.rows.frame);
+                let (centroids, rounding) =
+                    (task.round.rows.view_of(task.round.centroids), Rounding::of_chain(view.dim()));
+                for rows in rows.chunks(8).map(padded::<8>) {
+                    let x = EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize));
+                    let own = EightRows::new(view.dim(), |lane| {
+                        centroids.row(task.labels[rows[lane] as usize] as usize)
+                    });
+                    let mut sum = cpu.zero();
+                    for quad in 0..view.dim().div_ceil(4) {
+                        for (&x, &c) in cpu.columns(&x, quad).iter().zip(&cpu.columns(&own, quad)) {
+                            sum = frame.add_square(cpu, sum, x, c);
+                        }
+                    }
+                    let upper = roots_above(cpu, rounding.reach(cpu, sum));
+                    for lane in 0..8 {
+                        task.upper[rows[lane] as usize] = upper[lane];
+                    }
+                }
+            },
+        );
+    }
+
+    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+        task.cpu.run(
+            #[inline(always)]
+            || {
+                let mut close = 0;
+                for rows in rows.chunks(16) {
+                    let bounds = self.bound_others(task, group, &padded(rows));
+                    let upper = &*task.upper;
+                    let lower = &mut task.lower[group * upper.len()..][..upper.len()];
+                    for (&row, &bound) in rows.iter().zip(bounds.as_flattened()) {
+                        (lower[row as usize], self.close[close]) = (bound, row as u16);
+                        close += usize::from(bound <= upper[row as usize]);
+                    }
+                }
+                for at in 0..close {
+                    self.find_rivals(task, group, self.close[at].into());
+                }
+            },
+        );
+    }
+}
+
+/// From 1 to `N` numbers, with the last one repeated.
+#[inline(always)]
+fn padded<const N: usize>(numbers: &[u32]) -> [u32; N] {
+    match numbers.first_chunk() {
+        Some(&all) => all,
+        None => std::array::from_fn(|at| numbers[at.min(numbers.len() - 1)]),
+    }
+}

@@ -1,0 +1,234 @@
+//! The [three steps](super) of a round for some consecutive rows, on one thread.
+//!
+//! # Error bound
+//! Distances are in the frame. Each sum, difference or root of bounds rounds by at most u = 2⁻²⁴ of its result, and is
+//! moved outwards by a factor of [`UP`] or [`DOWN`], which is 1 ± 4u.
+
+use super::groups::Groups;
+use crate::exact::nearest::nearest;
+use crate::kmeans::Move;
+use crate::kmeans::simd::Rows;
+use crate::platform::prefetch::prefetch_lines;
+use crate::simd::f32x8::{Cpu, F32x8, append};
+use crate::types::DenseView;
+
+pub(super) const MAX_TASK_ROWS: usize = 1024;
+/// Rivals that a task collects before it resolves them, which bounds their memory.
+const MAX_RIVALS: usize = if cfg!(test) { 64 } else { 4096 };
+pub(super) const UP: f32 = 1.0 + 2.0 * f32::EPSILON;
+const DOWN: f32 = 1.0 - 2.0 * f32::EPSILON;
+
+/// At least the distance whose square is at most this.
+#[inline(always)]
+pub(super) fn root_above(square: f32) -> f32 {
+    square.sqrt() * UP
+}
+
+/// At most the distance whose square is at least this.
+#[inline(always)]
+pub(super) fn root_below(square: f32) -> f32 {
+    (if square > 0.0 { square } else { 0.0 }).sqrt() * DOWN
+}
+
+#[inline(always)]
+pub(super) fn roots_above(cpu: Cpu, squares: F32x8) -> [f32; 8] {
+    (squares.sqrt() * cpu.splat(UP)).to_array()
+}
+
+#[inline(always)]
+pub(super) fn roots_below(cpu: Cpu, squares: F32x8) -> [f32; 8] {
+    (squares.max(cpu.zero()).sqrt() * cpu.splat(DOWN)).to_array()
+}
+
+/// `f32::min` without its test for NaN.
+#[inline(always)]
+pub(super) fn lesser(a: f32, b: f32) -> f32 {
+    if a < b { a } else { b }
+}
+
+/// Step 2, on one thread. Rows are counted from the task's first.
+pub(super) trait Scan {
+    /// Lowers the upper bounds of the rows that have an open group.
+    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]);
+
+    /// Lists the rivals of these rows in a group, and replaces their lower bounds by ones on its other centroids.
+    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]);
+}
+
+/// What the tasks of a round share.
+pub(super) struct Round<'a> {
+    pub(super) rows: &'a Rows<'a>,
+    pub(super) groups: &'a Groups,
+    pub(super) centroids: &'a [f32],
+    pub(super) drifts: Vec<f32>,
+    pub(super) group_drifts: Vec<f32>,
+}
+
+impl Round<'_> {
+    #[inline(always)]
+    fn centroid(&self, id: u32) -> &[f32] {
+        let dim = self.rows.frame.dim();
+        &self.centroids[id as usize * dim..][..dim]
+    }
+}
+
+/// A centroid that may be nearer to a row than its own, and a lower bound on their distance.
+#[derive(Clone, Copy)]
+struct Rival {
+    row: u32,
+    id: u32,
+    lower: f32,
+}
+
+/// A row that has met a rival.
+struct Contest {
+    row: u32,
+    old_label: u32,
+    /// The squared distance from its present centroid.
+    square: f32,
+}
+
+/// The lists of a task, which a thread reuses for its next one.
+#[derive(Default)]
+pub(super) struct Scratch {
+    rivals: Vec<Rival>,
+    contests: Vec<Contest>,
+    /// The place of each row in `contests`, or one beyond them.
+    places: Vec<u16>,
+}
+
+/// One round of some consecutive rows.
+pub(super) struct Task<'a> {
+    pub(super) cpu: Cpu,
+    pub(super) round: &'a Round<'a>,
+    pub(super) first: usize,
+    pub(super) view: DenseView<'a>,
+    pub(super) labels: &'a mut [u32],
+    pub(super) upper: &'a mut [f32],
+    /// `[group][row]`.
+    pub(super) lower: &'a mut [f32],
+    scratch: &'a mut Scratch,
+}
+
+impl<'a> Task<'a> {
+    pub(super) fn new(
+        round: &'a Round<'a>,
+        first: usize,
+        labels: &'a mut [u32],
+        upper: &'a mut [f32],
+        lower: &'a mut [f32],
+        scratch: &'a mut Scratch,
+    ) -> Self {
+        let (cpu, view) = (Cpu::of(round.rows.level), round.rows.points.view().slice(first, labels.len()));
+        scratch.contests.drain(..).for_each(|contest| scratch.places[contest.row as usize] = u16::MAX);
+        scratch.places.resize(upper.len(), u16::MAX);
+        Self { cpu, round, first, view, labels, upper, lower, scratch }
+    }
+
+    pub(super) fn run(&mut self, filter: &mut dyn Scan) -> Vec<Move> {
+        let (cpu, len) = (self.cpu, self.upper.len());
+        cpu.run(
+            #[inline(always)]
+            || {
+                let (mut least, mut list) = ([f32::INFINITY; MAX_TASK_ROWS], [0; MAX_TASK_ROWS + 8]);
+                self.loosen(&mut least);
+                let open = open_rows(cpu, &least, self.upper, &mut list);
+                if open.is_empty() {
+                    return;
+                }
+                filter.tighten(self, open);
+                let groups = self.round.groups.len();
+                for group in 0..groups {
+                    let open = open_rows(cpu, &self.lower[group * len..], self.upper, &mut list);
+                    filter.scan(self, group, open);
+                    if self.scratch.rivals.len() > MAX_RIVALS || group + 1 == groups {
+                        self.resolve();
+                    }
+                }
+            },
+        );
+        let outcome = |contest: &Contest| {
+            let (from, to) = (contest.old_label, self.labels[contest.row as usize]);
+            (from != to).then_some(Move { row: self.first as u32 + contest.row, from, to })
+        };
+        let mut moves = Vec::with_capacity(self.scratch.contests.len());
+        moves.extend(self.scratch.contests.iter().filter_map(outcome));
+        moves
+    }
+
+    /// Step 1. `least` gets each row's least lower bound.
+    #[inline(always)]
+    fn loosen(&mut self, least: &mut [f32]) {
+        let (cpu, drifts) = (self.cpu, &self.round.drifts[..]);
+        for (upper, &label) in self.upper.iter_mut().zip(&*self.labels) {
+            *upper = (*upper + drifts[label as usize]) * UP;
+        }
+        for (lower, &drift) in self.lower.chunks_exact_mut(self.upper.len()).zip(&self.round.group_drifts) {
+            for (lower, least) in lower.as_chunks_mut().0.iter_mut().zip(least.as_chunks_mut().0) {
+                let loosened = cpu.load(lower).mul_sub(cpu.splat(DOWN), cpu.splat(drift));
+                (*lower, *least) = (loosened.to_array(), loosened.min(cpu.load(least)).to_array());
+            }
+        }
+    }
+
+    /// Step 3.
+    #[inline(always)]
+    fn resolve(&mut self) {
+        for at in 0..self.scratch.rivals.len() {
+            if let Some(later) = self.scratch.rivals.get(at + 3) {
+                prefetch_lines(self.view.row(later.row as usize));
+            }
+            let Rival { row, id, lower } = self.scratch.rivals[at];
+            let row = row as usize;
+            if id != self.labels[row] {
+                let (loser, lower) =
+                    if lower > self.upper[row] { (id, lower) } else { self.compare(row, id) };
+                let bound = &mut self.lower[self.round.groups.of(loser) * self.upper.len() + row];
+                *bound = lesser(*bound, lower);
+            }
+        }
+        self.scratch.rivals.clear();
+    }
+
+    /// Gives a row the nearer of its centroid and a rival. Returns the other, and a lower bound on its distance.
+    #[inline(always)]
+    fn compare(&mut self, row: usize, rival: u32) -> (u32, f32) {
+        let (round, x, own) = (self.round, self.view.row(row), self.labels[row]);
+        let (frame, rounding) = (&round.rows.frame, round.rows.frame.rounding());
+        if usize::from(self.scratch.places[row]) >= self.scratch.contests.len() {
+            let square = frame.squared_distance(self.cpu, x, round.centroid(own));
+            self.scratch.places[row] = self.scratch.contests.len() as u16;
+            self.scratch.contests.push(Contest { row: row as u32, old_label: own, square });
+        }
+        let contest = &mut self.scratch.contests[usize::from(self.scratch.places[row])];
+        let (held, square) = (contest.square, frame.squared_distance(self.cpu, x, round.centroid(rival)));
+        let mut wins = rounding.surely_less(square, held);
+        if wins == rounding.surely_less(held, square) {
+            wins = nearest(x, round.centroids, [own.min(rival), own.max(rival)].into_iter()) == rival;
+        }
+        let [winner, loser] =
+            if wins { [(rival, square), (own, held)] } else { [(own, held), (rival, square)] };
+        (self.labels[row], contest.square) = winner;
+        self.upper[row] = lesser(self.upper[row], root_above(rounding.upper(winner.1)));
+        (loser.0, root_below(rounding.lower(loser.1)))
+    }
+
+    /// Notes the centroid in a slot as a rival, unless it is the row's own. `square` is at most its squared distance.
+    #[inline(always)]
+    pub(super) fn add_rival(&mut self, row: usize, slot: usize, square: f32) {
+        let id = self.round.groups.ids[slot];
+        if id != self.labels[row] {
+            self.scratch.rivals.push(Rival { row: row as u32, id, lower: root_below(square) });
+        }
+    }
+}
+
+/// Lists the rows whose lower bound does not exceed their upper one.
+#[inline(always)]
+fn open_rows<'l>(cpu: Cpu, lower: &[f32], upper: &[f32], list: &'l mut [u32]) -> &'l [u32] {
+    let mut len = 0;
+    for (part, (lower, upper)) in lower.as_chunks().0.iter().zip(upper.as_chunks().0).enumerate() {
+        len = append(list, len, 8 * part, cpu.load(lower).at_most(cpu.load(upper)));
+    }
+    &list[..len]
+}

@@ -1,0 +1,94 @@
+//! Scans a group for long rows, by the products of their byte codes.
+
+use super::task::{Scan, Task, UP, lesser, roots_above, roots_below};
+use crate::coding::{BATCH, CodedRows, FAR, Multiplier, PANEL, Panels};
+use crate::kmeans::Clusters;
+use crate::platform::isa::Level;
+use crate::simd::f32x8::{EightRows, bits};
+
+pub(super) struct ByteScan<'a> {
+    coded: &'a CodedRows,
+    panels: &'a Panels,
+    multiplier: Multiplier<'a>,
+}
+
+impl<'a> ByteScan<'a> {
+    pub(super) fn new(level: Level, coded: &'a CodedRows, panels: &'a Panels) -> Self {
+        Self { coded, panels, multiplier: Multiplier::new(level, panels) }
+    }
+
+    /// Compares squared distances, and takes the roots of all rows at the end.
+    #[inline(always)]
+    fn scan_batch(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+        let (cpu, groups, rounding) = (task.cpu, task.round.groups, task.round.rows.frame.rounding());
+        let (panels, terms) = (groups.panels_in(group), &self.coded.terms[..]);
+        let (mut list, mut own, mut reaches) = ([0; BATCH], [0; BATCH], [0.0; BATCH]);
+        for (at, &row) in (0..BATCH).zip(rows) {
+            let (upper, label) = (task.upper[row as usize], task.labels[row as usize]);
+            (list[at], own[at], reaches[at]) =
+                (task.first as u32 + row, groups.slots[label as usize], upper * upper * UP);
+        }
+        let mut others = [[FAR; 8]; BATCH];
+        for panel in panels.clone() {
+            let dots = self.multiplier.times(self.coded, &list[..rows.len()], panel, panel > panels.start);
+            let lanes = &self.panels.terms[panel];
+            for (at, dots) in (0..BATCH).zip(dots) {
+                let (terms, own_lane) =
+                    (&terms[list[at] as usize], own[at].wrapping_sub((panel * PANEL) as u32));
+                let squares = lanes.lower(terms, dots);
+                let mut pair = cpu.load_pair(&squares);
+                if let Some(&square) = squares.get(own_lane as usize) {
+                    reaches[at] =
+                        lesser(reaches[at], lanes.upper(rounding, terms, own_lane as usize, square));
+                    pair = pair.without(own_lane);
+                }
+                if pair.at_most(reaches[at]) != 0 {
+                    let (least, lane) = pair.least();
+                    reaches[at] = lesser(reaches[at], lanes.upper(rounding, terms, lane, least));
+                    for lane in bits(pair.at_most(reaches[at])) {
+                        task.add_rival(rows[at] as usize, panel * PANEL + lane, squares[lane]);
+                        pair = pair.without(lane as u32);
+                    }
+                }
+                others[at] = pair.halves[0].min(pair.halves[1]).min(cpu.load(&others[at])).to_array();
+            }
+        }
+        let lower = &mut task.lower[group * task.upper.len()..];
+        for ((rows, others), reaches) in
+            rows.chunks(8).zip(others.as_chunks::<8>().0).zip(reaches.as_chunks().0)
+        {
+            let others = EightRows::new(8, |lane| &others[lane]);
+            let ([a, b, c, d], [e, f, g, h]) = (cpu.columns(&others, 0), cpu.columns(&others, 1));
+            let least = a.min(b).min(c.min(d)).min(e.min(f).min(g.min(h)));
+            let (below, above) = (roots_below(cpu, least), roots_above(cpu, cpu.load(reaches)));
+            for (lane, &row) in (0..8).zip(rows) {
+                lower[row as usize] = below[lane];
+                task.upper[row as usize] = lesser(task.upper[row as usize], above[lane]);
+            }
+        }
+    }
+}
+
+impl Scan for ByteScan<'_> {
+    /// Scans each row's own group. That is cheaper than reading the row in f32, and the group is usually open anyway.
+    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]) {
+        let groups = task.round.groups;
+        rows.iter().for_each(|&row| self.coded.prefetch(task.first + row as usize));
+        if groups.len() == 1 {
+            return;
+        }
+        let own: Vec<u32> = rows.iter().map(|&row| groups.of(task.labels[row as usize]) as u32).collect();
+        let (starts, mut sorted) = Clusters::group(&own, groups.len()).into_parts();
+        sorted.iter_mut().for_each(|at| *at = rows[*at as usize]);
+        (0..groups.len()).for_each(|group| self.scan(task, group, &sorted[starts[group]..starts[group + 1]]));
+    }
+
+    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+        for batch in rows.chunks(BATCH) {
+            task.cpu.run(
+                #[inline(always)]
+                || self.scan_batch(task, group, batch),
+            );
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! A corpus packed for repeated search.
+
+pub(crate) mod batching;
+
+use self::batching::SearchBatcher;
+use crate::dense::search::int8::PackedRows;
+use crate::platform::isa::Level;
+use crate::search::{Cache, Source};
+use crate::simd::tile::DIM_LIMIT;
+#[cfg(feature = "gpu")]
+use crate::types::Residence;
+use crate::types::{Cancellation, SearchRows};
+
+/// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
+///
+/// Packing adds an int8 copy of the rows, a quarter of their f32 size, which a search scans instead; only the nearest
+/// rows are read in full. Results are the same either way, and any [`Kernels`](crate::Kernels) may search a corpus that
+/// another one packed.
+///
+/// A packed row takes 68 bytes for every 64 components or part of them, plus 12, plus 16 for each metric that it is
+/// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
+/// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
+/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes per row. One call with
+/// tens of thousands of queries may [prepare](crate::Index::prepare) the rows for itself, and frees that memory again.
+#[derive(Debug)]
+pub struct Corpus<'a> {
+    rows: SearchRows<'a>,
+    pub(crate) cache: Cache,
+    batcher: SearchBatcher,
+    #[cfg(feature = "gpu")]
+    plain: Residence,
+    #[cfg(feature = "gpu")]
+    normalised: Residence,
+}
+
+impl<'a> Corpus<'a> {
+    /// The rows as they are: nothing is read or kept. For a corpus that is searched once, or too large for memory.
+    #[must_use]
+    pub fn unpacked(rows: impl Into<SearchRows<'a>>) -> Self {
+        Self::new(rows.into(), Cache::default())
+    }
+
+    /// Packs the rows for repeated search.
+    pub(crate) fn pack(level: Level, rows: SearchRows<'a>, cancellation: &Cancellation) -> Self {
+        let pack = || PackedRows::new(level, rows, rayon::current_num_threads(), cancellation);
+        Self::new(rows, Cache::new(true, (1..DIM_LIMIT).contains(&rows.dim()).then(pack).flatten()))
+    }
+
+    pub(crate) const fn new(rows: SearchRows<'a>, cache: Cache) -> Self {
+        Self {
+            rows,
+            cache,
+            batcher: SearchBatcher::new(),
+            #[cfg(feature = "gpu")]
+            plain: Residence::new(),
+            #[cfg(feature = "gpu")]
+            normalised: Residence::new(),
+        }
+    }
+
+    /// The original rows.
+    #[must_use]
+    pub const fn rows(&self) -> SearchRows<'a> {
+        self.rows
+    }
+
+    /// Bytes that packing, and searching since, have added.
+    #[must_use]
+    pub fn packed_bytes(&self) -> usize {
+        self.cache.bytes()
+    }
+
+    /// Whether it keeps what searches compute from its rows.
+    pub(crate) fn is_packed(&self) -> bool {
+        self.cache.keeps
+    }
+
+    pub(crate) const fn source(&self) -> Source<'_> {
+        Source::new(self.rows, &self.cache)
+    }
+
+    /// The searches that are in flight.
+    pub(crate) const fn batcher(&self) -> &SearchBatcher {
+        &self.batcher
+    }
+
+    /// The device copy of the rows, normalised or plain, cached from the first search there on.
+    #[cfg(feature = "gpu")]
+    pub(crate) const fn residence(&self, is_normalised: bool) -> &Residence {
+        if is_normalised { &self.normalised } else { &self.plain }
+    }
+}

@@ -1,0 +1,120 @@
+//! SHA-256 of many messages at once, with one message in each 32-bit lane (Gueron and Krasnov, *Simultaneous Hashing of
+//! Multiple Messages*, 2012).
+//!
+//! Messages may have any mix of lengths: a lane that finishes one takes the next. Once too few lanes are busy to pay
+//! for a step, their messages are finished one at a time.
+
+mod compress;
+mod message;
+
+use sha2::block_api::compress256;
+
+use self::compress::{INITIAL_STATE, Lanes, compress};
+use self::message::{Block, Message};
+use crate::platform::isa::Level;
+
+/// Writes the digest of the prefix followed by each body.
+pub(crate) fn sha256(level: Level, prefix: &[u8], bodies: &[&[u8]], digests: &mut [[u8; 32]]) {
+    let job = Job { prefix, bodies, digests };
+    // A step of all lanes takes less time than two blocks in portable code. The SHA instructions are about seven times
+    // as fast as that code, so only AVX-512 with most of its lanes busy beats them.
+    match (level.avx512(), is_x86_feature_detected!("sha")) {
+        (Some(simd), has_sha) => job.run(simd, if has_sha { 12 } else { 2 }),
+        (None, false) => job.run(level.avx2(), 2),
+        (None, true) => job.finish_alone(0),
+    }
+}
+
+struct Job<'a> {
+    prefix: &'a [u8],
+    bodies: &'a [&'a [u8]],
+    digests: &'a mut [[u8; 32]],
+}
+
+impl Job<'_> {
+    /// Uses the lanes while at least `least` of them are busy.
+    fn run<L: Lanes<N>, const N: usize>(self, simd: L, least: usize) {
+        if self.bodies.len() < least {
+            return self.finish_alone(0);
+        }
+        let mut busy: [Option<(usize, Message<'_>)>; N] = [const { None }; N];
+        let (mut states, mut scratch) = ([[0; N]; 8], [[0; 64]; N]);
+        let (mut next, mut count) = (0, 0);
+        loop {
+            for (lane, slot) in busy.iter_mut().enumerate().filter(|(_, slot)| slot.is_none()) {
+                let Some(body) = self.bodies.get(next) else { break };
+                *slot = Some((next, Message::new(self.prefix, body)));
+                states.iter_mut().zip(INITIAL_STATE).for_each(|(words, word)| words[lane] = word);
+                (next, count) = (next + 1, count + 1);
+            }
+            if count < least {
+                break;
+            }
+            let mut blocks: [&Block; N] = [&[0; 64]; N];
+            for ((block, slot), scratch) in blocks.iter_mut().zip(&mut busy).zip(&mut scratch) {
+                if let Some((_, message)) = slot {
+                    *block = message.next_block(scratch);
+                }
+            }
+            compress(simd, &mut states, &blocks);
+            for (lane, slot) in busy.iter_mut().enumerate() {
+                if let Some((at, _)) = slot.take_if(|(_, message)| message.is_done()) {
+                    self.digests[at] = digest(states.each_ref().map(|words| words[lane]));
+                    count -= 1;
+                }
+            }
+        }
+        for (lane, (at, message)) in
+            busy.into_iter().enumerate().filter_map(|(lane, slot)| Some((lane, slot?)))
+        {
+            self.digests[at] = finish(states.each_ref().map(|words| words[lane]), message);
+        }
+        self.finish_alone(next);
+    }
+
+    /// Hashes the messages from `first` on, one at a time.
+    fn finish_alone(self, first: usize) {
+        for (digest, body) in self.digests.iter_mut().zip(self.bodies).skip(first) {
+            *digest = finish(INITIAL_STATE, Message::new(self.prefix, body));
+        }
+    }
+}
+
+/// Hashes the rest of a message.
+fn finish(mut state: [u32; 8], mut message: Message<'_>) -> [u8; 32] {
+    let mut scratch = [0; 64];
+    while !message.is_done() {
+        match message.whole_blocks() {
+            [] => compress256(&mut state, std::slice::from_ref(message.next_block(&mut scratch))),
+            blocks => compress256(&mut state, blocks),
+        }
+    }
+    digest(state)
+}
+
+fn digest(state: [u32; 8]) -> [u8; 32] {
+    bytemuck::cast(state.map(u32::to_be_bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whatever this processor would choose, the lanes of each of its levels are tested at every limit.
+    #[test]
+    fn lanes_give_the_same_digests_wherever_they_stop() {
+        let bytes: Vec<u8> = (0..400_u32).map(|at| (at * at % 251) as u8).collect();
+        let bodies: Vec<&[u8]> = (0..40).map(|at| &bytes[at..][..at * at * 7 % 330]).collect();
+        let mut expected = vec![[0; 32]; bodies.len()];
+        crate::simd::sha256::reference::sha256(b"prefix", &bodies, &mut expected);
+        for (level, least) in Level::all().flat_map(|level| (1..=17).map(move |least| (level, least))) {
+            let mut digests = vec![[0; 32]; bodies.len()];
+            let job = Job { prefix: b"prefix", bodies: &bodies, digests: &mut digests };
+            match level.avx512() {
+                Some(simd) => job.run(simd, least),
+                None => job.run(level.avx2(), least),
+            }
+            assert_eq!(digests, expected, "{level:?}, {least}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Pairs of sparse rows above a threshold: a whole [`Join`] in one list.
+
+use super::join::Join;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
+
+/// The pairs whose score is `at_least`, ascending.
+pub(crate) fn all_pairs(
+    level: Level,
+    pairs: &Pairs<'_>,
+    similarity: Similarity,
+    at_least: Decimal,
+    cancellation: &Cancellation,
+) -> Vec<ScoredPair> {
+    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, cancellation);
+    join.run(0..join.tasks())
+}

@@ -1,0 +1,131 @@
+//! Numbers the columns that occur in a batch, so that a dimension of four billion costs nothing.
+
+use std::borrow::Cow;
+
+use crate::types::SparseBatch;
+use crate::types::buckets::Buckets;
+
+/// Numbers in the order of the columns.
+pub(crate) enum Columns {
+    /// Each of this many columns is its own number.
+    Direct(usize),
+    /// A column's number is its position in `used`. Its high bits say where to look.
+    Ranked { used: Vec<u32>, directory: Buckets, shift: u32 },
+}
+
+/// The number of a column that does not occur.
+pub(crate) const NOWHERE: u32 = u32::MAX;
+
+impl Columns {
+    /// Direct where the dimension is small beside the entries.
+    pub(crate) fn new(dim: u32, indices: &[u32]) -> Self {
+        if dim as usize <= 4 * indices.len() + 1_024 {
+            return Self::Direct(dim as usize);
+        }
+        let mut used = indices.to_vec();
+        used.sort_unstable();
+        used.dedup();
+        Self::ranked(used)
+    }
+
+    fn ranked(mut used: Vec<u32>) -> Self {
+        used.shrink_to_fit();
+        let last = used.last().copied().unwrap_or(0);
+        let shift = (last / used.len().max(1) as u32).max(1).ilog2();
+        let keys = used.iter().map(|column| column >> shift);
+        let mut directory = Buckets::of_keys((last >> shift) as usize + 1, keys.clone());
+        keys.for_each(|key| _ = directory.place(key));
+        Self::Ranked { used, directory, shift }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        match self {
+            Self::Direct(count) => *count,
+            Self::Ranked { used, .. } => used.len(),
+        }
+    }
+
+    #[inline]
+    fn number(&self, column: u32) -> u32 {
+        match self {
+            Self::Direct(_) => column,
+            Self::Ranked { used, .. } if used.last().is_none_or(|&last| column > last) => NOWHERE,
+            Self::Ranked { used, directory, shift } => {
+                let near = directory.range(column >> shift);
+                used[near.clone()].binary_search(&column).map_or(NOWHERE, |at| (near.start + at) as u32)
+            }
+        }
+    }
+
+    /// The number of each entry's column, or [`NOWHERE`].
+    pub(crate) fn of<'a>(&self, indices: &'a [u32]) -> Cow<'a, [u32]> {
+        match self {
+            Self::Direct(_) => Cow::Borrowed(indices),
+            Self::Ranked { .. } => indices.iter().map(|&column| self.number(column)).collect(),
+        }
+    }
+
+    /// How often each number occurs.
+    pub(crate) fn counts(&self, numbers: &[u32]) -> Vec<u32> {
+        let mut counts = vec![0; self.count()];
+        for &number in numbers {
+            if let Some(count) = counts.get_mut(number as usize) {
+                *count += 1;
+            }
+        }
+        counts
+    }
+}
+
+/// The columns of one batch, numbered with few gaps, and counted.
+pub(crate) struct Vocabulary {
+    columns: Columns,
+    /// The number of each entry's column, unless that is the column itself.
+    entries: Option<Vec<u32>>,
+    /// The rows that have each column, by its number.
+    pub(crate) counts: Vec<u32>,
+}
+
+impl Vocabulary {
+    pub(crate) fn of(rows: &SparseBatch<'_>) -> Self {
+        let mut columns = Columns::new(rows.dim(), rows.indices());
+        if let Columns::Direct(dim) = columns {
+            let counts = columns.counts(rows.indices());
+            let used = (0..rows.dim()).filter(|&column| counts[column as usize] > 0);
+            if dim <= 1 << 15 || 2 * used.clone().count() >= dim {
+                return Self { columns, entries: None, counts };
+            }
+            columns = Columns::ranked(used.collect());
+        }
+        let entries = columns.of(rows.indices()).into_owned();
+        Self { counts: columns.counts(&entries), columns, entries: Some(entries) }
+    }
+
+    /// More than any number.
+    pub(crate) const fn len(&self) -> usize {
+        self.counts.len()
+    }
+
+    /// The number of each column, or [`NOWHERE`].
+    pub(crate) fn numbers<'a>(&self, columns: &'a [u32]) -> Cow<'a, [u32]> {
+        self.columns.of(columns)
+    }
+
+    /// The number of a column, if a row has it.
+    #[inline]
+    pub(crate) fn find(&self, column: u32) -> Option<u32> {
+        let number = self.columns.number(column);
+        self.counts.get(number as usize).is_some_and(|&count| count > 0).then_some(number)
+    }
+
+    /// The rows that have a column.
+    #[inline]
+    pub(crate) fn count(&self, column: u32) -> usize {
+        self.counts.get(self.columns.number(column) as usize).map_or(0, |&count| count as usize)
+    }
+
+    /// The numbers of all entries of the batch that this was made of.
+    pub(crate) fn entries<'a>(&'a self, rows: &'a SparseBatch<'_>) -> &'a [u32] {
+        self.entries.as_deref().unwrap_or(rows.indices())
+    }
+}

@@ -1,0 +1,161 @@
+//! A sparse corpus, with the indexes that its searches build lazily.
+
+use std::fmt;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use super::accumulator::Accumulator;
+use super::lists::InvertedLists;
+use super::sweep::{Sums, SweepIndex};
+use crate::exact::SparseRefiner;
+use crate::sparse::columns::Vocabulary;
+use crate::sparse::sets::Planes;
+use crate::types::sparse_score::magnitude;
+use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
+
+/// Sparse rows prepared for search by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
+///
+/// Searches build indexes as they begin to pay, and the corpus keeps them. For each stored value, inverted lists take
+/// 8 bytes. A sweep by cosine or by dot product takes 4, or up to 20 in a common column, and bit planes take at most
+/// about 48. Rows take up to 27 bytes each and 8 more for each searching thread, and columns about 40.
+pub struct SparseCorpus<'a> {
+    rows: &'a SparseBatch<'a>,
+    pub(super) vocabulary: Vocabulary,
+    /// Most values in one row.
+    pub(super) max_len: usize,
+    pub(super) has_compact_planes: bool,
+    /// The time that searches would have saved if all indexes had been there.
+    pub(super) lost_ns: AtomicU64,
+    norms: OnceLock<Norms>,
+    by_norm: OnceLock<Vec<u32>>,
+    lists: OnceLock<InvertedLists>,
+    /// For dot products and for cosines.
+    sweeps: [OnceLock<SweepIndex>; 2],
+    planes: OnceLock<Planes>,
+    pub(super) accumulators: Buffers<Accumulator>,
+    pub(super) sums: Buffers<Box<Sums>>,
+}
+
+pub(super) struct Norms {
+    pub(super) of_rows: Vec<f64>,
+    pub(super) greatest: f64,
+}
+
+impl<'a> SparseCorpus<'a> {
+    pub(crate) fn new(rows: &'a SparseBatch<'a>) -> Self {
+        let vocabulary = Vocabulary::of(rows);
+        Self {
+            rows,
+            max_len: rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0),
+            has_compact_planes: Planes::are_compact(rows, &vocabulary),
+            vocabulary,
+            lost_ns: AtomicU64::new(0),
+            norms: OnceLock::new(),
+            by_norm: OnceLock::new(),
+            lists: OnceLock::new(),
+            sweeps: Default::default(),
+            planes: OnceLock::new(),
+            accumulators: Buffers(Mutex::default()),
+            sums: Buffers(Mutex::default()),
+        }
+    }
+
+    /// The rows.
+    #[must_use]
+    pub const fn rows(&self) -> &'a SparseBatch<'a> {
+        self.rows
+    }
+
+    pub(super) fn norms(&self) -> &Norms {
+        self.norms.get_or_init(|| {
+            let of_rows: Vec<_> = (0..self.rows.rows()).map(|row| magnitude(self.rows.row(row).1)).collect();
+            Norms { greatest: of_rows.iter().copied().fold(0.0, f64::max), of_rows }
+        })
+    }
+
+    /// All rows in exact order of norm, ties by the lower row.
+    pub(super) fn by_norm(&self) -> &[u32] {
+        self.by_norm.get_or_init(|| {
+            let all: Vec<u32> = (0..self.rows.rows() as u32).collect();
+            let origin = SparseRefiner::new(SparseMetric::L2, self.rows, (&[], &[]));
+            origin.nearest(&all, usize::MAX, None).iter().map(|near| near.row).collect()
+        })
+    }
+
+    pub(super) fn lists(&self, cancellation: &Cancellation) -> Result<&InvertedLists, KernelError> {
+        get_or_build(&self.lists, || InvertedLists::new(self, cancellation))
+    }
+
+    pub(super) fn sweep_index(
+        &self,
+        metric: SparseMetric,
+        cancellation: &Cancellation,
+    ) -> Result<&SweepIndex, KernelError> {
+        let is_cosine = metric == SparseMetric::Cosine;
+        get_or_build(&self.sweeps[usize::from(is_cosine)], || SweepIndex::new(self, is_cosine, cancellation))
+    }
+
+    pub(super) fn planes(&self, cancellation: &Cancellation) -> Result<&Planes, KernelError> {
+        get_or_build(&self.planes, || {
+            let planes = Planes::of_sparse(self.rows, &self.vocabulary, false, cancellation);
+            cancellation.check().map(|()| planes)
+        })
+    }
+
+    pub(super) fn has_lists(&self) -> bool {
+        self.lists.get().is_some()
+    }
+
+    pub(super) fn has_exhaustive_index(&self, metric: SparseMetric) -> bool {
+        match metric {
+            SparseMetric::Jaccard => self.planes.get().is_some(),
+            _ => self.sweeps[usize::from(metric == SparseMetric::Cosine)].get().is_some(),
+        }
+    }
+
+    /// The methods that searches have used so far, for reports: "bit planes", "16-bit sweep" or "inverted index".
+    #[must_use]
+    pub fn methods_used(&self) -> Vec<&'static str> {
+        let methods = [
+            self.planes.get().map(|_| "bit planes"),
+            self.sweeps.iter().find_map(OnceLock::get).map(|_| "16-bit sweep"),
+            self.lists.get().map(|_| "inverted index"),
+        ];
+        methods.into_iter().flatten().collect()
+    }
+}
+
+/// Builds outside the lock: a pool thread that waits for others may run another search of this corpus.
+fn get_or_build<T>(
+    slot: &OnceLock<T>,
+    build: impl FnOnce() -> Result<T, KernelError>,
+) -> Result<&T, KernelError> {
+    slot.get().map_or_else(|| build().map(|built| slot.get_or_init(|| built)), Ok)
+}
+
+/// Idle buffers, kept so that a call does not pay for clearing them.
+pub(super) struct Buffers<B>(Mutex<Vec<B>>);
+
+impl<B> Buffers<B> {
+    /// Lends one, which `work` must leave cleared.
+    pub(super) fn lend<T>(&self, new: impl FnOnce() -> B, work: impl FnOnce(&mut B) -> T) -> T {
+        let idle = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let reused = idle().pop();
+        let mut buffer = reused.unwrap_or_else(new);
+        let result = work(&mut buffer);
+        idle().push(buffer);
+        result
+    }
+}
+
+impl fmt::Debug for SparseCorpus<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let columns = self.vocabulary.counts.iter().filter(|&&count| count > 0).count();
+        write!(
+            f,
+            "SparseCorpus({} rows, {columns} columns in use, {} postings)",
+            self.rows.rows(),
+            self.rows.nnz()
+        )
+    }
+}

@@ -1,0 +1,115 @@
+//! A query as 16-bit factors, and the error bound of its sums.
+//!
+//! # The bound
+//! Let q be a value of the query, and m the greatest magnitude in its column. No dot product exceeds Σ |q|·m, nor the
+//! product of the norms. Each query has its own unit, in which the smaller of these is at most [`TOP`], so any norms
+//! will do. In that unit let w = q·m, so that |w| ≤ [`TOP`].
+//!
+//! * A posting holds c = round(32,767·x/m), and adds ⌊c·w/32,767⌋. Rounding c moves that by less than 0.46, and the
+//!   floor lowers it by less than 1. The row, which is stored in the bits below c, moves it by less than 0.12.
+//! * A byte holds b = round(s·c/32,767) for s = 255, or 127 if there are signs. It adds round(b·f/128) with
+//!   f = round(128·w/s). Rounding b moves that by at most |w|/2s, c by 0.46, f by s/256 < 1, and the product by 1/2.
+//!
+//! So a posting is off by less than 1.62, and a byte by less than |w|/2s + 2. Each leaves 0.04 for the errors of f64,
+//! which are below 2⁻²⁰·|w| even in the norm of 2³² values. Sums wrap around, but end within ±([`TOP`] + error).
+
+use std::cmp::Reverse;
+
+use super::index::{POSTING_STEPS, Posting, SweepIndex, round};
+use crate::sparse::columns::Vocabulary;
+use crate::types::sparse_score::{Row, magnitude};
+
+const TOP: f64 = 30_000.0;
+
+/// A list or a byte column, and what its codes are multiplied by.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Term {
+    pub(super) source: u32,
+    pub(super) factor: i32,
+}
+
+pub(super) struct Query {
+    /// The first `lists` are lists, and the others byte columns.
+    terms: Vec<Term>,
+    lists: usize,
+    /// What the rare columns add to which rows, last row first.
+    pub(super) rare: Vec<(u32, i16)>,
+    /// Cancels what the bytes of zeros add.
+    pub(super) bias: i16,
+    /// The sum that stands for a score of 1.
+    pub(super) unit: f64,
+    /// The norm of the common columns, scaled like a factor.
+    pub(super) common_norm: f64,
+    /// The most that the common columns truly add to any row.
+    pub(super) common_most: i16,
+    /// How far a sum may be from the truth: before the bytes are added, and after.
+    pub(super) postings_error: i32,
+    pub(super) error: i32,
+}
+
+impl Query {
+    /// `None` if it shares no column with any row, or is so long that a sum could leave 16 bits.
+    pub(super) fn new(
+        index: &SweepIndex,
+        vocabulary: &Vocabulary,
+        (columns, values): Row<'_>,
+    ) -> Option<Self> {
+        let (mut entries, mut by_maxima, mut common_square) = (Vec::with_capacity(columns.len()), 0.0, 0.0);
+        for (&column, &value) in columns.iter().zip(values) {
+            let Some(number) = vocabulary.find(column) else { continue };
+            let (column, value) = (index.columns[number as usize], f64::from(value));
+            let weight = value * POSTING_STEPS / f64::from(column.scale);
+            by_maxima += weight.abs();
+            common_square += f64::from(index.common.contains(&column.list)) * value * value;
+            entries.push((number, column.list, weight));
+        }
+        entries.first()?;
+        let (norm, common_norm) = (magnitude(values), common_square.sqrt());
+        // The bound on the common columns has to fit as well.
+        let scale = TOP / (norm * index.longest).min(by_maxima).max(common_norm * index.longest_common);
+        let (mut terms, mut rare) = (Vec::with_capacity(entries.len()), Vec::new());
+        let mut postings_error = 0.0;
+        entries.retain(|&(number, list, weight)| {
+            let factor = (scale * weight * (Posting::ONE / POSTING_STEPS)) as i32;
+            if list < index.common.start {
+                terms.push(Term { source: list, factor });
+            } else if list == index.common.end {
+                let postings = &index.rare_postings[index.rare_lists.range(number)];
+                rare.extend(postings.iter().map(|rare| (rare.row, rare.posting.times(factor))));
+            } else {
+                return true;
+            }
+            postings_error += 1.62;
+            false
+        });
+        rare.sort_unstable_by_key(|term| Reverse(term.0));
+        let (lists, (zero, steps)) = (terms.len(), index.byte_range());
+        let (mut error, mut bias, mut common_most) = (postings_error, 0_i16, 0.0);
+        for (_, list, weight) in entries {
+            let (weight, factor) = (scale * weight, round(scale * weight * (128.0 / steps)));
+            terms.push(Term { source: list - index.common.start, factor: factor.into() });
+            error += weight.abs() * (0.5 / steps) + 2.0;
+            bias = bias.wrapping_sub(i16::from(zero) / 128 * factor);
+            common_most += if index.is_signed { weight.abs() } else { weight.max(0.0) };
+        }
+        (TOP + error + 1.0 < i16::MAX.into()).then_some(Self {
+            terms,
+            lists,
+            rare,
+            bias,
+            unit: if index.is_normalised { scale * norm } else { scale },
+            common_norm: scale * common_norm,
+            common_most: (common_most + 1.0) as i16,
+            postings_error: (postings_error + 1.0) as i32,
+            error: (error + 1.0) as i32,
+        })
+    }
+
+    pub(super) fn lists(&self) -> &[Term] {
+        &self.terms[..self.lists]
+    }
+
+    pub(super) fn byte_columns(&self) -> &[Term] {
+        &self.terms[self.lists..]
+    }
+}

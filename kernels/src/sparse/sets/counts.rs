@@ -1,0 +1,137 @@
+//! 512 bit-sliced counters: plane i holds binary digit i of every count.
+//!
+//! Planes are added with carry-save adders (Harley–Seal), in about five logic instructions each.
+
+use crate::simd::plane::{Logic, Plane};
+
+/// Columns that are added in one step.
+pub(super) const STEP: usize = 8;
+
+pub(super) struct Counts {
+    digits: [Plane; u32::BITS as usize],
+    /// Digits in use. The first five always are, so that loops over them are unrolled.
+    len: usize,
+}
+
+/// Adds two planes to `sum`, and returns the carry.
+#[inline(always)]
+fn full_add(logic: impl Logic, sum: &mut Plane, a: Plane, b: Plane) -> Plane {
+    let odd = logic.xor(a, b);
+    let carry = logic.or(logic.and(a, b), logic.and(odd, *sum));
+    *sum = logic.xor(odd, *sum);
+    carry
+}
+
+/// Adds one plane to some digits, and returns the carry.
+#[inline(always)]
+fn increment(logic: impl Logic, digits: &mut [Plane], mut carry: Plane) -> Plane {
+    for digit in digits {
+        (*digit, carry) = (logic.xor(*digit, carry), logic.and(*digit, carry));
+    }
+    carry
+}
+
+/// Adds the planes of eight columns to the three lowest digits, and returns the carry.
+#[inline(always)]
+fn add_eight<'p>(
+    logic: impl Logic,
+    [ones, twos, fours]: &mut [Plane; 3],
+    columns: &[u32; STEP],
+    plane: impl Fn(u32) -> &'p Plane,
+) -> Plane {
+    let mut planes = [&Plane::ZERO; STEP];
+    for (found, &column) in planes.iter_mut().zip(columns) {
+        *found = plane(column);
+    }
+    let (a, b) =
+        (full_add(logic, ones, *planes[0], *planes[1]), full_add(logic, ones, *planes[2], *planes[3]));
+    let first = full_add(logic, twos, a, b);
+    let (a, b) =
+        (full_add(logic, ones, *planes[4], *planes[5]), full_add(logic, ones, *planes[6], *planes[7]));
+    let second = full_add(logic, twos, a, b);
+    full_add(logic, fours, first, second)
+}
+
+/// Continues a comparison with the next digits of the counts and of `least`, which it shifts out.
+#[inline(always)]
+fn compare(logic: impl Logic, digits: &[Plane], least: &mut u32, mut at_least: Plane) -> Plane {
+    static IS_ZERO: [Plane; 2] = [Plane::FULL, Plane::ZERO];
+    for &digit in digits {
+        let either = logic.and(logic.or(digit, at_least), IS_ZERO[*least as usize & 1]);
+        at_least = logic.or(logic.and(digit, at_least), either);
+        *least >>= 1;
+    }
+    at_least
+}
+
+impl Counts {
+    pub(super) const fn new() -> Self {
+        Self { digits: [Plane::ZERO; _], len: 0 }
+    }
+
+    /// Counts for each row how many of the columns it has, and returns the rows that have `needed` or more. If there
+    /// are none, it may stop early.
+    #[inline(always)]
+    pub(super) fn count<'p>(
+        &mut self,
+        logic: impl Logic,
+        columns: &[[u32; STEP]],
+        plane: impl Fn(u32) -> &'p Plane + Copy,
+        needed: u32,
+    ) -> Plane {
+        let Some(may_miss) = ((STEP * columns.len()) as u32).checked_sub(needed) else { return Plane::ZERO };
+        let (mut low, mut middle, mut done) = ([Plane::ZERO; 3], [Plane::ZERO; 2], 0);
+        self.len = 5;
+        for steps in columns.chunks(4) {
+            // In four steps, a count passes a multiple of 32 at most once.
+            let mut carry = Plane::ZERO;
+            for step in steps {
+                let eights = add_eight(logic, &mut low, step, plane);
+                carry = logic.or(carry, increment(logic, &mut middle, eights));
+            }
+            done += (STEP * steps.len()) as u32;
+            self.digits[self.len] = increment(logic, &mut self.digits[5..self.len], carry);
+            self.len += (done >> self.len) as usize;
+            // Most rows lack a third of the columns or more. The last step always gets here.
+            if done >= (3 * may_miss + 16).min(needed + may_miss) {
+                self.digits[..3].copy_from_slice(&low);
+                self.digits[3..5].copy_from_slice(&middle);
+                let found = self.at_least(logic, done - may_miss);
+                if done == needed + may_miss || found.is_zero() {
+                    return found;
+                }
+            }
+        }
+        self.digits[..5].fill(Plane::ZERO);
+        Plane::FULL
+    }
+
+    #[inline(always)]
+    pub(super) fn at_least(&self, logic: impl Logic, mut least: u32) -> Plane {
+        let (low, high) = self.digits[..self.len].split_at(5);
+        let found = compare(logic, low, &mut least, Plane::FULL);
+        let found = compare(logic, high, &mut least, found);
+        if least == 0 { found } else { Plane::ZERO }
+    }
+
+    /// The k-th greatest count, for k ≤ 512.
+    #[inline(always)]
+    pub(super) fn kth_greatest(&self, logic: impl Logic, k: usize) -> u32 {
+        let (mut kth, mut above, mut equal) = (0, 0, Plane::FULL);
+        for &digit in self.digits[..self.len].iter().rev() {
+            let set = logic.and(equal, digit);
+            let reaching = above + set.count_ones();
+            (kth, above, equal) = if reaching >= k {
+                (2 * kth + 1, above, set)
+            } else {
+                (2 * kth, reaching, logic.xor(equal, set))
+            };
+        }
+        kth
+    }
+
+    #[inline(always)]
+    pub(super) fn of(&self, word: usize, bit: u32) -> u32 {
+        self.digits[..self.len].iter().rfold(0, |count, digit| 2 * count + (digit.0[word] >> bit & 1) as u32)
+    }
+}

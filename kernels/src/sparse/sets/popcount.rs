@@ -1,0 +1,100 @@
+//! Scans packed rows in place, with a popcount for each pair.
+
+use std::ops::Range;
+
+use super::nearest::Nearest;
+use crate::platform::isa::{Level, compiled_for};
+use crate::platform::prefetch::prefetch;
+use crate::simd::bit_count::{count, count_four, count_ones};
+use crate::types::{BitMetric, BitView};
+
+/// Bytes of rows that meet all queries from the first-level cache.
+const TILE_BYTES: usize = 16 << 10;
+
+/// Offers some rows of the corpus to each query.
+pub(super) fn scan(
+    level: Option<Level>,
+    metric: BitMetric,
+    corpus: BitView<'_>,
+    rows: Range<usize>,
+    queries: &mut [(&[u8], Nearest)],
+) {
+    // Loops over the usual short widths are unrolled.
+    let scan_tile = match corpus.width() {
+        8 => scan_tile::<8>,
+        16 => scan_tile::<16>,
+        21 => scan_tile::<21>, // MACCS keys
+        32 => scan_tile::<32>,
+        48 => scan_tile::<48>,
+        64 => scan_tile::<64>,
+        128 => scan_tile::<128>,
+        _ => scan_tile::<0>,
+    };
+    let step = TILE_BYTES.div_ceil(corpus.width().max(1)).next_multiple_of(4);
+    for start in rows.clone().step_by(step) {
+        let end = rows.end.min(start + step);
+        for (query, nearest) in &mut *queries {
+            let first = (nearest.first_row as usize).clamp(start, end);
+            scan_tile(level, metric, corpus.slice(first..end).bytes(), first as u32, query, nearest);
+        }
+    }
+}
+
+/// A `WIDTH` of 0 stands for any.
+fn scan_tile<const WIDTH: usize>(
+    level: Option<Level>,
+    metric: BitMetric,
+    tile: &[u8],
+    first: u32,
+    query: &[u8],
+    nearest: &mut Nearest,
+) {
+    compiled_for(
+        level,
+        #[inline(always)]
+        move || {
+            let query = if WIDTH == 0 { query } else { &query[..WIDTH] };
+            let (fours, mut limit) = (tile.chunks_exact(4 * query.len()), nearest.limit as u32);
+            let (rest, mut row) = (fours.remainder(), first);
+            for four in fours {
+                // The hardware does not prefetch across pages.
+                four.as_chunks::<64>().0.iter().for_each(|line| prefetch(line, 2_048));
+                let distances = count_four::<true>(level, four, query);
+                let mut any_is_near = false;
+                if metric == BitMetric::Hamming {
+                    distances.into_iter().for_each(|distance| any_is_near |= distance <= limit);
+                } else {
+                    for (distance, size) in distances.into_iter().zip(count_four::<false>(level, four, query))
+                    {
+                        any_is_near |= (nearest.size + size - distance) / 2 >= nearest.needed(size);
+                    }
+                }
+                if any_is_near {
+                    offer(level, four, row, query, nearest);
+                    limit = nearest.limit as u32;
+                }
+                row += 4;
+            }
+            offer(level, rest, row, query, nearest);
+        },
+    );
+}
+
+/// Offers consecutive rows, one at a time.
+#[cold]
+#[inline(never)]
+fn offer(level: Option<Level>, rows: &[u8], first: u32, query: &[u8], nearest: &mut Nearest) {
+    compiled_for(
+        level,
+        #[inline(always)]
+        || {
+            for (bits, row) in rows.chunks_exact(query.len()).zip(first..) {
+                let size = count_ones(bits);
+                let shared = (nearest.size + size - count::<true>(bits, query)) / 2;
+                if shared >= nearest.needed(size) {
+                    nearest.offer(row, nearest.score(shared, size));
+                }
+            }
+        },
+    );
+}
