@@ -5,14 +5,12 @@ use std::ops::ControlFlow;
 use rayon::ThreadPool;
 
 use super::Engine;
-use super::joins::in_chunks;
 use crate::exact::SetThreshold;
 use crate::platform::pool::install;
 use crate::run::BackendKind;
 use crate::sparse;
-use crate::sparse::scan::Tasks;
 use crate::sparse::sets::Goal;
-use crate::sparse::sets::packed::{self, Search, is_small};
+use crate::sparse::sets::packed::{self, is_small};
 use crate::types::{BitPairs, BitView, Cancellation, Neighbor, ScoredPair};
 
 impl Engine {
@@ -46,17 +44,12 @@ impl Engine {
         cancellation: &Cancellation,
         give: &mut dyn FnMut(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let BitPairs { left, right, triangle, skip_empty_rows } = pairs;
-        if self.kind() == BackendKind::Scalar {
-            return cancellation
-                .rows(left.rows())
-                .try_for_each(|row| give(sparse::reference::bits::pairs_of(pairs, row, threshold)));
+        if self.kind() != BackendKind::Scalar {
+            return sparse::join::bit_join(self.simd(), pool, pairs, threshold, cancellation, give);
         }
-        let search = install(pool, || {
-            Search::new(self.simd(), right, left, Goal::join(threshold, triangle), cancellation)
-        });
-        let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, cancellation);
-        let run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
-        in_chunks(pool, tasks.count(), &run, give)
+        for row in cancellation.rows(pairs.left.rows()) {
+            give(sparse::reference::bits::pairs_of(pairs, row, threshold))?;
+        }
+        ControlFlow::Continue(())
     }
 }

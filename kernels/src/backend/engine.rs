@@ -7,7 +7,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Backend;
-use crate::kmeans::{DensePoints, FloatPoints};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::search::corpus::Corpus;
@@ -15,10 +14,10 @@ use crate::search::{Context, Job};
 use crate::sparse::search::{Goal, SparseCorpus};
 use crate::types::delta_panels::DeltaPanels;
 use crate::types::{
-    Cancellation, Codebook, DeltaVector, DenseView, KernelError, Neighbor, SearchRows, SearchSpec,
-    SearchStats, Segment, SparseBatch, Thresholds,
+    Cancellation, DeltaVector, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
+    SparseBatch, Thresholds,
 };
-use crate::{conflict, kmeans, sparse};
+use crate::{conflict, sparse};
 
 /// What computes on the CPU. Its methods take validated inputs.
 #[derive(Clone)]
@@ -121,35 +120,6 @@ impl Engine {
         match self.level() {
             CpuLevel::Scalar => conflict::reference::window::conflicts_within(deltas, thresholds),
             _ => conflict::window::conflicts_within(self.simd(), threads, deltas, thresholds),
-        }
-    }
-
-    /// Dense rows, prepared for k-means.
-    pub(crate) fn kmeans_points<'a>(
-        &self,
-        points: DensePoints<'a>,
-        cancellation: &Cancellation,
-    ) -> Box<FloatPoints<'a>> {
-        kmeans::simd::points(self.level(), points, cancellation)
-    }
-
-    /// The entries of [`quantize`](Self::quantize) without their scores, for a codebook that is not empty. It leaves
-    /// the progress to its caller.
-    pub(crate) fn nearest_entries(
-        &self,
-        book: &Codebook,
-        rows: DenseView<'_>,
-        cancellation: &Cancellation,
-    ) -> Vec<u32> {
-        match self {
-            Self::Simd(level) => {
-                kmeans::nearest::labels(*level, book.metric(), book.view(), rows, cancellation)
-            }
-            _ => self
-                .quantize(book, rows, Cancellation::NONE)
-                .iter()
-                .map(|near| near.map_or(0, |near| near.row))
-                .collect(),
         }
     }
 }

@@ -209,7 +209,7 @@ operations! {
 
     fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; cancellation) -> Result<KMeans, KernelError> {
         ref engine => {
-            let points = engine.kmeans_points(DensePoints::new(rows, options.metric)?, cancellation);
+            let points = kmeans::simd::points(engine.level(), DensePoints::new(rows, options.metric)?, cancellation);
             fit(&*points, rows.dim(), &options.into(), &[])
         },
     }

@@ -3,6 +3,9 @@
 //! A pair conflicts only if the magnitude of its cosine or its Jaccard index reaches a threshold, so one filter for
 //! each finds all candidates.
 
+use std::ops::ControlFlow;
+use std::sync::mpsc;
+
 use rayon::prelude::*;
 
 use super::matrix::WANTS;
@@ -34,6 +37,24 @@ pub(crate) fn conflicting<B: ExactRows>(
     let estimates = filters.iter().map(|filter| estimate(level, filter, cancellation));
     let filters_ns: f64 = estimates.map(|work| work.ns + work.candidates as f64 * candidate_ns).sum();
     (filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, cancellation))
+}
+
+/// The conflicting pairs, ascending, among those that `scan` passes to its sink from any thread.
+pub(crate) fn conflicting_in_scan(
+    scan: impl FnOnce(&(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync)) -> ControlFlow<()>,
+) -> Vec<ConflictPair> {
+    let (sender, receiver) = mpsc::channel();
+    let sink = |pairs: &[ConflictPair]| {
+        let conflicting = pairs.iter().filter(|pair| pair.class == ConflictClass::Conflicting);
+        let sent = sender.send(conflicting.copied().collect::<Vec<_>>());
+        if sent.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    // It breaks only if the call is cancelled, which discards the result.
+    let _ = scan(&sink);
+
+    let mut found: Vec<_> = receiver.try_iter().flatten().collect();
+    found.sort_unstable();
+    found
 }
 
 fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {

@@ -10,6 +10,7 @@ pub(crate) mod draws;
 mod fit;
 #[cfg(test)]
 mod fit_tests;
+mod job;
 mod lloyd;
 pub(crate) mod nearest;
 mod options;
@@ -30,12 +31,12 @@ pub use codes::{KMeansCodes, KMeansCodesOptions};
 pub(crate) use dense::{DensePoints, copy_rows, for_metric, on_directions, require_memory};
 pub use dense::{KMeans, KMeansOptions};
 pub(crate) use fit::{fit, random_rows};
+pub(crate) use job::{KMeansJob, with_view};
 pub(crate) use lloyd::{Clusters, Move, Plain, Rounds};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
 pub(crate) use seeding::{
     BLOCK, SeedDistances, Seeds, TASK, Weight, draw_rows, potential, potentials, seed_rows, trials,
 };
-pub(crate) use sparse::SparsePoints;
 pub(crate) use weighted_seeding::{draw_by_mass, float_seeds};
 
 use crate::types::Cancellation;

@@ -9,12 +9,14 @@
 //! Centre, directions and their number affect speed only.
 
 mod filter;
+mod job;
 mod scorer;
 mod space;
 
 use std::ops::Range;
 
 use self::filter::{Basis, Coded};
+pub(crate) use self::job::{JoinJob, PairSink};
 pub(crate) use self::scorer::Scorer;
 pub(crate) use self::space::Space;
 use crate::coding::{sample, wide};

@@ -8,7 +8,8 @@ use bytemuck::Pod;
 use rayon::prelude::*;
 
 use crate::exact::cosine_score;
-use crate::platform::aligned::AlignedBuf;
+use crate::platform::aligned::{AlignedBuf, zeroed_vec};
+use crate::platform::isa::Level;
 use crate::types::{Cancellation, DensePairs, Metric, SearchRows};
 
 /// Right rows side by side: enough independent sums to hide the latency of an addition.
@@ -22,6 +23,50 @@ pub(crate) const GROUP: usize = 4;
 const MIRRORED_DIM: usize = 32;
 /// From this dimension on, distances in f32 come from dot products.
 const DOT_PRODUCT_DIM: usize = 32;
+
+/// The fewest left rows of a strip: whole tiles, and enough to pay for a pass over the right rows.
+const MIN_STRIP_ROWS: usize = 64;
+const MAX_STRIP_ROWS: usize = 4 * MIN_STRIP_ROWS;
+/// The most components of the left rows in a tall strip.
+const STRIP_VALUES: usize = 1 << 17;
+
+/// The score of each left row with each right row, row-major. The caller is in its pool.
+pub(crate) fn score_matrix<T: Score>(
+    level: Option<Level>,
+    pairs: DensePairs<'_>,
+    metric: Metric,
+    cancellation: &Cancellation,
+) -> Vec<T> {
+    let width = pairs.right.rows();
+    let count = pairs.left.rows() * width;
+    cancellation.begin(count as u64);
+
+    let mut matrix = zeroed_vec(count);
+    let is_mirrored = is_mirrored(pairs);
+    let height = strip_height(pairs.left, is_mirrored);
+    matrix.par_chunks_mut(height * width.max(1)).enumerate().for_each(|(task, scores)| {
+        let first = task * height;
+        let first_right = if is_mirrored { first } else { 0 };
+        let strip = Strip { pairs, metric, first, first_right, scores, cancellation };
+        match level {
+            Some(level) => simd::fill(level, strip),
+            None => strip.fill(),
+        }
+    });
+
+    if is_mirrored {
+        mirror(&mut matrix, width, 0, height, cancellation);
+    }
+    matrix
+}
+
+/// Each strip transposes all right rows, so strips are tall while threads can still share them evenly.
+fn strip_height(left: SearchRows<'_>, is_mirrored: bool) -> usize {
+    let threads = rayon::current_num_threads();
+    let strips = if is_mirrored { 4 * threads } else { 4 * threads - 3 };
+    let height = (left.rows() / strips).min(STRIP_VALUES / left.dim().max(1));
+    height.next_multiple_of(MIN_STRIP_ROWS).clamp(MIN_STRIP_ROWS, MAX_STRIP_ROWS)
+}
 
 /// The type of a matrix's entries.
 pub(crate) trait Score: Pod + Send + Sync {
@@ -247,7 +292,7 @@ fn side_by_side<const N: usize>(
 
 /// Whether both sides are the same rows, and long enough that copying a score is faster than computing it. No score
 /// depends on which row is the left one.
-pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
+fn is_mirrored(pairs: DensePairs<'_>) -> bool {
     let DensePairs { left, right, .. } = pairs;
     matches!((left, right), (SearchRows::F32(_), SearchRows::F32(_)))
         && left.dim() >= MIRRORED_DIM
@@ -258,7 +303,7 @@ pub(crate) fn is_mirrored(pairs: DensePairs<'_>) -> bool {
 
 /// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first`
 /// on.
-pub(crate) fn mirror<T: Score>(
+fn mirror<T: Score>(
     scores: &mut [T],
     width: usize,
     first: usize,

@@ -5,6 +5,7 @@
 //! `sparse/sets` find Jaccard indices by themselves.
 
 pub(crate) mod choice;
+mod chunks;
 mod judge;
 pub(crate) mod prefix;
 mod prefix_table;
@@ -19,15 +20,15 @@ use rayon::prelude::*;
 
 use self::choice::{Choice, choose};
 pub(crate) use self::choice::{check_method, explain, explain_scan};
-use self::signatures::{SignatureFilter, SignatureProbe};
-use super::columns::Vocabulary;
-use super::sets::{Goal, Planes, SparseQueries};
-use crate::exact::SetThreshold;
-
+pub(crate) use self::chunks::{bit_join, sparse_join};
 use self::judge::{Cosines, Filter, Found, Jaccards, Spread};
 use self::prefix::PrefixFilter;
 use self::probe::Probe;
+use self::signatures::{SignatureFilter, SignatureProbe};
+use super::columns::Vocabulary;
 use super::scan::{Index, Scratch, Tasks, index, is_small, walk};
+use super::sets::{Goal, Planes, SparseQueries};
+use crate::exact::SetThreshold;
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
 use crate::types::{

@@ -1,8 +1,27 @@
 //! The reference join of sparse rows: one merge of two index lists for each pair.
 
+use std::ops::ControlFlow;
+
 use crate::exact::{FloatPair, PairView, SquaredNorm, jaccard_at_least};
 use crate::types::sparse_score::{intersect, score};
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity};
+use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
+
+/// Passes the pairs that score `at_least` to `give`, one left row at a time.
+pub(crate) fn sparse_join(
+    pairs: &Pairs<'_>,
+    options: &SparseJoinOptions,
+    at_least: Decimal,
+    cancellation: &Cancellation,
+    give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    for row in cancellation.rows(pairs.left().rows()) {
+        if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
+            continue;
+        }
+        give(of_row(pairs, row, options.similarity, at_least))?;
+    }
+    ControlFlow::Continue(())
+}
 
 /// The pairs of left row `i` whose score is `at_least`.
 pub(crate) fn of_row(
