@@ -37,8 +37,9 @@ impl Kernels {
         threshold: Option<Threshold>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
         corpus.check_width(queries)?;
-        let (start, k, threshold) =
-            (Instant::now(), k.unwrap_or(usize::MAX), SetThreshold::new(metric, threshold));
+        let start = Instant::now();
+        let k = k.unwrap_or(usize::MAX);
+        let threshold = SetThreshold::new(metric, threshold);
         let found = self.watched(|cancellation| {
             self.engine.search_bits(&self.pool, corpus, queries, k, threshold, cancellation)
         })?;
@@ -95,7 +96,8 @@ impl Kernels {
         threshold: Threshold,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let (start, threshold) = (Instant::now(), SetThreshold::new(metric, Some(threshold)));
+        let start = Instant::now();
+        let threshold = SetThreshold::new(metric, Some(threshold));
         let flow = self.watched(|cancellation| {
             self.engine.bit_join(&self.pool, pairs, threshold, cancellation, &mut |chunk| match &chunk[..] {
                 _ if cancellation.is_cancelled() => ControlFlow::Break(()),

@@ -63,7 +63,8 @@ impl Kernels {
             info = run.info;
             Ok::<_, Infallible>(run.value)
         });
-        let (job, segments) = (job(are_dense), window.dense_from(lowest));
+        let job = job(are_dense);
+        let segments = window.dense_from(lowest);
         if job.has_within || !segments.is_empty() {
             let run = self.dense_conflicts(job, &segments);
             for (first, dense) in found.first.iter_mut().zip(run.value.first) {
@@ -82,7 +83,8 @@ impl Kernels {
             segments.iter().map(|segment| segment.numbers.len() - segment.position_of(start)).sum()
         };
         let (behind, lowest) = job.behind(segments);
-        let (rows, own) = (rows_from(lowest), if has_within { deltas.len() } else { 0 });
+        let rows = rows_from(lowest);
+        let own = if has_within { deltas.len() } else { 0 };
         let pairs = behind.len() * rows + own * own.saturating_sub(1) / 2;
         let kept = segments.iter().filter_map(|segment| segment.rows.batch_if_cached());
         let task = Task::ConflictWindow {
@@ -139,12 +141,14 @@ impl Job<'_> {
         mut compute: impl FnMut(&[ConflictInput<'_>], &Thresholds) -> Result<Vec<ConflictList>, E>,
     ) -> Result<WindowConflicts, E> {
         let mut found = WindowConflicts { first: vec![None; self.deltas.len()], within: Vec::new() };
-        let ((mut behind, lowest), thresholds) = (self.behind(segments), only_conflicts(self.thresholds));
+        let (mut behind, lowest) = self.behind(segments);
+        let thresholds = only_conflicts(self.thresholds);
         let mut own = self.has_within.then(|| self.pack(0..self.deltas.len()));
         while own.is_some() || !segments.is_empty() && !behind.is_empty() {
             let some;
             (some, segments) = segments.split_at(count_at_once(segments, behind.len()));
-            let (left, own) = (self.pack(behind.iter().copied()), own.take());
+            let left = self.pack(behind.iter().copied());
+            let own = own.take();
             let right: Vec<_> =
                 some.iter().map(|segment| segment.rows.batch(segment.position_of(lowest))).collect();
             let across = right.iter().map(|right| ConflictInput::of_deltas(&left, right));
@@ -154,7 +158,8 @@ impl Job<'_> {
             for (segment, list) in some.iter().zip(&lists) {
                 let numbers = &segment.numbers[segment.position_of(lowest)..];
                 for (delta, row) in conflicts(list) {
-                    let (at, row) = (behind[delta as usize], numbers[row as usize]);
+                    let at = behind[delta as usize];
+                    let row = numbers[row as usize];
                     if row >= self.deltas[at].1 {
                         found.first[at].get_or_insert(row);
                     }
@@ -205,7 +210,8 @@ mod tests {
     fn sparse_segments_of_several_calls_count_and_the_first_row_is_named() {
         let axis =
             |axis| DeltaVector::from_sparse(&SparseVec::new(4, vec![axis], vec![1.0]).unwrap()).unwrap();
-        let ([x, y, z], mut window) = ([0, 1, 2].map(axis), DeltaWindow::new(4));
+        let [x, y, z] = [0, 1, 2].map(axis);
+        let mut window = DeltaWindow::new(4);
         std::iter::repeat_n(&x, 4_096).chain([&y, &x, &y]).for_each(|delta| window.push(delta).unwrap());
         let deltas = [(&y, 0), (&x, 0), (&z, 0), (&y, 4_097), (&y, 4_099)];
         let found = Kernels::scalar().unwrap().conflict_window(&window, &deltas, &Thresholds::default());

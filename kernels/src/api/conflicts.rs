@@ -154,7 +154,8 @@ impl Kernels {
         };
         let run = self.conflict_rows(vectors, keys, thresholds, &sink)?;
         if run.value.is_break() {
-            let (what, got) = ("pairs that are not orthogonal", limit.saturating_add(1));
+            let what = "pairs that are not orthogonal";
+            let got = limit.saturating_add(1);
             return Err(KernelError::TooLarge { what, got, limit });
         }
         let mut pairs = listed.into_inner().unwrap_or_else(PoisonError::into_inner);

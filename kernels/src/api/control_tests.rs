@@ -26,11 +26,13 @@ fn for_each_call(rows: usize, mut visit: impl FnMut(&str, Call<'_>)) {
     let indptr = (0..=rows).map(|row| 8 * row).collect();
     let sparse = SparseBatch::new(400, indptr, columns, values[..rows * 8].to_vec()).unwrap();
     let corpus = Kernels::scalar().unwrap().sparse_corpus(&sparse).unwrap().value;
-    let (mut index, mut sparse_index) = (Index::new(DIM).unwrap(), SparseIndex::new(400).unwrap());
+    let mut index = Index::new(DIM).unwrap();
+    let mut sparse_index = SparseIndex::new(400).unwrap();
     let ids: Vec<u64> = (0..rows as u64).collect();
     index.add(&ids, dense).unwrap();
     sparse_index.add(&ids, &sparse).unwrap();
-    let (thresholds, top) = (Thresholds::default(), Wanted::Top(1));
+    let thresholds = Thresholds::default();
+    let top = Wanted::Top(1);
 
     visit("search", &|k| k.search(dense, dense, Metric::L2, top).map(drop));
     visit("index", &|k| index.search(k, dense, Metric::Cosine, top).map(drop));
@@ -73,7 +75,8 @@ fn a_call_that_is_cancelled_midway_stops() {
 
 #[test]
 fn a_control_affects_only_its_own_handle_and_ends_at_its_total() {
-    let (backends, cancelled) = (backends(), Control::new());
+    let backends = backends();
+    let cancelled = Control::new();
     cancelled.cancel();
     for_each_call(200, |name, call| {
         for kernels in &backends {
@@ -108,7 +111,8 @@ fn calls_that_cannot_be_cancelled_run_to_their_end() {
     let sparse = SparseBatch::view(2, &[0, 2, 4], &[0, 1, 0, 1], &[3.0, 4.0, 4.0, 3.0]).unwrap();
     let inputs = [ConflictInput::all_pairs((&sparse).into(), None).unwrap()];
     let books = [Codebook::new(Metric::L2, 2, 2, vec![4.0, 3.0, 3.0, 4.0]).unwrap()];
-    let (at, cancelled) = (Thresholds::default(), Control::new());
+    let at = Thresholds::default();
+    let cancelled = Control::new();
     cancelled.cancel();
     let results = |k: &Kernels| {
         let conflicts = (k.conflict_matrices(&inputs, &at).value, k.cosine_conflicts(rows, &at).value);
@@ -126,7 +130,8 @@ fn a_cancelled_search_leaves_no_partly_packed_segment() {
     index.add(&(0..100_000).collect::<Vec<_>>(), DenseView::new(&values, 100_000, 4).unwrap()).unwrap();
     let query = DenseView::new(&values[399_996..], 1, 4).unwrap();
     let search = |kernels: &Kernels| index.search(kernels, query, Metric::L2, Wanted::Top(1));
-    let (kernels, control) = (Kernels::new(Isa::best(), Threads::from_count(1)).unwrap(), Control::new());
+    let kernels = Kernels::new(Isa::best(), Threads::from_count(1)).unwrap();
+    let control = Control::new();
     thread::scope(|scope| {
         let running = scope.spawn(|| search(&kernels.with_control(&control)));
         while control.progress().done == 0 && !running.is_finished() {

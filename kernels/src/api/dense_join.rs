@@ -61,7 +61,9 @@ impl Kernels {
         threshold: Threshold,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let (pairs, sink, stream) = (pairs.for_metric(metric), RefCell::new(sink), JoinStream::default());
+        let pairs = pairs.for_metric(metric);
+        let sink = RefCell::new(sink);
+        let stream = JoinStream::default();
         let give = |chunk: &[ScoredPair]| {
             if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(chunk) }
         };

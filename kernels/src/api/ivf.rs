@@ -19,7 +19,8 @@ impl Offload for Kernels {
         dim: usize,
         options: &KMeansFitOptions<'_>,
     ) -> Result<KMeans, KernelError> {
-        let (rows, sample) = (sample.len() / dim, RefCell::new(sample));
+        let rows = sample.len() / dim;
+        let sample = RefCell::new(sample);
         let on_device = |accelerator: &dyn Accelerator| {
             Stopped::split(train_on(
                 accelerator,

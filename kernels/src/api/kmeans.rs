@@ -73,7 +73,8 @@ impl Kernels {
         rows: KMeansRows<'_>,
         options: &KMeansFitOptions<'_>,
     ) -> Result<Run<KMeans>, KernelError> {
-        let (start, mut seeds) = (Instant::now(), Draws::new(options.seed));
+        let start = Instant::now();
+        let mut seeds = Draws::new(options.seed);
         let run = |seed| {
             let options = KMeansFitOptions { seed, runs: 1, ..*options };
             let job =

@@ -34,7 +34,8 @@ impl Kernels {
         similarity: Similarity,
         at_least: Decimal,
     ) -> Result<Run<Vec<ScoredPair>>, KernelError> {
-        let (min, max) = (Decimal::from_ten_thousandths(1), Decimal::from_ten_thousandths(10_000));
+        let min = Decimal::from_ten_thousandths(1);
+        let max = Decimal::from_ten_thousandths(10_000);
         if !(min..=max).contains(&at_least) {
             return Err(KernelError::BadThreshold { name: "at_least", got: at_least, min, max });
         }

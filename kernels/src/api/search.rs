@@ -44,7 +44,8 @@ impl Kernels {
         vectors: impl Into<SearchRows<'a>>,
         query: &Query<'_>,
     ) -> Result<Run<Answers<Neighbor>>, KernelError> {
-        let (rows, vectors) = (corpus.rows(), vectors.into());
+        let rows = corpus.rows();
+        let vectors = vectors.into();
         check_dim(rows, vectors)?;
         let listed;
         let only = match query.filter {
@@ -124,7 +125,8 @@ impl Kernels {
         queries: impl Into<SearchRows<'a>>,
         options: &SearchOptions<'_>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
-        let (Goal { k, threshold }, filter) = (options.wanted.into(), options.only.map(Filter::Mask));
+        let Goal { k, threshold } = options.wanted.into();
+        let filter = options.only.map(Filter::Mask);
         Ok(self
             .query(corpus, queries, &Query { k, threshold, filter, ..Query::new(options.metric) })?
             .map(|answers| answers.nearest))
@@ -160,7 +162,8 @@ impl Kernels {
         if let Some(rows) =
             values.shaped(rows, dim).filter(|_| queries.dim() == dim && !self.may_accelerate())
         {
-            let (start, corpus) = (Instant::now(), Corpus::unpacked(rows));
+            let start = Instant::now();
+            let corpus = Corpus::unpacked(rows);
             let job =
                 Job::new(self.context(), corpus.source(), queries, SearchSpec::new(metric, k, threshold));
             if let Some(nearest) = self.watched(|_| job.run_unchecked())? {

@@ -21,10 +21,13 @@ fn view(values: &[f32], dim: usize) -> DenseView<'_> {
 #[test]
 fn scores_never_improve_with_rank() {
     // Both cosines are 1, and the first rounds to less.
-    let (rows, query, expected) = ([1.0, 1.0, 3.0, 3.0], [2.0, 2.0], [0.999_999_999_999_999_8; 2]);
+    let rows = [1.0, 1.0, 3.0, 3.0];
+    let query = [2.0, 2.0];
+    let expected = [0.999_999_999_999_999_8; 2];
     let sparse_rows = SparseBatch::view(2, &[0, 2, 4], &[0, 1, 0, 1], &rows).unwrap();
     let sparse_query = SparseBatch::view(2, &[0, 2], &[0, 1], &query).unwrap();
-    let (rows, query) = (view(&rows, 2), view(&query, 2));
+    let rows = view(&rows, 2);
+    let query = view(&query, 2);
     let mut sparse_index = SparseIndex::new(2).unwrap();
     sparse_index.add(&[0, 1], &sparse_rows).unwrap();
     // The two rows lie in different segments.
@@ -32,7 +35,8 @@ fn scores_never_improve_with_rank() {
     index.add(&[0, 7, 8, 9], view(&[1.0, 1.0, 1.0, 0.0, 1.0, 0.0, 1.0, 0.0], 2)).unwrap();
     index.add(&[1], view(rows.row(1), 2)).unwrap();
     for kernels in every_level() {
-        let (cosine, two) = (Metric::Cosine, Some(2));
+        let cosine = Metric::Cosine;
+        let two = Some(2);
         let inverted = kernels.sparse_corpus(&sparse_rows).unwrap().value;
         for run in [
             kernels.search(rows, query, cosine, Wanted::Top(2)),
@@ -67,7 +71,9 @@ fn an_index_orders_rows_of_two_segments_whose_rounded_scores_disagree() {
 
 #[test]
 fn a_slice_gives_the_results_and_errors_of_a_view() {
-    let (rows, dim, mut draws) = (3_000, 21, Draws::new(1));
+    let rows = 3_000;
+    let dim = 21;
+    let mut draws = Draws::new(1);
     let halves: Vec<f16> = (0..rows * dim).map(|_| f16::from_f64(draws.unit() - 0.5)).collect();
     let values: Vec<f32> = halves.iter().map(|&x| x.into()).collect();
     let zeros = vec![0.0; dim];
@@ -92,7 +98,8 @@ fn a_slice_gives_the_results_and_errors_of_a_view() {
             for (position, bad) in
                 [(0, f32::NAN), (1_000 * dim + 20, f32::INFINITY), (rows * dim - 1, f32::NAN)]
             {
-                let (mut values, mut halves) = (values.clone(), halves.clone());
+                let mut values = values.clone();
+                let mut halves = halves.clone();
                 (values[position], halves[position]) = (bad, f16::from_f32(bad));
                 for values in [FloatSlice::F32(&values), FloatSlice::F16(&halves)] {
                     assert_eq!(search(values), Err(KernelError::NonFinite { position }));
@@ -111,7 +118,8 @@ fn scores_in_f32_are_those_in_f64_rounded() {
     let values: Vec<f32> = (0..640 * 70)
         .map(|at| (first[at % 70] + draws.unit() * 0.98_f64.powf((at / 70) as f64)) as f32)
         .collect();
-    let (rows, others) = (view(&values, 70), view(&values[333 * 70..], 70));
+    let rows = view(&values, 70);
+    let others = view(&values[333 * 70..], 70);
     for (kernels, metric) in
         every_level().flat_map(|kernels| [(kernels.clone(), Metric::L2), (kernels, Metric::Cosine)])
     {

@@ -62,9 +62,11 @@ impl Kernels {
         options: &SparseJoinOptions,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let (cutoff, sink) = (Cutoff::new(options.at_least)?, RefCell::new(sink));
+        let cutoff = Cutoff::new(options.at_least)?;
+        let sink = RefCell::new(sink);
         check_method(pairs, options)?;
-        let (similarity, at_least) = (options.similarity, cutoff.floor());
+        let similarity = options.similarity;
+        let at_least = cutoff.floor();
         self.watched(|cancellation| {
             let give = |mut chunk: Vec<ScoredPair>| {
                 if cancellation.is_cancelled() {

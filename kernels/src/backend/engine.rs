@@ -61,7 +61,8 @@ impl Engine {
 
     /// For a dense search with the built-in code, by a caller that is in its pool.
     pub(crate) fn context<'a>(&self, cancellation: &'a Cancellation) -> Context<'a> {
-        let (level, simd) = (self.level(), self.simd());
+        let level = self.level();
+        let simd = self.simd();
         // A custom backend may name a level that this machine lacks.
         Context {
             level: if simd.is_some() { level } else { level.min(CpuLevel::Portable) },

@@ -89,7 +89,8 @@ impl<'a> Coder<'a> {
             || {
                 self.shift(x);
                 let Quantized { step, square, lost } = self.quantizer.quantize(x, out);
-                let (relative, length) = (self.frame.rounding().relative, square.sqrt());
+                let relative = self.frame.rounding().relative;
+                let length = square.sqrt();
                 let residual = lost.sqrt() * (1.0 + relative) + length * relative + LEAST;
                 let square = if self.frame.is_euclidean { square * (1.0 - relative) } else { 0.0 };
                 Terms { step, square, norm: length + residual, residual }
@@ -99,8 +100,11 @@ impl<'a> Coder<'a> {
 
     #[inline(always)]
     fn shift(&mut self, x: &[f32]) {
-        let (cpu, centre, values) = (self.cpu, &self.frame.centre, self.quantizer.values().as_chunks_mut().0);
-        let (scale, (x, tail)) = (cpu.splat(self.frame.scale), x.as_chunks());
+        let cpu = self.cpu;
+        let centre = &self.frame.centre;
+        let values = self.quantizer.values().as_chunks_mut().0;
+        let scale = cpu.splat(self.frame.scale);
+        let (x, tail) = x.as_chunks();
         for ((y, x), centre) in values.iter_mut().zip(x).zip(centre) {
             *y = cpu.load(x).mul_sub(scale, cpu.load(centre)).to_array();
         }

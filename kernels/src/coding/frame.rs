@@ -72,7 +72,8 @@ impl Frame {
     #[inline(always)]
     pub(crate) fn squared_distance(&self, cpu: Cpu, x: &[f32], c: &[f32]) -> f32 {
         let ((x, x_tail), (c, c_tail)) = (x.as_chunks::<8>(), c[..x.len()].as_chunks::<8>());
-        let ((x_fours, x), (c_fours, c)) = (x.as_chunks::<4>(), c.as_chunks::<4>());
+        let (x_fours, x) = x.as_chunks::<4>();
+        let (c_fours, c) = c.as_chunks::<4>();
         let mut sum = cpu.zero();
         if !x_fours.is_empty() {
             let mut sums = [sum; 4];
@@ -112,12 +113,15 @@ impl Frame {
             let square = self.squared_distance(cpu, x, c);
             return [rounding.lower(square), rounding.upper(square)];
         }
-        let (scale, mut dot, mut magnitude) = (cpu.splat(self.scale), cpu.zero(), cpu.zero());
+        let scale = cpu.splat(self.scale);
+        let mut dot = cpu.zero();
+        let mut magnitude = cpu.zero();
         for (x, c) in x.chunks(8).zip(c.chunks(8)) {
             let product = (cpu.load_partial(x) * scale) * (cpu.load_partial(c) * scale);
             (dot, magnitude) = (dot + product, magnitude + product.abs());
         }
-        let (dot, error) = (dot.sum(), magnitude.sum() * rounding.relative + 1.0 / MAX_NORM);
+        let dot = dot.sum();
+        let error = magnitude.sum() * rounding.relative + 1.0 / MAX_NORM;
         [-2.0 * (dot + error), -2.0 * (dot - error)]
     }
 }

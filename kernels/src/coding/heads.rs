@@ -134,12 +134,14 @@ impl WithSimd for Find<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> HeadFrame {
         let Self { level, rows, selection, most, mut frame } = self;
-        let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
+        let dim = rows.dim();
+        let stride = wide::padded(rows.dim());
         let count =
             (selection.len() / 8).clamp(8, SAMPLE_ROWS).min(SAMPLE_VALUES / stride).min(selection.len());
         // Unit vectors, so that a few long rows do not choose the directions.
         let (mut sample, lengths) = level.dispatch(Sample { level, rows, selection, count, as_units: true });
-        let (mut direction, mut heads) = (wide::vector(dim), vec![Head::default(); count]);
+        let mut direction = wide::vector(dim);
+        let mut heads = vec![Head::default(); count];
         for index in 0..most {
             let is_found = if dim <= MAX_DIRECTIONS {
                 direction.fill(0.0);
@@ -173,7 +175,8 @@ impl WithSimd for Find<'_> {
 fn dominant<S: Simd>(simd: S, frame: &HeadFrame, sample: &[f64], direction: &mut [f64]) -> bool {
     let vectors = sample.chunks_exact(direction.len());
     let count = vectors.len() as f64;
-    let (mut energy, mut longest) = (0.0, 0.0);
+    let mut energy = 0.0;
+    let mut longest = 0.0;
     for vector in vectors.clone() {
         let square = wide::dot(simd, vector, vector);
         energy += square;
@@ -186,7 +189,8 @@ fn dominant<S: Simd>(simd: S, frame: &HeadFrame, sample: &[f64], direction: &mut
         return false;
     }
     wide::normalise(simd, direction);
-    let (stride, mut held) = (direction.len(), 0.0);
+    let stride = direction.len();
+    let mut held = 0.0;
     let before = &frame.directions[..frame.len * stride];
     for _ in 0..ITERATIONS {
         Multiply { sample, stride, group: direction }.with_simd(simd);

@@ -40,7 +40,8 @@ impl CodedRows {
     /// Codes all rows, in parallel.
     pub(crate) fn new(level: Level, frame: &Frame, rows: DenseView<'_>, cancellation: &Cancellation) -> Self {
         let mut coded = Self::zeroed(rows.rows(), rows.dim());
-        let (stride, len) = (coded.stride, TASK_VALUES.div_ceil(rows.dim()));
+        let stride = coded.stride;
+        let len = TASK_VALUES.div_ceil(rows.dim());
         let tasks = coded.segments.par_chunks_mut(len * stride).zip(coded.terms.par_chunks_mut(len));
         tasks.enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, (segments, terms))| {
             let mut coder = Coder::new(level, frame);
@@ -72,10 +73,12 @@ pub(crate) struct Panels {
 impl Panels {
     /// Space for vectors, to be filled by [`update`](Self::update).
     pub(crate) fn zeroed(len: usize, dim: usize) -> Self {
-        let (panels, depth) = (len.div_ceil(PANEL), dim.div_ceil(16) * 4);
+        let panels = len.div_ceil(PANEL);
+        let depth = dim.div_ceil(16) * 4;
         let mut padding = PanelTerms::zeroed();
         (0..PANEL).for_each(|lane| padding.set(lane, Terms::PADDING));
-        let (quads, terms) = (AlignedBuf::zeroed(panels * depth), vec![padding; panels]);
+        let quads = AlignedBuf::zeroed(panels * depth);
+        let terms = vec![padding; panels];
         Self { len, dim, depth, quads, terms, tiles: None }
     }
 

@@ -78,7 +78,8 @@ impl WithSimd for Orthonormalise<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
         let Self { before, direction, dim } = self;
-        let (others, gamma) = (before.chunks_exact(direction.len()), wide::gamma(dim));
+        let others = before.chunks_exact(direction.len());
+        let gamma = wide::gamma(dim);
         // Gram–Schmidt needs two rounds to reach working precision.
         for _ in 0..2 {
             for other in others.clone() {

@@ -105,13 +105,16 @@ impl Quantizer {
     #[inline(always)]
     pub(crate) fn round<T>(&self, x: &[T], step: f32, out: &mut [Segment]) -> f32 {
         let cpu = self.cpu;
-        let (inverse, step) = (cpu.splat(1.0 / step), cpu.splat(step));
-        let (mut lost, mut start) = (cpu.zero(), 0i32);
+        let inverse = cpu.splat(1.0 / step);
+        let step = cpu.splat(step);
+        let mut lost = cpu.zero();
+        let mut start = 0i32;
         for (number, (segment, out)) in self.values.iter().zip(out).enumerate() {
             for line in 0..4 {
                 prefetch(x, AHEAD.max(size_of_val(x)) + (4 * number + line) * 64);
             }
-            let (mut sums, mut squares) = (cpu.zero(), cpu.zero());
+            let mut sums = cpu.zero();
+            let mut squares = cpu.zero();
             for (half, quads) in segment.as_chunks::<4>().0.iter().zip(out.quads.as_chunks_mut().0) {
                 let mut codes = [[0; 8]; 4];
                 for (y, codes) in half.iter().zip(&mut codes) {

@@ -45,7 +45,8 @@ impl Extent {
 
 impl<'a> RowCoder<'a> {
     pub(crate) fn new(level: Level, dim: usize) -> Self {
-        let (vector, rounder) = (wide::vector(dim), Rounder::new(level, dim));
+        let vector = wide::vector(dim);
+        let rounder = Rounder::new(level, dim);
         Self { level, dim, vector, scratch: vec![0.0; dim], source: &[], rounder }
     }
 

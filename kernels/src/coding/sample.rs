@@ -37,8 +37,10 @@ impl WithSimd for Sample<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
         let Self { level, rows, selection, count, as_units } = self;
-        let (stride, mut scratch) = (wide::padded(rows.dim()), rows.scratch());
-        let (mut vectors, mut lengths) = (AlignedBuf::<f64>::zeroed(count * stride), Vec::new());
+        let stride = wide::padded(rows.dim());
+        let mut scratch = rows.scratch();
+        let mut vectors = AlignedBuf::<f64>::zeroed(count * stride);
+        let mut lengths = Vec::new();
         for (index, vector) in vectors.chunks_exact_mut(stride).enumerate() {
             let row = selection.row(nth(selection.len(), index));
             wide::widen(fetch::row(level, rows, row, &mut scratch), vector);

@@ -45,12 +45,14 @@ fn extreme_rows(count: usize, dim: usize) -> Vec<f32> {
 #[test]
 fn products_are_exact_for_every_batch_and_by_tiles() {
     for (count, dim) in [(34, 1), (49, 3), (34, 64), (49, 65), (34, 210)] {
-        let (values, frame) = (extreme_rows(count, dim), Frame::new(&vec![0.0; dim], 0, true));
+        let values = extreme_rows(count, dim);
+        let frame = Frame::new(&vec![0.0; dim], 0, true);
         for level in Level::all() {
             let (rows, panels) = both_sides(level, &frame, view(&values, dim));
             let mut multiplier = Multiplier::new(level, &panels);
             for len in (1..12).chain([BATCH]) {
-                let (list, start) = (Vec::from_iter((0..len as u32).rev()), len % 2);
+                let list = Vec::from_iter((0..len as u32).rev());
+                let start = len % 2;
                 for panel in start..panels.terms.len() {
                     for (&row, dots) in list.iter().zip(multiplier.times(&rows, &list, panel, panel > start))
                     {
@@ -76,15 +78,18 @@ fn products_are_exact_in_models_of_the_wider_instructions() {
     use crate::simd::tile::{madd::Emulated, vnni::Model};
 
     fn check(level: Level, kernel: impl Kernel, sums_in_16_bits: bool, dim: usize) {
-        let (values, frame) = (extreme_rows(PANEL, dim), Frame::new(&vec![0.0; dim], 0, true));
-        let (mut coder, mut rows) = (Coder::new(level, &frame), CodedRows::zeroed(PANEL, dim));
+        let values = extreme_rows(PANEL, dim);
+        let frame = Frame::new(&vec![0.0; dim], 0, true);
+        let mut coder = Coder::new(level, &frame);
+        let mut rows = CodedRows::zeroed(PANEL, dim);
         coder.quantizer.sums_in_16_bits = sums_in_16_bits;
         let mut panel = vec![[0; PANEL]; dim.div_ceil(16) * 4];
         for (lane, values) in values.chunks(dim).enumerate() {
             rows.set(&mut coder, lane, values);
             panel.iter_mut().zip(quads(&rows, lane)).for_each(|(out, quad)| out[lane] = quad ^ !0x7F7F_7F7F);
         }
-        let (list, mut out) = (&Vec::from_iter(0..13), [[0; PANEL]; 13]);
+        let list = &Vec::from_iter(0..13);
+        let mut out = [[0; PANEL]; 13];
         Product { segments: &rows.segments, stride: rows.stride, list, panel: &panel, ..Product::default() }
             .run(kernel, &mut out);
         for (at, &dot) in out.as_flattened().iter().enumerate() {
@@ -105,8 +110,10 @@ fn products_are_exact_in_models_of_the_wider_instructions() {
 /// Checks the intervals of all pairs of a panel's rows. Returns how near a distance came to the lower end, as a share
 /// of the interval.
 fn check_intervals(level: Level, frame: &Frame, rows: DenseView<'_>) -> f64 {
-    let ((coded, panels), list) = (both_sides(level, frame, rows), Vec::from_iter(0..rows.rows() as u32));
-    let (mut multiplier, mut tightest) = (Multiplier::new(level, &panels), 1.0f64);
+    let (coded, panels) = both_sides(level, frame, rows);
+    let list = Vec::from_iter(0..rows.rows() as u32);
+    let mut multiplier = Multiplier::new(level, &panels);
+    let mut tightest = 1.0f64;
     for ((x, terms), dots) in rows.iter().zip(&coded.terms).zip(multiplier.times(&coded, &list, 0, false)) {
         for (lane, (c, low)) in rows.iter().zip(panels.terms[0].lower(terms, dots)).enumerate() {
             let dot: f64 = x.iter().zip(c).map(|(&x, &c)| f64::from(x) * f64::from(c)).sum();
@@ -151,7 +158,8 @@ fn a_chain_that_loses_every_term_stays_within_its_bound() {
     // Beside 1, a square just below 2⁻²⁴ is dropped, and one just above it counts twice.
     for term in [0.999f32, 1.001].map(|factor| factor / 4096.0) {
         let chain = (0..1_000).fold(1.0, |sum, _| term.mul_add(term, sum));
-        let (real, rounding) = (1.0 + 1_000.0 * f64::from(term).powi(2), Rounding::of_chain(1_001));
+        let real = 1.0 + 1_000.0 * f64::from(term).powi(2);
+        let rounding = Rounding::of_chain(1_001);
         assert!((rounding.lower(chain).into()..=rounding.upper(chain).into()).contains(&real));
     }
 }

@@ -48,7 +48,8 @@ pub(crate) fn dot<S: Simd>(simd: S, a: &[f64], b: &[f64]) -> f64 {
 /// Σ (aᵢ − factor · bᵢ)², each difference rounded once.
 #[inline(always)]
 pub(crate) fn squared_distance<S: Simd>(simd: S, a: &[f64], factor: f64, b: &[f64]) -> f64 {
-    let (mut sums, minus) = ([simd.splat_f64s(0.0); CHAINS], simd.splat_f64s(-factor));
+    let mut sums = [simd.splat_f64s(0.0); CHAINS];
+    let minus = simd.splat_f64s(-factor);
     for (a, b) in steps::<S>(a).iter().zip(steps::<S>(b)) {
         for i in 0..CHAINS {
             let difference = simd.mul_add_f64s(minus, b[i], a[i]);

@@ -81,7 +81,8 @@ pub(crate) fn classify<B: ExactRows>(
     let classifier = ExactClassifier::new(job, thresholds);
     let tasks = Tasks::begin(job.left.rows(), entries(job), job.triangle, cancellation);
     let run = |probe: &mut Probe, task: usize| {
-        let (mut found, mut candidates) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut candidates = Vec::new();
         for i in tasks.rows(task).take_while(|_| !cancellation.is_cancelled()) {
             for filter in filters {
                 candidates.extend_from_slice(probe.candidates(level, filter, i));

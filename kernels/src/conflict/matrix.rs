@@ -216,12 +216,15 @@ impl<B: ExactRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
         let classifier = self.classifier;
         let rules = Rules::of(classifier, i);
         let mut tally = [[0u32; LANES]; Code::DECIDED.len()];
-        let (mut dots, mut counts) = (&dots[..], &counts[..]);
+        let mut dots = &dots[..];
+        let mut counts = &counts[..];
         let mut structural = classifier.structural.get(first..).unwrap_or_default();
         let mut j = first;
         while !dots.is_empty() {
             // A last group that is not full is filled up with pairs that share nothing.
-            let (d, c, s) = (take(&mut dots), take(&mut counts), take(&mut structural));
+            let d = take(&mut dots);
+            let c = take(&mut counts);
+            let s = take(&mut structural);
             let codes = rules.codes(&d, &c, &s);
             if codes.iter().fold(0, |any, code| any | code) != 0 {
                 if LISTS {

@@ -200,7 +200,8 @@ impl Scan<'_> {
             }
         }
         let open = || probes.iter().map(|probe| &probe.rows).filter(|rows| !rows.is_empty());
-        let (start, end) = (open().map(|rows| rows.start).min(), open().map(|rows| rows.end).max());
+        let start = open().map(|rows| rows.start).min();
+        let end = open().map(|rows| rows.end).max();
         let (tiles, rest) = probes.as_chunks_mut::<TILE>();
         for panel in start.unwrap_or(0) / LANES..end.unwrap_or(0).div_ceil(LANES) {
             for probes in tiles.iter_mut() {
@@ -233,9 +234,11 @@ impl Scan<'_> {
         if probes.iter().all(|probe| probe.rows_in(number).is_empty()) {
             return;
         }
-        let (norms, mut products) = (&self.panels.norms[number], [[0.0_f32; LANES]; R]);
+        let norms = &self.panels.norms[number];
+        let mut products = [[0.0_f32; LANES]; R];
         for (band, panels) in self.panels.bands.iter().enumerate() {
-            let (panel, scaled): (_, [_; R]) = (&panels[number], from_fn(|r| &probes[r].bands[band]));
+            let panel = &panels[number];
+            let scaled: [_; R] = from_fn(|r| &probes[r].bands[band]);
             let sums = simd.products(panel, scaled);
             let mut signs = [u32::MAX; LANES];
             for r in 0..R {
@@ -258,7 +261,8 @@ impl Scan<'_> {
     #[inline(never)]
     fn decide(self, probe: &mut Probe, panel: usize, products: [f32; LANES]) {
         for row in probe.rows_in(panel) {
-            let (product, norm) = (products[row % LANES].abs(), self.panels.norms[panel][row % LANES]);
+            let product = products[row % LANES].abs();
+            let norm = self.panels.norms[panel][row % LANES];
             let [least, certain] = probe.cuts.map(|cut| cut * norm);
             let conflicts = product >= certain || product >= least && self.conflicts_exactly(probe, row);
             if conflicts && self.note(probe, row) {
@@ -270,7 +274,8 @@ impl Scan<'_> {
     fn conflicts_exactly(self, Probe { delta, .. }: &Probe, row: usize) -> bool {
         let codes = self.panels.codes(row).zip(delta.codes.as_flattened());
         let dot = codes.map(|(a, &b)| i64::from(a) * i64::from(b)).sum();
-        let (own, other) = (delta.summary.squared_norm, self.panels.summaries[row].squared_norm);
+        let own = delta.summary.squared_norm;
+        let other = self.panels.summaries[row].squared_norm;
         other > 0 && !cosine_magnitude_below(dot, own, other, self.thresholds.conflict)
     }
 
@@ -297,7 +302,8 @@ impl<M: Madd> Products for M {
     #[expect(clippy::needless_range_loop, reason = "indices of registers")]
     fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
         use crate::simd::tile::madd::{load, store};
-        let (vectors, mut sums) = (LANES / M::LANES, [[<M::Words as bytemuck::Zeroable>::zeroed(); 2]; R]);
+        let vectors = LANES / M::LANES;
+        let mut sums = [[<M::Words as bytemuck::Zeroable>::zeroed(); 2]; R];
         for step in 0..BAND / 2 {
             let words: [i32; LANES] = cast(panel.pairs[step]);
             for r in 0..R {
@@ -326,7 +332,8 @@ impl Products for Portable {
         bands.map(|band| {
             let mut sums = [i32x8::splat(0); 2];
             for (&lanes, &pair) in panel.pairs.iter().zip(&band.pairs) {
-                let (halves, pair): ([i16x16; 2], i16x16) = (cast(lanes), cast([pair; 8]));
+                let halves: [i16x16; 2] = cast(lanes);
+                let pair: i16x16 = cast([pair; 8]);
                 sums = [sums[0] + halves[0].dot(pair), sums[1] + halves[1].dot(pair)];
             }
             cast(sums)

@@ -30,7 +30,8 @@ impl pulp::WithSimd for Encode<'_> {
     #[inline(always)]
     fn with_simd<S: pulp::Simd>(self, _: S) -> Self::Output {
         let Self { rows, first } = self;
-        let (mut codes, mut exponents) = (Vec::new(), Vec::new());
+        let mut codes = Vec::new();
+        let mut exponents = Vec::new();
         for row in first..(first + ROWS_PER_TASK).min(rows.rows()) {
             let (_, values) = rows.row(row);
             if values.len() > MAX_NNZ {

@@ -53,7 +53,8 @@ impl<'a> ConflictInput<'a> {
         keys: Option<(&'a KeySets, &'a KeySets)>,
     ) -> Result<Self, KernelError> {
         if left.dim() != right.dim() {
-            let (got, expected) = (right.dim() as usize, left.dim() as usize);
+            let got = right.dim() as usize;
+            let expected = left.dim() as usize;
             return Err(KernelError::DimensionMismatch { got, expected });
         }
         check_keys(keys.map(|(keys, _)| keys), left)?;
@@ -125,7 +126,8 @@ impl std::fmt::Debug for ConflictInput<'_> {
 fn check_keys(keys: Option<&KeySets>, vectors: Vectors<'_>) -> Result<(), KernelError> {
     match keys {
         Some(keys) if keys.rows() != vectors.rows() => {
-            let (got, expected) = (keys.rows(), vectors.rows());
+            let got = keys.rows();
+            let expected = vectors.rows();
             Err(KernelError::LengthMismatch { what: "key sets", got, expected })
         }
         _ => Ok(()),

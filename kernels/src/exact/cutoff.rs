@@ -45,7 +45,8 @@ impl Cutoff {
             if excess.abs() > SCORE_ERROR {
                 return excess > 0.0;
             }
-            let (a, b) = (pairs.left().row(pair.left as usize), pairs.right().row(pair.right as usize));
+            let a = pairs.left().row(pair.left as usize);
+            let b = pairs.right().row(pair.right as usize);
             match similarity {
                 Similarity::Cosine => {
                     let square = |values: &[f32]| Dyadic::dot(values.iter().map(|&value| (value, value)));

@@ -20,7 +20,8 @@ impl DeltaVector {
     /// Another dimension.
     pub fn cosine_magnitude_below(&self, other: &Self, t: Decimal) -> Result<bool, KernelError> {
         if other.dim() != self.dim() {
-            let (got, expected) = (other.dim() as usize, self.dim() as usize);
+            let got = other.dim() as usize;
+            let expected = self.dim() as usize;
             return Err(KernelError::DimensionMismatch { got, expected });
         }
         if t.ten_thousandths() <= 0 || self.is_zero() || other.is_zero() {
@@ -42,7 +43,8 @@ impl DeltaVector {
         let shared = shared_values((self.indices(), self.codes()), (other.indices(), other.codes()));
         let (dot, count) =
             shared.fold((0, 0), |(dot, count), (a, b)| (dot + i64::from(a) * i64::from(b), count + 1));
-        let (left, right) = (SquaredNorm::of_codes(self.codes()), SquaredNorm::of_codes(other.codes()));
+        let left = SquaredNorm::of_codes(self.codes());
+        let right = SquaredNorm::of_codes(other.codes());
         (CodePair { dot, left, right, exponents: (self.exponent(), other.exponent()) }, count)
     }
 }

@@ -82,7 +82,8 @@ fn rule_of(zero: bool, pair: &impl PairView, thresholds: &Thresholds) -> u8 {
 /// Σ aᵢbᵢ in f64, sixteen sums side by side: [`FloatPair`] allows any order.
 fn dot(a: &[f32], b: &[f32]) -> f64 {
     let mut sums = [0.0; 16];
-    let ((a, a_tail), (b, b_tail)) = (a.as_chunks::<16>(), b.as_chunks::<16>());
+    let (a, a_tail) = a.as_chunks::<16>();
+    let (b, b_tail) = b.as_chunks::<16>();
     for (a, b) in a.iter().zip(b) {
         for (sum, (&a, &b)) in sums.iter_mut().zip(a.iter().zip(b)) {
             *sum += f64::from(a) * f64::from(b);

@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn the_least_and_the_greatest_f32_add_up_exactly() {
-        let (least, greatest) = (Dyadic::from_f32(f32::from_bits(1)), Dyadic::from_f32(f32::MAX));
+        let least = Dyadic::from_f32(f32::from_bits(1));
+        let greatest = Dyadic::from_f32(f32::MAX);
         let sum = least.clone() + greatest.clone();
         assert!(sum > greatest);
         assert_eq!(sum - greatest, least);

@@ -33,7 +33,8 @@ impl<'a> DeltaRow<'a> {
 
     /// Whether the cosine of the delta and entry `id` is at least the threshold. A zero vector has cosine 0.
     pub(crate) fn cosine_at_least(self, book: &ConsensusCodebook, id: usize, threshold: Decimal) -> bool {
-        let (norm, entry_norm) = (SquaredNorm::of_codes(self.codes).squared, book.squared_norms()[id]);
+        let norm = SquaredNorm::of_codes(self.codes).squared;
+        let entry_norm = book.squared_norms()[id];
         if norm == 0 || entry_norm == 0 {
             return threshold.ten_thousandths() <= 0;
         }
@@ -81,7 +82,8 @@ impl<'a> DeltaRow<'a> {
 
     /// √Σ (delta − entry)² in ascending dimension.
     fn distance(self, book: &ConsensusCodebook, id: usize) -> f64 {
-        let (own_scale, entry_scale) = (power_of_two(self.exponent), power_of_two(book.exponent()));
+        let own_scale = power_of_two(self.exponent);
+        let entry_scale = power_of_two(book.exponent());
         let mut delta = self.indices.iter().zip(self.codes).peekable();
         let mut sum = 0.0;
         for (index, &code) in (0u32..).zip(book.codes_of(id)) {
@@ -121,7 +123,8 @@ impl Met {
     /// 2^110 and 2^119.
     fn relative_distance(self, e: i8, f: i8) -> i128 {
         let least = e.min(f);
-        let (entry_shift, dot_shift) = (i32::from(e) - i32::from(least), i32::from(f) - i32::from(least));
+        let entry_shift = i32::from(e) - i32::from(least);
+        let dot_shift = i32::from(f) - i32::from(least);
         (i128::from(self.norm) << entry_shift) - (i128::from(self.dot) << (dot_shift + 1))
     }
 }

@@ -90,7 +90,8 @@ fn exactly_nearer(x: &[f32], a: &[f32], b: &[f32]) -> bool {
 fn unrounded_squared_distance(x: &[f32], centroid: &[f32]) -> Option<f64> {
     let mut sum = 0.0;
     for (&x, &c) in x.iter().zip(centroid) {
-        let (x, c) = (f64::from(x), f64::from(c));
+        let x = f64::from(x);
+        let c = f64::from(c);
         let difference = x - c;
         // Knuth's two-sum: the error of `difference` is the sum of these two, each exact where it is 0.
         let back = x - difference;

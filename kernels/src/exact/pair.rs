@@ -254,7 +254,8 @@ mod tests {
     fn three_four_five_lies_exactly_on_its_threshold_at_every_scale() {
         let t = |n| Decimal::from_ten_thousandths(n);
         for scale in [1.0f32, 1e-38, 3e-39, 1e37, f32::from_bits(1)] {
-            let (a, b) = ([3.0 * scale, 4.0 * scale], [scale, scale * 0.0 + scale]);
+            let a = [3.0 * scale, 4.0 * scale];
+            let b = [scale, scale * 0.0 + scale];
             // cos = 7 / (5 √2) ≈ 0.98995: between the ten-thousandths.
             let p = pair(&[0, 1], &a, &b);
             assert!(p.cosine_at_least(t(9_899)) && !p.cosine_at_least(t(9_900)), "scale {scale:e}");

@@ -92,7 +92,8 @@ impl Candidate {
 impl<'a> Refiner<'a> {
     pub(crate) fn new(metric: Metric, corpus: SearchRows<'a>, query: &'a [f32]) -> Self {
         let query_square = if metric == Metric::L2 { 0.0 } else { ordered_sum(query, query, |a, b| a * b) };
-        let (measured_query_square, exact_rows) = (OnceLock::new(), AtomicU64::new(0));
+        let measured_query_square = OnceLock::new();
+        let exact_rows = AtomicU64::new(0);
         Self { metric, corpus, query, query_square, measured_query_square, exact_rows }
     }
 
@@ -220,7 +221,8 @@ impl<'a> Refiner<'a> {
 
     /// Whether the row is at least as near as the threshold.
     fn is_within(&self, candidate: &Candidate, threshold: Threshold) -> bool {
-        let (t, is_l2) = (threshold.clamped(), self.metric == Metric::L2);
+        let t = threshold.clamped();
+        let is_l2 = self.metric == Metric::L2;
         if is_l2 && t < 0.0 {
             return false;
         }

@@ -149,7 +149,8 @@ impl<B: ExactRows> Comparison<'_, B> {
 
     /// Number of pairs.
     pub(crate) fn pairs(&self) -> u64 {
-        let (left, right) = (self.left.rows() as u64, self.right.rows() as u64);
+        let left = self.left.rows() as u64;
+        let right = self.right.rows() as u64;
         if self.triangle { left * left.saturating_sub(1) / 2 } else { left * right }
     }
 

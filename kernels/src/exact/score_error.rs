@@ -69,10 +69,12 @@ mod tests {
     /// the exact score minus 1, from their sums of qx, q² and x².
     fn check(metric: Metric, first_of_query: f32, (q, x): (f64, f64), exact: fn([f64; 3]) -> f64) {
         let vector = |first: f32, rest: f64| [vec![first], vec![rest as f32; SMALL]].concat();
-        let (query, row) = (vector(first_of_query, q), vector(1.0, x));
+        let query = vector(first_of_query, q);
+        let row = vector(1.0, x);
         let refiner = Refiner::new(metric, DenseView::new(&row, 1, row.len()).unwrap().into(), &query);
         let score = refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score;
-        let (q, x) = (f64::from(query[1]), f64::from(row[1]));
+        let q = f64::from(query[1]);
+        let x = f64::from(row[1]);
         let error = (score - 1.0 - exact([q * x, q * q, x * x].map(|term| term * SMALL as f64))).abs();
         let bound = ScoreError::new(metric, &query, || 1.0).of(score);
         assert!(bound / 2.0 < error && error <= bound, "{metric}: {error:e} against {bound:e}");

@@ -56,8 +56,10 @@ impl SetThreshold {
 /// a convergent of its continued fraction (Legendre).
 fn fraction_of(x: f64) -> Option<(u64, u64)> {
     // Exact from 2⁻²⁸ on. No such fraction rounds to a smaller positive number.
-    let (mut above, mut below) = ((x * (1_u128 << 80) as f64) as u128, 1_u128 << 80);
-    let (mut p, mut q) = ([0, 1], [1, 0]);
+    let mut above = (x * (1_u128 << 80) as f64) as u128;
+    let mut below = 1_u128 << 80;
+    let mut p = [0, 1];
+    let mut q = [1, 0];
     while let Some(term) = above.checked_div(below) {
         (p, q) = ([p[1], term * p[1] + p[0]], [q[1], term * q[1] + q[0]]);
         if q[1] < SetThreshold::UNION_LIMIT as u128 && p[1] as f64 / q[1] as f64 == x {
@@ -76,7 +78,8 @@ mod tests {
     fn digits_beyond_f64_decide() {
         let admits = |metric, text: &str, score| SetThreshold::new(metric, text.parse().ok()).admits(score);
         for (p, q) in [(0, 1), (1, 1), (1, 3), (7, 10), (1, 67_108_863), (41_475_558, 67_108_863)] {
-            let (digits, score) = (p * 10_u128.pow(30) / q, p as f64 / q as f64);
+            let digits = p * 10_u128.pow(30) / q;
+            let score = p as f64 / q as f64;
             assert!(admits(BitMetric::Jaccard, &format!("{digits}e-30"), score), "{p}/{q}");
             assert!(!admits(BitMetric::Jaccard, &format!("{}e-30", digits + 1), score), "{p}/{q}");
         }

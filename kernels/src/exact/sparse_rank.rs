@@ -50,7 +50,11 @@ impl Aligned {
     fn intersect(&mut self, query: Row<'_>, row: Row<'_>) {
         self.query.resize(query.0.len(), 0.0);
         self.row.resize(query.0.len(), 0.0);
-        let (of_query, of_row, mut i, mut j, mut len) = (&mut self.query[..], &mut self.row[..], 0, 0, 0);
+        let of_query = &mut self.query[..];
+        let of_row = &mut self.row[..];
+        let mut i = 0;
+        let mut j = 0;
+        let mut len = 0;
         while let (Some(x), Some(y)) = (query.0.get(i), row.0.get(j)) {
             (of_query[len], of_row[len]) = (query.1[i], row.1[j]);
             (i, j, len) = (i + usize::from(x <= y), j + usize::from(y <= x), len + usize::from(x == y));
@@ -69,7 +73,8 @@ impl Aligned {
         let (mut i, mut j) = (0, 0);
         while i < query.0.len() || j < row.0.len() {
             // Columns are below the dimension, so none is `u32::MAX`.
-            let (x, y) = (*query.0.get(i).unwrap_or(&u32::MAX), *row.0.get(j).unwrap_or(&u32::MAX));
+            let x = *query.0.get(i).unwrap_or(&u32::MAX);
+            let y = *row.0.get(j).unwrap_or(&u32::MAX);
             self.push(if x <= y { query.1[i] } else { 0.0 }, if y <= x { row.1[j] } else { 0.0 });
             i += usize::from(x <= y);
             j += usize::from(y <= x);
@@ -165,7 +170,8 @@ impl<'a> SparseRefiner<'a> {
 
     /// Whether the row is at least as near as the threshold.
     fn is_within(&self, candidate: &Candidate, threshold: Threshold) -> bool {
-        let (is_l2, t) = (self.metric == SparseMetric::L2, threshold.to_f64());
+        let is_l2 = self.metric == SparseMetric::L2;
+        let t = threshold.to_f64();
         // The threshold is rounded once, and once more if squared. A square that underflows is still below every
         // squared distance but 0, and one that overflows is left to the exact comparison.
         let limit = if is_l2 { t * t.abs() } else { t };

@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn digits_beyond_f64_decide() {
-        let (threshold, n) = (|text: &str| text.parse::<Threshold>().unwrap(), |n: i32| Dyadic::integer(n));
+        let threshold = |text: &str| text.parse::<Threshold>().unwrap();
+        let n = |n: i32| Dyadic::integer(n);
         let around = [
             ("0.59999999999999999999999", Ordering::Greater),
             ("6e-1", Ordering::Equal),

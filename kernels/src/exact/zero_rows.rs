@@ -34,7 +34,8 @@ pub(crate) fn pairs_of_zero_rows<'a, B: ExactRows>(
     };
     let is_any = zero_rows(job.left).chain(zero_rows(job.right)).next().is_some();
     job.keys.filter(|_| is_any).into_iter().flat_map(move |(left_keys, right_keys)| {
-        let (left_index, right_index) = (KeyIndex::new(left_keys), KeyIndex::new(right_keys));
+        let left_index = KeyIndex::new(left_keys);
+        let right_index = KeyIndex::new(right_keys);
         let of_left = zero_rows(job.left).map(move |i| {
             let partners = right_index.rows_sharing(left_keys.row(i)).into_iter();
             partners.filter_map(|j| decide(i, j)).collect()

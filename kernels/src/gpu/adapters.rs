@@ -118,7 +118,8 @@ pub(super) fn found(instance: &wgpu::Instance) -> Result<Vec<(Adapter, wgpu::Ada
     let described = |(number, adapter): (usize, wgpu::Adapter)| {
         let info = adapter.get_info();
         let driver = format!("{} {}", info.driver, info.driver_info).trim().to_owned();
-        let (kind, interface) = (AdapterKind::of(info.device_type), info.backend.to_string());
+        let kind = AdapterKind::of(info.device_type);
+        let interface = info.backend.to_string();
         let tier = tier(adapter.features());
         (Adapter { number, name: info.name, kind, driver, interface, tier }, adapter)
     };

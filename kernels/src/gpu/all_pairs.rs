@@ -12,7 +12,8 @@ pub(super) fn all_pairs(
     similarity: Similarity,
     at_least: Decimal,
 ) -> Result<Vec<ScoredPair>, Fault> {
-    let (mut join, mut found) = (Join::new(gpu, pairs, similarity, at_least, false)?, Vec::new());
+    let mut join = Join::new(gpu, pairs, similarity, at_least, false)?;
+    let mut found = Vec::new();
     while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
         found.extend(chunk);
     }

@@ -144,7 +144,9 @@ impl Sums {
     fn checksum(&self, left: CodedRows<'_>, row: usize, [middle, lowest, shared]: Mix) -> [u32; 2] {
         let mut checksum = [0u32; 2];
         for Component { position, high, low } in left.components(row) {
-            let (h, l, sum) = (wrapped(high), wrapped(low), &self.0[position]);
+            let h = wrapped(high);
+            let l = wrapped(low);
+            let sum = &self.0[position];
             for (k, checksum) in checksum.iter_mut().enumerate() {
                 let mixed = h.wrapping_mul(sum.low[k]).wrapping_add(l.wrapping_mul(sum.high[k]));
                 let parts = h
@@ -184,8 +186,10 @@ mod tests {
                 let mut parts = [0i64; 4];
                 for a in left.components(i) {
                     for b in right.components(j).filter(|b| b.position == a.position) {
-                        let (ah, al) = (i64::from(a.high), i64::from(a.low));
-                        let (bh, bl) = (i64::from(b.high), i64::from(b.low));
+                        let ah = i64::from(a.high);
+                        let al = i64::from(a.low);
+                        let bh = i64::from(b.high);
+                        let bl = i64::from(b.low);
                         parts[0] += ah * bh;
                         parts[1] += ah * bl + al * bh;
                         parts[2] += al * bl;
@@ -233,7 +237,8 @@ mod tests {
     fn rows_of_more_than_one_part() {
         let codes: Vec<i8> = (0..2 * PART + 40).map(|row| ((row * 37 % 255) as u8).cast_signed()).collect();
         let rows = CodedRows::Bytes(ByteView::new(&codes, codes.len(), 1).unwrap());
-        let (columns, mix) = (draw_columns(codes.len()), draw_mix());
+        let columns = draw_columns(codes.len());
+        let mix = draw_mix();
         let sums = Sums::of(rows, &columns);
         assert_eq!(of_rectangle(rows, &sums, mix), summed(rows, rows, false, &columns, mix));
         assert_eq!(of_triangle(rows, &columns, mix), summed(rows, rows, true, &columns, mix));

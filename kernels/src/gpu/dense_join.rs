@@ -116,7 +116,8 @@ impl Coding {
 
     /// Writes the codes of the loaded row, and returns its value.
     fn code(&self, coder: &mut RowCoder<'_>, codes: &mut [i8]) -> i32 {
-        let (need, extent) = (self.space.centre_loaded(coder), coder.measure());
+        let need = self.space.centre_loaded(coder);
+        let extent = coder.measure();
         let Ok(scale) = u8::try_from((least_step(extent) / self.unit + 1.0) as u32) else {
             codes.fill(0);
             return ALWAYS_LISTED;
@@ -146,7 +147,8 @@ mod tests {
     #[test]
     fn a_common_mean_and_an_outlier_leave_few_candidates() {
         let Some((gpu, level)) = open().zip(host_level()) else { return };
-        let (rows, dim) = (400, 48);
+        let rows = 400;
+        let dim = 48;
         let mut values: Vec<f32> =
             (0..rows * dim).map(|at| 100.0 + ((at * at) as f64).sin() as f32).collect();
         values[0] = 1e30;

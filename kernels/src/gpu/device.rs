@@ -167,7 +167,8 @@ impl Gpu {
     }
 
     fn new(adapter: Adapter, device: wgpu::Device, queue: wgpu::Queue, options: Options) -> Self {
-        let (lost, uncaptured) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None)));
+        let lost = Arc::new(AtomicBool::new(false));
+        let uncaptured = Arc::new(Mutex::new(None));
         let flag = Arc::clone(&lost);
         device.set_device_lost_callback(move |_, _| flag.store(true, Ordering::Release));
         // Without a handler wgpu panics.
@@ -176,7 +177,8 @@ impl Gpu {
             message.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| error.to_string());
         }));
         let memory = Memory::new(options.memory_bytes);
-        let (pipelines, fault) = (Pipelines::default(), OnceLock::new());
+        let pipelines = Pipelines::default();
+        let fault = OnceLock::new();
         Self {
             adapter,
             device,

@@ -65,7 +65,8 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
 /// Clusters codes.
 pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
-        let (codes, dim) = (codes(rows, dim, -127), dim as u32);
+        let codes = codes(rows, dim, -127);
+        let dim = dim as u32;
         let k = rows * 2 / 3;
         let options = KMeansCodesOptions { k, max_iterations: 2, seed: 1, exponent: 0, epoch: 0 };
         let points = CodePoints::new(&codes, dim, &options).map_err(refused)?;
@@ -98,7 +99,8 @@ pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
 
 /// Rounds rows of every magnitude: denormal, with ties, far from zero, and near the greatest f32.
 pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
-    let (rows, dim) = (35, 67);
+    let rows = 35;
+    let dim = 67;
     let maps =
         [(1e-44, 0.0), (1e-20, 0.0), (0.5, 0.25), (1.0, 1.0), (1e-3, -900.0), (0.37, 3.0), (2e36, 0.0)];
     let value = |(at, code): (usize, i8)| {
@@ -120,7 +122,8 @@ pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
 /// Compares supports, among them empty and full ones.
 fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
-        let (mut indptr, mut indices) = (vec![0], Vec::new());
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
         for row in 0..rows {
             // One row in seven is empty and one in seven is full.
             let is_set =
@@ -151,7 +154,9 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
 /// Compares directions: equal, opposite and unrelated ones, with the least scale and the greatest.
 fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
     for (rows, dim) in [(7, 1), (65, 67), (12, 1_100)] {
-        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        let mut values = Vec::new();
         for row in codes(rows, dim, -127).chunks_exact(dim) {
             let entries = (0u32..).zip(row).filter(|&(_, &code)| code != 0);
             indices.extend(entries.clone().map(|(at, _)| at));

@@ -45,7 +45,8 @@ fn coding(level: Level) -> f64 {
 
 fn verifying() -> Option<f64> {
     let verifier = Verifier::new(CodedRows::Bytes(ByteView::new(&[127; PAIRS], PAIRS, 1).ok()?));
-    let (sums, left) = (vec![[0; 2]; PAIRS], Row { reach: 1 << 20, positions: 1, ..Row::default() });
+    let sums = vec![[0; 2]; PAIRS];
+    let left = Row { reach: 1 << 20, positions: 1, ..Row::default() };
     let verify = || {
         let mut answer = Answer::default();
         verifier.take(&left, 0, 0, black_box(&sums), &mut answer);

@@ -64,7 +64,8 @@ struct Part {
 impl Part {
     /// Packs a row for each of `scales`, from row `first` on, and writes its scale.
     fn pack(rows: DenseView<'_>, first: usize, mode: Int8Mode, scales: &mut [Int8Scale]) -> Self {
-        let (dim, row_fours) = (rows.dim(), rows.dim().div_ceil(4));
+        let dim = rows.dim();
+        let row_fours = rows.dim().div_ceil(4);
         let mut values = vec![[0; 4]; scales.len() * row_fours];
         let packed = values.par_chunks_mut(row_fours).zip(scales).enumerate().map(|(at, (fours, scale))| {
             let row = rows.row(first + at);
@@ -81,14 +82,17 @@ impl Part {
 
     /// The device's codes, a word for each four, and a bit for each four that is in doubt.
     fn round(&self, gpu: &Gpu) -> Result<(Vec<u32>, Vec<u32>), Fault> {
-        let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
-        let (fours, blocks) = (self.values.len(), self.values.len().div_ceil(BLOCK));
+        let memory = gpu.memory();
+        let storage = BufferUsages::STORAGE;
+        let fours = self.values.len();
+        let blocks = self.values.len().div_ceil(BLOCK);
         let doubt_words = blocks * BLOCK / 32;
         let job = memory.upload(gpu, bytemuck::bytes_of(&self.job), BufferUsages::UNIFORM)?;
         let values = memory.upload(gpu, bytemuck::cast_slice(&self.values), storage)?;
         let terms = memory.upload(gpu, bytemuck::cast_slice(&self.terms), storage)?;
         let output = |words: usize| memory.lease(gpu, 4 * words as u64, storage | BufferUsages::COPY_SRC);
-        let (codes, doubts) = (output(fours)?, output(doubt_words)?);
+        let codes = output(fours)?;
+        let doubts = output(doubt_words)?;
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, &SHADER, ENCODE)?,
             bindings: &[&job, &values, &terms, &codes, &doubts],

@@ -53,7 +53,8 @@ pub(super) fn kmeans_codes(
     options: &KMeansCodesOptions,
 ) -> Result<KMeansCodes, Fault> {
     let centroids = options.k.min(points.rows()).next_multiple_of(SIDE) * row_bytes(points.dim());
-    let (wanted, allowed) = (buffer_size(centroids as u64), gpu.bindable_bytes());
+    let wanted = buffer_size(centroids as u64);
+    let allowed = gpu.bindable_bytes();
     if wanted > allowed {
         return Err(Fault::OverCap { wanted, allowed });
     }
@@ -123,7 +124,8 @@ impl<'a> Rows<'a> {
     }
 
     fn nearest(&self, centroids: &[i8]) -> Result<Vec<u32>, Fault> {
-        let (gpu, dim) = (self.gpu, self.cpu.points().dim());
+        let gpu = self.gpu;
+        let dim = self.cpu.points().dim();
         let count = centroids.len() / dim;
         let coded = tile_rows(count, dim, |id| &centroids[id * dim..(id + 1) * dim]);
         let sums = coded.sums();
@@ -170,7 +172,8 @@ impl<'a> Rows<'a> {
             }
             nearest.extend_from_slice(ids);
         }
-        let (points, secret) = (self.cpu.points(), Secret::new());
+        let points = self.cpu.points();
+        let secret = Secret::new();
         let is_nearest = |draw: usize| {
             let row = secret.row_of(nearest.len(), draw);
             nearest[row] == nearest_code(points.row(row), centroids)

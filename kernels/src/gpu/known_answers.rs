@@ -85,10 +85,12 @@ fn surely_orthogonal(question: &PairQuery<'_>, i: usize, j: usize) -> bool {
         }
         dense
     };
-    let (left, right) = (dense(question.left, i), dense(question.right, j));
+    let left = dense(question.left, i);
+    let right = dense(question.right, j);
     let dot: i64 = left.iter().zip(&right).map(|(x, y)| x * y).sum();
     let shared = left.iter().zip(&right).filter(|&(&x, &y)| x != 0 && y != 0).count() as u32;
-    let (l, r) = (decisive(question.left, i, question), decisive(question.right, j, question));
+    let l = decisive(question.left, i, question);
+    let r = decisive(question.right, j, question);
     let shared = if question.structural.is_some() { shared } else { 0 };
     is_orthogonal((dot, shared), &l, &r, structural_factor(question))
 }
@@ -98,7 +100,8 @@ fn codes(rows: usize, dim: usize) -> impl Iterator<Item = i32> {
     // Numerical Recipes' generator: any will do that is the same everywhere.
     let mut state = 1u32;
     (0..rows * dim).map(move |place| {
-        let (row, position) = (place / dim, place % dim);
+        let row = place / dim;
+        let position = place % dim;
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let scattered = i32::from((state >> 16) as u16) - 32_768;
         match row {

@@ -91,7 +91,8 @@ impl Memory {
     /// [`Fault::OverCap`].
     pub(super) fn keep(&self, bytes: u64) -> Result<Kept, Fault> {
         let mut state = lock(&self.0);
-        let (wanted, allowed) = (state.kept.saturating_add(bytes), state.allowed / 2);
+        let wanted = state.kept.saturating_add(bytes);
+        let allowed = state.allowed / 2;
         if wanted > allowed {
             return Err(Fault::OverCap { wanted, allowed });
         }

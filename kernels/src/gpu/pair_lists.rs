@@ -129,7 +129,8 @@ impl<'a> PairLists<'a> {
         tiles: &Range<usize>,
         cancellation: &Cancellation,
     ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
-        let (left, mut found) = (&self.left[strip], Vec::new());
+        let left = &self.left[strip];
+        let mut found = Vec::new();
         for right in self.right.as_deref().unwrap_or(&self.left[strip..]) {
             let mut regions = vec![Region { left: tiles.clone(), right: right.tiles() }];
             while let Some(region) = regions.pop().filter(|_| !cancellation.is_cancelled()) {
@@ -147,7 +148,8 @@ impl<'a> PairLists<'a> {
 
     /// The pairs of one region, or `None` if there are more than a list has room for.
     fn list(&self, left: &Strip, right: &Strip, region: &Region) -> Result<Option<Vec<(u32, u32)>>, Fault> {
-        let (gpu, is_triangle) = (self.gpu, std::ptr::eq(left, right));
+        let gpu = self.gpu;
+        let is_triangle = std::ptr::eq(left, right);
         let (shader, at_least) = match self.rule {
             Rule::Jaccard(at_least) => {
                 (&tensor_shaders::all_pairs::COALESCED, at_least.ten_thousandths().unsigned_abs())
@@ -193,7 +195,8 @@ impl<'a> PairLists<'a> {
         found: &[u32],
         mut checksums: [u32; 2],
     ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
-        let ((head, room), is_triangle) = (found.split_at(FOUND_HEAD), std::ptr::eq(left, right));
+        let (head, room) = found.split_at(FOUND_HEAD);
+        let is_triangle = std::ptr::eq(left, right);
         let count = head[2] as usize;
         if count > region.left.len() * region.right.len() * SIDE * SIDE {
             return Err(Fault::Mismatch("more pairs than exist"));

@@ -37,8 +37,8 @@ pub(super) fn quantize(
         }));
         cancellation.advance(lists.len() as u64);
     }
-    let (corpus, options) =
-        (Corpus::unpacked(book.view()), SearchOptions::new(book.metric(), Wanted::Top(1)));
+    let corpus = Corpus::unpacked(book.view());
+    let options = SearchOptions::new(book.metric(), Wanted::Top(1));
     let found = Job::new(Context::of(level), corpus.source(), rows.into(), (&options).into())
         .among(level, &candidates);
     let mut found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();

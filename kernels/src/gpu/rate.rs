@@ -30,7 +30,8 @@ pub(super) fn work(rate: f64) -> u64 {
 
 /// Products of 16 bytes per second, from growing probes. Latency is included, so the result errs on the low side.
 pub(super) fn measure(gpu: &Gpu) -> Result<f64, Fault> {
-    let (mut rate, mut latency) = (0f64, None);
+    let mut rate = 0f64;
+    let mut latency = None;
     for rows in ROWS {
         let time = match probe(gpu, rows) {
             Err(Fault::OverCap { .. }) => break,
@@ -46,8 +47,10 @@ pub(super) fn measure(gpu: &Gpu) -> Result<f64, Fault> {
 
 /// The better of two times for all pairs of so many zero rows. It uses the conflict kernel, which opening has compiled.
 fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
-    let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
-    let (count, chunks) = (rows as u32, CHUNKS as u32);
+    let memory = gpu.memory();
+    let storage = BufferUsages::STORAGE;
+    let count = rows as u32;
+    let chunks = CHUNKS as u32;
     let job = Job {
         left_rows: count,
         right_rows: count,

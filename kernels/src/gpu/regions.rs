@@ -48,8 +48,8 @@ impl Region {
                     for j in right.rows.clone().step_by(side) {
                         // Strips and regions of both sides begin at the same rows: below the diagonal is no pair i < j.
                         if !upload.question.triangle || i <= j {
-                            let (left, right) =
-                                (i..(i + side).min(left.rows.end), j..(j + side).min(right.rows.end));
+                            let left = i..(i + side).min(left.rows.end);
+                            let right = j..(j + side).min(right.rows.end);
                             regions.push(Self { question, strips: (l, r), left, right });
                         }
                     }
@@ -140,7 +140,8 @@ struct RegionBuffers<'t> {
 
 impl<'t> RegionBuffers<'t> {
     fn new(upload: &'t Upload<'t>, region: &'t Region) -> Result<Self, Fault> {
-        let (gpu, memory) = (upload.gpu, upload.gpu.memory());
+        let gpu = upload.gpu;
+        let memory = upload.gpu.memory();
         // At most 2^30 entries.
         let bindable = (gpu.bindable_bytes() / 4).min(1 << 30) as usize;
         let pairs = region.left.len() * region.right.len();
@@ -160,7 +161,9 @@ impl<'t> RegionBuffers<'t> {
     }
 
     fn bindings(&self) -> [&wgpu::Buffer; 7] {
-        let (left, right, (l, r)) = (&self.upload.left, self.upload.right(), self.region.strips);
+        let left = &self.upload.left;
+        let right = self.upload.right();
+        let (l, r) = self.region.strips;
         let codes = (&left.rows.strips[l].codes, &right.rows.strips[r].codes);
         [&self.job, codes.0, codes.1, &left.tables[l], &right.tables[r], &self.list, &self.tallies]
     }
@@ -229,8 +232,8 @@ impl<'t> RegionBuffers<'t> {
 }
 
 fn job(upload: &Upload<'_>, region: &Region, capacity: usize) -> Job {
-    let (left, right) =
-        (&upload.left.rows.strips[region.strips.0], &upload.right().rows.strips[region.strips.1]);
+    let left = &upload.left.rows.strips[region.strips.0];
+    let right = &upload.right().rows.strips[region.strips.1];
     let [mix_middle, mix_low, mix_shared] = upload.mix;
     Job {
         left_first: word(region.left.start - left.rows.start),

@@ -71,7 +71,8 @@ pub(super) fn search(
     options: &SearchOptions<'_>,
     cancellation: &Cancellation,
 ) -> Result<Vec<Vec<Neighbor>>, Fault> {
-    let (rows, metric) = (corpus.rows(), options.metric);
+    let rows = corpus.rows();
+    let metric = options.metric;
     let job = Job::new(Context::of(level), corpus.source(), queries, options.into());
     let mut search = Search {
         gpu,
@@ -127,7 +128,9 @@ impl Search<'_> {
         queries: &[u32],
         progress: usize,
     ) -> Result<Vec<u32>, Fault> {
-        let (all, cancellation, mut overflowed) = (self.job.queries, self.cancellation, Vec::new());
+        let all = self.job.queries;
+        let cancellation = self.cancellation;
+        let mut overflowed = Vec::new();
         let mut waiting = Vec::new();
         for batch in queries.chunks(scan.batch()).take_while(|_| !cancellation.is_cancelled()) {
             // The CPU ranks one batch while the device scans for the next.
@@ -172,10 +175,8 @@ impl Search<'_> {
     fn finish(mut self) -> Vec<Vec<Neighbor>> {
         if !self.crowded.is_empty() {
             let crowded = || self.crowded.iter().map(|&query| query as usize);
-            let (values, context) = (
-                self.job.queries.gather(crowded()),
-                Context { cancellation: self.cancellation, ..self.job.context },
-            );
+            let values = self.job.queries.gather(crowded());
+            let context = Context { cancellation: self.cancellation, ..self.job.context };
             let found =
                 Job { context, queries: self.job.queries.view_of(&values).into(), ..self.job }.run_unforced();
             crowded().zip(found.nearest).for_each(|(query, found)| self.nearest[query] = found);

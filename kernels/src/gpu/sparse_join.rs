@@ -25,7 +25,8 @@ pub(super) fn is_for_gpu(
     similarity: Similarity,
     at_least: Decimal,
 ) -> Result<(), Fallback> {
-    let (dim, by_cosine) = (pairs.left().dim() as usize, similarity == Similarity::Cosine);
+    let dim = pairs.left().dim() as usize;
+    let by_cosine = similarity == Similarity::Cosine;
     let least = if by_cosine { LEAST_COSINE.ten_thousandths() } else { 1 };
     if !(least..=10_000).contains(&at_least.ten_thousandths()) || by_cosine && host_level().is_none() {
         Err(Fallback::NoVersion)

@@ -202,7 +202,10 @@ fn copied<T>(readings: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault>
 
 /// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.
 fn batches(works: impl ExactSizeIterator<Item = u64>, most: u64) -> Vec<Range<usize>> {
-    let (mut batches, mut first, mut sum, steps) = (Vec::new(), 0, 0u64, works.len());
+    let mut batches = Vec::new();
+    let mut first = 0;
+    let mut sum = 0u64;
+    let steps = works.len();
     for (step, work) in works.enumerate() {
         sum = sum.saturating_add(work);
         if sum > most && step > first {

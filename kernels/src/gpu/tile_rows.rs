@@ -190,8 +190,10 @@ impl TileRows {
         fill: impl Fn(&mut S, usize, &mut [u32]) -> (i32, T) + Sync,
     ) -> (Self, Vec<T>) {
         Phase::Coding.run(|| {
-            let (padded, secret) = (rows.next_multiple_of(multiple * SIDE), Secret::new());
-            let (mut fours, mut known) = (vec![[0; FOUR]; padded / FOUR * words], vec![T::default(); rows]);
+            let padded = rows.next_multiple_of(multiple * SIDE);
+            let secret = Secret::new();
+            let mut fours = vec![[0; FOUR]; padded / FOUR * words];
+            let mut known = vec![T::default(); rows];
             let mut infos: Vec<_> =
                 (0..padded).map(|row| Row { value: 0, weights: secret.weights(row) }).collect();
             let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos.par_chunks_mut(SIDE));
@@ -338,7 +340,8 @@ mod tests {
             bytes.iter_mut().enumerate().for_each(|(at, out)| *out = byte(row, at));
             0
         };
-        let (left, right) = (TileRows::bytes(70, 9, 1, fill), TileRows::bytes(3, 9, 4, fill));
+        let left = TileRows::bytes(70, 9, 1, fill);
+        let right = TileRows::bytes(3, 9, 4, fill);
         let mut expected = [0u32; 2];
         for (i, row) in left.infos[..70].iter().enumerate() {
             for (j, other) in right.infos[..3].iter().enumerate() {

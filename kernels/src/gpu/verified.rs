@@ -100,7 +100,8 @@ impl<'a> Sides<'a> {
             let end = rows.end;
             rows.clone().step_by(len).map(move |first| first..end.min(first + len))
         };
-        let (most, mut regions) = (self.most_pairs(gpu), Vec::new());
+        let most = self.most_pairs(gpu);
+        let mut regions = Vec::new();
         for right_strip in &self.right.strips {
             for right in parts(&right_strip.rows, most / SIDE) {
                 for left_strip in &self.left.strips {
@@ -130,7 +131,8 @@ impl<'a> Sides<'a> {
     /// Weighs and filters the sums of a region.
     fn take(&self, region: &Region<'_>, words: &[u32], answers: &mut [Answer]) {
         let structural = self.question.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs());
-        let (verifier, width) = (self.verifier(), region.right.len());
+        let verifier = self.verifier();
+        let width = region.right.len();
         let rows =
             words.as_chunks::<2>().0.par_chunks(width).zip(answers).zip(&self.terms[region.left.clone()]);
         rows.with_min_len(TASK_PAIRS.div_ceil(width)).for_each(|((sums, answer), left)| {
@@ -162,7 +164,8 @@ fn ask(
     let pipeline = &gpu.pipelines().get(gpu, &SHADER, SUMS)?;
     let buffers = regions.iter().map(|region| sides[region.question].buffers(gpu, region));
     let buffers = buffers.collect::<Result<Vec<_>, _>>()?;
-    let (mut bindings, mut reads) = (Vec::new(), Vec::new());
+    let mut bindings = Vec::new();
+    let mut reads = Vec::new();
     for (region, (job, sums)) in regions.iter().zip(&buffers) {
         bindings.push([&**job, &region.strips.0.codes, &region.strips.1.codes, sums]);
         reads.push((&**sums, 0, 2 * region.pairs()));

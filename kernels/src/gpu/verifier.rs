@@ -86,8 +86,8 @@ impl Verifier {
                 for (first, sums) in (first..).step_by(BLOCK).zip(sums.chunks(BLOCK)) {
                     (0..BLOCK / 8).for_each(|line| prefetch(sums, AHEAD + 64 * line));
                     answer.weight = answer.weight.wrapping_add(weigh(sums, &self.weights[first..]));
-                    let (roots, positions) =
-                        (&self.roots[first..][..sums.len()], &self.positions[first..][..sums.len()]);
+                    let roots = &self.roots[first..][..sums.len()];
+                    let positions = &self.positions[first..][..sums.len()];
                     if !all_clearly_pass(sums, *left, roots, positions, structural) {
                         let others = (0..sums.len())
                             .filter(|&at| !passes(sums[at], left, roots[at], positions[at], structural));
@@ -119,7 +119,9 @@ fn weigh(sums: &[[u32; 2]], weights: &[i64]) -> i128 {
 /// for h is rounded down, and where it wraps, for a zero row, it only gets smaller.
 #[inline(always)]
 fn all_clearly_pass(sums: &[[u32; 2]], left: Row, roots: &[u32], positions: &[u32], structural: u32) -> bool {
-    let (reach, factor, mut failed) = (left.reach >> 15, 10_000 + structural, 0);
+    let reach = left.reach >> 15;
+    let factor = 10_000 + structural;
+    let mut failed = 0;
     for ((&[low, high], &root), &positions) in sums.iter().zip(roots).zip(positions) {
         let magnitude = (high ^ (high.cast_signed() >> 31).cast_unsigned()) + 1;
         failed |= u32::from(magnitude >= reach.wrapping_mul(root >> 16));
@@ -131,7 +133,8 @@ fn all_clearly_pass(sums: &[[u32; 2]], left: Row, roots: &[u32], positions: &[u3
 /// Whether a pair is surely orthogonal, given the terms of its right row.
 #[inline(always)]
 fn passes(words: [u32; 2], left: &Row, root: u32, positions: u32, structural: u32) -> bool {
-    let (number, right) = (number(words), Row { root, positions: structural * positions, ..Row::default() });
+    let number = number(words);
+    let right = Row { root, positions: structural * positions, ..Row::default() };
     is_orthogonal(
         (number >> SHARED_BITS, number as u32 % (1 << SHARED_BITS)),
         left,

@@ -77,7 +77,8 @@ fn distinct_codes(
     coder: &Coder,
     rows: &[&[f32]],
 ) -> Result<(Codes, Vec<Option<u32>>), KernelError> {
-    let (dim, blocks) = (coder.centre.len(), blocks(coder.centre.len()));
+    let dim = coder.centre.len();
+    let blocks = blocks(coder.centre.len());
     let mut bytes = allocate::<ByteBlock>(rows.len() * blocks)?;
     let encode = |coded: &mut Coded, (row, out): (&&[f32], &mut [ByteBlock])| {
         (!context.cancellation.is_cancelled() && coder.encode(context.simd, row, coded)).then(|| {
@@ -89,7 +90,8 @@ fn distinct_codes(
         rows.par_iter().zip(bytes.par_chunks_mut(blocks)).map_init(|| Coded::new(dim), encode).collect();
     context.cancellation.check()?;
 
-    let (mut known, mut firsts) = (HashMap::with_capacity(rows.len()), Vec::new());
+    let mut known = HashMap::with_capacity(rows.len());
+    let mut firsts = Vec::new();
     let node = |(code, step): (_, Option<f32>)| {
         let step = step?;
         Some(*known.entry((code, step.to_bits())).or_insert_with(|| {
@@ -110,8 +112,11 @@ fn distinct_codes(
 
 /// [`DEGREE`] edges for each node.
 fn link(context: Context<'_>, codes: &Codes) -> Result<AlignedBuf<u32>, KernelError> {
-    let (level, cancellation, nodes) = (context.simd.map(Level::narrowed), context.cancellation, codes.len());
-    let (mut edges, mut finished) = (allocate::<u32>(nodes * STRIDE)?, allocate::<u32>(nodes * DEGREE)?);
+    let level = context.simd.map(Level::narrowed);
+    let cancellation = context.cancellation;
+    let nodes = codes.len();
+    let mut edges = allocate::<u32>(nodes * STRIDE)?;
+    let mut finished = allocate::<u32>(nodes * DEGREE)?;
     let pruner = || Pruner { level, codes: codes.view(), candidates: Vec::new(), rivals: Vec::new() };
     cancellation.begin(nodes as u64);
     let mut linked = 1;
@@ -193,7 +198,9 @@ impl Pruner<'_> {
     /// node.
     fn choose(&mut self, node: u32, edges: &mut [u32]) {
         let Self { level, codes, .. } = *self;
-        let (candidates, rivals, mut len) = (&mut self.candidates, &mut self.rivals, 0);
+        let candidates = &mut self.candidates;
+        let rivals = &mut self.rivals;
+        let mut len = 0;
         rivals.clear();
         rivals.resize(candidates.len(), Rival { distance: f32::INFINITY, compared: 0 });
         compiled_for(
@@ -205,7 +212,8 @@ impl Pruner<'_> {
                 // The first pass has no slack, or else near copies would take all edges.
                 for slack in [1.0, SLACK] {
                     for (candidate, rival) in candidates.iter().zip(&mut *rivals) {
-                        let (limit, code) = (candidate.distance() / slack, codes.get(candidate.node()));
+                        let limit = candidate.distance() / slack;
+                        let code = codes.get(candidate.node());
                         while rival.compared < len && rival.distance > limit {
                             for distance in codes.distances(level, code, four(&edges[..len], rival.compared))
                             {

@@ -43,7 +43,8 @@ pub(super) struct Terms {
 impl Terms {
     #[inline(always)]
     pub(super) fn of(bytes: &[ByteBlock], step: f32) -> Self {
-        let (mut sum, mut square) = (0, 0);
+        let mut sum = 0;
+        let mut square = 0;
         for &byte in bytes.as_flattened() {
             (sum, square) = (sum + i32::from(byte), square + i32::from(byte) * i32::from(byte));
         }
@@ -141,7 +142,8 @@ fn normaliser(metric: Metric, vector: &[f32]) -> Option<f64> {
     if metric == Metric::L2 {
         return Some(1.0);
     }
-    let (mut lanes, (chunks, rest)) = ([0.0; 16], vector.as_chunks::<16>());
+    let mut lanes = [0.0; 16];
+    let (chunks, rest) = vector.as_chunks::<16>();
     for chunk in chunks {
         for (lane, &x) in lanes.iter_mut().zip(chunk) {
             *lane += f64::from(x) * f64::from(x);

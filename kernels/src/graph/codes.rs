@@ -74,7 +74,8 @@ impl Codes {
         bytes: AlignedBuf<ByteBlock>,
         steps: &[f32],
     ) -> Result<Self, KernelError> {
-        let (mut nibbles, mut nibble_terms) = (allocate(bytes.len())?, allocate(steps.len())?);
+        let mut nibbles = allocate(bytes.len())?;
+        let mut nibble_terms = allocate(steps.len())?;
         let nodes =
             bytes.chunks(blocks).zip(steps).zip(nibbles.chunks_mut(blocks).zip(nibble_terms.iter_mut()));
         let derive = |((bytes, &step), (nibbles, nibble_terms)): ((_, _), (_, &mut [f32; 2]))| {
@@ -161,7 +162,8 @@ impl<'a> CodesView<'a> {
         limit: Key,
         keys: &mut Vec<Key>,
     ) {
-        let (bytes, row_bytes) = (&query.bytes[..self.blocks], self.blocks * size_of::<NibbleBlock>());
+        let bytes = &query.bytes[..self.blocks];
+        let row_bytes = self.blocks * size_of::<NibbleBlock>();
         let prefetch_terms = |node: u32| prefetch(self.nibble_terms, node as usize * size_of::<[f32; 2]>());
         for &node in nodes.iter().take(AHEAD) {
             for line in 0..row_bytes.div_ceil(64) {
@@ -170,14 +172,16 @@ impl<'a> CodesView<'a> {
             prefetch_terms(node);
         }
         keys.clear();
-        let (Terms { step, square, sum }, mut distances) = (query.terms, [[0.0; 4]; 16]);
+        let Terms { step, square, sum } = query.terms;
+        let mut distances = [[0.0; 4]; 16];
         // As integers, negative estimates are below every limit, and `Key::LAST` is above every estimate.
         let most = limit.distance().to_bits().cast_signed() & i32::MAX;
         for (first, part) in (0..).step_by(64).zip(nodes.chunks(64)) {
             // No address depends on a product here, or else the loads of the next rows would wait for it.
             let mut near = 0_u64;
             for (at, out) in distances[..part.len().div_ceil(4)].iter_mut().enumerate() {
-                let (own, upcoming) = (four(nodes, first + 4 * at), four(nodes, first + 4 * at + AHEAD));
+                let own = four(nodes, first + 4 * at);
+                let upcoming = four(nodes, first + 4 * at + AHEAD);
                 let mut terms = [[0.0; 2]; 4];
                 for lane in 0..4 {
                     prefetch_terms(upcoming[lane]);

@@ -98,7 +98,9 @@ impl Searcher<'_> {
     /// For each beam and each neighbour, adds 1 at the least k for which [`nodes`](Self::nodes) has that neighbour's
     /// node.
     fn count_found(&mut self, answer: &KnownAnswer<'_>, beams: &[u32], found: &mut [u32]) {
-        let (graph, network, max_k) = (self.graph, self.network, answer.neighbours.len());
+        let graph = self.graph;
+        let network = self.network;
+        let max_k = answer.neighbours.len();
         let hidden: Vec<u32> = answer.copies.iter().filter_map(|&id| graph.node_of_id(id)).collect();
         // A query without a code is searched exactly, and so are rows without one.
         let mut is_complete = !graph.coder.encode(network.level, answer.query, &mut self.coded);
@@ -110,7 +112,8 @@ impl Searcher<'_> {
         let mut measured = estimated.clone();
         by_bytes(network, query, &mut measured);
 
-        let (margins, rows_of) = (Margins::of(query), |node| graph.members_of(node).len());
+        let margins = Margins::of(query);
+        let rows_of = |node| graph.members_of(node).len();
         for (&width, found) in beams.iter().zip(found.chunks_mut(max_k)) {
             found.iter_mut().for_each(|count| *count += 1);
             if is_complete {

@@ -58,9 +58,11 @@ impl Searcher<'_> {
     /// Nodes with at least `k` rows, among which the nearest ones of the beam are. `None` if the query has no code, or
     /// too few rows near it count: it then needs an exact search.
     pub(crate) fn nodes(&mut self, query: &[f32], wanted: &Wanted<'_>) -> Option<impl Iterator<Item = u32>> {
-        let (graph, network) = (self.graph, self.network);
+        let graph = self.graph;
+        let network = self.network;
         graph.coder.encode(network.level, query, &mut self.coded).then_some(())?;
-        let (query, mut width) = (self.coded.code(), wanted.first_beam);
+        let query = self.coded.code();
+        let mut width = wanted.first_beam;
         loop {
             self.met += self.walker.walk(network, query, width, &[]);
             let Some(counted) = wanted.counted else { break };
@@ -74,7 +76,8 @@ impl Searcher<'_> {
         self.walker.beam.iter().take(2 * wanted.k).for_each(|key| prefetch(graph.members_of(key.node()), 0));
         let rows_of =
             |node| wanted.counted.map_or_else(|| graph.members_of(node).len(), |counted| counted(node));
-        let (beam, margins) = (&mut self.walker.beam, Margins::of(query));
+        let beam = &mut self.walker.beam;
+        let margins = Margins::of(query);
         let cutoff = margins.of_nibbles(kth_distances(beam, &rows_of).nth(wanted.k - 1)?);
         beam.truncate(beam.partition_point(|key| key.distance() <= cutoff));
         by_bytes(network, query, beam);

@@ -40,7 +40,8 @@ pub(crate) struct Stored {
 impl Stored {
     /// The caller has checked that its file has this many [bytes](Counts::bytes).
     pub(crate) fn zeroed(counts: Counts, dim: usize) -> Result<Self, KernelError> {
-        let (nodes, members) = (counts.nodes as usize, counts.members as usize);
+        let nodes = counts.nodes as usize;
+        let members = counts.members as usize;
         Ok(Self {
             scale: counts.scale,
             centre: allocate(dim)?,

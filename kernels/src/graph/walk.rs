@@ -53,7 +53,8 @@ impl Walker {
                 let mut next = 0;
                 loop {
                     next = self.admit(width, next);
-                    let (before, trailed) = (len, self.trail.len());
+                    let before = len;
+                    let trailed = self.trail.len();
                     next = self.choose(network, next);
                     if self.trail.len() == trailed {
                         break;
@@ -135,7 +136,8 @@ impl Walker {
     /// Adds the nearest nodes that are not expanded to the trail. None lies before `next`, whose new value is returned.
     #[inline(always)]
     fn choose(&mut self, network: Network<'_>, mut next: usize) -> usize {
-        let (mut chosen, mut len) = ([Key::LAST; EXPANDED_AT_ONCE], 0);
+        let mut chosen = [Key::LAST; EXPANDED_AT_ONCE];
+        let mut len = 0;
         while len < EXPANDED_AT_ONCE
             && let Some(key) = self.beam.get_mut(next)
         {
@@ -158,7 +160,8 @@ impl Walker {
         if self.met.len() < len + network.stride {
             self.met.resize(2 * (len + network.stride), 0);
         }
-        let (met, seen) = (&mut self.met[..], &mut self.seen[..]);
+        let met = &mut self.met[..];
+        let seen = &mut self.seen[..];
         let edges = &network.edges[key.node() as usize * network.stride..][..network.stride];
         // All loads come first, so that none waits for a store. The only end that can repeat is the node itself.
         let mut known = 0_u64;

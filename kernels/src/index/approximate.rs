@@ -75,8 +75,8 @@ impl Index {
         if query.metric != training.metric() {
             return Err(IndexError::OtherMetric { got: query.metric, trained: training.metric() });
         }
-        let (wanted, masks) =
-            (training.probing(query.k.unwrap_or(usize::MAX), recall)?, self.masks(query.filter));
+        let wanted = training.probing(query.k.unwrap_or(usize::MAX), recall)?;
+        let masks = self.masks(query.filter);
         let passing =
             query.filter.map_or(self.len(), |_| masks.iter().flatten().map(|mask| mask.count()).sum());
         if queries.rows() > 0 {

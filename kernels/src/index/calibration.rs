@@ -75,8 +75,8 @@ impl<'a> Calibration<'a> {
         let measured = |(vector, nearest): (_, Nearest)| {
             let (copies, neighbours) =
                 nearest.ids.split_at(rule.map_or(Some(nearest.is_row.into()), |rule| nearest.copies[rule])?);
-            let (copies, neighbours) =
-                (copies.to_vec(), neighbours[..neighbours.len().min(options.max_k)].to_vec());
+            let copies = copies.to_vec();
+            let neighbours = neighbours[..neighbours.len().min(options.max_k)].to_vec();
             (!neighbours.is_empty()).then_some(Measured { vector, copies, neighbours })
         };
         let mut queries: Vec<_> = vectors.into_iter().zip(all).filter_map(measured).collect();

@@ -78,7 +78,8 @@ impl Guard for Checks {
     fn are_all_rows_sound(&self) -> bool {
         let check = || {
             self.rows.advise_random(false);
-            let (view, values) = (self.rows.view(), self.rows.view().contiguous().unwrap_or_default());
+            let view = self.rows.view();
+            let values = self.rows.view().contiguous().unwrap_or_default();
             match &self.row_crcs {
                 Some(crcs) => {
                     self.holds(crc32c(crcs) == self.crc, MISMATCH)

@@ -61,9 +61,11 @@ pub(super) fn write(
     context: Context<'_>,
 ) -> io::Result<()> {
     let mut header = Header { magic: MAGIC, version: VERSION, index, ..Header::zeroed() };
-    let (block_bytes, members, mut crcs) = (Codes::block_bytes(rows.dim()), &prepared.members, Vec::new());
-    let (start, blocks) =
-        (file.seek(SeekFrom::Start(size_of::<Header>() as u64))?, Codes::blocks_for(members));
+    let block_bytes = Codes::block_bytes(rows.dim());
+    let members = &prepared.members;
+    let mut crcs = Vec::new();
+    let start = file.seek(SeekFrom::Start(size_of::<Header>() as u64))?;
+    let blocks = Codes::blocks_for(members);
     let mut write_blocks = |blocks: &[u8]| {
         crcs.extend(blocks.chunks_exact(block_bytes).map(crc32c));
         { file }.write_all(blocks)
@@ -146,10 +148,13 @@ fn read_file(
     if header.version != VERSION || header.index != index {
         return Ok(None);
     }
-    let (dim, lists, blocks) = (centroids.book.dim(), centroids.book.len(), header.blocks as usize);
+    let dim = centroids.book.dim();
+    let lists = centroids.book.len();
+    let blocks = header.blocks as usize;
     require(blocks == 0 || dim <= MAX_DIM && header.step.is_normal() && header.defect >= 0.0)?;
     let weights = if blocks == 0 { 0 } else { bands(dim) * BAND * dim.div_ceil(2) };
-    let (start, block_bytes) = (size_of::<Header>() as u64, blocks as u64 * Codes::block_bytes(dim) as u64);
+    let start = size_of::<Header>() as u64;
+    let block_bytes = blocks as u64 * Codes::block_bytes(dim) as u64;
     let lengths = [blocks, lists, rows, weights];
     require(
         file.metadata()?.len()
@@ -164,7 +169,8 @@ fn read_file(
     require(tables.iter().fold(0, |crc, table| crc32c_append(crc, cast_slice(table))) == header.tables_crc)?;
     let [crcs, sizes, members, weights] = tables;
     require(Members::are_valid(&sizes, &members))?;
-    let (members, mut codes) = (Members::new(sizes, members), OnceLock::new());
+    let members = Members::new(sizes, members);
+    let mut codes = OnceLock::new();
     if blocks > 0 {
         require(blocks == Codes::blocks_for(&members))?;
         let mut matrix = Matrix::zeroed(bands(dim) * BAND, dim);

@@ -90,7 +90,8 @@ fn save_codes(
 ) -> Result<(), IndexError> {
     files.check()?;
     let run = kernels.run_watched(|_, _| {
-        let (context, source) = (kernels.context(), rows.corpus().source());
+        let context = kernels.context();
+        let source = rows.corpus().source();
         let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(()) };
         save(&codes_file::path_of(path), &|file| {
             codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)?;
@@ -228,7 +229,8 @@ impl Index {
         };
         let mut out = BufWriter::with_capacity(1 << 20, file);
         out.seek(SeekFrom::Start(HEADER_BYTES))?;
-        let (mut ids, mut row_crcs) = (Vec::with_capacity(self.len()), Vec::new());
+        let mut ids = Vec::with_capacity(self.len());
+        let mut row_crcs = Vec::new();
         for (id, row) in self.segments.ascending() {
             match is_plain {
                 true => header.values_crc = crc32c_append(header.values_crc, cast_slice(row)),
@@ -289,7 +291,8 @@ impl Index {
             [header.rows, header.dim, header.lists, header.queries, header.max_k].map(u64::from);
         let ids_at = (rows * dim).saturating_mul(4).saturating_add(HEADER_BYTES);
         let crcs_at = ids_at.saturating_add(8 * rows);
-        let (is_plain, training_at) = (header.version == VERSION, crcs_at.saturating_add(4 * rows));
+        let is_plain = header.version == VERSION;
+        let training_at = crcs_at.saturating_add(4 * rows);
         let graph = (header.version == GRAPH_VERSION)
             .then(|| graph_file::Head::read(&file.handle, path, training_at));
         let graph = graph.transpose()?;
@@ -303,7 +306,8 @@ impl Index {
         )?;
         file.handle.seek(SeekFrom::Start(ids_at)).map_err(failed)?;
         let ids = read_ids(&file.handle, path, &header)?;
-        let (mut row_crcs, mut uncovered) = (None, None);
+        let mut row_crcs = None;
+        let mut uncovered = None;
         if !is_plain {
             row_crcs = Some(file.part(crcs_at, 4 * rows).map_err(failed)?);
             index.attachment = Some(file.part(attachment_at, header.attachment_bytes).map_err(failed)?);

@@ -33,7 +33,8 @@ pub(super) fn write(
     recall: &BeamRecall,
     uncovered: &[u32],
 ) -> io::Result<()> {
-    let (beams, start) = (recall.beams.len() as u32, out.stream_position()?);
+    let beams = recall.beams.len() as u32;
+    let start = out.stream_position()?;
     let mut head = Head { graph: graph.counts(), beams, uncovered: uncovered.len() as u32, ..Head::zeroed() };
     out.write_all(bytes_of(&head))?;
     let mut write = |bytes: &[u8]| {
@@ -55,7 +56,8 @@ impl Head {
 
     pub(super) fn read(mut file: &File, path: &Path, offset: u64) -> Result<Self, IndexError> {
         let failed = |error| IndexError::opening(path, error);
-        let (got, expected) = (file.metadata().map_err(failed)?.len(), offset.saturating_add(HEAD_BYTES));
+        let got = file.metadata().map_err(failed)?.len();
+        let expected = offset.saturating_add(HEAD_BYTES);
         if got < expected {
             return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
         }
@@ -86,7 +88,8 @@ impl Head {
     ) -> Result<(Structure, Vec<u32>), IndexError> {
         let [beams, uncovered, queries, max_k] =
             [self.beams, self.uncovered, header.queries, header.max_k].map(|count| count as usize);
-        let (failed, mut crc) = (|error| IndexError::opening(path, error), 0);
+        let failed = |error| IndexError::opening(path, error);
+        let mut crc = 0;
         file.seek_relative(HEAD_BYTES.cast_signed()).map_err(failed)?;
         let mut read = |len| {
             read_array::<u32>(file, len)

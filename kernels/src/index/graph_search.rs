@@ -79,7 +79,8 @@ impl<'a> GraphSearch<'a> {
         (beam, first_beam): (usize, usize),
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let queries = queries.for_metric(spec.metric);
-        let (start, segments) = (Instant::now(), &self.index.segments.list);
+        let start = Instant::now();
+        let segments = &self.index.segments.list;
         let counted = |node| self.rows_of(node).count();
         let wanted = Wanted {
             k: spec.goal.k.unwrap_or(usize::MAX),
@@ -122,9 +123,11 @@ impl<'a> GraphSearch<'a> {
         spec: SearchSpec<'_>,
         wanted: &Wanted<'_>,
     ) -> Result<Walked, KernelError> {
-        let (context, count) = (kernels.context(), queries.rows());
+        let context = kernels.context();
+        let count = queries.rows();
         let task = |range: Range<usize>| {
-            let (mut searcher, mut scratch) = (self.graph.searcher(context.simd), queries.scratch());
+            let mut searcher = self.graph.searcher(context.simd);
+            let mut scratch = queries.scratch();
             let mut walked = Walked::default();
             let mut listed = Vec::from_iter(self.uncovered.iter().map(|_| Vec::with_capacity(wanted.beam)));
             for at in range.take_while(|_| !context.cancellation.is_cancelled()) {

@@ -26,13 +26,16 @@ impl Index {
         masks: &Masks<'_>,
         (training, probed): (&Lists, usize),
     ) -> Result<Run<Answers<Hit>>, KernelError> {
-        let (start, metric, k) = (Instant::now(), query.metric, query.k.unwrap_or(usize::MAX));
+        let start = Instant::now();
+        let metric = query.metric;
+        let k = query.k.unwrap_or(usize::MAX);
         if queries.rows() > 0 {
             self.prepare(kernels, metric)?;
         }
-        let (live, ones) = (self.masks(None), vec![1; training.len()]);
-        let (unfiltered, filtered) =
-            (LazyLock::new(|| self.sizes(training, &live)), LazyLock::new(|| self.sizes(training, masks)));
+        let live = self.masks(None);
+        let ones = vec![1; training.len()];
+        let unfiltered = LazyLock::new(|| self.sizes(training, &live));
+        let filtered = LazyLock::new(|| self.sizes(training, masks));
         let choose = |nearest: &NearestLists<'_>| {
             let lists = nearest(&ones, probed);
             let rows = |sizes: &[u32]| lists.iter().map(|&list| sizes[list as usize] as usize).sum::<usize>();
@@ -42,10 +45,8 @@ impl Index {
             let need = query.filter.map_or(k, |_| rows(&unfiltered).max(k));
             if rows(&filtered) >= need { lists } else { nearest(&filtered, need) }
         };
-        let (mut all, batch) = (
-            kernels.ran(Answers::exact(0, Vec::new()), start),
-            LISTS_AT_ONCE / training.len().max(self.dim()) + 1,
-        );
+        let mut all = kernels.ran(Answers::exact(0, Vec::new()), start);
+        let batch = LISTS_AT_ONCE / training.len().max(self.dim()) + 1;
         for first in (0..queries.rows()).step_by(batch) {
             let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
             let probes = training.centroids.probe(kernels.context(), queries.view_of(&values), &choose);

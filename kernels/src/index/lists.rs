@@ -59,8 +59,8 @@ impl Lists {
         let TrainOptions { metric, seed, .. } = *options;
         let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(count) };
         let train = || {
-            let (context, copy) =
-                (kernels.context(), |at: usize, out: &mut [f32]| out.copy_from_slice(sample[at]));
+            let context = kernels.context();
+            let copy = |at: usize, out: &mut [f32]| out.copy_from_slice(sample[at]);
             let centroids = Centroids::train(context, sample.len(), index.dim(), copy, means)?;
             let ranks = ranks(context, index, &centroids, &queries)?;
             Ok(Self::new(centroids, ranks, if queries.is_empty() { 0 } else { max_k }, has_copies))
@@ -86,7 +86,8 @@ impl Lists {
     pub(super) fn probed_for(&self, k: usize, share: f64) -> Option<(usize, f64)> {
         let share_of = |found: u32| f64::from(found) / (self.queries() * k) as f64;
         // A forked process may have inherited the lock, so nobody waits for it.
-        let (mut shared, mut own) = (self.found.try_lock().ok(), (0, Vec::new()));
+        let mut shared = self.found.try_lock().ok();
+        let mut own = (0, Vec::new());
         let cached = shared.as_deref_mut().unwrap_or(&mut own);
         if cached.0 != k {
             *cached = (k, self.found_in_lists(k));
@@ -121,7 +122,8 @@ fn ranks(
     let copy = |at: usize, out: &mut Vec<f32>| out.extend_from_slice(index.get(ids[at]).unwrap_or_default());
     let lists = centroids.assign(context, ids.len(), copy)?;
     let list_of = |id: &u64| lists[ids.partition_point(|other| other < id)];
-    let (mut ranks, mut rank_of) = (Vec::new(), vec![0; centroids.book.len()]);
+    let mut ranks = Vec::new();
+    let mut rank_of = vec![0; centroids.book.len()];
     for queries in queries.chunks(RANKED_AT_ONCE) {
         context.cancellation.check()?;
         let values: Vec<f32> = queries.iter().flat_map(|query| query.vector).copied().collect();

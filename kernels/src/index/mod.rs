@@ -88,7 +88,9 @@ impl Index {
     /// # Errors
     /// The numbers of ids and rows differ, or the ids are not strictly ascending.
     pub fn from_mapped(ids: Vec<u64>, rows: MappedRows) -> Result<Self, IndexError> {
-        let (mut index, got, expected) = (Self::new(rows.view().dim())?, ids.len(), rows.view().rows());
+        let mut index = Self::new(rows.view().dim())?;
+        let got = ids.len();
+        let expected = rows.view().rows();
         if got != expected {
             return Err(KernelError::LengthMismatch { what: "ids", got, expected }.into());
         }

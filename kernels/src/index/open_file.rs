@@ -32,7 +32,8 @@ pub(super) struct OpenFile {
 impl OpenFile {
     /// Parts of fewer than `maps_from` bytes will be loaded.
     pub(super) fn new(handle: File, path: &Path, maps_from: u64) -> io::Result<Self> {
-        let (stamp, path) = (stamp(&handle)?, path.to_owned());
+        let stamp = stamp(&handle)?;
+        let path = path.to_owned();
         Ok(Self { handle, path, maps_from, stamp, head: None, has_changed: AtomicBool::new(false) })
     }
 

@@ -189,7 +189,8 @@ impl Index {
         threshold: Option<Threshold>,
         only: Option<&[u64]>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let (spec, masks) = (SearchSpec::new(metric, k, threshold), self.masks(only.map(Filter::Ids)));
+        let spec = SearchSpec::new(metric, k, threshold);
+        let masks = self.masks(only.map(Filter::Ids));
         Ok(self.exact(kernels, queries.into(), spec, &masks)?.map(|answers| answers.nearest))
     }
 
@@ -257,7 +258,8 @@ impl Index {
         spec: SearchSpec<'_>,
     ) -> Result<Vec<Vec<Hit>>, KernelError> {
         let run = |rows: &Dense, job: Job<'_>| {
-            let (corpus, preparation) = (Corpus::unpacked(rows.view()), Some(Preparation::default()));
+            let corpus = Corpus::unpacked(rows.view());
+            let preparation = Some(Preparation::default());
             kernels.answer(&corpus, &Job { source: Source { preparation, ..corpus.source() }, ..job })
         };
         Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &run)?.value.nearest)
@@ -300,7 +302,8 @@ impl Index {
         (mut known, parts): (Vec<Vec<Hit>>, &[Part<'_>]),
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
-        let (start, context) = (Instant::now(), kernels.context());
+        let start = Instant::now();
+        let context = kernels.context();
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
@@ -310,7 +313,8 @@ impl Index {
         let values = if needs_merging { queries.gather(0..queries.rows()) } else { Vec::new() };
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
-        let (mut stats, mut info) = (SearchStats::default(), None);
+        let mut stats = SearchStats::default();
+        let mut info = None;
         for &(segment, only) in parts {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };

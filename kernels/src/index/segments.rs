@@ -68,7 +68,8 @@ impl<R: Rows> Segments<R> {
         rows: impl ExactSizeIterator<Item = R::Row<'a>>,
     ) -> Result<(), IndexError> {
         if ids.len() != rows.len() {
-            let (got, expected) = (ids.len(), rows.len());
+            let got = ids.len();
+            let expected = rows.len();
             return Err(KernelError::LengthMismatch { what: "ids", got, expected }.into());
         }
         if ids.is_empty() {

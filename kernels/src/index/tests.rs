@@ -72,8 +72,10 @@ fn recall_of(found: &[Vec<Hit>], truth: &[Vec<Hit>], k: usize) -> f64 {
 
 /// Checks an approximate search against its definition, by exact searches.
 fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Option<&[u64]>) -> Approximate {
-    let (training, content) = (index.training().unwrap(), BTreeMap::from_iter(index.iter()));
-    let (metric, values) = (training.metric(), content.values().copied().collect::<Vec<_>>().concat());
+    let training = index.training().unwrap();
+    let content = BTreeMap::from_iter(index.iter());
+    let metric = training.metric();
+    let values = content.values().copied().collect::<Vec<_>>().concat();
     let nearest =
         |rows, count| best().search(training.centroids(), rows, metric, Wanted::Top(count)).unwrap().value;
     let mut members = vec![Vec::new(); training.lists()];
@@ -87,7 +89,8 @@ fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Optio
     for ((query, order), found) in queries.iter().zip(nearest(queries, usize::MAX)).zip(&found.hits) {
         let lists = || order.iter().map(|near| &members[near.row as usize]);
         let read: usize = lists().take(least).map(Vec::len).sum();
-        let (need, mut among) = (if only.is_some() { read.max(k) } else { k }, Vec::new());
+        let need = if only.is_some() { read.max(k) } else { k };
+        let mut among = Vec::new();
         for (probed, list) in lists().enumerate() {
             if probed < least || among.len() < need {
                 among.extend(list.iter().filter(|id| only.is_none_or(|only| only.contains(id))));
@@ -115,7 +118,8 @@ fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Optio
 
 #[test]
 fn preparing_changes_no_answer() {
-    let (values, queries) = (rows(9_000, 1), [rows(40, 2), vec![0.0; DIM]].concat());
+    let values = rows(9_000, 1);
+    let queries = [rows(40, 2), vec![0.0; DIM]].concat();
     for metric in [Metric::Cosine, Metric::L2] {
         let search = |index: &Index, kernels, queries| {
             let within = Some(if metric == Metric::L2 { "0.04" } else { "0.97" }.parse().unwrap());
@@ -144,8 +148,10 @@ fn preparing_changes_no_answer() {
 #[test]
 fn enough_searches_prepare_an_index_unless_that_is_turned_off() {
     let Some(kernels) = avx2() else { return };
-    let (values, query) = (rows(20_000, 1), Query::new(Metric::L2).top(1));
-    let (mut index, vector) = (index_of(&values), view(&values[..DIM]));
+    let values = rows(20_000, 1);
+    let query = Query::new(Metric::L2).top(1);
+    let mut index = index_of(&values);
+    let vector = view(&values[..DIM]);
     let searches = |index: &Index, most| {
         (0..most).position(|_| {
             index.query(&kernels, vector, &query).unwrap().value.stats.method == Some(SearchMethod::Bands)
@@ -165,8 +171,9 @@ fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
     let mut values = rows(30_000, 4);
     values[..DIM].fill(0.0);
     (1..50).for_each(|copy| values.copy_within(DIM..2 * DIM, copy * 200 * DIM));
-    let (corpus, all, query) =
-        (Corpus::unpacked(view(&values)), view(&values), Query::new(Metric::Cosine).top(2));
+    let corpus = Corpus::unpacked(view(&values));
+    let all = view(&values);
+    let query = Query::new(Metric::Cosine).top(2);
     let found = kernels.query(&corpus, all, &query).unwrap().value;
     assert!(
         found.nearest[..2_000]
@@ -183,13 +190,16 @@ fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
 #[test]
 fn short_searches_need_no_other_thread() {
     let Some(_) = avx2() else { return };
-    let (kernels, values) =
-        (Kernels::at_level(CpuLevel::best(), Threads::from_count(1)).unwrap(), rows(3_000, 1));
-    let (mut index, top) = (trained(&values, Metric::L2), Query::new(Metric::L2).top(3));
+    let kernels = Kernels::at_level(CpuLevel::best(), Threads::from_count(1)).unwrap();
+    let values = rows(3_000, 1);
+    let mut index = trained(&values, Metric::L2);
+    let top = Query::new(Metric::L2).top(3);
     index.add(&[5_000], view(&values[..DIM])).unwrap();
     index.prepare(&kernels, Metric::L2).unwrap();
     let (done, has_ended) = std::sync::mpsc::channel::<()>();
-    let (index, kernels, vector) = (&index, &kernels, view(&values[..DIM]));
+    let index = &index;
+    let kernels = &kernels;
+    let vector = view(&values[..DIM]);
     std::thread::scope(|scope| {
         let search = move || {
             let _running = done;
@@ -215,7 +225,8 @@ fn short_searches_need_no_other_thread() {
 
 #[test]
 fn a_small_index_of_wide_rows_gets_lists_but_no_pca() {
-    let (values, mut index) = (rows(12 * 1_100, 1), Index::new(12 * DIM).unwrap());
+    let values = rows(12 * 1_100, 1);
+    let mut index = Index::new(12 * DIM).unwrap();
     index.add(&Vec::from_iter(0..1_100), DenseView::new(&values, 1_100, 12 * DIM).unwrap()).unwrap();
     index.train(best(), &TrainOptions { max_k: 1, ..TrainOptions::new(Metric::L2) }).unwrap();
     index.prepare(best(), Metric::L2).unwrap();
@@ -225,19 +236,18 @@ fn a_small_index_of_wide_rows_gets_lists_but_no_pca() {
 /// The index is as release 0.1.2 trained it. Its rows repeat, so training would give other lists today.
 #[test]
 fn codes_of_every_version_give_the_same_answers_and_old_ones_can_be_rewritten() {
-    let (dir, query) = (tempfile::tempdir().unwrap(), Query::new(Metric::Cosine).top(5).with_recall(0.8));
+    let dir = tempfile::tempdir().unwrap();
+    let query = Query::new(Metric::Cosine).top(5).with_recall(0.8);
     let path = dir.path().join("a.index");
     fs::write(&path, include_bytes!("repeated.index")).unwrap();
     let index = Index::open(&path).unwrap();
-    let (rows, probing) =
-        (index.segments.list[0].rows.view(), index.training().unwrap().probing(5, 0.8).unwrap());
+    let rows = index.segments.list[0].rows.view();
+    let probing = index.training().unwrap().probing(5, 0.8).unwrap();
     assert_eq!((probing.lists, probing.recall), (1, 0.9548));
     let expected = index.query(&KERNELS[0], rows, &query).unwrap().value.nearest;
     let check = |is_outdated: bool| {
-        let (mapped, method) = (
-            MappedIndex::open(&path).unwrap(),
-            (!is_outdated && KERNELS.len() > 1).then_some(SearchMethod::Bands),
-        );
+        let mapped = MappedIndex::open(&path).unwrap();
+        let method = (!is_outdated && KERNELS.len() > 1).then_some(SearchMethod::Bands);
         assert_eq!(
             (MappedIndex::has_outdated_codes(&path), mapped.prepared_bytes() == 0),
             (is_outdated, is_outdated)
@@ -255,7 +265,8 @@ fn codes_of_every_version_give_the_same_answers_and_old_ones_can_be_rewritten() 
 
 #[test]
 fn an_approximate_search_is_the_exact_one_within_the_nearest_lists() {
-    let (mut values, queries) = (rows(3_000, 1), [rows(18, 2), vec![0.0; DIM]].concat());
+    let mut values = rows(3_000, 1);
+    let queries = [rows(18, 2), vec![0.0; DIM]].concat();
     values[..3 * DIM].fill(0.0);
     for metric in [Metric::Cosine, Metric::L2] {
         let mut index = trained(&values, metric);
@@ -283,7 +294,9 @@ fn an_approximate_search_is_the_exact_one_within_the_nearest_lists() {
 
 #[test]
 fn training_gives_the_same_file_and_answers_on_every_machine() {
-    let (values, queries, dir) = (rows(2_000, 1), rows(50, 2), tempfile::tempdir().unwrap());
+    let values = rows(2_000, 1);
+    let queries = rows(50, 2);
+    let dir = tempfile::tempdir().unwrap();
     for (at, kernels) in KERNELS.iter().enumerate() {
         let mut index = Index::new(DIM).unwrap();
         // Another order of insertion on each level.
@@ -309,7 +322,8 @@ fn training_gives_the_same_file_and_answers_on_every_machine() {
 
 #[test]
 fn other_queries_get_the_recall_that_was_measured() {
-    let (index, queries) = (trained(&rows(6_000, 1), Metric::L2), rows(1_000, 2));
+    let index = trained(&rows(6_000, 1), Metric::L2);
+    let queries = rows(1_000, 2);
     for (k, target) in [(1, 0.9), (10, 0.8), (10, 0.95), (30, 0.99)] {
         let exact = index.search(best(), view(&queries), Metric::L2, Wanted::Top(k)).unwrap().value;
         let found =
@@ -328,7 +342,8 @@ fn other_queries_get_the_recall_that_was_measured() {
 fn where_lists_do_not_help_the_search_is_exact_and_says_so() {
     let mut draws = Draws::new(1);
     let noise: Vec<f32> = (0..2_000 * DIM).map(|_| draws.unit() as f32 - 0.5).collect();
-    let (zeros, equal) = (vec![0.0; 50 * DIM], vec![1.0; 1_500 * DIM]);
+    let zeros = vec![0.0; 50 * DIM];
+    let equal = vec![1.0; 1_500 * DIM];
     let cases = [
         (&noise[..], 10, 0.95),
         (&noise, 31, 0.1),
@@ -338,7 +353,8 @@ fn where_lists_do_not_help_the_search_is_exact_and_says_so() {
         (&equal, 3, 0.5),
     ];
     for (values, k, recall) in cases {
-        let (index, queries) = (trained(values, Metric::Cosine), view(&noise[..5 * DIM]));
+        let index = trained(values, Metric::Cosine);
+        let queries = view(&noise[..5 * DIM]);
         let found = index.search_approximate(best(), queries, Metric::Cosine, k, recall, None).unwrap().value;
         assert!(found.probing.is_exact && found.probing.recall == 1.0, "top {k} at {recall}");
         assert_eq!(found.hits, index.search(best(), queries, Metric::Cosine, Wanted::Top(k)).unwrap().value);
@@ -347,8 +363,10 @@ fn where_lists_do_not_help_the_search_is_exact_and_says_so() {
 
 #[test]
 fn wrong_requests_are_refused_with_their_cause() {
-    let (values, options) = (rows(200, 1), TrainOptions::new(Metric::L2));
-    let (mut index, short) = (index_of(&values), DenseView::new(&[1.0], 1, 1).unwrap());
+    let values = rows(200, 1);
+    let options = TrainOptions::new(Metric::L2);
+    let mut index = index_of(&values);
+    let short = DenseView::new(&[1.0], 1, 1).unwrap();
     let search = |index: &Index, query, metric, recall| {
         index.search_approximate(best(), query, metric, 1, recall, None).unwrap_err().to_string()
     };
@@ -389,9 +407,11 @@ fn search_mapped(
 
 #[test]
 fn files_answer_as_the_index_did_with_or_without_their_codes() {
-    let (mut index, queries, dir) =
-        (trained(&rows(4_500, 1), Metric::Cosine), rows(20, 2), tempfile::tempdir().unwrap());
-    let (path, queries) = (dir.path().join("a.index"), view(&queries));
+    let mut index = trained(&rows(4_500, 1), Metric::Cosine);
+    let queries = rows(20, 2);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.index");
+    let queries = view(&queries);
     let answers = |index: &Index| {
         let approximate =
             index.search_approximate(best(), queries, Metric::Cosine, 5, 0.9, None).unwrap().value.hits;
@@ -408,7 +428,8 @@ fn files_answer_as_the_index_did_with_or_without_their_codes() {
         .unwrap();
         let bytes = MappedIndex::open(&path).unwrap().prepared_bytes();
         assert!((least_bytes..=least_bytes * 3 / 2).contains(&bytes), "round {round}: {bytes}");
-        let (opened, expected) = (Index::open(&path).unwrap(), answers(&index));
+        let opened = Index::open(&path).unwrap();
+        let expected = answers(&index);
         assert_eq!(
             (answers(&opened), opened.attachment().len()),
             (expected.clone(), if round == 1 { 0 } else { 5 })
@@ -425,12 +446,15 @@ fn files_answer_as_the_index_did_with_or_without_their_codes() {
 
 #[test]
 fn damage_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
-    let (values, dir) = (rows(4_100, 1), tempfile::tempdir().unwrap());
-    let (path, queries) = (dir.path().join("a.index"), view(&values[..2 * DIM]));
+    let values = rows(4_100, 1);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.index");
+    let queries = view(&values[..2 * DIM]);
     trained(&values, Metric::Cosine).save_prepared(best(), &path).unwrap();
     let expected = search_mapped(&path, best(), queries).unwrap();
     for file in [path.clone(), MappedIndex::codes_path(&path)] {
-        let (sound, mut unreached) = (fs::read(&file).unwrap(), 0);
+        let sound = fs::read(&file).unwrap();
+        let mut unreached = 0;
         for at in
             (8..400).step_by(13).chain((400..sound.len()).step_by(sound.len() / 50)).chain([sound.len() - 1])
         {

@@ -52,7 +52,8 @@ impl<'a> CodePoints<'a> {
         let dim = dim as usize;
         let rows = codes.len() / dim;
         if !codes.len().is_multiple_of(dim) {
-            let (got, expected) = (codes.len(), rows * dim);
+            let got = codes.len();
+            let expected = rows * dim;
             return Err(KernelError::LengthMismatch { what: "codes", got, expected });
         }
         if codes.contains(&i8::MIN) {
@@ -130,7 +131,8 @@ pub(crate) fn nearest(x: &[i8], centroids: &[i8]) -> u32 {
 
 /// `sum / count` rounded half to even, for a mean of codes.
 fn rounded_quotient(sum: i64, count: i64) -> i8 {
-    let (floor, rest) = (sum.div_euclid(count), sum.rem_euclid(count));
+    let floor = sum.div_euclid(count);
+    let rest = sum.rem_euclid(count);
     let up = match (2 * rest).cmp(&count) {
         std::cmp::Ordering::Less => false,
         std::cmp::Ordering::Equal => floor % 2 != 0,
@@ -190,7 +192,8 @@ mod tests {
 
     #[test]
     fn the_greatest_distance_fits() {
-        let (x, c) = (vec![127i8; 65_536], vec![-127i8; 65_536]);
+        let x = vec![127i8; 65_536];
+        let c = vec![-127i8; 65_536];
         assert_eq!(squared_distance(&x, &c), 65_536 * 254 * 254);
     }
 }

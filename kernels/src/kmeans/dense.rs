@@ -303,7 +303,8 @@ pub(crate) fn copy_rows(rows: SearchRows<'_>, kept: &[usize]) -> Result<Vec<f32>
 
 /// Each row divided by its norm, if there is memory for them.
 fn normalized_rows(view: DenseView<'_>) -> Result<AlignedBuf<f32>, KernelError> {
-    let (len, dim) = (view.rows() * view.dim(), view.dim().max(1));
+    let len = view.rows() * view.dim();
+    let dim = view.dim().max(1);
     let refusal = KernelError::OutOfMemory { what: "the normalised rows", bytes: len * size_of::<f32>() };
     let mut values = AlignedBuf::try_zeroed(len).ok_or(refusal)?;
     in_parts(&mut values, dim, |first, rows| {

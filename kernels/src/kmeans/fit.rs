@@ -85,7 +85,8 @@ pub(super) fn weight_of(weights: Option<&[f32]>, row: usize) -> f64 {
 
 /// The mean variance of the columns: the inertia of a single cluster, per component and unit of weight.
 fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f64 {
-    let (together, mut centre) = (vec![0; points.rows()], vec![0.0; dim]);
+    let together = vec![0; points.rows()];
+    let mut centre = vec![0.0; dim];
     points.update(&Clusters::single(points.rows()), &[true], &mut centre);
     let mass =
         weights.map_or(points.rows() as f64, |weights| weights.iter().map(|&weight| f64::from(weight)).sum());
@@ -95,7 +96,8 @@ fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f6
 /// Removes centroids without rows. After convergence, these are the ones for which no distinct row was left.
 fn drop_empty(trained: &mut Trained<f32>, dim: usize) {
     let k = trained.centroids.len() / dim;
-    let (mut new_ids, mut kept) = (vec![0; k], 0);
+    let mut new_ids = vec![0; k];
+    let mut kept = 0;
     for id in (0..k).filter(|&id| trained.sizes[id] > 0) {
         trained.centroids.copy_within(id * dim..(id + 1) * dim, kept * dim);
         (new_ids[id], kept) = (kept as u32, kept + 1);

@@ -40,7 +40,8 @@ fn fitted(rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> KMeans {
         let kernels = Kernels::at_level(isa, Threads::from_count(threads)).unwrap();
         assert_eq!(kernels.kmeans_fit(rows.into(), options).unwrap().value, expected, "{isa}");
     }
-    let (kernels, batch) = (Kernels::detect().unwrap(), sparse(rows));
+    let kernels = Kernels::detect().unwrap();
+    let batch = sparse(rows);
     let found = kernels.kmeans_fit((&batch).into(), options).unwrap().value;
     assert!(close(found.inertia, expected.inertia), "{} {}", found.inertia, expected.inertia);
     assert_eq!(KMeans { inertia: expected.inertia, ..found }, expected, "sparse");
@@ -60,7 +61,8 @@ fn every_level_and_kind_of_rows_gives_the_same_clusters() {
     let data = grid(70);
     let weights: Vec<f32> = (0..70u8).map(|row| f32::from(row % 4) / 2.0).collect();
     let halves: Vec<f16> = data.iter().copied().map(f16::from_f32).collect();
-    let (rows, kernels) = (view(&data, DIM), Kernels::detect().unwrap());
+    let rows = view(&data, DIM);
+    let kernels = Kernels::detect().unwrap();
     for metric in [Metric::L2, Metric::Cosine] {
         let released = KMeansOptions { k: 5, metric, ..KMeansOptions::default() };
         assert_eq!(fitted(rows, &(&released).into()), kernels.kmeans(rows, &released).unwrap().value);
@@ -89,7 +91,8 @@ fn a_weight_counts_like_copies_of_the_row() {
 
 #[test]
 fn first_centroids_follow_the_weights() {
-    let (kernels, weights) = (Kernels::scalar().unwrap(), [1e-12, 0.0, 1.0, 1e-12, 1.0]);
+    let kernels = Kernels::scalar().unwrap();
+    let weights = [1e-12, 0.0, 1.0, 1e-12, 1.0];
     for (seed, init) in (0..20).zip([KMeansInit::PlusPlus, KMeansInit::Random].into_iter().cycle()) {
         let options = KMeansFitOptions {
             seed,
@@ -106,7 +109,8 @@ fn first_centroids_follow_the_weights() {
 
 #[test]
 fn more_runs_lower_the_inertia_and_a_tolerance_ends_a_run_early() {
-    let (data, kernels) = (grid(100), Kernels::detect().unwrap());
+    let data = grid(100);
+    let kernels = Kernels::detect().unwrap();
     let fit = |runs, tolerance| {
         let options =
             KMeansFitOptions { runs, tolerance, init: KMeansInit::Random, ..KMeansFitOptions::new(6) };
@@ -153,7 +157,8 @@ fn given_centroids_keep_their_numbers_however_far_they_are() {
 
 #[test]
 fn transform_gives_every_distance_even_beside_a_large_common_column() {
-    let (data, centroids) = ([1e9, 0.0, 0.0, 0.0, 3.0, 4.0], vec![1e9, 1.0, 0.0, 0.0, 0.0, 0.0]);
+    let data = [1e9, 0.0, 0.0, 0.0, 3.0, 4.0];
+    let centroids = vec![1e9, 1.0, 0.0, 0.0, 0.0, 0.0];
     let book = Codebook::new(Metric::L2, 2, 3, centroids.clone()).unwrap();
     let expected = data.chunks(3).flat_map(|x| centroids.chunks(3).map(|c| squared_distance(x, c).sqrt()));
     for rows in [view(&data, 3).into(), (&sparse(view(&data, 3))).into()] {
@@ -165,7 +170,9 @@ fn transform_gives_every_distance_even_beside_a_large_common_column() {
 
 #[test]
 fn invalid_options_are_refused() {
-    let (kernels, rows, base) = (Kernels::scalar().unwrap(), view(&[1.0, 2.0], 1), KMeansFitOptions::new(1));
+    let kernels = Kernels::scalar().unwrap();
+    let rows = view(&[1.0, 2.0], 1);
+    let base = KMeansFitOptions::new(1);
     let given = |data, dim| KMeansFitOptions { init: KMeansInit::Given(view(data, dim)), ..base };
     for (options, expected) in [
         (KMeansFitOptions { runs: 0, ..base }, "runs"),
@@ -187,7 +194,8 @@ fn invalid_options_are_refused() {
 
 #[test]
 fn training_reports_progress_and_can_be_cancelled() {
-    let (data, control) = (grid(100), Control::new());
+    let data = grid(100);
+    let control = Control::new();
     let kernels = Kernels::detect().unwrap().with_control(&control);
     let endless = KMeansFitOptions { runs: 1 << 40, ..KMeansFitOptions::new(4) };
     std::thread::scope(|scope| {

@@ -47,8 +47,10 @@ pub(crate) fn iterate<P: Points + ?Sized>(
     }
     trained.assignments = assignments.unwrap_or_else(|| points.assign(&trained.centroids));
     let cancellation = points.cancellation();
-    let (mut rounds, mut sizes) = (points.rounds(k), sizes(&trained.assignments, k));
-    let (mut previous, mut checkpoint) = (Vec::new(), Vec::new());
+    let mut rounds = points.rounds(k);
+    let mut sizes = sizes(&trained.assignments, k);
+    let mut previous = Vec::new();
+    let mut checkpoint = Vec::new();
     while !trained.converged && trained.iterations < max_iterations && !cancellation.is_cancelled() {
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
         let refills = fill_empty(&mut sizes, &mut trained.assignments, deviations);

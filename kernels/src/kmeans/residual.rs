@@ -65,7 +65,8 @@ pub(crate) fn hierarchical_codes(
     rows: DenseView<'_>,
     quantize: impl Fn(&Codebook, DenseView<'_>) -> Vec<Option<Neighbor>>,
 ) -> Result<HierarchicalCodes, KernelError> {
-    let (dim, stages) = (rows.dim(), books.len());
+    let dim = rows.dim();
+    let stages = books.len();
     let mut residuals: Vec<f32> = rows.iter().flatten().copied().collect();
     let mut codes = vec![0; rows.rows() * stages];
     for (stage, book) in books.iter().enumerate() {
@@ -152,7 +153,8 @@ mod tests {
 
     #[test]
     fn refuses_what_does_not_fit() {
-        let (one, empty) = (book(&[-1.0, 0.0]), book(&[]));
+        let one = book(&[-1.0, 0.0]);
+        let empty = book(&[]);
         let rows = DenseView::new(&[1.0], 1, 1).unwrap();
         let code = |books: &[Codebook], rows| hierarchical_codes(books, rows, quantize);
         assert_eq!(

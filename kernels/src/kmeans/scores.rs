@@ -41,7 +41,9 @@ impl LabelledRows<'_> {
         terms: impl Fn(f64, f64) -> [f64; T],
         finish: impl Fn([f64; T]) -> f64,
     ) {
-        let (Self { rows, centroids, labels }, cpu, dim) = (self, Cpu::of(level), self.rows.dim());
+        let Self { rows, centroids, labels } = self;
+        let cpu = Cpu::of(level);
+        let dim = self.rows.dim();
         cpu.run(
             #[inline(always)]
             move || {
@@ -49,12 +51,14 @@ impl LabelledRows<'_> {
                     let row = |lane: usize| (first + lane).min(labels.len() - 1);
                     let x = EightRows::new(dim, |lane| rows.row(row(lane)));
                     let c = EightRows::new(dim, |lane| centroids.row(labels[row(lane)] as usize));
-                    let (mut sums, next) = ([[0.0; 8]; T], rows.row(row(8)));
+                    let mut sums = [[0.0; 8]; T];
+                    let next = rows.row(row(8));
                     for quad in 0..dim.div_ceil(4) {
                         prefetch(next, 128 * quad);
                         prefetch(next, 128 * quad + 64);
                         for (x, c) in cpu.columns(&x, quad).iter().zip(&cpu.columns(&c, quad)) {
-                            let (x, c) = (x.to_array(), c.to_array());
+                            let x = x.to_array();
+                            let c = c.to_array();
                             for lane in 0..8 {
                                 for (sums, term) in sums.iter_mut().zip(terms(x[lane].into(), c[lane].into()))
                                 {

@@ -132,7 +132,8 @@ pub(crate) fn trials(k: usize) -> usize {
 /// candidate's `distances`. Rows are added lane by lane, then lanes in ascending order.
 #[inline(always)] // so that it is compiled for the level of the caller
 pub(crate) fn potential<W: Weight>(nearest: &[W], distances: &[W], trial: usize, trials: usize) -> W::Sum {
-    let ((nearest, _), (distances, _)) = (nearest.as_chunks::<BLOCK>(), distances.as_chunks::<BLOCK>());
+    let (nearest, _) = nearest.as_chunks::<BLOCK>();
+    let (distances, _) = distances.as_chunks::<BLOCK>();
     let mut lanes = [W::Sum::default(); BLOCK];
     for (block, nearest) in nearest.iter().enumerate() {
         let distances = &distances[block * trials + trial];
@@ -203,7 +204,8 @@ struct Search<'a, P: SeedDistances> {
 impl<'a, P: SeedDistances> Search<'a, P> {
     fn new(points: &'a P, trials: usize) -> Self {
         let rows = points.rows();
-        let (padded, tasks) = (rows.next_multiple_of(BLOCK), rows.div_ceil(TASK));
+        let padded = rows.next_multiple_of(BLOCK);
+        let tasks = rows.div_ceil(TASK);
         let mut nearest = vec![P::Weight::FARTHEST; rows];
         nearest.resize(padded, P::Weight::default());
         Self {
@@ -226,7 +228,8 @@ impl<'a, P: SeedDistances> Search<'a, P> {
         let total = |trial: usize| {
             potentials.iter().skip(trial).step_by(trials).copied().fold(Default::default(), P::Weight::join)
         };
-        let (mut winner, mut least) = (0, total(0));
+        let mut winner = 0;
+        let mut least = total(0);
         for trial in 1..trials {
             let potential = total(trial);
             if potential < least {

@@ -57,7 +57,9 @@ impl KMeansStream {
             StreamRate::Decay(decay) if (0.0..1.0).contains(&decay) => 1.0,
             StreamRate::Decay(got) => return Err(KernelError::BadFactor { got }),
         };
-        let (metric, len, dim) = (codebook.metric(), codebook.len(), codebook.dim());
+        let metric = codebook.metric();
+        let len = codebook.len();
+        let dim = codebook.dim();
         // Each is a row that has been seen, of norm 1 where rows are.
         let points = DensePoints::new(codebook.view(), metric)?;
         let rows: Vec<f32> = (0..len).flat_map(|id| points.row(id)).copied().collect();

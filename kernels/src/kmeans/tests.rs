@@ -128,7 +128,8 @@ fn a_seed_means_the_same_bytes_for_ever() {
 fn inertia_never_grows_and_belongs_to_what_is_returned() {
     let data = noise(500, 31);
     let codes: Vec<i8> = data.iter().map(|x| (x * 20.0) as i8).collect();
-    let (mut inertia, mut code_inertia) = (f64::INFINITY, u128::MAX);
+    let mut inertia = f64::INFINITY;
+    let mut code_inertia = u128::MAX;
     let seeded = kmeans(&data, 31, KMeansOptions { max_iterations: 0, ..options(12, Metric::L2) }).inertia;
     for max_iterations in 0..12 {
         let result = kmeans(&data, 31, KMeansOptions { max_iterations, ..options(12, Metric::L2) });

@@ -22,11 +22,13 @@ fn weighted_rows(
     k: usize,
     seed: u64,
 ) -> Vec<usize> {
-    let (rows, cancellation) = (points.rows(), points.cancellation());
+    let rows = points.rows();
+    let cancellation = points.cancellation();
     let mut draws = Draws::new(seed);
     let mut nearest = vec![f32::INFINITY; rows];
     nearest.resize(rows.next_multiple_of(BLOCK), 0.0);
-    let (mut chosen, mut distances) = (Vec::new(), Vec::new());
+    let mut chosen = Vec::new();
+    let mut distances = Vec::new();
     let mut candidates = draw_by_mass(&mut draws, rows, |row| weights[row].into(), 1);
     while chosen.len() < k && !candidates.is_empty() && !cancellation.is_cancelled() {
         let count = candidates.len();
@@ -62,7 +64,8 @@ pub(crate) fn draw_by_mass(
 ) -> Vec<usize> {
     /// Rows between the partial sums that are kept.
     const STEP: usize = 128;
-    let (mut total, mut before) = (0.0, Vec::with_capacity(rows.div_ceil(STEP)));
+    let mut total = 0.0;
+    let mut before = Vec::with_capacity(rows.div_ceil(STEP));
     for first in (0..rows).step_by(STEP) {
         before.push(total);
         total = (first..rows.min(first + STEP)).fold(total, |sum, row| sum + mass(row));

@@ -22,7 +22,8 @@ pub(crate) fn map_tasks<T: Send, R: Send>(
 
 /// Runs something on the worker threads and returns when it is done.
 pub(crate) fn install<T: Send>(pool: &ThreadPool, work: impl FnOnce() -> T + Send) -> T {
-    let (mut work, mut result) = (Some(work), None);
+    let mut work = Some(work);
+    let mut result = None;
     install_dyn(pool, &mut || result = work.take().map(|work| work()));
     result.unwrap_or_else(|| unreachable!("the work has run"))
 }
@@ -49,7 +50,9 @@ mod tests {
     #[test]
     fn who_waits_runs_no_other_job_under_its_locks() {
         let pool = || rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-        let (caller, worker, lock) = (pool(), pool(), Mutex::new(()));
+        let caller = pool();
+        let worker = pool();
+        let lock = Mutex::new(());
         let under_lock = || {
             let _held = lock.lock().unwrap();
             // Long enough for whoever waits to look for something else to do.

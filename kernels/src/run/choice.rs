@@ -96,7 +96,8 @@ impl fmt::Display for Choice {
         }
         write!(f, "round trips {round_trips:.3?}, upload {upload:.3?}, computing {compute:.3?}, ")?;
         write!(f, "download {download:.3?}) and {cpu:.3?} on the CPU")?;
-        let (cpu, gpu) = (*cpu, self.gpu());
+        let cpu = *cpu;
+        let gpu = self.gpu();
         match (on_gpu, was_on_gpu) {
             (true, true) if cpu < gpu => write!(f, "; it stays until the CPU is {MARGIN} times as fast"),
             (false, false) if gpu < cpu => write!(f, "; it stays until the GPU is {MARGIN} times as fast"),

@@ -74,7 +74,8 @@ fn scoring(pairs: f64, dim: usize) -> f64 {
 pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
     let [queries, dim, all, allowed] =
         [shape.queries, shape.dim, shape.rows, shape.allowed].map(|n| n.max(1) as f64);
-    let ([float, int8, banded], probed) = (product_times(shape.level), shape.probed.unwrap_or(1.0));
+    let [float, int8, banded] = product_times(shape.level);
+    let probed = shape.probed.unwrap_or(1.0);
     let unlimited = if shape.goal.threshold.is_some() { 10.0 } else { allowed };
     let wanted = shape.goal.k.map_or(unlimited, |k| k as f64).clamp(1.0, allowed);
     let scoring = queries * (250.0 + scoring(wanted, shape.dim));
@@ -104,8 +105,8 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
                 + queries * dim
         }
         Int8 => {
-            let (rows, padded) =
-                (if shape.queries == 1 { rows } else { allowed }, shape.dim.next_multiple_of(64) as f64);
+            let rows = if shape.queries == 1 { rows } else { allowed };
+            let padded = shape.dim.next_multiple_of(64) as f64;
             let scattered = if rows < 0.6 * all { 1.5 } else { 1.0 };
             // Only AVX2 can leave out half a panel.
             let lanes = if shape.level == CpuLevel::Avx2 { 8 } else { 16 };
@@ -121,7 +122,8 @@ pub(super) fn searching(shape: &Shape, method: SearchMethod) -> f64 {
         }
         Bands => {
             // A filter lowers the cutoff as more neighbours would.
-            let (rarity, columns) = (wanted * all / allowed / 10.0, (bands(shape.dim) * BAND) as f64);
+            let rarity = wanted * all / allowed / 10.0;
+            let columns = (bands(shape.dim) * BAND) as f64;
             let depth = (f64::from(shape.profile.depth) * rarity.powf(0.15)).min(1.1);
             // The nearest lists are read deepest.
             let read = all * columns * (depth * probed.powf(0.8)).min(1.1 * probed);

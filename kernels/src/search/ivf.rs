@@ -73,7 +73,8 @@ impl Centroids {
         queries: SearchRows<'_>,
         count: usize,
     ) -> Vec<Vec<u32>> {
-        let (cache, spec) = (Cache::default(), SearchSpec::new(self.book.metric(), Some(count), None));
+        let cache = Cache::default();
+        let spec = SearchSpec::new(self.book.metric(), Some(count), None);
         let job = Job::new(
             Context { cancellation: Cancellation::NONE, ..context },
             Source::new(self.book.view().into(), &cache),
@@ -122,8 +123,10 @@ impl Centroids {
         weights: &[u32],
         need: usize,
     ) -> Vec<u32> {
-        let ([low, high], doubt) = (located.bracket(level, weights, need), 2.0 * located.error);
-        let (mut lists, mut len) = (vec![0; weights.len()], 0);
+        let [low, high] = located.bracket(level, weights, need);
+        let doubt = 2.0 * located.error;
+        let mut lists = vec![0; weights.len()];
+        let mut len = 0;
         for (list, &estimate) in (0..).zip(&located.estimates) {
             lists[len] = list;
             len += usize::from(estimate >= low - doubt);
@@ -156,7 +159,8 @@ impl Centroids {
         options: KMeansFitOptions<'_>,
     ) -> Result<Arc<Self>, KernelError> {
         let refusal = KernelError::OutOfMemory { what: "the sample of the lists", bytes: 4 * count * dim };
-        let (mut sample, mut len) = (AlignedBuf::try_zeroed(count * dim).ok_or(refusal)?, 0);
+        let mut sample = AlignedBuf::try_zeroed(count * dim).ok_or(refusal)?;
+        let mut len = 0;
         for at in 0..count {
             let row = &mut sample[len..][..dim];
             copy(at, row);
@@ -182,8 +186,8 @@ impl Centroids {
         metric: Metric,
     ) -> Result<Arc<Self>, KernelError> {
         let k = rows.rows().isqrt();
-        let (drawn, mut scratch) =
-            (random_rows(rows.rows(), None, rows.rows().min(k * ROUGH_SAMPLE), 0), rows.scratch());
+        let drawn = random_rows(rows.rows(), None, rows.rows().min(k * ROUGH_SAMPLE), 0);
+        let mut scratch = rows.scratch();
         let copy = |at: usize, out: &mut [f32]| out.copy_from_slice(rows.row(drawn[at], &mut scratch));
         let options = KMeansFitOptions { metric, max_iterations: ROUGH_ROUNDS, ..KMeansFitOptions::new(k) };
         Self::train(context, drawn.len(), rows.dim(), copy, options)
@@ -196,7 +200,8 @@ impl Centroids {
         count: usize,
         rows: impl Fn(usize, &mut Vec<f32>),
     ) -> Result<Vec<u32>, KernelError> {
-        let (mut lists, mut values) = (Vec::with_capacity(count), Vec::new());
+        let mut lists = Vec::with_capacity(count);
+        let mut values = Vec::new();
         let batch = ASSIGNED_VALUES.div_ceil(self.book.dim());
         context.cancellation.begin(count as u64);
         for first in (0..count).step_by(batch) {

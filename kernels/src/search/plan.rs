@@ -73,7 +73,8 @@ pub(super) fn plan(shape: &Shape) -> Plan {
     let mut best = Plan::of(shape, Direct);
     let mut least = best.time;
     for method in [Float, Int8, Bands, Tree].into_iter().filter(|&method| lacks(shape, method).is_none()) {
-        let (plan, availability) = (Plan::of(shape, method), shape.availability(method));
+        let plan = Plan::of(shape, method);
+        let availability = shape.availability(method);
         let searching = plan.time - plan.building;
         let time = match (method, availability) {
             (_, Availability::Never) => continue,

@@ -61,7 +61,8 @@ impl Prepared {
         store: impl FnOnce(&Encoder<'_>) -> Result<Bytes, E>,
         cancellation: &Cancellation,
     ) -> Result<Codes, E> {
-        let (centroids, members) = (self.centroids.coded(), &self.members);
+        let centroids = self.centroids.coded();
+        let members = &self.members;
         let projection = projection
             .cloned()
             .unwrap_or_else(|| Arc::new(Projection::fit(level, centroids, rows, cancellation)));
@@ -122,8 +123,9 @@ impl<'a> Source<'a> {
     /// Adds bands to the cache. Unless they are `forced` or the index is trained, they are dropped again if their trial
     /// shows that they do not even help a single query.
     pub(super) fn build_bands(&self, context: Context<'_>, metric: Metric, is_forced: bool) {
-        let (slot, rows, cancellation) =
-            (self.cache.slot(metric), self.rows.for_metric(metric), context.cancellation);
+        let slot = self.cache.slot(metric);
+        let rows = self.rows.for_metric(metric);
+        let cancellation = context.cancellation;
         let encode = |prepared: &Prepared| {
             let mut blocks = AlignedBuf::try_zeroed(
                 Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim()),

@@ -80,7 +80,9 @@ impl<'a> Job<'a> {
     /// Searches unvalidated rows, if the plan is the f32 scan. That scan detects non-finite values in its sums, so the
     /// rows are read only once. `None` for another method or a non-finite value.
     pub(crate) fn run_unchecked(&self) -> Option<Vec<Vec<Neighbor>>> {
-        let (shape, level, mut scratch) = (self.shape(), self.context.simd?, self.queries.scratch());
+        let shape = self.shape();
+        let level = self.context.simd?;
+        let mut scratch = self.queries.scratch();
         let Plan { method, time, .. } = plan(&shape);
         // A query of zeros needs no scan.
         if method != Float
@@ -124,8 +126,8 @@ impl<'a> Job<'a> {
         shape.metric.clamp_lists(&mut nearest);
         let [f32_queries, tree_queries, prepared_queries] =
             [Float, Tree, Bands].map(|method| if method == plan.method { shape.queries as u64 } else { 0 });
-        let (SearchStats { pairs, returned, .. }, method) =
-            (SearchStats::of(shape.rows, &nearest), Some(plan.method));
+        let SearchStats { pairs, returned, .. } = SearchStats::of(shape.rows, &nearest);
+        let method = Some(plan.method);
         Answers {
             nearest,
             stats: SearchStats {
@@ -144,7 +146,8 @@ impl<'a> Job<'a> {
     /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the
     /// codes.
     fn prepare_and_run(&self) -> Answers<Neighbor> {
-        let (metric, is_forced) = (self.spec.metric, self.spec.method.is_some());
+        let metric = self.spec.metric;
+        let is_forced = self.spec.method.is_some();
         let slot = self.source.cache.slot(metric);
         if !is_forced && slot.guessed.get().is_none() {
             slot.guessed.get_or_init(|| Profile::guess(self.source.rows));
@@ -255,10 +258,8 @@ impl<'a> Job<'a> {
             if mask.count() == 0 || self.context.cancellation.is_cancelled() {
                 return Found::default();
             }
-            let (values, context) = (
-                self.queries.gather(query..query + 1),
-                Context { cancellation: Cancellation::NONE, ..self.context },
-            );
+            let values = self.queries.gather(query..query + 1);
+            let context = Context { cancellation: Cancellation::NONE, ..self.context };
             let spec = SearchSpec {
                 only: Some(&mask),
                 limits: self.spec.limits.get(query..=query).unwrap_or_default(),

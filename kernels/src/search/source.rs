@@ -97,7 +97,8 @@ impl<'a> Source<'a> {
         let mut nearest = if let Some(level) = level {
             Search::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE).rank(query, rows)
         } else {
-            let (refiner, mut scratch) = (Refiner::new(spec.metric, self.rows, query), self.rows.scratch());
+            let refiner = Refiner::new(spec.metric, self.rows, query);
+            let mut scratch = self.rows.scratch();
             refiner.nearest(rows.iter().map(|&row| refiner.candidate(row, &mut scratch)).collect(), spec.goal)
         };
         spec.metric.clamp_scores(nearest.iter_mut().map(|near| &mut near.score));
@@ -122,9 +123,13 @@ impl<'a> Source<'a> {
     }
 
     pub(super) fn shape(&self, context: Context<'_>, queries: usize, spec: &SearchSpec<'_>) -> Shape {
-        let (&SearchSpec { metric, goal, only, .. }, cache, rows, dim) =
-            (spec, self.cache, self.rows.rows(), self.rows.dim());
-        let (slot, codes, keeps) = (cache.slot(metric), self.codes(metric), cache.keeps);
+        let &SearchSpec { metric, goal, only, .. } = spec;
+        let cache = self.cache;
+        let rows = self.rows.rows();
+        let dim = self.rows.dim();
+        let slot = cache.slot(metric);
+        let codes = self.codes(metric);
+        let keeps = cache.keeps;
         let missing = if keeps { ToKeep } else { ForCall };
         let kept = |is_ready: bool| if is_ready { Ready } else { missing };
         let bands = match self.preparation {

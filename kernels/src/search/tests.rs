@@ -59,16 +59,18 @@ fn agreed_in(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    let (spec, cancellation) = (options.into(), Cancellation::NONE);
-    let (expected, (mut portable, _)) =
-        (reference(corpus, queries, spec), portable::search(corpus, queries, spec, cancellation));
+    let spec = options.into();
+    let cancellation = Cancellation::NONE;
+    let expected = reference(corpus, queries, spec);
+    let (mut portable, _) = portable::search(corpus, queries, spec, cancellation);
     options.metric.clamp_lists(&mut portable);
     assert_eq!(bits(&portable), bits(&expected), "{options:?} on portable");
     // The PCA of wide rows takes long.
     let methods =
         SearchMethod::ALL.iter().filter(|&&method| method != SearchMethod::Bands || corpus.dim() <= 128);
     for level in levels() {
-        let (plain, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus, cancellation));
+        let plain = Corpus::unpacked(corpus);
+        let packed = Corpus::pack(level, corpus, cancellation);
         let ways = [(&plain, None), (&packed, None), (&packed, Some(SearchMethod::Int8))];
         for (corpus, method) in ways.into_iter().chain(methods.clone().map(|&method| (&plain, Some(method))))
         {
@@ -111,7 +113,8 @@ fn rows_of(answers: &[Vec<Neighbor>]) -> Vec<Vec<u32>> {
 
 /// x · 2^149: an integer for every f32.
 fn scaled(x: f32) -> BigInt {
-    let (bits, biased) = (x.to_bits() & 0x007f_ffff, (x.to_bits() >> 23) & 0xff);
+    let bits = x.to_bits() & 0x007f_ffff;
+    let biased = (x.to_bits() >> 23) & 0xff;
     let magnitude =
         if biased == 0 { BigInt::from(bits) } else { BigInt::from(bits | 0x0080_0000) << (biased - 1) };
     if x < 0.0 { -magnitude } else { magnitude }
@@ -314,7 +317,8 @@ fn what_f64_cannot_tell_from_the_threshold_is_told_apart() {
     ];
     for ((metric, threshold, query, rows), expected) in cases {
         let data = rows.concat();
-        let (corpus, queries) = (DenseView::new(&data, 3, 3).unwrap(), DenseView::new(&query, 1, 3).unwrap());
+        let corpus = DenseView::new(&data, 3, 3).unwrap();
+        let queries = DenseView::new(&query, 1, 3).unwrap();
         let found = agreed(corpus, queries, metric, Wanted::Within(threshold.parse().unwrap()));
         assert_eq!(rows_of(&found), [expected], "{metric} {threshold}");
     }

@@ -20,7 +20,8 @@ pub(crate) fn count_ones(row: &[u8]) -> u32 {
 #[inline(always)]
 pub(crate) fn count<const XOR: bool>(a: &[u8], b: &[u8]) -> u32 {
     let combine = |a: u64, b: u64| if XOR { a ^ b } else { a };
-    let (mut count, tail) = (0, a.len() % 8);
+    let mut count = 0;
+    let tail = a.len() % 8;
     for (a, b) in a.as_chunks::<8>().0.iter().zip(b.as_chunks::<8>().0) {
         count += u64::from(combine(word_of(a), word_of(b)).count_ones());
     }
@@ -45,8 +46,10 @@ pub(crate) fn count_four<const XOR: bool>(level: Option<Level>, rows: &[u8], que
     {
         use bytemuck::cast;
         // Looks up the count of each half byte (Muła, Kurz and Lemire, 2018).
-        let (f, table) = (simd.avx2, cast([[0_u8, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4]; 2]));
-        let (zero, low_halves) = (cast([0_u8; 32]), cast([15_u8; 32]));
+        let f = simd.avx2;
+        let table = cast([[0_u8, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4]; 2]);
+        let zero = cast([0_u8; 32]);
+        let low_halves = cast([15_u8; 32]);
         let mut sums = [zero; 4];
         for (at, sum) in sums.iter_mut().enumerate() {
             for (&bits, &other) in row(at).as_chunks::<32>().0.iter().zip(vectors) {

@@ -37,13 +37,16 @@ pub(crate) fn nibble_dots(
     let prefetch = |row: u32, offset: usize| prefetch(matrix, row as usize * 32 * len + offset);
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let (f, zero) = (simd.avx2, simd.avx._mm256_setzero_si256());
-        let (mask, ones) = (simd.avx._mm256_set1_epi8(15), simd.avx._mm256_set1_epi16(1));
+        let f = simd.avx2;
+        let zero = simd.avx._mm256_setzero_si256();
+        let mask = simd.avx._mm256_set1_epi8(15);
+        let ones = simd.avx._mm256_set1_epi16(1);
         let mut sums = [zero; 4];
         let add = {
             #[inline(always)]
             |sum: __m256i, nibbles: NibbleBlock, query: ByteBlock| {
-                let (nibbles, [low, high]): (__m256i, [__m256i; 2]) = (cast(nibbles), cast(query));
+                let nibbles: __m256i = cast(nibbles);
+                let [low, high]: [__m256i; 2] = cast(query);
                 let shifted = f._mm256_srli_epi16::<4>(nibbles);
                 let low = f._mm256_maddubs_epi16(f._mm256_and_si256(nibbles, mask), low);
                 let high = f._mm256_maddubs_epi16(f._mm256_and_si256(shifted, mask), high);
@@ -88,8 +91,10 @@ pub(crate) fn biased_dots(level: Option<Level>, query: &[ByteBlock], rows: [&[By
     let rows = [&rows[0][..len], &rows[1][..len], &rows[2][..len], &rows[3][..len]];
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let (f, mut sums) = (simd.avx2, [simd.avx._mm256_setzero_si256(); 4]);
-        let (bias, ones) = (simd.avx._mm256_set1_epi8(MAX_BYTE), simd.avx._mm256_set1_epi16(1));
+        let f = simd.avx2;
+        let mut sums = [simd.avx._mm256_setzero_si256(); 4];
+        let bias = simd.avx._mm256_set1_epi8(MAX_BYTE);
+        let ones = simd.avx._mm256_set1_epi16(1);
         for (block, &query) in query.iter().enumerate() {
             let [low, high]: [__m256i; 2] = cast(query);
             let query = [f._mm256_add_epi8(low, bias), f._mm256_add_epi8(high, bias)];
@@ -145,8 +150,9 @@ mod tests {
                 patterns.map(|row| (0..64 * len).map(|at| nibble(row, at) * (pattern(at) - 90)).sum::<i32>()),
                 patterns.map(|row| (0..64 * len).map(|at| (row(at) - 90) * pattern(at)).sum::<i32>()),
             ];
-            let (query, nibbles, bytes) =
-                (bytes(pattern), patterns.map(nibbles).concat(), patterns.map(bytes));
+            let query = bytes(pattern);
+            let nibbles = patterns.map(nibbles).concat();
+            let bytes = patterns.map(bytes);
             let bytes = bytes.each_ref().map(Vec::as_slice);
             for level in Level::all().map(Some).chain([None]) {
                 let both = || {

@@ -116,7 +116,8 @@ impl I16x16 for pulp::x86::V3 {
                 vectors[at] = self.avx2._mm256_packs_epi16(vectors[2 * at], vectors[2 * at + 1]);
             }
         }
-        let ([low, high], f) = (cast::<_, [_; 2]>(vectors[0]), self.sse2);
+        let [low, high] = cast::<_, [_; 2]>(vectors[0]);
+        let f = self.sse2;
         let is_zero = f._mm_cmpeq_epi16(f._mm_or_si128(low, high), f._mm_setzero_si128());
         !f._mm_movemask_epi8(f._mm_packs_epi16(is_zero, is_zero)) as u8
     }

@@ -141,7 +141,8 @@ impl<T: Term> Group<'_, T> {
     pub(crate) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
         let other = others.vectors(0);
         let rows = self.cut(other.len());
-        let (mut own, mut sums) = ([T::Sums::zeroed(); GROUP], [T::Sums::zeroed(); GROUP]);
+        let mut own = [T::Sums::zeroed(); GROUP];
+        let mut sums = [T::Sums::zeroed(); GROUP];
         for at in 0..other.len() {
             // Hardware prefetchers do not follow several short rows at once.
             prefetch(&rows[GROUP - 1][0], (other.len() + at * GROUP) * size_of::<T::Values>() + AHEAD);

@@ -74,7 +74,8 @@ pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
     let (lines, from_tail) = from.as_chunks::<LINE>();
     let (out, to_tail) = to.as_chunks_mut::<LINE>();
     for (line, out) in lines.iter().zip(out) {
-        let (line, out) = (line.as_ptr().cast::<__m128i>(), out.as_mut_ptr().cast::<__m128i>());
+        let line = line.as_ptr().cast::<__m128i>();
+        let out = out.as_mut_ptr().cast::<__m128i>();
         for quarter in 0..LINE / size_of::<__m128i>() {
             // SAFETY: SSE2 is part of x86-64. Both pointers are to 64 bytes, of which each quarter is read or
             // written; `out` is 64-byte aligned because `head` was cut off.

@@ -40,7 +40,8 @@ pub(crate) fn near_points<const D: usize>(
     let mut near = 0;
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let (f, mut wanted) = (simd.avx, 0);
+        let f = simd.avx;
+        let mut wanted = 0;
         for (step, sums) in sums.as_chunks_mut::<4>().0.iter_mut().enumerate() {
             let mut sum: __m256d = f._mm256_setzero_pd();
             for (axis, (points, &q)) in points.iter().zip(query).enumerate() {
@@ -57,7 +58,8 @@ pub(crate) fn near_points<const D: usize>(
             return near;
         }
         for (step, &rows) in rows.as_chunks::<8>().0.iter().enumerate() {
-            let (rows, first): (__m256i, _) = (cast(rows), f._mm256_set1_epi32(first.cast_signed()));
+            let rows: __m256i = cast(rows);
+            let first = f._mm256_set1_epi32(first.cast_signed());
             let is_wanted = simd.avx2._mm256_cmpeq_epi32(simd.avx2._mm256_max_epu32(rows, first), rows);
             wanted |= f._mm256_movemask_ps(cast(is_wanted)).cast_unsigned() << (8 * step);
         }
@@ -77,7 +79,8 @@ pub(crate) fn near_points<const D: usize>(
 pub(crate) fn count_lower(level: Option<Level>, all: &[i32], keys: &[i32; 16]) -> [u32; 16] {
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let (keys, mut counts): ([__m256i; 2], _) = (cast(*keys), [simd.avx._mm256_setzero_si256(); 2]);
+        let keys: [__m256i; 2] = cast(*keys);
+        let mut counts = [simd.avx._mm256_setzero_si256(); 2];
         for &other in all {
             for (count, keys) in counts.iter_mut().zip(keys) {
                 let is_lower = simd.avx2._mm256_cmpgt_epi32(keys, simd.avx._mm256_set1_epi32(other));
@@ -92,7 +95,8 @@ pub(crate) fn count_lower(level: Option<Level>, all: &[i32], keys: &[i32; 16]) -
 /// The greatest magnitude of some finite values; 0 of none.
 pub(crate) fn greatest_magnitude(values: &[f32]) -> f32 {
     let greater = |greatest: f32, x: &f32| if x.abs() < greatest { greatest } else { x.abs() };
-    let ((blocks, rest), mut lanes) = (values.as_chunks::<16>(), [0.0; 16]);
+    let (blocks, rest) = values.as_chunks::<16>();
+    let mut lanes = [0.0; 16];
     for block in blocks {
         lanes.iter_mut().zip(block).for_each(|(lane, x)| *lane = greater(*lane, x));
     }

@@ -98,7 +98,8 @@ pub(super) fn by_windows<'m>(a: &[u32], b: &[u32], matches: &'m mut Matches) -> 
 pub(super) fn windows_of_longer(short: &[u32], long: &[u32], mut meet: impl FnMut(u32, u32)) {
     let (windows, tail) = long.as_chunks::<WINDOW>();
     let gallops = long.len() > short.len() * GALLOP_RATIO;
-    let (mut window, mut at) = (0, 0);
+    let mut window = 0;
+    let mut at = 0;
     for (entry, &index) in (0u32..).zip(short) {
         let before = |window: &[u32; WINDOW]| window[WINDOW - 1] < index;
         if gallops {

@@ -61,7 +61,8 @@ impl WithSimd for ScoreMany<'_> {
 
 #[inline(always)]
 fn score(a: &PreparedSparse, b: &PreparedSparse) -> PairScores {
-    let ((a_bits, a_before), (b_bits, b_before)) = (a.ranks(), b.ranks());
+    let (a_bits, a_before) = a.ranks();
+    let (b_bits, b_before) = b.ranks();
     let (x, y) = (a.vector().values(), b.vector().values());
     let mut meeting = Meeting::default();
     if a_bits.len() == b_bits.len() && !a_bits.is_empty() {

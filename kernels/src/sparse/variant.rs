@@ -144,7 +144,8 @@ impl fmt::Display for Explanation {
         let per_pair = self.meetings as f64 / self.pairs.max(1) as f64;
         write!(f, "{}: {} pairs share {per_pair:.3} positions on average; ", self.variant, self.pairs)?;
         if self.dense_dimensions > 0 {
-            let (dense, all) = (self.dense_dimensions, self.dimensions);
+            let dense = self.dense_dimensions;
+            let all = self.dimensions;
             write!(f, "{dense} of {all} dimensions dense (in {:.1} % of rows or more); ", {
                 self.least_dense_share * 100.0
             })?;
@@ -186,14 +187,16 @@ pub(crate) fn choose(
     mut columns: Vec<Column>,
 ) -> (Plan, Explanation) {
     let (lanes, mask_ns) = machine(level);
-    let (left, right) = (shape.left_rows as f64, shape.right_rows as f64);
+    let left = shape.left_rows as f64;
+    let right = shape.right_rows as f64;
     let pairs = if shape.triangle { left * (left - 1.0).max(0.0) / 2.0 } else { left * right };
     let partners = pairs / left.max(1.0);
     let blocks = (partners / WIDEST_BLOCK as f64).max(1.0);
     let list_ns =
         f64::from(u8::from(wants.dots)) * LIST_DOT_NS + f64::from(u8::from(wants.counts)) * LIST_COUNT_NS;
     let meetings_of = |column: &Column| {
-        let (left, right) = (f64::from(column.left), f64::from(column.right));
+        let left = f64::from(column.left);
+        let right = f64::from(column.right);
         if shape.triangle { left * (left - 1.0) / 2.0 } else { left * right }
     };
     let by_list = |column: &Column| meetings_of(column) * list_ns + f64::from(column.left) * blocks * WALK_NS;
@@ -221,7 +224,9 @@ pub(crate) fn choose(
         columns.truncate(MOST_DENSE);
     }
     columns.sort_unstable_by(order);
-    let (mut rest, mut dense, mut tile) = (lists, 0, 0.0);
+    let mut rest = lists;
+    let mut dense = 0;
+    let mut tile = 0.0;
     let mut hybrid = lists;
     for (taken, column) in columns.iter().enumerate() {
         rest -= by_list(column);

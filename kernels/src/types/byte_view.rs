@@ -98,7 +98,8 @@ impl<'a> TryFrom<&'a Int8Rows> for ByteView<'a> {
     fn try_from(rows: &'a Int8Rows) -> Result<Self, KernelError> {
         match rows.mode() {
             super::Int8Mode::Symmetric => {
-                let (view, scales) = (Self::new(rows.codes(), rows.rows(), rows.dim())?, rows.scales());
+                let view = Self::new(rows.codes(), rows.rows(), rows.dim())?;
+                let scales = rows.scales();
                 let is_erased =
                     |row: usize| scales[row].scale == 0.0 && view.row(row).iter().any(|&code| code != 0);
                 Ok(Self { scales: Some(scales), has_erased_rows: (0..view.rows).any(is_erased), ..view })

@@ -47,7 +47,8 @@ impl ConsensusCodebook {
             return Err(KernelError::LengthMismatch { what: "codes", got: codes.len(), expected });
         }
         if codes.len() / width > MAX_ENTRIES {
-            let (got, limit) = (codes.len() / width, MAX_ENTRIES);
+            let got = codes.len() / width;
+            let limit = MAX_ENTRIES;
             return Err(KernelError::TooLarge { what: "codebook entries", got, limit });
         }
         if codes.contains(&i8::MIN) {

@@ -28,7 +28,8 @@ impl DeltaBatch {
         let mut batch = Self::empty(dim);
         for delta in deltas {
             if delta.dim() != dim {
-                let (got, expected) = (delta.dim() as usize, dim as usize);
+                let got = delta.dim() as usize;
+                let expected = dim as usize;
                 return Err(KernelError::DimensionMismatch { got, expected });
             }
             batch.push(delta);
@@ -53,7 +54,8 @@ impl DeltaBatch {
     pub(crate) fn suffix(&self, first: usize) -> Self {
         let start = self.indptr[first];
         let indptr = self.indptr[first..].iter().map(|end| end - start).collect();
-        let (indices, codes) = (self.indices[start..].to_vec(), self.codes[start..].to_vec());
+        let indices = self.indices[start..].to_vec();
+        let codes = self.codes[start..].to_vec();
         Self::new(self.dim, indptr, indices, codes, self.exponents[first..].to_vec())
     }
 
@@ -87,7 +89,8 @@ impl DeltaBatch {
     /// Packs codes that the caller has made canonical, in the layout of the f32 rows they come from.
     pub(crate) fn from_encoded(rows: &SparseBatch<'_>, codes: Vec<i16>, exponents: Vec<i8>) -> Self {
         debug_assert!(codes.len() == rows.nnz() && exponents.len() == rows.rows());
-        let (indptr, indices) = (rows.indptr().to_vec(), rows.indices().to_vec());
+        let indptr = rows.indptr().to_vec();
+        let indices = rows.indices().to_vec();
         Self::new(rows.dim(), indptr, indices, codes, exponents)
     }
 

@@ -47,8 +47,10 @@ pub(crate) struct Summary {
 impl BandedDelta {
     #[inline(always)]
     pub(crate) fn new(delta: &DeltaVector) -> Self {
-        let (dim, bands) = (delta.dim() as usize, (delta.dim() as usize).div_ceil(BAND));
-        let (mut codes, mut positions) = (vec![[0; BAND]; bands], vec![0; bands]);
+        let dim = delta.dim() as usize;
+        let bands = (delta.dim() as usize).div_ceil(BAND);
+        let mut codes = vec![[0; BAND]; bands];
+        let mut positions = vec![0; bands];
         if delta.nnz() == dim {
             codes.as_flattened_mut()[..dim].copy_from_slice(delta.codes());
             for (band, bits) in positions.iter_mut().enumerate() {
@@ -56,7 +58,8 @@ impl BandedDelta {
             }
         } else {
             for (&index, &code) in delta.indices().iter().zip(delta.codes()) {
-                let (band, column) = (index as usize / BAND, index as usize % BAND);
+                let band = index as usize / BAND;
+                let column = index as usize % BAND;
                 codes[band][column] = code;
                 positions[band] |= 1 << column;
             }
@@ -65,7 +68,8 @@ impl BandedDelta {
         for (square, band) in squares.iter_mut().zip(&codes) {
             *square = band.iter().map(|&code| u64::from(u32::from(code.unsigned_abs()).pow(2))).sum();
         }
-        let (squared_norm, nnz) = (squares.iter().sum(), delta.nnz() as u32); // at most `MAX_NNZ`
+        let squared_norm = squares.iter().sum();
+        let nnz = delta.nnz() as u32; // at most `MAX_NNZ`
         Self { codes, squares, positions, summary: Summary { squared_norm, nnz, exponent: delta.exponent() } }
     }
 
@@ -111,7 +115,9 @@ impl DeltaPanels {
 
     /// Appends a delta of this dimension.
     pub(crate) fn push(&mut self, delta: &DeltaVector) {
-        let (number, lane, delta) = (self.rows() / LANES, self.rows() % LANES, BandedDelta::new(delta));
+        let number = self.rows() / LANES;
+        let lane = self.rows() % LANES;
+        let delta = BandedDelta::new(delta);
         if lane == 0 {
             let empty = Panel { pairs: [[[0; 2]; LANES]; BAND / 2], tails: [0.0; LANES] };
             self.bands.iter_mut().for_each(|band| band.push(empty));
@@ -147,7 +153,8 @@ impl DeltaPanels {
     /// The delta that was pushed.
     pub(crate) fn delta(&self, row: usize) -> DeltaVector {
         let Summary { nnz, exponent, .. } = self.summaries[row];
-        let (mut indices, mut codes) = (Vec::with_capacity(nnz as usize), Vec::with_capacity(nnz as usize));
+        let mut indices = Vec::with_capacity(nnz as usize);
+        let mut codes = Vec::with_capacity(nnz as usize);
         self.codes(row).enumerate().filter(|&(_, code)| code != 0).for_each(|(index, code)| {
             indices.push(index as u32);
             codes.push(code);

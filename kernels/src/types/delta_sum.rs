@@ -58,7 +58,8 @@ impl DeltaSum {
         for (count, delta) in deltas.into_iter().enumerate() {
             let delta = delta.borrow();
             if delta.dim() != dim {
-                let (got, expected) = (delta.dim() as usize, dim as usize);
+                let got = delta.dim() as usize;
+                let expected = dim as usize;
                 return Err(KernelError::DimensionMismatch { got, expected });
             }
             if count >= MOST_DELTAS {
@@ -101,7 +102,8 @@ impl DeltaSum {
         components: Vec<i128>,
     ) -> Result<Self, KernelError> {
         if components.len() != indices.len() {
-            let (got, expected) = (components.len(), indices.len());
+            let got = components.len();
+            let expected = indices.len();
             return Err(KernelError::LengthMismatch { what: "components", got, expected });
         }
         check_indices(&indices, dim, 0)?;
@@ -198,7 +200,8 @@ mod tests {
 
     #[test]
     fn a_tiny_delta_is_not_lost_beside_a_huge_one() {
-        let (huge, tiny) = (delta(&[32_639.0 * 65_536.0]), delta(&[f32::from_bits(0x1f80_0000)]));
+        let huge = delta(&[32_639.0 * 65_536.0]);
+        let tiny = delta(&[f32::from_bits(0x1f80_0000)]);
         let sum = DeltaSum::of(1, [&huge, &tiny, &delta(&[-32_639.0 * 65_536.0])]).unwrap();
         assert_eq!(sum, DeltaSum::of(1, [&tiny]).unwrap());
     }

@@ -16,7 +16,8 @@ pub const MAX_NNZ: usize = 1 << 20;
 
 /// The indices that dense vectors share. Their own would be two thirds of their memory.
 static DENSE_INDICES: [u32; 4_096] = {
-    let (mut indices, mut index) = ([0; _], 0);
+    let mut indices = [0; _];
+    let mut index = 0;
     while (index as usize) < indices.len() {
         indices[index as usize] = index;
         index += 1;
@@ -69,7 +70,8 @@ impl DeltaVector {
         exponent: i8,
     ) -> Result<Self, KernelError> {
         if codes.len() != indices.len() {
-            let (got, expected) = (codes.len(), indices.len());
+            let got = codes.len();
+            let expected = indices.len();
             return Err(KernelError::LengthMismatch { what: "codes", got, expected });
         }
         if codes.len() > MAX_NNZ {
@@ -262,7 +264,8 @@ mod tests {
     #[test]
     fn codes_are_those_of_exact_arithmetic_around_every_tie() {
         for exponent in [MIN_EXPONENT, -17, 0, MAX_EXPONENT] {
-            let (step, scale) = (exact_power_of_two(exponent), exact_power_of_two(-exponent));
+            let step = exact_power_of_two(exponent);
+            let scale = exact_power_of_two(-exponent);
             let ties =
                 (-DeltaVector::MAX_CODE..DeltaVector::MAX_CODE).map(|code| (f32::from(code) + 0.5) * step);
             for value in ties.flat_map(|tie| [tie.next_down(), tie, tie.next_up()]).chain([1e-45, -1e-45]) {

@@ -113,7 +113,8 @@ impl DeltaWindow {
     }
 
     pub(crate) fn check_dim(&self, delta: &DeltaVector) -> Result<(), KernelError> {
-        let (got, expected) = (delta.dim() as usize, self.dim as usize);
+        let got = delta.dim() as usize;
+        let expected = self.dim as usize;
         if got == expected { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected }) }
     }
 
@@ -236,7 +237,8 @@ mod tests {
 
     #[test]
     fn an_embedding_takes_little_more_than_its_codes_and_whole_segments_are_released() {
-        let (mut window, delta) = (DeltaWindow::new(384), delta(1, 384));
+        let mut window = DeltaWindow::new(384);
+        let delta = delta(1, 384);
         (0..2 * SEGMENT_ROWS).for_each(|_| window.push(&delta).unwrap());
         let bytes = window.bytes();
         assert_eq!(bytes / (2 * SEGMENT_ROWS), 868);

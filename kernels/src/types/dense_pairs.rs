@@ -37,7 +37,8 @@ impl<'a> DensePairs<'a> {
     /// Number of pairs.
     #[must_use]
     pub const fn count(&self) -> u64 {
-        let (left, right) = (self.left.rows() as u64, self.right.rows() as u64);
+        let left = self.left.rows() as u64;
+        let right = self.right.rows() as u64;
         if self.triangle { left * left.saturating_sub(1) / 2 } else { left * right }
     }
 

@@ -160,8 +160,10 @@ impl HalfRows {
     ) -> Result<Self, KernelError> {
         let dim = rows.dim();
         if !all_finite && let Some(at) = first_non_finite(kind, &bits) {
-            let (row, column) = (at / dim, at % dim);
-            let (position, got) = (rows.start(row) + column, rows.row(row)[column].abs());
+            let row = at / dim;
+            let column = at % dim;
+            let position = rows.start(row) + column;
+            let got = rows.row(row)[column].abs();
             return Err(KernelError::MagnitudeOutOfRange { position, got, limit: kind.greatest() });
         }
         Ok(Self { kind, rows: rows.rows(), dim, bits })

@@ -28,7 +28,8 @@ impl KeySets {
     /// # Errors
     /// Ids of a row that are not strictly ascending; the id [`u32::MAX`].
     pub fn new<'a>(rows: impl IntoIterator<Item = &'a [u32]>) -> Result<Self, KernelError> {
-        let (mut indptr, mut ids) = (vec![0], Vec::new());
+        let mut indptr = vec![0];
+        let mut ids = Vec::new();
         for row in rows {
             check_indices(row, u32::MAX, ids.len())?;
             ids.extend_from_slice(row);

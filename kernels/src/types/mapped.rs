@@ -73,7 +73,8 @@ impl MappedRows {
             || KernelError::TooLarge { what: "rows × dimension", got: rows, limit: usize::MAX / 4 };
         let bytes =
             rows.checked_mul(dim).and_then(|n| n.checked_mul(size_of::<f32>())).ok_or_else(too_large)?;
-        let (got, expected) = (file.metadata()?.len(), offset.saturating_add(bytes as u64));
+        let got = file.metadata()?.len();
+        let expected = offset.saturating_add(bytes as u64);
         if got < expected {
             return Err(MapError::TooShort { got, expected });
         }

@@ -57,7 +57,8 @@ impl<'a> Pairs<'a> {
     /// Dimensions that differ.
     pub fn between(left: &'a SparseBatch<'a>, right: &'a SparseBatch<'a>) -> Result<Self, KernelError> {
         if left.dim() != right.dim() {
-            let (got, expected) = (right.dim() as usize, left.dim() as usize);
+            let got = right.dim() as usize;
+            let expected = left.dim() as usize;
             return Err(KernelError::DimensionMismatch { got, expected });
         }
         Ok(Self { left, right, triangle: false })
@@ -111,7 +112,8 @@ impl<'a> Pairs<'a> {
 
     /// Number of pairs of the rows before row `i` ≤ rows.
     pub(crate) fn before(&self, i: usize) -> u64 {
-        let (i, width) = (i as u64, self.right.rows() as u64);
+        let i = i as u64;
+        let width = self.right.rows() as u64;
         if self.triangle { i * width - i * (i + 1) / 2 } else { i * width }
     }
 }

@@ -31,7 +31,8 @@ impl PreparedSparse {
         let dim = vector.dim() as usize;
         let groups =
             if dim <= ALWAYS_BITS || dim / 64 <= vector.nnz() { dim.div_ceil(64 * GROUP) } else { 0 };
-        let (mut bits, mut before) = (vec![[0; GROUP]; groups], vec![[0; GROUP]; groups]);
+        let mut bits = vec![[0; GROUP]; groups];
+        let mut before = vec![[0; GROUP]; groups];
         if groups > 0 {
             let words: &mut [u64] = bits.as_flattened_mut();
             for &index in vector.indices() {
@@ -99,10 +100,12 @@ mod tests {
         let vector = SparseVec::new(768, indices.clone(), vec![1.0; 7]).unwrap();
         let prepared = PreparedSparse::new(vector);
         let (bits, before) = prepared.ranks();
-        let (bits, before) = (bits.as_flattened(), before.as_flattened());
+        let bits = bits.as_flattened();
+        let before = before.as_flattened();
         assert_eq!((bits.len(), before.len()), (16, 16));
         for (entry, index) in indices.into_iter().enumerate() {
-            let (word, bit) = (index as usize / 64, index % 64);
+            let word = index as usize / 64;
+            let bit = index % 64;
             assert!(bits[word] >> bit & 1 == 1);
             assert_eq!(before[word] + (bits[word] & ((1 << bit) - 1)).count_ones(), entry as u32);
         }

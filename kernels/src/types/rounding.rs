@@ -27,7 +27,8 @@ impl DenseRows {
         rows: usize,
         dim: usize,
     ) -> Result<Self, KernelError> {
-        let (got, expected) = (values.len(), checked_len(rows, dim, dim)?);
+        let got = values.len();
+        let expected = checked_len(rows, dim, dim)?;
         if got != expected {
             return Err(KernelError::LengthMismatch { what: "data", got, expected });
         }

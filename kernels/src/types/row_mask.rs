@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn a_filter_sees_each_row_of_the_set_once_and_in_order() {
-        let (mask, mut seen) = (RowMask::from_fn(100, |row| row != 40), Vec::new());
+        let mask = RowMask::from_fn(100, |row| row != 40);
+        let mut seen = Vec::new();
         let even = mask.filtered(&(0..100).collect::<Vec<_>>(), |&row| {
             seen.push(row);
             row % 2 == 0

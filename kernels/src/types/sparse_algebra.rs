@@ -163,7 +163,8 @@ impl SparseVec {
     /// Dimensions that differ.
     pub fn measure(&self, other: &Self, measure: Measure) -> Result<f64, KernelError> {
         same_dim(self, other)?;
-        let (a, b) = ((self.indices(), self.values()), (other.indices(), other.values()));
+        let a = (self.indices(), self.values());
+        let b = (other.indices(), other.values());
         Ok(score(measure, a, b, intersect(a.0, b.0)))
     }
 }
@@ -215,7 +216,8 @@ fn combine(
     f: impl Fn(f64, f64) -> f64,
 ) -> Result<(), KernelError> {
     same_dim(a, b)?;
-    let (mut left, mut right) = (a.iter().peekable(), b.iter().peekable());
+    let mut left = a.iter().peekable();
+    let mut right = b.iter().peekable();
     let merged = std::iter::from_fn(|| {
         let index = match (left.peek(), right.peek()) {
             (Some(&(i, _)), Some(&(j, _))) => i.min(j),
@@ -291,7 +293,8 @@ mod tests {
 
     #[test]
     fn conventions_for_zero_vectors() {
-        let (zero, x) = (SparseVec::zero(2), v(&[1.0, 0.0]));
+        let zero = SparseVec::zero(2);
+        let x = v(&[1.0, 0.0]);
         let of = |a: &SparseVec, b: &SparseVec, m| a.measure(b, m).unwrap();
         for measure in [Measure::Jaccard, Measure::WeightedJaccard, Measure::Overlap] {
             assert!((of(&zero, &zero, measure) - 1.0).abs() < 1e-12 && of(&zero, &x, measure).abs() < 1e-12);
@@ -327,8 +330,8 @@ mod tests {
         let ratio = |x: f64, y: f64, otherwise| if y == 0.0 { otherwise } else { x / y };
         let count = |x: f64| f64::from(u8::from(x != 0.0));
         let shared = over(|x, y| f64::from(u8::from(x != 0.0 && y != 0.0)));
-        let (of_a, of_b) =
-            (a.iter().map(|&x| count(x.into())).sum(), b.iter().map(|&y| count(y.into())).sum());
+        let of_a = a.iter().map(|&x| count(x.into())).sum();
+        let of_b = b.iter().map(|&y| count(y.into())).sum();
         let norms = (over(|x, _| x * x) * over(|_, y| y * y)).sqrt();
         match measure {
             Measure::Dot => over(|x, y| x * y),

@@ -75,7 +75,8 @@ impl<'a> SparseBatch<'a> {
         mut values: Vec<f32>,
     ) -> Result<SparseBatch<'static>, KernelError> {
         if indices.len() != values.len() {
-            let (got, expected) = (values.len(), indices.len());
+            let got = values.len();
+            let expected = indices.len();
             return Err(KernelError::LengthMismatch { what: "values", got, expected });
         }
         check_row_pointers(&indptr, indices.len())?;
@@ -83,7 +84,8 @@ impl<'a> SparseBatch<'a> {
         if let Some(position) = indices.iter().position(|&index| index >= dim) {
             return Err(KernelError::IndexOutOfBounds { position, got: indices[position], dim });
         }
-        let (mut start, mut kept) = (0, 0);
+        let mut start = 0;
+        let mut kept = 0;
         let mut row: Vec<(u32, usize, f32)> = Vec::new();
         for end in &mut indptr[1..] {
             row.clear();
@@ -114,7 +116,8 @@ impl<'a> SparseBatch<'a> {
         values: Cow<'a, [f32]>,
     ) -> Result<Self, KernelError> {
         if indices.len() != values.len() {
-            let (got, expected) = (values.len(), indices.len());
+            let got = values.len();
+            let expected = indices.len();
             return Err(KernelError::LengthMismatch { what: "values", got, expected });
         }
         check_row_pointers(&indptr, indices.len())?;
@@ -133,10 +136,13 @@ impl<'a> SparseBatch<'a> {
         dim: u32,
         rows: impl IntoIterator<Item = &'v SparseVec>,
     ) -> Result<SparseBatch<'static>, KernelError> {
-        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        let mut values = Vec::new();
         for row in rows {
             if row.dim() != dim {
-                let (got, expected) = (row.dim() as usize, dim as usize);
+                let got = row.dim() as usize;
+                let expected = dim as usize;
                 return Err(KernelError::DimensionMismatch { got, expected });
             }
             indices.extend_from_slice(row.indices());
@@ -152,7 +158,9 @@ impl<'a> SparseBatch<'a> {
         dim: u32,
         rows: impl Iterator<Item = (&'r [u32], &'r [f32])>,
     ) -> SparseBatch<'static> {
-        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        let mut values = Vec::new();
         for row in rows {
             indices.extend_from_slice(row.0);
             values.extend_from_slice(row.1);
@@ -232,7 +240,8 @@ pub(crate) fn check_row_pointers(indptr: &[usize], nnz: usize) -> Result<(), Ker
         return Err(KernelError::BadRowPointer { position: 0, got: first, expected: 0 });
     }
     if let Some(position) = indptr.windows(2).position(|pair| pair[0] > pair[1]) {
-        let (expected, got) = (indptr[position], indptr[position + 1]);
+        let expected = indptr[position];
+        let got = indptr[position + 1];
         return Err(KernelError::BadRowPointer { position: position + 1, got, expected });
     }
     if last != nnz {
@@ -253,7 +262,8 @@ mod tests {
 
     #[test]
     fn refuses_bad_row_pointers() {
-        let (indices, values) = ([0, 1], [1.0, 2.0]);
+        let indices = [0, 1];
+        let values = [1.0, 2.0];
         let view = |indptr: &'static [usize]| SparseBatch::view(2, indptr, &[0, 1], &[1.0, 2.0]).unwrap_err();
         assert!(matches!(view(&[]), KernelError::LengthMismatch { what: "indptr", .. }));
         assert!(matches!(view(&[1, 2]), KernelError::BadRowPointer { position: 0, got: 1, expected: 0 }));

@@ -35,7 +35,8 @@ pub(crate) fn intersect(a: &[u32], b: &[u32]) -> impl Matches {
 /// The score of rows `a` and `b` that meet at `matches`.
 #[inline(always)]
 pub(crate) fn score(measure: Measure, a: Row<'_>, b: Row<'_>, matches: impl Matches) -> f64 {
-    let (a_len, b_len) = (a.0.len(), b.0.len());
+    let a_len = a.0.len();
+    let b_len = b.0.len();
     match measure {
         Measure::Dot => dot(a, b, matches),
         Measure::Cosine => cosine(a, b, matches),
@@ -110,8 +111,11 @@ fn over_matches(a: Row<'_>, b: Row<'_>, matches: impl Matches, term: impl Fn(f64
 /// Σ of `term` over the positions that either row has: those of both, then those of `a`, then those of `b` alone.
 #[inline(always)]
 fn over_all(a: Row<'_>, b: Row<'_>, matches: impl Matches, term: impl Fn(f64, f64) -> f64) -> f64 {
-    let (mut both, mut only_a, mut only_b) = (0.0, 0.0, 0.0);
-    let (mut rest_a, mut rest_b) = (a.1, b.1);
+    let mut both = 0.0;
+    let mut only_a = 0.0;
+    let mut only_b = 0.0;
+    let mut rest_a = a.1;
+    let mut rest_b = b.1;
     let mut next = (0, 0);
     for (i, j) in matches {
         let (alone_a, from_a) = rest_a.split_at((i - next.0) as usize);

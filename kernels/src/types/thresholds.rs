@@ -38,7 +38,8 @@ impl Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, magnitude) = (if self.0 < 0 { "-" } else { "" }, self.0.unsigned_abs());
+        let sign = if self.0 < 0 { "-" } else { "" };
+        let magnitude = self.0.unsigned_abs();
         let text = format!("{sign}{}.{:04}", magnitude / 10_000, magnitude % 10_000);
         f.pad(text.trim_end_matches('0').trim_end_matches('.'))
     }

@@ -93,7 +93,8 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded, WireError> {
 fn parse(mut input: &[u8]) -> Result<Rounded, WireError> {
     let input = &mut input;
     let [head] = take(input)?;
-    let (sparse, lossy) = (head & SPARSE != 0, head & LOSSY != 0);
+    let sparse = head & SPARSE != 0;
+    let lossy = head & LOSSY != 0;
     let number = Number::ALL.into_iter().find(|number| number.code() == head & !(SPARSE | LOSSY));
     let Some(number) = number.filter(|&number| !(lossy && number == Number::F32)) else {
         return Err(WireError::UnknownForm { got: head });
@@ -114,7 +115,8 @@ fn parse(mut input: &[u8]) -> Result<Rounded, WireError> {
         return Err(WireError::TrailingBytes { got: input.len() - length });
     }
     let coder = Coder::new(number, scale);
-    let (mut indices, mut values) = (Vec::new(), Vec::new());
+    let mut indices = Vec::new();
+    let mut values = Vec::new();
     for (position, (bytes, index)) in input.chunks_exact(width).zip(positions).enumerate() {
         let word = bytes.iter().rev().fold(0, |word, &byte| word << 8 | u32::from(byte));
         let value = coder.value(word).ok_or(WireError::BadNumber { position, word })?;

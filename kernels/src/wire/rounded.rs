@@ -29,7 +29,8 @@ impl Rounded {
             Number::F32 | Number::F16 => 0.0,
         };
         let coder = Coder::new(number, scale);
-        let (mut indices, mut values) = (Vec::new(), Vec::new());
+        let mut indices = Vec::new();
+        let mut values = Vec::new();
         let mut error = 0.0f32;
         for (index, x) in vector.iter() {
             let rounded = coder.value(coder.word(x))?;
@@ -51,13 +52,15 @@ impl Rounded {
 
     /// The smaller layout and its length in bytes; dense where they are equal.
     pub(super) fn layout(&self) -> (Layout, u64) {
-        let (dense, sparse) = (self.len(Layout::Dense), self.len(Layout::Sparse));
+        let dense = self.len(Layout::Dense);
+        let sparse = self.len(Layout::Sparse);
         if sparse < dense { (Layout::Sparse, sparse) } else { (Layout::Dense, dense) }
     }
 
     /// How many bytes [`write`](Self::write) gives.
     fn len(&self, layout: Layout) -> u64 {
-        let (dim, nnz) = (self.vector.dim(), self.nnz());
+        let dim = self.vector.dim();
+        let nnz = self.nnz();
         let floats = usize::from(self.error > 0.0) + usize::from(self.number == Number::I8);
         let head = 1 + leb128::len(dim) + 4 * floats;
         let (gaps, numbers) = match layout {

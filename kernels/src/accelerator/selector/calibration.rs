@@ -109,7 +109,8 @@ impl Line {
 
     /// Moves the rate towards that of a run in which the work took most of the time.
     fn learn(&mut self, units: f64, other_s: f64, took: Duration) {
-        let (expected, took) = (units / self.rate, took.as_secs_f64() - other_s - self.fixed_s);
+        let expected = units / self.rate;
+        let took = took.as_secs_f64() - other_s - self.fixed_s;
         if expected > self.fixed_s + other_s && took > 0.0 {
             self.rate *= (expected / took).clamp(1.0 / MOST_OFF, MOST_OFF).powf(SHARE);
         }
@@ -140,7 +141,8 @@ impl Calibration {
             compute: seconds(rates.gpu.time(work.gpu)),
             download,
         };
-        let (cpu, gpu) = (choice.cpu.as_secs_f64(), choice.gpu().as_secs_f64());
+        let cpu = choice.cpu.as_secs_f64();
+        let gpu = choice.gpu().as_secs_f64();
         choice.on_gpu = if was_on_gpu { gpu < cpu * MARGIN } else { gpu * MARGIN < cpu };
         Some(choice)
     }
@@ -229,7 +231,8 @@ pub(crate) mod tests {
     fn a_size_stays_where_it_was_until_the_other_side_is_clearly_faster() {
         let mut table = sample();
         // 1.11 ms against 1.11 ms, and the same size with 1.25 ms against 1.15 ms.
-        let (even, size) = (work(1.111e6), work(1.111e6).size());
+        let even = work(1.111e6);
+        let size = work(1.111e6).size();
         assert_eq!(size, work(1.25e6).size());
         assert!(!on_gpu(&table, 1.111e6));
         table.learn(&even, true, Duration::from_micros(1_111));

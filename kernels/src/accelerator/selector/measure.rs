@@ -74,7 +74,8 @@ impl Both<'_> {
         class: Class,
         time: impl Fn(&Request<'_>) -> Result<(f64, Duration), Fallback>,
     ) -> Result<Line, Fallback> {
-        let (began, mut runs) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut runs = Vec::new();
         for rows in ROWS {
             let step = Instant::now();
             let (units, took) = self.with_tile(class, rows, |request| time(request))??;
@@ -110,7 +111,8 @@ impl Both<'_> {
     }
 
     fn on_cpu(self, request: &Request<'_>) {
-        let (engine, cancellation) = (self.engine, Cancellation::NONE);
+        let engine = self.engine;
+        let cancellation = Cancellation::NONE;
         install(self.pool, || match *request {
             Request::ConflictMatrices(inputs, thresholds) => {
                 inputs.iter().for_each(|input| drop(engine.conflict_matrix(input, thresholds, cancellation)));
@@ -160,7 +162,8 @@ impl Both<'_> {
             }
             Class::CosineDeltas => run(&Request::CosineConflicts((&deltas(rows, 1)?).into(), &thresholds)),
             Class::SearchFew | Class::SearchMany => {
-                let (rows, queries) = (rows * MORE_ROWS, if class == Class::SearchFew { 1 } else { 64 });
+                let rows = rows * MORE_ROWS;
+                let queries = if class == Class::SearchFew { 1 } else { 64 };
                 let codes = codes(rows);
                 let corpus = self.engine.corpus(ByteView::new(&codes, rows, DIM)?.into(), Cancellation::NONE);
                 let queries = ByteView::new(&codes[..queries * DIM], queries, DIM)?;
@@ -193,7 +196,9 @@ fn codes(rows: usize) -> Vec<i8> {
 /// Deltas with an entry in one of `every` positions.
 fn deltas(rows: usize, every: usize) -> Result<DeltaBatch, KernelError> {
     let codes = codes(rows);
-    let (mut indptr, mut indices, mut kept) = (vec![0], Vec::new(), Vec::new());
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut kept = Vec::new();
     for row in codes.chunks_exact(DIM) {
         for (position, &code) in (0u32..).zip(row) {
             // Bits that do not matter to whether a code is zero.

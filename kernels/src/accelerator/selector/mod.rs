@@ -114,7 +114,9 @@ impl Selector {
         if let Some(Key { adapter, driver, kernels, .. }) =
             state.figures.as_ref().map(|earlier| earlier.key.clone())
         {
-            let (cpu, isa, version) = (self.cpu.clone(), isa.to_string(), VERSION.to_owned());
+            let cpu = self.cpu.clone();
+            let isa = isa.to_string();
+            let version = VERSION.to_owned();
             state.drop_unless_of(&Key { adapter, driver, kernels, cpu, isa, threads, version });
         }
     }
@@ -244,8 +246,11 @@ impl Selector {
             return;
         };
         let Opened { adapter, driver, kernels, link } = opened;
-        let (isa, threads) = (both.engine.level().to_string(), both.pool.current_num_threads());
-        let (cpu, version, open_s) = (self.cpu.clone(), VERSION.to_owned(), start.elapsed().as_secs_f64());
+        let isa = both.engine.level().to_string();
+        let threads = both.pool.current_num_threads();
+        let cpu = self.cpu.clone();
+        let version = VERSION.to_owned();
+        let open_s = start.elapsed().as_secs_f64();
         let key = Key { adapter, driver, kernels, cpu, isa, threads, version };
         state.device = Device::Open;
         state.drop_unless_of(&key);

@@ -153,7 +153,8 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
     // Of this one they would have been kept.
     let threads = 1;
     let [adapter, driver, kernels] = ["toy", "1", "2"].map(str::to_owned);
-    let (isa, version) = ("scalar".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+    let isa = "scalar".to_owned();
+    let version = env!("CARGO_PKG_VERSION").to_owned();
     figures.key = Key { adapter, driver, kernels, isa, threads, version, ..figures.key };
     (figures.open_s, figures.classes.get_mut(&Class::CosineBytes).unwrap().compile_s) = (0.0, 0.0);
     let selector = Selector::new("a CPU", Some(figures.clone()));

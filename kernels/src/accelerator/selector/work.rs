@@ -146,7 +146,8 @@ impl Work {
 
     /// Both sides multiply 16-bit codes, as for the cosines of deltas. The sums of the device are verified.
     fn conflict_window(pairs: usize, rows: usize, dim: usize) -> Self {
-        let (products, down) = (pairs as f64 * dim as f64, pairs as f64 * VERIFIED_BYTES);
+        let products = pairs as f64 * dim as f64;
+        let down = pairs as f64 * VERIFIED_BYTES;
         let sent = Self::cosines(Class::CosineDeltas, rows, dim);
         Self { cpu: products * BOUNDED_COLUMNS, gpu: products, down, ..sent }
     }
@@ -154,14 +155,17 @@ impl Work {
     fn cosines(class: Class, rows: usize, dim: usize) -> Self {
         let Sides { pairs, rows, dim, .. } = Sides::new((rows, rows), (0, 0), dim, true);
         let planes = if class == Class::CosineDeltas { 2.0 } else { 1.0 };
-        let (up, down) = (rows * (planes * dim + 20.0), 12.0 * rows);
+        let up = rows * (planes * dim + 20.0);
+        let down = 12.0 * rows;
         Self { class, cpu: pairs * dim, gpu: pairs * dim, round_trips: 1.0, up, down }
     }
 
     /// A corpus that is kept is sent once for many searches, which is nothing to each of them.
     fn search(rows: usize, queries: usize, dim: usize, is_kept: bool) -> Self {
         let class = if queries < MANY_QUERIES { Class::SearchFew } else { Class::SearchMany };
-        let (rows, queries, dim) = (rows as f64, queries as f64, dim as f64);
+        let rows = rows as f64;
+        let queries = queries as f64;
+        let dim = dim as f64;
         // Few queries take as long as reading the corpus does.
         let products = if class == Class::SearchFew { rows * dim } else { rows * queries * dim };
         let up = dim * (queries + if is_kept { 0.0 } else { rows });
@@ -171,9 +175,11 @@ impl Work {
 
     /// A submission compares 4,096 rows with 4,096, and reads a list of half a MiB.
     fn dense_join(pairs: DensePairs<'_>) -> Self {
-        let (count, dim) = (pairs.count() as f64, pairs.left.dim() as f64);
+        let count = pairs.count() as f64;
+        let dim = pairs.left.dim() as f64;
         let round_trips = (count / f64::from(1 << 24)).ceil();
-        let (up, down) = (pairs.distinct_rows() as f64 * dim, round_trips * f64::from(1 << 19));
+        let up = pairs.distinct_rows() as f64 * dim;
+        let down = round_trips * f64::from(1 << 19);
         Self {
             class: Class::SearchMany,
             cpu: count * dim * BOUNDED_COLUMNS,
@@ -201,7 +207,8 @@ impl Work {
     /// The nearest entry of each row. Rows are coded and sent once, entries in every round.
     fn nearest(rows: usize, entries: usize, dim: usize, rounds: usize) -> Self {
         let [rows, entries, dim, rounds] = [rows, entries, dim, rounds].map(|count| count as f64);
-        let (products, coded) = (rows * entries * dim * rounds, (rows + rounds * entries) * dim);
+        let products = rows * entries * dim * rounds;
+        let coded = (rows + rounds * entries) * dim;
         Self {
             class: Class::KMeans,
             cpu: products,
@@ -239,14 +246,17 @@ impl Work {
     fn codebook_checks(checks: &[(Point<'_>, Region<'_>)], miss_rate: f64) -> Option<Self> {
         let mut books = checks.iter().filter_map(|(_, region)| region.codebook());
         let book = books.next()?;
-        let (points, entries, dim) = (1.0 + books.count() as f64, book.len() as f64, f64::from(book.dim()));
+        let points = 1.0 + books.count() as f64;
+        let entries = book.len() as f64;
+        let dim = f64::from(book.dim());
         let cpu = points * (1.0 + miss_rate * entries / 2.0) * dim / PASSED_OVER;
         Some(Self::directions(cpu, points * entries, points + entries, dim))
     }
 
     /// The cosine filter runs the tiles of the Jaccard index on rows of one byte for each column.
     fn directions(cpu: f64, pairs: f64, rows: f64, columns: f64) -> Self {
-        let (gpu, up) = (pairs * columns, rows * columns);
+        let gpu = pairs * columns;
+        let up = rows * columns;
         Self { class: Class::AllPairs, cpu, gpu, round_trips: 1.0, up, down: 8.0 * rows }
     }
 
@@ -264,7 +274,9 @@ impl Work {
 
 impl Sides {
     fn new(rows: (usize, usize), entries: (usize, usize), dim: usize, is_triangle: bool) -> Self {
-        let (left, right, dim) = (rows.0 as f64, rows.1 as f64, dim as f64);
+        let left = rows.0 as f64;
+        let right = rows.1 as f64;
+        let dim = dim as f64;
         let half = if is_triangle { 0.5 } else { 1.0 };
         Self {
             pairs: half * left * right,

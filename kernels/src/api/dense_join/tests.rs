@@ -76,10 +76,12 @@ fn extreme_magnitudes_and_thresholds_agree_with_the_reference() {
 
 #[test]
 fn a_sink_or_a_control_stops_the_join() {
-    let (values, control) = (integers(200), Control::new());
-    let (kernels, pairs) =
-        (Kernels::detect().unwrap().with_control(&control), DensePairs::of(view(&values, 1)));
-    let (zero, mut batches) = ("0".parse().unwrap(), 0);
+    let values = integers(200);
+    let control = Control::new();
+    let kernels = Kernels::detect().unwrap().with_control(&control);
+    let pairs = DensePairs::of(view(&values, 1));
+    let zero = "0".parse().unwrap();
+    let mut batches = 0;
     let stopped = kernels.dense_join_into(pairs, Metric::L2, zero, &mut |_| {
         batches += 1;
         ControlFlow::Break(())
@@ -97,7 +99,9 @@ fn a_sink_or_a_control_stops_the_join() {
 fn the_matrix_holds_the_scores_of_a_search() {
     let mut values: Vec<f32> = (0..67 * 5).map(|at| (at as f32).sin()).collect();
     values[..5].fill(0.0);
-    let (left, right, backends) = (view(&values, 5), view(&values[..33 * 5], 5), every_backend());
+    let left = view(&values, 5);
+    let right = view(&values[..33 * 5], 5);
+    let backends = every_backend();
     for metric in METRICS {
         let mut found = backends[0].search(right, left, metric, Wanted::Top(33)).unwrap().value;
         found.iter_mut().for_each(|neighbors| neighbors.sort_by_key(|neighbor| neighbor.row));
@@ -110,8 +114,11 @@ fn the_matrix_holds_the_scores_of_a_search() {
 
 #[test]
 fn empty_inputs_give_nothing_and_bad_shapes_are_refused() {
-    let (kernels, values) = (Kernels::detect().unwrap(), vec![1.0; 40_000]);
-    let (none, one, many) = (view(&[], 3), view(&values[..2], 2), view(&values, 1));
+    let kernels = Kernels::detect().unwrap();
+    let values = vec![1.0; 40_000];
+    let none = view(&[], 3);
+    let one = view(&values[..2], 2);
+    let many = view(&values, 1);
     for (left, right) in [(none, one), (one, none)] {
         assert_eq!(joined(&kernels, DensePairs::between(left, right).unwrap(), Metric::Dot, "0"), []);
         assert!(kernels.score_matrix(left, right, Metric::Dot).unwrap().value.is_empty());

@@ -44,7 +44,8 @@ impl Instruction for Neon {
     #[expect(unsafe_code, reason = "NEON's intrinsics are unsafe outside functions that enable it")]
     fn dot4<const WORD: usize>(self, sum: int32x4_t, panel: uint8x16_t, row: int8x16_t) -> int32x4_t {
         use std::arch::aarch64::{vget_low_s8, vmull_high_s8, vmull_s8, vpadalq_s16, vpaddq_s16};
-        let (panel, word): (int8x16_t, int8x16_t) = (cast(panel), cast([cast::<_, [i32; 4]>(row)[WORD]; 4]));
+        let panel: int8x16_t = cast(panel);
+        let word: int8x16_t = cast([cast::<_, [i32; 4]>(row)[WORD]; 4]);
         // SAFETY: `self` proves that the processor has NEON. These instructions touch registers only.
         unsafe {
             let low = vmull_s8(vget_low_s8(panel), vget_low_s8(word));

@@ -41,7 +41,8 @@ struct Tiles {
 impl<'a> Multiplier<'a> {
     pub(crate) fn new(level: Level, panels: &'a Panels) -> Self {
         let tiles = panels.tiles.as_ref().map(|tiles| {
-            let (rows, dots) = (ByteRows::zeroed(BATCH, tiles.dim()), tile::Aligned::default());
+            let rows = ByteRows::zeroed(BATCH, tiles.dim());
+            let dots = tile::Aligned::default();
             Box::new(Tiles { rows, dots, _configuration: tile::prepare(level) })
         });
         Self { level, panels, ahead: 0, dots: [Dots::default(); BATCH], tiles }
@@ -68,7 +69,8 @@ impl<'a> Multiplier<'a> {
         panel: usize,
         continues: bool,
     ) -> &[Dots] {
-        let (stride, dots) = (self.panels.dim.div_ceil(SEGMENT), &mut self.dots[..list.len()]);
+        let stride = self.panels.dim.div_ceil(SEGMENT);
+        let dots = &mut self.dots[..list.len()];
         let product = Product {
             segments,
             stride,
@@ -169,7 +171,8 @@ impl Product<'_> {
         for (row, &number) in rows.iter_mut().zip(&self.list[first..][..R]) {
             *row = &self.segments[number as usize * self.stride..][..self.stride];
         }
-        let (upcoming, mut ahead) = (self.upcoming.get(first..first + R).unwrap_or_default(), self.ahead);
+        let upcoming = self.upcoming.get(first..first + R).unwrap_or_default();
+        let mut ahead = self.ahead;
         match upcoming.first().zip(upcoming.last()) {
             // The kernel prefetches a panel's worth of bytes as it goes, which a burst before it would hold up.
             Some((&next, &last)) if last - next < PANEL as u32 - 2 => {

@@ -51,7 +51,8 @@ impl<S: Madd, const V: usize> Kernel for Wrapping<S, V> {
 
     #[inline(always)]
     fn times<const R: usize>(self, rows: [&[Segment]; R], product: &Product<'_>, out: &mut [Dots; R]) {
-        let (Self(simd), mut totals) = (self, [[S::Words::zeroed(); V]; R]);
+        let Self(simd) = self;
+        let mut totals = [[S::Words::zeroed(); V]; R];
         for (segment, quads) in product.panel.chunks(16).enumerate() {
             let mut sums = totals;
             for r in 0..R {
@@ -123,7 +124,8 @@ impl<S: Dpbusd, const V: usize> Kernel for Vnni<S, V> {
 
     #[inline(always)]
     fn times<const R: usize>(self, rows: [&[Segment]; R], product: &Product<'_>, out: &mut [Dots; R]) {
-        let (Self(simd), mut sums) = (self, [[S::Words::zeroed(); V]; R]);
+        let Self(simd) = self;
+        let mut sums = [[S::Words::zeroed(); V]; R];
         for r in 0..R {
             sums[r] = [simd.splat(rows[r][product.stride - 1].start); V];
         }

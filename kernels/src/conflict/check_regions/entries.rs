@@ -132,7 +132,8 @@ impl<'a> EntryTest<'a> {
                 return Err(KernelError::UnsupportedMetric { operation: "check_regions", got: metric });
             }
         };
-        let (to, from) = (Multiplier::new(point.to), Multiplier::new(point.from));
+        let to = Multiplier::new(point.to);
+        let from = Multiplier::new(point.from);
         let unit = f64::from(exact_power_of_two(book.exponent()));
         Ok(Self { book, by_cosine, reach, to, from, norm: point.squared_norm(), unit })
     }
@@ -149,7 +150,8 @@ impl<'a> EntryTest<'a> {
     }
 
     fn passes(&self, id: usize) -> bool {
-        let (pair, bound) = (self.pair(id), i64::from(self.reach.bound().ten_thousandths()));
+        let pair = self.pair(id);
+        let bound = i64::from(self.reach.bound().ten_thousandths());
         let scaled = [bound as f64];
         let distance_at_most =
             |square| product_at_most(&[&[DECIMAL_SQUARED], &pair.squared_distance()], square);
@@ -171,7 +173,8 @@ impl<'a> EntryTest<'a> {
             |pair: Pair| if self.by_cosine { -pair.cosine() } else { root(&pair.squared_distance()) };
         let all = (0_u32..).zip((0..self.book.len()).map(|id| remoteness(self.pair(id))));
         let (id, least) = all.reduce(|best, next| if next.1 < best.1 { next } else { best })?;
-        let (bound, norm) = (self.reach.bound().to_f64(), root(&self.norm));
+        let bound = self.reach.bound().to_f64();
+        let norm = root(&self.norm);
         let value = match (self.by_cosine, self.reach) {
             (true, Reach::Distance(_)) => 1.0 + least,
             (true, Reach::Error(_)) if least < 0.0 => root(&[1.0, -least * least]),

@@ -182,7 +182,8 @@ fn outside_box(point: Point<'_>, lower: &[f64], upper: &[f64]) -> Result<Option<
     if point.range().is_some_and(is_in_cube) {
         return Ok(None);
     }
-    let (mut worst, mut worst_excess) = (None, 0.0);
+    let mut worst = None;
+    let mut worst_excess = 0.0;
     point.for_components(lower.len().max(upper.len()) > 1, |index, value, rest| {
         for (bounds, side) in [(lower, -1.0), (upper, 1.0)] {
             let Some(&bound) = bounds.get(index as usize).or(bounds.first()) else { continue };

@@ -75,7 +75,8 @@ impl<'a> Point<'a> {
     pub(super) fn for_components(self, all_zeros: bool, mut visit: impl FnMut(u32, f64, f64)) {
         let components =
             |vector: &'a DeltaVector| vector.indices().iter().copied().zip(vector.values()).peekable();
-        let (mut to, mut from) = (components(self.to), components(self.from));
+        let mut to = components(self.to);
+        let mut from = components(self.from);
         let mut index = 0;
         while index < self.dim() {
             let stored = [&mut to, &mut from].map(|vector| vector.next_if(|&(at, _)| at == index));

@@ -22,8 +22,10 @@ fn outside(point: Point<'_>, region: Region<'_>) -> Option<Outside> {
 
 #[test]
 fn a_point_on_the_bound_is_inside_and_one_code_further_is_outside() {
-    let (on, off) = (vector(&[24_000.0, 32_000.0]), vector(&[24_000.0, 32_001.0]));
-    let (right, ones) = (vector(&[1.0, 0.0]), vector(&[1.0, 1.0]));
+    let on = vector(&[24_000.0, 32_000.0]);
+    let off = vector(&[24_000.0, 32_001.0]);
+    let right = vector(&[1.0, 0.0]);
+    let ones = vector(&[1.0, 1.0]);
     let book = &ConsensusCodebook::new(2, 6, vec![-5, 0, 125, 0], 0).unwrap(); // (8,000, 0)
     let below = &ConsensusCodebook::new(2, 8, vec![0, 125], 0).unwrap(); // (0, 32,000)
     for region in [
@@ -47,8 +49,10 @@ fn a_point_on_the_bound_is_inside_and_one_code_further_is_outside() {
 
 #[test]
 fn a_step_between_the_largest_and_the_smallest_scale_is_not_rounded() {
-    let (large, radius) = (vector(&[1e9]), f64::from(vector(&[1e9]).to_sparse().values()[0]));
-    let (tiny, negative) = (vector(&[1e-30]), vector(&[-1e-30]));
+    let large = vector(&[1e9]);
+    let radius = f64::from(vector(&[1e9]).to_sparse().values()[0]);
+    let tiny = vector(&[1e-30]);
+    let negative = vector(&[-1e-30]);
     let one = vector(&[1.0]);
     for region in [
         Region::Ball { radius },
@@ -65,7 +69,8 @@ fn recent_entries_are_counted_and_may_be_stale() {
     let book = &ConsensusCodebook::new(2, 0, vec![1, 0, 0, 1], 0).unwrap();
     let small = &ConsensusCodebook::new(2, 0, vec![1, 0], 0).unwrap();
     let near = |book| Region::NearEntry { book, metric: Metric::Cosine, radius: decimal("0.01") };
-    let (up, mut recent) = (vector(&[0.1, 2.0]), RecentEntries::default());
+    let up = vector(&[0.1, 2.0]);
+    let mut recent = RecentEntries::default();
     let found =
         check_regions(&[book, book, book, small].map(|book| (Point::at(&up), near(book))), &mut recent);
     assert_eq!(found.unwrap().iter().map(Option::is_none).collect::<Vec<_>>(), [true, true, true, false]);
@@ -98,8 +103,10 @@ fn long_vectors_of_the_largest_codes_do_not_overflow() {
 
 #[test]
 fn invalid_checks_are_errors() {
-    let (x, long) = (vector(&[1.0, 2.0]), vector(&[1.0, 2.0, 3.0]));
-    let (book, radius) = (&ConsensusCodebook::new(2, 0, vec![1, 0], 0).unwrap(), decimal("1"));
+    let x = vector(&[1.0, 2.0]);
+    let long = vector(&[1.0, 2.0, 3.0]);
+    let book = &ConsensusCodebook::new(2, 0, vec![1, 0], 0).unwrap();
+    let radius = decimal("1");
     assert!(Point::step(&x, &long).is_err());
     for region in [
         Region::Ball { radius: f64::NAN },
@@ -147,7 +154,8 @@ fn dot(a: &[Dyadic], b: &[Dyadic]) -> Dyadic {
 
 /// Whether cos · |cos| · 10⁸ ≥ `least`.
 fn cosine_at_least(a: &[Dyadic], b: &[Dyadic], least: i32) -> bool {
-    let (product, norms) = (dot(a, b), dot(a, a) * dot(b, b));
+    let product = dot(a, b);
+    let norms = dot(a, a) * dot(b, b);
     match norms.signum() {
         0 => least <= 0,
         _ => {

@@ -56,13 +56,17 @@ impl Bytes {
         products: impl Fn(usize) -> [f32; SIDE],
     ) -> usize {
         let Precision { inverse, error, rounding } = precision;
-        let (inverses, errors) = (&inverse[tile.panel], &error[tile.panel]);
-        let (inverse, error, rounding, cuts) =
-            (&inverse[tile.block], &error[tile.block], *rounding, self.cuts);
+        let inverses = &inverse[tile.panel];
+        let errors = &error[tile.panel];
+        let inverse = &inverse[tile.block];
+        let error = &error[tile.block];
+        let rounding = *rounding;
+        let cuts = self.cuts;
         tile.write(
             #[inline(always)]
             |lane| {
-                let (inverse, error) = (inverse[lane], error[lane]);
+                let inverse = inverse[lane];
+                let error = error[lane];
                 let bound = Bound { inverse, slope: 1.0 + error, offset: error + rounding, cuts };
                 bound.rules(&products(lane), inverses, errors)
             },
@@ -121,7 +125,8 @@ impl Bound {
             let cosine = products[lane] * (self.inverse * inverses[lane]);
             let error = errors[lane].mul_add(self.slope, self.offset);
             let magnitude = cosine.abs();
-            let (orthogonal, conflict) = (magnitude - self.cuts.orthogonal, magnitude - self.cuts.conflict);
+            let orthogonal = magnitude - self.cuts.orthogonal;
+            let conflict = magnitude - self.cuts.conflict;
             let signed = if cosine < 0.0 { i32::from(OPPOSITE) } else { i32::from(SAME) };
             let rule = if orthogonal < 0.0 { i32::from(ORTHOGONAL) } else { i32::from(OTHERWISE) };
             let rule = if conflict < 0.0 { rule } else { signed };

@@ -88,7 +88,9 @@ impl Products {
     #[inline(always)]
     pub(super) fn fine(&self, lane: usize) -> [f32; SIDE] {
         let [high, mixed, mixed_too] = &self.0;
-        let (high, mixed, mixed_too) = (&high.0[lane], &mixed.0[lane], &mixed_too.0[lane]);
+        let high = &high.0[lane];
+        let mixed = &mixed.0[lane];
+        let mixed_too = &mixed_too.0[lane];
         let mut values = [0.0; SIDE];
         for (at, value) in values.iter_mut().enumerate() {
             *value = 65_536.0 * high[at] as f32 + 256.0 * mixed[at] as f32 + 256.0 * mixed_too[at] as f32;
@@ -262,7 +264,8 @@ fn encode_f32<S: Simd>(simd: S, row: &[f32], high: &mut [i8], low: &mut [i8]) ->
         coarse: simd.splat_f32s(0.0),
         fine: simd.splat_f32s(0.0),
     };
-    let (mut shifted_high, mut shifted_low) = ([0.0; BLOCK], [0.0; BLOCK]);
+    let mut shifted_high = [0.0; BLOCK];
+    let mut shifted_low = [0.0; BLOCK];
     for ((values, high), low) in row.chunks(BLOCK).zip(high.chunks_mut(BLOCK)).zip(low.chunks_mut(BLOCK)) {
         let (values, tail) = S::as_simd_f32s(values);
         let (highs, high_tail) = S::as_mut_simd_f32s(&mut shifted_high[..high.len()]);

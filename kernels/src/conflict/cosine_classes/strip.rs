@@ -42,7 +42,8 @@ pub(super) fn through<'a>(
     rows: CosineRows<'a>,
     thresholds: &'a Thresholds,
 ) -> WriteStrip<'a> {
-    let (shape, judge) = (ClassShape::new(rows.rows()), Directions::new(rows));
+    let shape = ClassShape::new(rows.rows());
+    let judge = Directions::new(rows);
     let scan = Scan { of: rows, rows: rows.rows(), shape, judge, thresholds };
     Box::new(move |blocks, rules, cancellation| {
         let _tiles = tile::prepare(level);
@@ -85,7 +86,8 @@ impl Strip<'_> {
 
     #[inline(never)]
     fn judge(&mut self) {
-        let (scan, first) = (self.scan, self.scan.shape.start(self.blocks.start));
+        let scan = self.scan;
+        let first = self.scan.shape.start(self.blocks.start);
         for (i, j) in self.open.drain(..) {
             self.rules[scan.shape.position(i, j) - first] = scan.judge.rule(i, j, scan.thresholds);
         }
@@ -104,7 +106,8 @@ impl<F: Filter> WithSimd for Pass<'_, F> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
         let Self { filter, mut strip, cancellation } = self;
-        let (together, panels) = ((PANELS_BYTES / filter.panel_bytes()).max(1), strip.scan.shape.blocks());
+        let together = (PANELS_BYTES / filter.panel_bytes()).max(1);
+        let panels = strip.scan.shape.blocks();
         for start in
             (strip.blocks.start..panels).step_by(together).take_while(|_| !cancellation.is_cancelled())
         {
@@ -131,7 +134,9 @@ impl Tile<'_> {
     /// Writes the rules that a filter has for each row, [`OPEN`] among them; returns how many these are.
     #[inline(always)]
     pub(super) fn write(&mut self, rules_of: impl Fn(usize) -> [u8; SIDE]) -> usize {
-        let (scan, block, panel) = (self.scan, self.block, self.panel);
+        let scan = self.scan;
+        let block = self.block;
+        let panel = self.panel;
         let columns = SIDE.min(scan.rows - panel * SIDE);
         let is_whole = block < panel && columns == SIDE;
         let rows = self.rules.chunks_mut(scan.shape.width(block)).take(scan.rows - block * SIDE);
@@ -158,7 +163,8 @@ impl Tile<'_> {
     /// Leaves the open pairs to exact refinement.
     #[inline(never)]
     pub(super) fn judge(&mut self) {
-        let (scan, first_row) = (self.scan, self.block * SIDE);
+        let scan = self.scan;
+        let first_row = self.block * SIDE;
         for (i, rules) in
             (first_row..scan.rows).take(SIDE).zip(self.rules.chunks(scan.shape.width(self.block)))
         {

@@ -100,7 +100,8 @@ pub(super) struct Units<M> {
 
 impl<M: Dot2> Units<M> {
     pub(super) fn new(madd: M, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
-        let (depth, width) = (of.dim().next_multiple_of(PADDED) / 2, BAND * M::LANES);
+        let depth = of.dim().next_multiple_of(PADDED) / 2;
+        let width = BAND * M::LANES;
         let [mut rows, mut panels] =
             [(); 2].map(|()| AlignedBuf::zeroed(of.rows().next_multiple_of(SIDE) * depth));
         let blocks = rows.par_chunks_exact_mut(SIDE * depth).zip(panels.par_chunks_exact_mut(SIDE * depth));
@@ -123,7 +124,8 @@ impl<M: Dot2> Units<M> {
 
     #[inline(always)]
     fn products(&self, block: usize, panel: usize, dots: &mut Dots) {
-        let (words, width) = (SIDE * self.depth, BAND * M::LANES);
+        let words = SIDE * self.depth;
+        let width = BAND * M::LANES;
         for (number, band) in
             self.panels[panel * words..][..words].chunks_exact(width * self.depth).enumerate()
         {
@@ -209,12 +211,14 @@ impl Near {
 /// Of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
 #[inline(always)]
 fn rules(simd: V3, dots: &[i32; SIDE], [orthogonal, conflict]: [Near; 2]) -> [u8; SIDE] {
-    let (f, dots): (_, [[__m256i; 2]; 2]) = (simd.avx2, cast(*dots));
+    let f = simd.avx2;
+    let dots: [[__m256i; 2]; 2] = cast(*dots);
     // For each half, whether a pair is orthogonal, beyond that, below a conflict, or in conflict; and its sign.
     let mut tests = [[__m256i::zeroed(); 5]; 2];
     let [a, b, c, d] = [orthogonal.least, orthogonal.greatest, conflict.least, conflict.greatest];
     for (tests, [low, high]) in tests.iter_mut().zip(dots) {
-        let (low, high) = (f._mm256_srai_epi32::<SHIFT>(low), f._mm256_srai_epi32::<SHIFT>(high));
+        let low = f._mm256_srai_epi32::<SHIFT>(low);
+        let high = f._mm256_srai_epi32::<SHIFT>(high);
         let cosine = f._mm256_packs_epi32(low, high);
         let magnitude = f._mm256_abs_epi16(cosine);
         *tests = [
@@ -252,7 +256,8 @@ impl WithSimd for Encode<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) -> f64 {
         let Self { of, first, codes } = self;
-        let (mut values, mut rest) = (vec![0.0; codes.len() / SIDE], 0.0_f64);
+        let mut values = vec![0.0; codes.len() / SIDE];
+        let mut rest = 0.0_f64;
         for (row, codes) in (first..of.rows()).zip(codes.chunks_exact_mut(values.len())) {
             match of {
                 CosineRows::F32(rows) => widen(rows.row(row), &mut values),

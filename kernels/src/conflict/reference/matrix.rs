@@ -72,7 +72,9 @@ impl<'a, B: ExactRows> ExactClassifier<'a, B> {
 
     /// The pair of left row i and right row j, unless it is orthogonal.
     pub(crate) fn verdict(&self, i: usize, j: usize) -> Option<ConflictPair> {
-        let (job, left, right) = (self.job, self.job.left, self.job.right);
+        let job = self.job;
+        let left = self.job.left;
+        let right = self.job.right;
         let shared = intersect(left.row_indices(i), right.row_indices(j)).count() as u64;
         let dot = left.dot(i, right, j);
         let left_norm = self.left_norms.get(i).copied().unwrap_or_else(|| left.norm(i));

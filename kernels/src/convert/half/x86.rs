@@ -41,7 +41,8 @@ impl pulp::NullaryFnOnce for Widen<'_> {
 pub(super) fn widen_by_f16c(bits: &[u16], out: &mut [f32]) -> bool {
     #[target_feature(enable = "avx,f16c")]
     fn widen(bits: &[u16], out: &mut [f32]) {
-        let ((bits, bits_tail), (out, out_tail)) = (bits.as_chunks::<8>(), out.as_chunks_mut::<8>());
+        let (bits, bits_tail) = bits.as_chunks::<8>();
+        let (out, out_tail) = out.as_chunks_mut::<8>();
         for (out, &bits) in out.iter_mut().zip(bits) {
             *out = bytemuck::cast(_mm256_cvtph_ps(bytemuck::cast(bits)));
         }

@@ -22,7 +22,8 @@ const AHEAD: usize = 3 << 10;
 
 /// The codes of each row, into `out` of the same shape.
 pub(crate) fn quantize(level: Level, rows: DenseView<'_>, out: &mut Int8Rows) {
-    let (mode, dim) = (out.mode(), rows.dim().max(1));
+    let mode = out.mode();
+    let dim = rows.dim().max(1);
     let (codes, scales) = out.parts_mut();
     let stage = || Stage::new(rows.rows() * rows.dim(), dim);
     let tasks = codes.par_chunks_mut(ROWS_PER_TASK * dim).zip(scales.par_chunks_mut(ROWS_PER_TASK));
@@ -58,7 +59,8 @@ impl WithSimd for Quantize<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
         let Self { rows, first, mode, codes, scales, stage } = self;
-        let (dim, together) = (rows.dim().max(1), stage.rows());
+        let dim = rows.dim().max(1);
+        let together = stage.rows();
         if dim <= SHORT {
             return quantize_short(simd, mode, rows.slice(first, scales.len()), codes, scales);
         }
@@ -110,7 +112,8 @@ fn quantize_row<S: Simd>(
     next_row: &[f32],
     next: &mut Extremes<S>,
 ) {
-    let (mapping, filter) = (Mapping::new(mode, scale), Filter::new(mode, scale));
+    let mapping = Mapping::new(mode, scale);
+    let filter = Filter::new(mode, scale);
     let (blocks, tail) = row.as_chunks::<BLOCK>();
     let (out, out_tail) = codes.as_chunks_mut::<BLOCK>();
     let (next_blocks, next_tail) = next_row.as_chunks::<BLOCK>();
@@ -168,7 +171,8 @@ impl Filter {
     #[inline(always)]
     fn quantize<S: Simd>(self, simd: S, block: &[f32; BLOCK], codes: &mut [i8; BLOCK]) -> bool {
         const SURE: f32 = 0.5 - 1.0 / 16_384.0;
-        let (offset, inverse) = (simd.splat_f32s(self.offset), simd.splat_f32s(self.inverse));
+        let offset = simd.splat_f32s(self.offset);
+        let inverse = simd.splat_f32s(self.inverse);
         let rounder = simd.splat_f32s(self.last_place_is_1);
         let mut rounded = [0.0; BLOCK];
         let mut farthest = simd.splat_f32s(0.0);
@@ -238,7 +242,8 @@ struct Extremes<S: Simd> {
 impl<S: Simd> Extremes<S> {
     #[inline(always)]
     fn new(simd: S) -> Self {
-        let (least, greatest) = (simd.splat_f32s(f32::INFINITY), simd.splat_f32s(f32::NEG_INFINITY));
+        let least = simd.splat_f32s(f32::INFINITY);
+        let greatest = simd.splat_f32s(f32::NEG_INFINITY);
         Self { least: [least; CHAINS], greatest: [greatest; CHAINS] }
     }
 

@@ -4,7 +4,8 @@ use crate::types::{DenseView, Int8Rows, Mapping, scale_of};
 
 /// The codes of each row, into `out` of the same shape.
 pub(crate) fn quantize(rows: DenseView<'_>, out: &mut Int8Rows) {
-    let (mode, dim) = (out.mode(), rows.dim().max(1));
+    let mode = out.mode();
+    let dim = rows.dim().max(1);
     let (codes, scales) = out.parts_mut();
     for ((row, codes), scale) in rows.iter().zip(codes.chunks_exact_mut(dim)).zip(scales) {
         let (min, max) = extremes(row);

@@ -34,7 +34,8 @@ pub(crate) struct Located {
 
 impl CodedCentroids {
     pub(crate) fn new(book: &Codebook) -> Self {
-        let (centre, matrix) = (vec![0.0; book.dim()], Matrix::zeroed(book.len(), book.dim()));
+        let centre = vec![0.0; book.dim()];
+        let matrix = Matrix::zeroed(book.len(), book.dim());
         let mut coded = Self {
             metric: book.metric(),
             centre,
@@ -96,7 +97,8 @@ impl CodedCentroids {
     /// Both a and c move by δ of their lengths, which changes a·c by (2δ + δ²)‖a‖‖c‖. δ is above 3 · 10⁻⁵ and below
     /// 0.01, so 2.1δ also covers the few roundings in f32. Those of the offset are less than 10⁻⁶‖c‖².
     pub(crate) fn locate(&self, level: Level, queries: &[&[f32]]) -> Vec<Located> {
-        let (cpu, mut vectors) = (Cpu::of(level), Vec::with_capacity(queries.len()));
+        let cpu = Cpu::of(level);
+        let mut vectors = Vec::with_capacity(queries.len());
         cpu.run(
             #[inline(always)]
             || {
@@ -127,17 +129,20 @@ impl Located {
             #[inline(always)]
             || {
                 // The zeros after the last estimate only widen the range.
-                let (mut least, mut most) = (cpu.zero(), cpu.zero());
+                let mut least = cpu.zero();
+                let mut most = cpu.zero();
                 for estimates in self.estimates.chunks(8) {
                     (least, most) =
                         (cpu.load_partial(estimates).min(least), cpu.load_partial(estimates).max(most));
                 }
-                let (mut low, mut high) = (least.least().first(), most.greatest().first().next_up());
+                let mut low = least.least().first();
+                let mut high = most.greatest().first().next_up();
                 for _ in 0..32 {
                     if high - low <= self.error {
                         break;
                     }
-                    let (middle, mut weight) = (low / 2.0 + high / 2.0, 0_u32);
+                    let middle = low / 2.0 + high / 2.0;
+                    let mut weight = 0_u32;
                     for (&estimate, &own) in self.estimates.iter().zip(weights) {
                         weight = weight.wrapping_add(own & u32::from(estimate >= middle).wrapping_neg());
                     }

@@ -49,7 +49,8 @@ impl Encoder<'_> {
     /// Writes some rows of one list to the panels of a block from `first` on.
     #[inline(always)]
     fn encode_panels(&self, list: u32, rows: &[u32], first: u32, out: &mut [Line]) {
-        let (cpu, layout) = (Cpu::of(self.level), Layout::of(self.rows.dim()));
+        let cpu = Cpu::of(self.level);
+        let layout = Layout::of(self.rows.dim());
         let (residuals, bases) = self.residuals(list, rows);
         let rotated = self.projection.rotate(cpu, &Vec::from_iter(&residuals));
         for (panel, order) in (first..).zip(similar_together(cpu, &rotated).chunks(PANEL)) {
@@ -75,8 +76,11 @@ impl Encoder<'_> {
     /// The residual and the [`base_word`] of each row.
     #[inline(always)]
     fn residuals(&self, list: u32, rows: &[u32]) -> (Vec<Fixed>, Vec<i32>) {
-        let (base, mut scratch) = (self.centroids.base(list), self.rows.scratch());
-        let (base_square, mut residuals, mut words) = (dot(&base, &base), Vec::new(), Vec::new());
+        let base = self.centroids.base(list);
+        let mut scratch = self.rows.scratch();
+        let base_square = dot(&base, &base);
+        let mut residuals = Vec::new();
+        let mut words = Vec::new();
         for (at, &row) in rows.iter().enumerate() {
             fetch::prefetch_row(self.rows, *rows.get(at + 1).unwrap_or(&row) as usize);
             let (mut values, extra) =
@@ -104,7 +108,8 @@ fn encode_band(cpu: Cpu, values: &[f32; BAND], length: f32, tail: f32) -> [i32; 
     }
     // Rounding adds at most 4 steps to a length.
     let least = length / (MAX_CODE_LENGTH - 4.1);
-    let (mut best, mut codes) = ([f32::INFINITY, 0.0], [[0; 8]; 8]);
+    let mut best = [f32::INFINITY, 0.0];
+    let mut codes = [[0; 8]; 8];
     // The first step clips nothing, and so loses at most 4 steps. The others suit a normal distribution.
     for step in [least.max(peak.greatest().first() / 7.99), length / 28.0, length / 25.0, length / 22.0] {
         let step = storable_step(step);

@@ -24,7 +24,9 @@ pub(super) fn rounding(dim: usize) -> f32 {
 /// Σ aᵢbᵢ in f64.
 #[inline(always)]
 pub(super) fn dot(a: &[f32], b: &[f32]) -> f64 {
-    let ((a, a_rest), (b, b_rest), mut sums) = (a.as_chunks::<16>(), b.as_chunks::<16>(), [0.0; 16]);
+    let (a, a_rest) = a.as_chunks::<16>();
+    let (b, b_rest) = b.as_chunks::<16>();
+    let mut sums = [0.0; 16];
     for (a, b) in a.iter().zip(b) {
         for lane in 0..16 {
             sums[lane] += f64::from(a[lane]) * f64::from(b[lane]);
@@ -46,7 +48,8 @@ pub(super) struct Fixed {
 impl Fixed {
     #[inline(always)]
     pub(super) fn new(values: &[f32]) -> Self {
-        let (square, mut pairs) = (dot(values, values) as f32, vec![0; values.len().div_ceil(2)]);
+        let square = dot(values, values) as f32;
+        let mut pairs = vec![0; values.len().div_ceil(2)];
         if square > MAX_LENGTH * MAX_LENGTH {
             return Self { pairs, step: 0.0, square: f32::INFINITY };
         }
@@ -125,7 +128,8 @@ fn multiply<const N: usize>(
     products: &mut [Vec<f32>],
     at: usize,
 ) {
-    let (pairs, mut sums) = (vectors.map(|vector| &vector.pairs[..lines.len()]), [[cpu.splat_word(0); 4]; N]);
+    let pairs = vectors.map(|vector| &vector.pairs[..lines.len()]);
+    let mut sums = [[cpu.splat_word(0); 4]; N];
     for (column, line) in lines.iter().enumerate() {
         if N == 1 {
             prefetch(line, 2_048);

@@ -49,7 +49,8 @@ impl Projection {
         cancellation: &Cancellation,
     ) -> Self {
         // Short vectors count as padded with zeros, so that there are enough orthonormal directions.
-        let (dim, depth) = (rows.dim(), bands(rows.dim()) * BAND);
+        let dim = rows.dim();
+        let depth = bands(rows.dim()) * BAND;
         let covariance = covariance(level, centroids, rows, dim.max(depth), cancellation);
         let mut directions =
             principal::directions(level, &covariance, (dim.max(depth), depth), ITERATIONS, cancellation);
@@ -63,7 +64,8 @@ impl Projection {
         let step = (directions.iter().fold(0.25, |most, x| x.abs().max(most)) / 32_766.0) as f32;
         let integers: Vec<i16> = directions.iter().map(|x| (x / f64::from(step)).round() as i16).collect();
         let rows = Vec::from_iter(integers.chunks_exact(integers.len() / depth));
-        let (mut matrix, mut pairs) = (Matrix::zeroed(depth, dim), vec![0; dim.div_ceil(2)]);
+        let mut matrix = Matrix::zeroed(depth, dim);
+        let mut pairs = vec![0; dim.div_ceil(2)];
         for (at, row) in rows.iter().enumerate() {
             cast_slice_mut(&mut pairs)[..dim].copy_from_slice(&row[..dim]);
             matrix.set_row(at, &pairs);
@@ -89,7 +91,8 @@ impl Projection {
     /// For each band of a vector its length, and that of its *tail*: all that follows it.
     #[inline(always)]
     pub(super) fn lengths(&self, cpu: Cpu, vector: &Fixed, coordinates: &[f32]) -> [[f32; 2]; MAX_BANDS] {
-        let (mut lengths, mut total) = ([[0.0; 2]; MAX_BANDS], 0.0);
+        let mut lengths = [[0.0; 2]; MAX_BANDS];
+        let mut total = 0.0;
         for (band, [square, _]) in coordinates.as_chunks::<BAND>().0.iter().zip(&mut lengths) {
             let mut sum = cpu.zero();
             for x in band.as_chunks().0 {
@@ -117,7 +120,9 @@ fn covariance(
     width: usize,
     cancellation: &Cancellation,
 ) -> AlignedBuf<f64> {
-    let (dim, count, mut scratch) = (rows.dim(), SAMPLE_ROWS.min(rows.rows()), rows.scratch());
+    let dim = rows.dim();
+    let count = SAMPLE_ROWS.min(rows.rows());
+    let mut scratch = rows.scratch();
     let mut columns = vec![Vec::with_capacity(count); dim];
     for index in (0..count).take_while(|_| !cancellation.is_cancelled()) {
         let (values, _) =
@@ -128,8 +133,8 @@ fn covariance(
         }
     }
     columns.iter_mut().for_each(|column| column.resize(count, 0.0));
-    let (columns, mut matrix) =
-        (Vec::from_iter(columns.into_iter().map(|column| Fixed::new(&column))), Matrix::zeroed(dim, count));
+    let columns = Vec::from_iter(columns.into_iter().map(|column| Fixed::new(&column)));
+    let mut matrix = Matrix::zeroed(dim, count);
     columns.iter().enumerate().for_each(|(at, column)| matrix.set_row(at, &column.pairs));
     let stride = wide::padded(width);
     let mut covariance = AlignedBuf::zeroed(width * stride);

@@ -83,11 +83,13 @@ impl<'a> Scan<'a> {
         queries: &'a [QueryRow<'a>],
         located: Vec<&'a Located>,
     ) -> Self {
-        let (cpu, layout, projection) =
-            (Cpu::of(search.level), Layout::of(search.rows.dim()), &banded.codes.projection);
-        let (vectors, len) =
-            (Vec::from_iter(located.iter().map(|located| &located.vector)), layout.bands * queries.len());
-        let (mut segments, mut terms) = (vec![Segment::zeroed(); len], vec![QueryTerms::default(); len]);
+        let cpu = Cpu::of(search.level);
+        let layout = Layout::of(search.rows.dim());
+        let projection = &banded.codes.projection;
+        let vectors = Vec::from_iter(located.iter().map(|located| &located.vector));
+        let len = layout.bands * queries.len();
+        let mut segments = vec![Segment::zeroed(); len];
+        let mut terms = vec![QueryTerms::default(); len];
         let mut quantizer = Quantizer::new(search.level, BAND);
         cpu.run(
             #[inline(always)]
@@ -127,7 +129,8 @@ impl<'a> Scan<'a> {
     }
 
     fn answer(&self, lists: &[&[u32]], shares: usize) -> Vec<Vec<Neighbor>> {
-        let (search, sizes) = (self.search, &self.banded.members.sizes);
+        let search = self.search;
+        let sizes = &self.banded.members.sizes;
         let shortlist = |query: &QueryRow<'_>| {
             Shortlist::new(search.spec.goal.k, cutoff_of(search.spec.metric, query.limit))
         };

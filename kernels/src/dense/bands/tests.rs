@@ -19,11 +19,12 @@ fn with_bands<T>(
     projection: Option<Projection>,
     test: impl FnOnce(Banded<'_>) -> T,
 ) -> T {
-    let (count, dim) = (rows.rows() as u32, rows.dim());
+    let count = rows.rows() as u32;
+    let dim = rows.dim();
     let book =
         Codebook::new(Metric::L2, 2, dim, [vec![centroid; dim], vec![-centroid; dim]].concat()).unwrap();
-    let (centroids, members) =
-        (&CodedCentroids::new(&book), &Members::new(vec![count, 0], (0..count).collect()));
+    let centroids = &CodedCentroids::new(&book);
+    let members = &Members::new(vec![count, 0], (0..count).collect());
     let projection = Arc::new(
         projection.unwrap_or_else(|| Projection::fit(level, centroids, rows.into(), Cancellation::NONE)),
     );
@@ -45,7 +46,8 @@ fn a_row_is_found_at_exactly_its_distance() {
     let cases =
         [(64, 0.0, 1.0), (192, 0.0, 1.0), (136, 0.0, 1.0), (128, 1.0, 1.0), (127, 1.0, 1.0), (64, 0.0, 0.97)];
     for (level, (dim, centroid, length)) in Level::all().flat_map(|level| cases.map(|case| (level, case))) {
-        let (depth, width) = (bands(dim) * BAND, dim.max(bands(dim) * BAND));
+        let depth = bands(dim) * BAND;
+        let width = dim.max(bands(dim) * BAND);
         let axes =
             Vec::from_iter((0..depth * width).map(|at| if at / width == at % width { length } else { 0.0 }));
         let queries = Vec::from_iter((-12..12).flat_map(|step| vec![step as f32 * 0.173 + 0.05; dim]));
@@ -72,10 +74,12 @@ fn a_row_is_found_at_exactly_its_distance() {
 fn a_query_that_is_too_short_for_fixed_point_finds_its_row() {
     let axes = Vec::from_iter((0..BAND * BAND).map(|at| (at / BAND == at % BAND).into()));
     for (level, exponent) in Level::all().flat_map(|level| (40..60).map(move |exponent| (level, exponent))) {
-        let (query, row) = ([2.7e-17; BAND], [0.5_f32.powi(exponent); BAND]);
+        let query = [2.7e-17; BAND];
+        let row = [0.5_f32.powi(exponent); BAND];
         let limits = [Some(real_square(1.0, &query, &row).sqrt() * (1.0 + 1e-12))];
         let spec = SearchSpec { limits: &limits, ..SearchSpec::new(Metric::L2, None, None) };
-        let (query, row) = (view(&query, BAND), view(&row, BAND));
+        let query = view(&query, BAND);
+        let row = view(&row, BAND);
         let found = with_bands(level, row, 0.0, Some(Projection::round(BAND, &axes)), |banded| {
             Search::new(level, row.into(), spec, 1, Cancellation::NONE).by_bands(query.into(), banded, None)
         });

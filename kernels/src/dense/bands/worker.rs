@@ -39,7 +39,8 @@ impl<'a> Worker<'a> {
     pub(super) fn new(scan: &'a Scan<'a>, shortlists: Vec<Shortlist>) -> Self {
         let cutoffs =
             shortlists.iter().zip(&scan.shifts).map(|(list, &shift)| least_bound(list, shift)).collect();
-        let (sums, dots) = (vec![Lanes::default(); WAVE], AlignedBuf::zeroed(shortlists.len()));
+        let sums = vec![Lanes::default(); WAVE];
+        let dots = AlignedBuf::zeroed(shortlists.len());
         Self { scan, shortlists, cutoffs, sums, dots, survivors: Vec::new(), bands_read: 0 }
     }
 
@@ -57,7 +58,8 @@ impl<'a> Worker<'a> {
     /// The panels of a list; none if they are damaged, or the search is cancelled.
     #[inline(always)]
     fn panels(&self, list: u32) -> std::ops::Range<u32> {
-        let (banded, panels) = (&self.scan.banded, self.scan.banded.members.panels_of(list));
+        let banded = &self.scan.banded;
+        let panels = self.scan.banded.members.panels_of(list);
         let mut blocks = panels.start as usize / BLOCK..(panels.end as usize).div_ceil(BLOCK);
         let is_sound =
             banded.guard.is_none_or(|guard| blocks.all(|block| guard.is_sound_block(banded.codes, block)));
@@ -66,7 +68,9 @@ impl<'a> Worker<'a> {
 
     /// Takes one query through some lists.
     pub(super) fn alone(&mut self, query: usize, lists: &[u32]) {
-        let (mut panels, mut products, mut len) = ([0; WAVE], [0.0; WAVE], 0);
+        let mut panels = [0; WAVE];
+        let mut products = [0.0; WAVE];
+        let mut len = 0;
         for &list in lists {
             for panel in self.panels(list) {
                 (panels[len], products[len]) = (panel, self.scan.located[query].products[list as usize]);
@@ -84,14 +88,20 @@ impl<'a> Worker<'a> {
 
     /// `products` are those of the query with the centroid of each panel.
     fn wave(&mut self, query: usize, mut open: &mut [u32], products: &[f32]) {
-        let (scan, level) = (self.scan, self.scan.search.level);
-        let (cpu, layout, lines) = (Cpu::of(level), scan.layout, scan.banded.codes.lines());
+        let scan = self.scan;
+        let level = self.scan.search.level;
+        let cpu = Cpu::of(level);
+        let layout = scan.layout;
+        let lines = scan.banded.codes.lines();
         cpu.run(
             #[inline(always)]
             move || {
-                let (cutoff, sums, mut stays) = (self.cutoffs[query], &mut self.sums[..WAVE], [false; WAVE]);
+                let cutoff = self.cutoffs[query];
+                let sums = &mut self.sums[..WAVE];
+                let mut stays = [false; WAVE];
                 for band in 0..layout.bands {
-                    let (segment, terms) = (&scan.band(band).0[query], scan.band(band).1[query]);
+                    let segment = &scan.band(band).0[query];
+                    let terms = scan.band(band).1[query];
                     open.iter().take(AHEAD).for_each(|&panel| prefetch_band(lines, layout.band(panel, band)));
                     for (at, ((&panel, sums), stays)) in
                         open.iter().zip(&mut *sums).zip(&mut stays).enumerate()
@@ -127,23 +137,30 @@ impl<'a> Worker<'a> {
 
     /// Takes the queries whose bits are set through one list.
     pub(super) fn together(&mut self, list: u32, asking: &[u32; MAX_QUERIES / 32]) {
-        let (scan, level) = (self.scan, self.scan.search.level);
-        let (layout, lines) = (scan.layout, scan.banded.codes.lines());
+        let scan = self.scan;
+        let level = self.scan.search.level;
+        let layout = scan.layout;
+        let lines = scan.banded.codes.lines();
         compiled_for(
             Some(level),
             #[inline(always)]
             move || {
-                let (mut all, mut count) = ([0; MAX_QUERIES], 0);
+                let mut all = [0; MAX_QUERIES];
+                let mut count = 0;
                 for first in (0..scan.queries.len()).step_by(8) {
                     count = append(&mut all, count, first, asking[first / 32] >> (first % 32) & 0xFF);
                 }
                 let products = Vec::from_iter(
                     all[..count].iter().map(|&query| scan.located[query as usize].products[list as usize]),
                 );
-                let (mut open, mut stays, mut unpacked) = (all, [false; MAX_QUERIES], Unpacked::default());
+                let mut open = all;
+                let mut stays = [false; MAX_QUERIES];
+                let mut unpacked = Unpacked::default();
                 for panel in self.panels(list) {
-                    let (sums, cutoffs, bases, mut len) =
-                        (&mut self.sums[..MAX_QUERIES], &self.cutoffs[..], lines[layout.bases(panel)], count);
+                    let sums = &mut self.sums[..MAX_QUERIES];
+                    let cutoffs = &self.cutoffs[..];
+                    let bases = lines[layout.bases(panel)];
+                    let mut len = count;
                     open[..count].copy_from_slice(&all[..count]);
                     for (&query, &product) in all.iter().zip(&products) {
                         sums[query as usize % MAX_QUERIES] = Lanes::start(&bases, product);
@@ -152,15 +169,17 @@ impl<'a> Worker<'a> {
                         if len == 0 {
                             break;
                         }
-                        let (codes, (segments, terms)) =
-                            (band_at(lines, layout.band(panel, band)), scan.band(band));
+                        let codes = band_at(lines, layout.band(panel, band));
+                        let (segments, terms) = scan.band(band);
                         prefetch_band(lines, layout.band(panel + 1, band));
                         unpacked.multiply(level, codes, segments, &open[..len], &mut self.dots);
-                        let (rows, cutoffs) = (RowTerms::of(codes), &cutoffs[..terms.len()]);
+                        let rows = RowTerms::of(codes);
+                        let cutoffs = &cutoffs[..terms.len()];
                         for ((&query, dots), stays) in open[..len].iter().zip(&self.dots[..]).zip(&mut stays)
                         {
                             let query = query as usize % MAX_QUERIES;
-                            let (terms, cutoff) = (terms[query], cutoffs[query]);
+                            let terms = terms[query];
+                            let cutoff = cutoffs[query];
                             let own = rows.add(terms, dots, sums[query]);
                             (sums[query], *stays) = (own, rows.bounds(terms, own).any_reaches(cutoff));
                         }
@@ -182,10 +201,13 @@ impl<'a> Worker<'a> {
     #[inline(always)]
     fn add_survivors(&mut self, query: usize, panel: u32, sums: Lanes) {
         let Scan { search, layout, banded, .. } = *self.scan;
-        let (cpu, lines, last) = (Cpu::of(search.level), banded.codes.lines(), layout.bands - 1);
+        let cpu = Cpu::of(search.level);
+        let lines = banded.codes.lines();
+        let last = layout.bands - 1;
         let rows = RowTerms::of(band_at(lines, layout.band(panel, last)));
         let Lanes(bounds) = rows.bounds(self.scan.band(last).1[query], sums);
-        let (cutoff, [low, high]) = (cpu.splat(self.cutoffs[query]), cpu.load_pair(&bounds).halves);
+        let cutoff = cpu.splat(self.cutoffs[query]);
+        let [low, high] = cpu.load_pair(&bounds).halves;
         for lane in bits(cutoff.at_most(low) | cutoff.at_most(high) << 8) {
             let row = lines[layout.rows(panel)][lane].cast_unsigned();
             if (row as usize) < search.rows.rows() && search.spec.allows(row as usize) {
@@ -260,7 +282,8 @@ impl Unpacked {
     #[inline(always)]
     fn multiply(&mut self, level: Level, band: &Band, segments: &[Segment], list: &[u32], out: &mut [Dots]) {
         let cpu = Cpu::of(level);
-        let (nibbles, raised) = (cpu.splat_word(0x0F0F_0F0F), cpu.splat_word(0x8080_8080_u32.cast_signed()));
+        let nibbles = cpu.splat_word(0x0F0F_0F0F);
+        let raised = cpu.splat_word(0x8080_8080_u32.cast_signed());
         for (line, [low, high]) in band.iter().zip(&mut self.0) {
             for (half, words) in line.as_chunks().0.iter().enumerate() {
                 low.as_chunks_mut().0[half] = ((cpu.load_words(words) & nibbles) + raised).to_array();
@@ -280,14 +303,16 @@ impl Unpacked {
 fn products_of_one(level: Level, band: &Band, query: &Segment, next: &Band) -> Dots {
     use crate::simd::tile::madd::Madd;
     let simd = level.avx2();
-    let (nibbles, zero) = (simd.avx._mm256_set1_epi8(0x0F), simd.avx._mm256_setzero_si256());
+    let nibbles = simd.avx._mm256_set1_epi8(0x0F);
+    let zero = simd.avx._mm256_setzero_si256();
     let mut sums = [[zero; 2]; 2];
     prefetch(&next[8], 0);
     // Hidden from the compiler, which would unroll the loop, reorder the sums and spill them.
     for at in 0..std::hint::black_box(8).min(8) {
         prefetch(&next[at], 0);
         for ([low, high], &words) in sums.iter_mut().zip(band[at].as_chunks::<8>().0) {
-            let (f, words) = (simd.avx2, bytemuck::cast(words));
+            let f = simd.avx2;
+            let words = bytemuck::cast(words);
             *low = simd.add_pairs(*low, simd.pairs(f._mm256_and_si256(words, nibbles), query.quads[2 * at]));
             let words = f._mm256_srli_epi16::<4>(words);
             *high = simd

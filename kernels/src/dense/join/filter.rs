@@ -123,7 +123,8 @@ impl WithSimd for Encode<'_> {
         let Self { space, basis, rows, selected, codes, stride } = self;
         let (mut vector, mut head) = (wide::vector(rows.dim()), wide::vector(basis.depth()));
         let mut rounder = Rounder::new(space.level, stride);
-        let (mut terms, mut scratch) = (Terms::default(), rows.scratch());
+        let mut terms = Terms::default();
+        let mut scratch = rows.scratch();
         for (lane, (row, codes)) in selected.into_iter().zip(codes.chunks_exact_mut(stride)).enumerate() {
             wide::widen(fetch::row(space.level, rows, row, &mut scratch), &mut vector);
             space.centre(simd, &mut vector);
@@ -136,7 +137,8 @@ impl WithSimd for Encode<'_> {
                     }
                 }
             }
-            let (square, head_square) = (wide::dot(simd, &vector, &vector), wide::dot(simd, &head, &head));
+            let square = wide::dot(simd, &vector, &vector);
+            let head_square = wide::dot(simd, &head, &head);
             let scale = wide::greatest_magnitude(simd, &head) / f64::from(SEVEN_BITS);
             let error_square = rounder.round(&head[..basis.depth()], scale, rows.stored(row), codes);
             let coded_square = (head_square.sqrt() + error_square.sqrt()).powi(2);
@@ -168,9 +170,11 @@ struct Survivors<'a> {
 impl Sink for Survivors<'_> {
     #[inline(always)]
     fn take<S: Simd>(&mut self, simd: S, block: usize, panel: usize, dots: &Dots) {
-        let (left, right) = (&self.left.terms[block], &self.right.terms[panel]);
+        let left = &self.left.terms[block];
+        let right = &self.right.terms[panel];
         let scales = S::as_simd_f32s(&right.scale).0;
-        let (rests, needs) = (S::as_simd_f32s(&right.rest).0, S::as_simd_f32s(&right.need).0);
+        let rests = S::as_simd_f32s(&right.rest).0;
+        let needs = S::as_simd_f32s(&right.need).0;
         let lanes = SIDE.min(self.right.count - panel * SIDE);
         let lists = &mut self.lists[block * SIDE - self.first..];
         for (row, (dots, list)) in dots.iter().zip(lists).enumerate() {
@@ -179,7 +183,8 @@ impl Sink for Survivors<'_> {
             for lane in 0..SIDE {
                 margins[lane] = dots[lane] as f32;
             }
-            let (scale, rest) = (simd.splat_f32s(left.scale[row]), simd.splat_f32s(left.rest[row]));
+            let scale = simd.splat_f32s(left.scale[row]);
+            let rest = simd.splat_f32s(left.rest[row]);
             let mut most = simd.splat_f32s(f32::NEG_INFINITY);
             for (v, margin) in S::as_mut_simd_f32s(&mut margins).0.iter_mut().enumerate() {
                 let uncoded = simd.mul_add_f32s(rest, rests[v], simd.neg_f32s(needs[v]));

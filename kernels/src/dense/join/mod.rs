@@ -58,8 +58,8 @@ impl<'a> Join<'a> {
         threshold: Threshold,
         cancellation: &'a Cancellation,
     ) -> Self {
-        let (space, dim) =
-            (Space::new(level, pairs.right, metric, threshold, cancellation), pairs.right.dim());
+        let space = Space::new(level, pairs.right, metric, threshold, cancellation);
+        let dim = pairs.right.dim();
         // These levels multiply whole cache lines of codes, whatever the depth.
         let step = if level.lacks_vnni() { 16 } else { 64 };
         let depths = DEPTHS.into_iter().filter(|&depth| depth <= dim / 2 && depth % step == 0);
@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn principal_directions_keep_every_pair_and_rule_out_most_others() {
-        let (values, cancellation) = (rows(), Cancellation::default());
+        let values = rows();
+        let cancellation = Cancellation::default();
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for (metric, threshold) in [(Metric::Cosine, "0.99"), (Metric::L2, "0.15"), (Metric::Dot, "1.8")] {
             let threshold = threshold.parse().unwrap();
@@ -180,7 +181,8 @@ mod tests {
 
     #[test]
     fn a_trial_chooses_enough_directions_and_no_more() {
-        let (values, cancellation) = (rows(), Cancellation::default());
+        let values = rows();
+        let cancellation = Cancellation::default();
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for level in Level::all() {
             let space =

@@ -27,7 +27,8 @@ impl<'a> Scorer<'a> {
         candidates: impl Iterator<Item = (usize, Vec<u32>)>,
         cancellation: &Cancellation,
     ) -> Vec<ScoredPair> {
-        let (mut found, mut scratch) = (Vec::new(), self.pairs.left.scratch());
+        let mut found = Vec::new();
+        let mut scratch = self.pairs.left.scratch();
         for (left, candidates) in candidates {
             for candidates in candidates.chunks(SCORED_AT_ONCE).take_while(|_| !cancellation.is_cancelled()) {
                 let query = fetch::row(self.search.level, self.pairs.left, left, &mut scratch);

@@ -46,8 +46,10 @@ impl<'a> Space<'a> {
         threshold: Threshold,
         cancellation: &'a Cancellation,
     ) -> Self {
-        let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
-        let (centre, gamma) = (wide::vector(dim), wide::gamma(dim));
+        let dim = rows.dim();
+        let stride = wide::padded(rows.dim());
+        let centre = wide::vector(dim);
+        let gamma = wide::gamma(dim);
         let mut space =
             Self { level, metric, threshold, cancellation, unit: 1.0, centre, centre_square: 0.0, gamma };
         // The medians of all rows would take a small join longer than its products.
@@ -71,8 +73,9 @@ impl<'a> Space<'a> {
 
     /// Some centred rows, one padded vector after the other.
     fn sample(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
-        let (level, selection, as_units) =
-            (self.level, RowSelection::all(rows.rows()), self.metric == Metric::Cosine);
+        let level = self.level;
+        let selection = RowSelection::all(rows.rows());
+        let as_units = self.metric == Metric::Cosine;
         let (mut vectors, _) = level.dispatch(Sample { level, rows, selection, count, as_units });
         for vector in vectors.chunks_exact_mut(self.centre.len()) {
             vector.iter_mut().zip(self.centre.iter()).for_each(|(x, centre)| *x -= centre);

@@ -37,8 +37,9 @@ pub(crate) fn units(rows: SearchRows<'_>, threshold: Threshold) -> Vec<f32> {
 /// Those of some pairs, in ascending order, that reach the threshold, with their cosines.
 pub(crate) fn decide(pairs: DensePairs<'_>, threshold: Threshold, close: &[ScoredPair]) -> Vec<ScoredPair> {
     let task = |close: &[ScoredPair]| {
-        let (mut found, mut left_room, mut right_room) =
-            (Vec::new(), pairs.left.scratch(), pairs.right.scratch());
+        let mut found = Vec::new();
+        let mut left_room = pairs.left.scratch();
+        let mut right_room = pairs.right.scratch();
         for of_row in close.chunk_by(|a, b| a.left == b.left) {
             let left = of_row[0].left;
             let refiner =

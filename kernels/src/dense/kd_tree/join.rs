@@ -69,7 +69,8 @@ impl<'a> TreeJoin<'a> {
 
     /// The next pairs, perhaps none. `None` at the end, or once the call is cancelled.
     pub(crate) fn next_round(&mut self) -> Option<Vec<ScoredPair>> {
-        let (pairs, least) = (self.pairs, LEAST_ROWS * rayon::current_num_threads());
+        let pairs = self.pairs;
+        let least = LEAST_ROWS * rayon::current_num_threads();
         while self.done < pairs.left.rows() {
             let rows = self.done..pairs.left.rows().min(self.done + self.round.max(least));
             let found = self.pairs_of(rows.clone(), if rows.len() > least { MOST_PAIRS } else { usize::MAX });
@@ -90,10 +91,11 @@ impl<'a> TreeJoin<'a> {
 
     /// The pairs of some left rows in ascending order, unless they are more than `most`.
     fn pairs_of(&self, rows: Range<usize>, most: usize) -> Option<Vec<ScoredPair>> {
-        let (order, total) = (by_place(&self.tree, self.pairs.left, rows.clone()), AtomicUsize::new(0));
+        let order = by_place(&self.tree, self.pairs.left, rows.clone());
+        let total = AtomicUsize::new(0);
         let task = |task: &[u64]| {
-            let (mut walk, mut found) =
-                (Walk::new(self.level, &self.tree, self.pairs.right, self.goal), Vec::new());
+            let mut walk = Walk::new(self.level, &self.tree, self.pairs.right, self.goal);
+            let mut found = Vec::new();
             let mut counted = 0;
             for (&entry, query) in task.iter().zip(points_of(self.pairs.left, task)) {
                 if total.load(Relaxed) > most || self.cancellation.is_cancelled() {

@@ -19,7 +19,9 @@ fn values(shape: &str, rows: usize, dim: usize) -> Vec<f32> {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let side = (1..).find(|side: &usize| side.pow(dim as u32) >= rows).unwrap();
     let value = |at: usize| {
-        let (row, axis, unit) = (at / dim, at % dim, rng.next_u32() as f32 / u32::MAX as f32);
+        let row = at / dim;
+        let axis = at % dim;
+        let unit = rng.next_u32() as f32 / u32::MAX as f32;
         match shape {
             "uniform" => 20.0 * unit,
             "copies" if row % 4 > 0 => [0.0, -0.0, 1.0][row % 3],
@@ -40,7 +42,8 @@ fn kernels() -> Kernels {
 
 #[test]
 fn searches_equal_the_scan() {
-    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    let kernels = kernels();
+    let oracle = Kernels::scalar().unwrap();
     let portable = Kernels::at_level(CpuLevel::Portable, Threads::from_count(1)).unwrap();
     let mask = RowMask::from_fn(700, |row| row % 3 > 0);
     for (shape, dim) in SHAPES.into_iter().flat_map(|shape| (1..=MAX_DIM).map(move |dim| (shape, dim))) {
@@ -78,7 +81,8 @@ fn searches_equal_the_scan() {
 
 #[test]
 fn joins_by_cosine_equal_the_scan() {
-    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    let kernels = kernels();
+    let oracle = Kernels::scalar().unwrap();
     let check = |values: &[f32], dim: usize, thresholds: &[&str]| {
         let rows = DenseView::new(values, values.len() / dim, dim).unwrap();
         let others = DenseView::new(&values[..MIN_QUERIES * dim], MIN_QUERIES, dim).unwrap();
@@ -101,7 +105,8 @@ fn joins_by_cosine_equal_the_scan() {
 
 #[test]
 fn joins_equal_the_scan() {
-    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    let kernels = kernels();
+    let oracle = Kernels::scalar().unwrap();
     for (shape, dim) in SHAPES.into_iter().zip([3, 2, 1, 2, 4, 1, 2]) {
         let values = values(shape, MIN_ROWS, dim);
         let [rows, left] =
@@ -129,9 +134,11 @@ fn a_round_with_too_many_pairs_is_repeated_in_parts() {
 
 #[test]
 fn a_join_stops_when_it_is_told_to() {
-    let (values, control) = (values("line", 8_000, 2), Control::new());
+    let values = values("line", 8_000, 2);
+    let control = Control::new();
     let pairs = DensePairs::of(DenseView::new(&values, 8_000, 2).unwrap());
-    let (kernels, radius) = (kernels().with_control(&control), "2".parse().unwrap());
+    let kernels = kernels().with_control(&control);
+    let radius = "2".parse().unwrap();
     let run = kernels.dense_join_into(pairs, Metric::L2, radius, &mut |_| ControlFlow::Break(()));
     assert!(run.unwrap().value.is_break());
     let run = kernels.dense_join_into(pairs, Metric::L2, radius, &mut |_| {
@@ -156,7 +163,8 @@ fn no_shape_makes_a_query_read_many_rows() {
 #[test]
 fn sums_that_round_apart_decide_nothing() {
     let u = f32::EPSILON * f32::EPSILON / 128.0;
-    let (up, down) = ((1.01 * u).sqrt(), (0.99 * u).sqrt());
+    let up = (1.01 * u).sqrt();
+    let down = (0.99 * u).sqrt();
     let values = [down, -1.0, down, down, -1.0, up, up, 0.0];
     let rows = DenseView::new(&values, 2, 4).unwrap().into();
     let tree = Tree::new(rows, None, &Cancellation::default()).unwrap();
@@ -175,7 +183,7 @@ fn a_query_beside_a_line_reads_few_rows() {
 }
 
 fn rows_read(rows: SearchRows<'_>, queries: SearchRows<'_>) -> u64 {
-    let (tree, goal) =
-        (Tree::new(rows, None, Cancellation::NONE).unwrap(), Goal { k: Some(5), threshold: None });
+    let tree = Tree::new(rows, None, Cancellation::NONE).unwrap();
+    let goal = Goal { k: Some(5), threshold: None };
     tree.search(None, rows, queries, goal, 1, Cancellation::NONE).1.candidates
 }

@@ -13,7 +13,8 @@ pub(crate) fn pairs_of(
     threshold: Threshold,
     cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
-    let (mut left_room, mut right_room) = (pairs.left.scratch(), pairs.right.scratch());
+    let mut left_room = pairs.left.scratch();
+    let mut right_room = pairs.right.scratch();
     let mut found = Vec::new();
     for left in rows.take_while(|_| !cancellation.is_cancelled()) {
         let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));

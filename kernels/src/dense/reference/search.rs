@@ -14,7 +14,8 @@ pub(crate) fn search(
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
     let mut scratch = corpus.scratch();
-    let (mut scored, mut exact) = (0, 0);
+    let mut scored = 0;
+    let mut exact = 0;
     let answer = |query| {
         let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]

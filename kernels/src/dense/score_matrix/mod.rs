@@ -140,15 +140,17 @@ impl<T: Score> Strip<'_, T> {
     pub(crate) fn fill_by(self, kernel: impl GroupSums) {
         let Self { pairs: DensePairs { left, right, .. }, metric, first, first_right, scores, cancellation } =
             self;
-        let (dim, width) = (right.dim(), right.rows());
+        let dim = right.dim();
+        let width = right.rows();
         let height = scores.len() / width;
-        let (mut groups, mut squares) = (vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim], Vec::new());
+        let mut groups = vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim];
+        let mut squares = Vec::new();
         let mut buffers = [(); GROUP].map(|()| left.scratch());
         for (number, start) in (first..first + height).step_by(GROUP).enumerate() {
             squares.extend(side_by_side(left, start, &mut buffers, &mut groups[number * dim..][..dim]));
         }
-        let (mut panel, mut buffers) =
-            (AlignedBuf::<f64>::zeroed(LANES * dim), [(); BAND].map(|()| right.scratch()));
+        let mut panel = AlignedBuf::<f64>::zeroed(LANES * dim);
+        let mut buffers = [(); BAND].map(|()| right.scratch());
         let panel = panel.as_chunks_mut::<BAND>().0;
         // After rows that were too close for dot products, the next ones probably are too.
         let mut pause = 0_usize;
@@ -157,7 +159,8 @@ impl<T: Score> Strip<'_, T> {
             if cancellation.is_cancelled() {
                 return;
             }
-            let (lanes, mut lane_squares) = (LANES.min(width - start), [0.0; LANES]);
+            let lanes = LANES.min(width - start);
+            let mut lane_squares = [0.0; LANES];
             for (band, squares) in
                 lane_squares.as_chunks_mut().0.iter_mut().enumerate().take(lanes.div_ceil(BAND))
             {
@@ -165,10 +168,11 @@ impl<T: Score> Strip<'_, T> {
                     side_by_side(right, start + band * BAND, &mut buffers, &mut panel[band * dim..][..dim]);
             }
             for (number, scores) in scores.chunks_mut(GROUP * width).enumerate() {
-                let (group, rows) = (&groups[number * dim..][..dim], GROUP.min(height - number * GROUP));
+                let group = &groups[number * dim..][..dim];
+                let rows = GROUP.min(height - number * GROUP);
                 if T::IS_ROUNDED && metric == Metric::L2 && dim >= DOT_PRODUCT_DIM && pause == 0 {
-                    let (mut sums, mut are_sure) =
-                        (some_sums::<false>(&kernel, group, (rows, lanes), panel), true);
+                    let mut sums = some_sums::<false>(&kernel, group, (rows, lanes), panel);
+                    let mut are_sure = true;
                     for (row, sums) in sums.iter_mut().enumerate().take(rows) {
                         are_sure &= to_distances(sums, squares[number * GROUP + row], &lane_squares, dim);
                         store(sums, &mut scores[row * width + start..][..lanes]);
@@ -223,9 +227,11 @@ fn store<T: Score>(scores: &[f64; LANES], out: &mut [T]) {
 /// other, with the roundings here; 1 % more covers higher orders. Taking the root and rounding are monotonic.
 #[inline(always)]
 fn to_distances(dots: &mut [f64; LANES], square: f64, others: &[f64; LANES], dim: usize) -> bool {
-    let (gamma, mut are_sure) = (2.02 * (dim + 4) as f64 * f64::EPSILON, true);
+    let gamma = 2.02 * (dim + 4) as f64 * f64::EPSILON;
+    let mut are_sure = true;
     for (dot, other) in dots.iter_mut().zip(others) {
-        let (sum, error) = (square + other - 2.0 * *dot, gamma * (square + other));
+        let sum = square + other - 2.0 * *dot;
+        let error = gamma * (square + other);
         *dot = (sum + error).sqrt();
         are_sure &= (sum - error).sqrt() as f32 == *dot as f32;
     }

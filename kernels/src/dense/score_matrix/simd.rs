@@ -43,14 +43,16 @@ impl<S: Simd> GroupSums for Tiles<S> {
         panel: &[[f64; BAND]],
         lanes: usize,
     ) -> [[f64; LANES]; GROUP] {
-        let (simd, minus_one) = (self.simd, self.simd.splat_f64s(self.minus_one));
+        let simd = self.simd;
+        let minus_one = self.simd.splat_f64s(self.minus_one);
         let mut all = [[0.0; LANES]; GROUP];
         for first in (0..lanes.div_ceil(S::F64_LANES)).step_by(VECTORS) {
             // Hidden too, or the compiler keeps finished sums in the registers that the next ones need.
             let first = std::hint::black_box(first);
             let mut sums = [[simd.splat_f64s(0.0); VECTORS]; GROUP];
             let lanes = [first * S::F64_LANES, (first + 1) * S::F64_LANES];
-            let (a, b) = (&panel[lanes[0] / BAND * group.len()..], &panel[lanes[1] / BAND * group.len()..]);
+            let a = &panel[lanes[0] / BAND * group.len()..];
+            let b = &panel[lanes[1] / BAND * group.len()..];
             for (xs, (a, b)) in group.iter().zip(a.iter().zip(b)) {
                 // A panel of long rows does not fit the first-level cache.
                 prefetch(a, AHEAD);

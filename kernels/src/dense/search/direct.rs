@@ -11,7 +11,9 @@ const TASK_SCORES: usize = 1 << 21;
 
 impl Search<'_> {
     pub(crate) fn by_scores(&self, all: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
-        let (selection, metric, cancellation) = (self.selection(), self.spec.metric, self.cancellation);
+        let selection = self.selection();
+        let metric = self.spec.metric;
+        let cancellation = self.cancellation;
         let copy = self.spec.only.map(|_| self.rows.gather(selection.iter()));
         let right = copy.as_ref().map_or(self.rows, |values| self.rows.view_of(values).into());
         let pairs = DensePairs { left: all, right, triangle: false };
@@ -19,10 +21,12 @@ impl Search<'_> {
         count(&self.counts.scored, all.rows() * right.rows());
         let most = (TASK_SCORES / right.rows()).clamp(GROUP, TASK_QUERIES);
         self.in_plain_batches(all, GROUP..=most, &|queries, _| {
-            let (first, mut scores) = (queries[0].index, vec![0.0; queries.len() * right.rows()]);
+            let first = queries[0].index;
+            let mut scores = vec![0.0; queries.len() * right.rows()];
             let strip = Strip { pairs, metric, first, first_right: 0, scores: &mut scores, cancellation };
             score_matrix::simd::fill(self.level, strip);
-            let (mut sorter, mut ranking) = (Sorter::new(self), Ranking { found: Vec::new(), greatest });
+            let mut sorter = Sorter::new(self);
+            let mut ranking = Ranking { found: Vec::new(), greatest };
             let answer = |(query, scores): (_, &[f64])| {
                 let neighbor = |(at, &score)| Neighbor { row: selection.row(at) as u32, score };
                 ranking.found.clear();

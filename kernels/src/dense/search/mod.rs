@@ -83,8 +83,8 @@ impl<'a> Search<'a> {
         cancellation: &'a Cancellation,
     ) -> Self {
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
-        let (rows, (counts, squares, listed, met_non_finite)) =
-            (rows.for_metric(spec.metric), Default::default());
+        let rows = rows.for_metric(spec.metric);
+        let (counts, squares, listed, met_non_finite) = Default::default();
         Self { level, rows, spec, threads, cancellation, counts, squares, listed, met_non_finite }
     }
 
@@ -140,7 +140,8 @@ impl<'a> Search<'a> {
         let size = total.div_ceil(batches).max(1);
         let size = if size > PANEL { size.next_multiple_of(PANEL) } else { size };
         let answers = map_tasks(self.threads, (0..total).step_by(size), |first| {
-            let (range, mut scratch) = (first..total.min(first + size), Vec::new());
+            let range = first..total.min(first + size);
+            let mut scratch = Vec::new();
             if self.cancellation.is_cancelled() {
                 return Vec::new();
             }

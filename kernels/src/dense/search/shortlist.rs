@@ -36,7 +36,8 @@ pub(crate) struct Shortlist {
 impl Shortlist {
     /// An empty list; `cutoff` is what is known by now.
     pub(crate) fn new(k: Option<usize>, cutoff: f32) -> Self {
-        let (entries, leaders) = (Vec::new(), [f32::NEG_INFINITY; LEADERS]);
+        let entries = Vec::new();
+        let leaders = [f32::NEG_INFINITY; LEADERS];
         let mut list = Self { k, cutoff, entries, leaders, full: 0, crowded: crowded_len(k) };
         list.compact();
         list
@@ -82,7 +83,8 @@ impl Shortlist {
     /// Of the rows that may not be wanted, keeps only those that `wanted` returns. This ends any number of ties.
     pub(crate) fn settle(&mut self, wanted: impl FnOnce(Vec<u32>) -> Vec<u32>) {
         self.compact();
-        let (has_k, cutoff) = (self.k.is_some(), self.cutoff);
+        let has_k = self.k.is_some();
+        let cutoff = self.cutoff;
         let is_doubtful = |entry: &Entry| has_k || entry.lower < cutoff;
         let mut kept =
             wanted(self.entries.iter().filter(|entry| is_doubtful(entry)).map(|entry| entry.row).collect());
@@ -115,7 +117,8 @@ impl Shortlist {
 
     /// Without a branch on each entry, which could not be predicted.
     fn drop_below_cutoff(&mut self) {
-        let (entries, mut kept) = (&mut self.entries[..], 0);
+        let entries = &mut self.entries[..];
+        let mut kept = 0;
         for index in 0..entries.len() {
             let entry = entries[index];
             entries[kept] = entry;

@@ -29,7 +29,8 @@ pub(in crate::gpu) fn kmeans(
         (Ok(points), Ok(given)) => (points.weighted(options.weights).covering(&given), given),
         (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
     };
-    let (dim, source) = (points.dim(), Source::Dense(points.view()));
+    let dim = points.dim();
+    let source = Source::Dense(points.view());
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
     let filter = Filter::new(gpu, level, Metric::L2, source);
     let k = options.k.min(points.rows()).max(given.len() / dim);

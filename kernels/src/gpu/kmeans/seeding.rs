@@ -70,7 +70,8 @@ type Round = [Trial; TRIALS];
 
 impl<'a> Search<'a> {
     fn new(rows: &'a Rows<'a>, k: usize, seed: u64) -> Result<Self, Fault> {
-        let (memory, storage) = (rows.gpu.memory(), BufferUsages::STORAGE);
+        let memory = rows.gpu.memory();
+        let storage = BufferUsages::STORAGE;
         let trials = trials(k);
         let mut draws = Draws::new(seed);
         let first = draws.below(rows.rows() as u64);
@@ -109,7 +110,9 @@ impl<'a> Search<'a> {
     fn run(&self) -> Result<Vec<Round>, Fault> {
         let gpu = self.rows.gpu;
         let kernel = |entry| gpu.pipelines().get(gpu, &COALESCED, entry);
-        let (draw, take, measure) = (kernel(DRAW)?, kernel(TAKE)?, kernel(MEASURE)?);
+        let draw = kernel(DRAW)?;
+        let take = kernel(TAKE)?;
+        let measure = kernel(MEASURE)?;
         let bindings: Vec<_> =
             self.rows.parts.iter().zip(&self.parts).map(|both| self.bindings(both)).collect();
         let dispatch = |pipeline, part: usize, workgroups: usize| Dispatch {
@@ -208,7 +211,8 @@ impl<'a> Search<'a> {
     /// Holds D² of some rows, which the device cannot foresee, to the rows chosen.
     fn check_distances(&self, chosen: &[usize], rounds: usize) -> Result<(), Fault> {
         // The last round's row is not in it yet.
-        let (points, chosen) = (self.rows.cpu.points(), &chosen[..chosen.len().min(rounds - 1)]);
+        let points = self.rows.cpu.points();
+        let chosen = &chosen[..chosen.len().min(rounds - 1)];
         let secret = Secret::new();
         let rows = (0..SAMPLE).map(|draw| secret.row_of(points.rows(), draw));
         let part_of = |row: usize| self.rows.parts.iter().find(|part| part.rows.contains(&row));

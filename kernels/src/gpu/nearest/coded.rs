@@ -59,8 +59,8 @@ impl<'a> Source<'a> {
         match self {
             Self::Dense(rows) => coder.load(rows.into(), row),
             Self::Deltas(deltas) => {
-                let (unit, (positions, codes)) =
-                    (libm::ldexp(1.0, deltas.exponents()[row].into()), deltas.row(row));
+                let unit = libm::ldexp(1.0, deltas.exponents()[row].into());
+                let (positions, codes) = deltas.row(row);
                 let out = coder.load_zeros();
                 positions
                     .iter()
@@ -103,7 +103,8 @@ impl Frame {
         let mut centre = vec![0.0; typical.dim()];
         if metric == Metric::L2 {
             let sample = (0..typical.rows()).step_by((typical.rows() / SAMPLE).max(1));
-            let (count, mut coder) = (sample.len().max(1) as f64, RowCoder::new(level, typical.dim()));
+            let count = sample.len().max(1) as f64;
+            let mut coder = RowCoder::new(level, typical.dim());
             for row in sample {
                 typical.load(row, &mut coder);
                 centre.iter_mut().zip(coder.values()).for_each(|(sum, x)| *sum += x / count);
@@ -143,7 +144,8 @@ impl Frame {
             TileRows::coded(self.level, entries.rows(), entries.dim(), 1, |coder, id, codes| {
                 let (extent, factor) = load(coder, id);
                 let own_step = step / factor;
-                let (norm, rest) = (extent.length / own_step, coder.round(own_step, codes) / own_step);
+                let norm = extent.length / own_step;
+                let rest = coder.round(own_step, codes) / own_step;
                 // Half of 2^16 squares of 127 is below 2^29.
                 (MOST_OFFSET - (norm * norm / 2.0).round() as i32, Coded { step, norm, rest })
             });

@@ -79,7 +79,9 @@ pub(super) struct RowBounds {
 
 impl RowBounds {
     pub(super) fn of(rows: &Vectors) -> Self {
-        let (mut step, mut square, mut tail) = (0f64, 0f64, 0f64);
+        let mut step = 0f64;
+        let mut square = 0f64;
+        let mut tail = 0f64;
         for row in rows.iter() {
             (step, square, tail) = (step.max(row.step), square.max(row.square), tail.max(row.tail));
         }
@@ -130,7 +132,8 @@ impl Coding {
             let rest = coder.round(step, codes);
             // The split is linear, so normalising its results saves a pass over the row.
             let by = if self.is_normalised { extent.inverse_length(&head) } else { 1.0 };
-            let (head, tail) = (std::array::from_fn(|k| head[k] * by - centre[k]), extent.length * by);
+            let head = std::array::from_fn(|k| head[k] * by - centre[k]);
+            let tail = extent.length * by;
             let of_zero = if by == 0.0 && self.directions() > 0 { 1.0 } else { 0.0 };
             (
                 0,
@@ -152,8 +155,9 @@ impl Coding {
 
     /// The bound of a query that is multiplied by `factor`.
     fn bound(&self, rows: &RowBounds, metric: Metric, query: &Vector, factor: f64) -> KeyBound {
-        let (delta, centre, length) =
-            (self.frame.delta(), squared_length(&self.centre).sqrt(), query.square.sqrt());
+        let delta = self.frame.delta();
+        let centre = squared_length(&self.centre).sqrt();
+        let length = query.square.sqrt();
         let (base, split) = if self.has_offset(metric) {
             let epsilon = 2.0 * delta * (centre + rows.radius + length);
             (-query.square / 2.0, 2.5 * epsilon * (rows.radius + length + epsilon))
@@ -164,7 +168,8 @@ impl Coding {
                 10.0 * delta * (centre + rows.radius) * length,
             )
         };
-        let (unit, rest) = ((rows.factor * factor).recip(), query.scaled_rest(factor));
+        let unit = (rows.factor * factor).recip();
+        let rest = query.scaled_rest(factor);
         let heads = if self.directions() > 0 { HEAD_ERROR } else { 0.0 };
         let fixed = (rest * rows.tail + split / unit) * SLACK + heads + ROUNDING_ERROR;
         KeyBound { unit, base, by_rest: (query.tail * factor + rest) * SLACK, fixed }

@@ -152,16 +152,19 @@ impl ResidentRows {
         range: Range<usize>,
         kept: Option<Kept>,
     ) -> Result<Self, Fault> {
-        let (words, directions) = (TileRows::words_of_bytes(rows.dim()), coding.directions());
-        let (tail_bytes, row_bytes) = (words * WORD_BYTES, row_bytes(rows.dim(), directions));
+        let words = TileRows::words_of_bytes(rows.dim());
+        let directions = coding.directions();
+        let tail_bytes = words * WORD_BYTES;
+        let row_bytes = row_bytes(rows.dim(), directions);
         let chunk_rows = whole_strips(CHUNK_BYTES * rayon::current_num_threads(), tail_bytes) + STRIP;
-        let (mut vectors, mut tail_sums, mut sent) =
-            (Vectors::with_capacity(range.len(), directions), WeightedSums::default(), Vec::new());
+        let mut vectors = Vectors::with_capacity(range.len(), directions);
+        let mut tail_sums = WeightedSums::default();
+        let mut sent = Vec::new();
         for part in ranges(range.clone(), part_rows(gpu, row_bytes)) {
             let padded = part.len().next_multiple_of(STRIP);
             let usage = BufferUsages::STORAGE | BufferUsages::COPY_DST;
-            let (codes, mut infos) =
-                (gpu.memory().lease(gpu, (padded * row_bytes) as u64, usage)?, Vec::with_capacity(padded));
+            let codes = gpu.memory().lease(gpu, (padded * row_bytes) as u64, usage)?;
+            let mut infos = Vec::with_capacity(padded);
             for chunk in ranges(part.clone(), chunk_rows) {
                 let (tails, coded) = coding.rows(rows, chunk, STRIP_TILES);
                 tail_sums = tail_sums.add(&tails.sums());
@@ -172,10 +175,13 @@ impl ResidentRows {
             sent.push((part, codes, infos));
         }
 
-        let (bounds, mut head_sums, mut parts) = (RowBounds::of(&vectors), HeadSums::default(), Vec::new());
+        let bounds = RowBounds::of(&vectors);
+        let mut head_sums = HeadSums::default();
+        let mut parts = Vec::new();
         let mut vectors = vectors.iter();
         for (rows, codes, mut infos) in sent {
-            let (mut heads, heads_at) = (Heads::zeroed(infos.len(), directions), infos.len() * tail_bytes);
+            let mut heads = Heads::zeroed(infos.len(), directions);
+            let heads_at = infos.len() * tail_bytes;
             for (row, vector) in vectors.by_ref().take(rows.len()).enumerate() {
                 heads.set(row, &vector, bounds.factor);
                 infos[row].value = vector.offset(bounds.factor);

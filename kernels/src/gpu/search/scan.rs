@@ -77,7 +77,8 @@ impl<'a> DeviceScan<'a> {
         meanwhile: impl FnOnce(),
     ) -> Result<Vec<Option<Listed>>, Fault> {
         let Self { gpu, resident, options: &SearchOptions { metric, wanted, .. }, .. } = *self;
-        let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
+        let memory = gpu.memory();
+        let storage = BufferUsages::STORAGE;
         let coded = Phase::Coding
             .run(|| CodedQueries::new(&resident.coding, &resident.bounds, all, asked, metric, wanted));
         let left = [coded.tails.fours.as_flattened(), bytemuck::cast_slice(&coded.heads.words)].concat();
@@ -93,7 +94,8 @@ impl<'a> DeviceScan<'a> {
         let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &SHADER, step.entry));
         let pipelines = pipelines.collect::<Result<Vec<_>, _>>()?;
         let bindings = |(i, step): (usize, &Step)| {
-            let (part, allowed) = (&resident.parts[step.part], &self.mask(step.part).words);
+            let part = &resident.parts[step.part];
+            let allowed = &self.mask(step.part).words;
             [&*passes[i], &left, &part.codes, &part.infos, allowed, &strips, &queries, &found]
         };
         let bindings: Vec<[&wgpu::Buffer; 8]> = steps.iter().enumerate().map(bindings).collect();
@@ -124,7 +126,8 @@ impl<'a> DeviceScan<'a> {
 
     /// Of all products; with the first query, of the rows' terms and masks; and with the first row, of the queries' terms.
     fn checksums(&self, coded: &CodedQueries) -> [u32; 2] {
-        let (rows, mut heads) = (self.resident, HeadSums::default());
+        let rows = self.resident;
+        let mut heads = HeadSums::default();
         heads.add(&coded.heads, &coded.tails.infos);
         let products = add(coded.tails.sums().checksums(&rows.tail_sums), heads.checksums(&rows.head_sums));
         let of_rows = (0..rows.parts.len()).map(|part| self.mask(part).sums).fold(rows.head_sums.terms, add);
@@ -208,18 +211,20 @@ impl<'a> DeviceScan<'a> {
     /// Checks the list of each query, and turns its keys into bounds.
     fn read(&self, coded: &CodedQueries, words: &[u32]) -> Result<Vec<Option<Listed>>, Fault> {
         let (of_rows, of_keys) = words.split_at(words.len() / 2);
-        let ((counts, rows), (sums, keys)) =
-            (of_rows.split_at(coded.bounds.len()), of_keys.split_at(coded.bounds.len()));
-        let (mut seen, mut entries) = (vec![0; self.resident.rows.len().div_ceil(64)], Vec::new());
+        let (counts, rows) = of_rows.split_at(coded.bounds.len());
+        let (sums, keys) = of_keys.split_at(coded.bounds.len());
+        let mut seen = vec![0; self.resident.rows.len().div_ceil(64)];
+        let mut entries = Vec::new();
         let list = |query: usize| {
-            let (count, first) = (counts[query] as usize, query * self.capacity);
+            let count = counts[query] as usize;
+            let first = query * self.capacity;
             if count < self.least {
                 return Err(Fault::Mismatch("fewer rows than reach the floor"));
             } else if count > self.capacity {
                 return Ok(None);
             }
-            let (listed, weights) =
-                (rows[first..][..count].iter().zip(&keys[first..]), coded.queries[query].weights);
+            let listed = rows[first..][..count].iter().zip(&keys[first..]);
+            let weights = coded.queries[query].weights;
             if listed.clone().map(|(&row, &key)| entry_checksum(row, key, weights)).fold(0, u32::wrapping_add)
                 != sums[query]
             {
@@ -259,8 +264,9 @@ impl<'a> DeviceScan<'a> {
         if likely < entries.len() {
             entries.select_nth_unstable_by_key(likely, |&(_, key)| std::cmp::Reverse(key));
         }
-        let (bound, rests, first) =
-            (coded.bounds[query], &self.resident.bounds.rests, self.resident.rows.start);
+        let bound = coded.bounds[query];
+        let rests = &self.resident.bounds.rests;
+        let first = self.resident.rows.start;
         let rows = entries.iter().map(|&(row, key)| (row, bound.upper(key, rests[row as usize - first])));
         Listed { rows: rows.collect(), likely }
     }

@@ -10,7 +10,9 @@ use crate::types::{DenseView, Metric};
 #[test]
 fn a_common_mean_and_large_columns_leave_few_candidates() {
     let Some(gpu) = open() else { return };
-    let (rows, dim, level) = (1_000, 48, Level::open(Isa::best()).unwrap());
+    let rows = 1_000;
+    let dim = 48;
+    let level = Level::open(Isa::best()).unwrap();
     let secret = |n: usize| (n as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let noise = |n: usize| (secret((secret(n) ^ secret(n) >> 29) as usize) >> 48) as f32 / 32_768.0 - 1.0;
     let shifted = |n: usize| noise(n) + 100.0;
@@ -40,8 +42,8 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
     let data: Vec<f32> = (0..300u16 * 5).map(|n| f32::from(n * 37 % 101) - 50.0).collect();
     let view = DenseView::new(&data, 300, 5).unwrap();
     let queries = DenseView::new(&data[..25], 5, 5).unwrap();
-    let (level, options) =
-        (Level::open(Isa::best()).unwrap(), SearchOptions::new(Metric::L2, Wanted::Top(4)));
+    let level = Level::open(Isa::best()).unwrap();
+    let options = SearchOptions::new(Metric::L2, Wanted::Top(4));
     let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
     type Buffer = fn(&Part) -> &Lease;
     let forgotten: [(Buffer, u64, u32); 5] = [

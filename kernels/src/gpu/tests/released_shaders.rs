@@ -88,7 +88,8 @@ impl Inputs {
 
     /// Rows stored by four and padded to whole tiles, and a `tile::Row` for each, whose value sums `value` of its words.
     fn rows(&mut self, count: u32, words: u32, value: fn(u32) -> u32) -> [Vec<u32>; 2] {
-        let (mut codes, mut infos) = (zeros(count.next_multiple_of(64) * words), Vec::new());
+        let mut codes = zeros(count.next_multiple_of(64) * words);
+        let mut infos = Vec::new();
         for row in 0..count {
             let own = self.words(words);
             for (word, &code) in (0..).zip(&own) {
@@ -107,8 +108,10 @@ fn squared_norm(word: u32) -> u32 {
 
 fn conflicts(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     let mut inputs = Inputs(Draws::new(seed));
-    let (triangle, planes) = (seed as u32 & 1, 2 - u32::from(seed % 4 == 3));
-    let (first, rows) = (if triangle == 1 { 32 } else { 3 }, inputs.between(33, 70));
+    let triangle = seed as u32 & 1;
+    let planes = 2 - u32::from(seed % 4 == 3);
+    let first = if triangle == 1 { 32 } else { 3 };
+    let rows = inputs.between(33, 70);
     let job = conflict_matrix::Job {
         left_first: first,
         left_rows: rows,
@@ -135,8 +138,8 @@ fn conflicts(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
         [codes, terms.collect()]
     };
     let left = side();
-    let ([right_codes, right], [left_codes, left]) =
-        (if triangle == 1 { left.clone() } else { side() }, left);
+    let [right_codes, right] = if triangle == 1 { left.clone() } else { side() };
+    let [left_codes, left] = left;
     let steps = [(conflict_matrix::LIST, job, (rows.div_ceil(32), rows.div_ceil(32)))];
     let buffers = [left_codes, right_codes, left, right, zeros(job.capacity), zeros(2 + 3 * rows)];
     let mut out = run(gpu, shader, &steps, &buffers);
@@ -148,11 +151,13 @@ fn conflicts(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
 /// The corpus is the same four strips twice, so that `list` also meets lists that have already overflowed.
 fn candidates(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     let mut inputs = Inputs(Draws::new(seed));
-    let (words, queries, strip_tiles) =
-        (16 * inputs.between(1, 3), inputs.between(65, 80), inputs.between(1, 2));
-    let (rows, capacity) = (4 * 64 * strip_tiles, if seed & 2 == 0 { 1_024 } else { 8 });
-    let ([left, _], [right, offsets]) =
-        (inputs.rows(queries, words, |_| 0), inputs.rows(rows, words, squared_norm));
+    let words = 16 * inputs.between(1, 3);
+    let queries = inputs.between(65, 80);
+    let strip_tiles = inputs.between(1, 2);
+    let rows = 4 * 64 * strip_tiles;
+    let capacity = if seed & 2 == 0 { 1_024 } else { 8 };
+    let [left, _] = inputs.rows(queries, words, |_| 0);
+    let [right, offsets] = inputs.rows(rows, words, squared_norm);
     let allowed = inputs.words(rows / 32);
     let reach = |query: u32| if query.is_multiple_of(16) { u32::MAX } else { 500 * query };
     let asked = (0..128).flat_map(|query| [0, reach(query), inputs.word(), inputs.word()]).collect();
@@ -185,8 +190,9 @@ fn candidates(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
 
 fn assignments(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     let mut inputs = Inputs(Draws::new(seed));
-    let (words, count, centroids) =
-        (16 * inputs.between(1, 3), inputs.between(129, 192), inputs.between(2, 100));
+    let words = 16 * inputs.between(1, 3);
+    let count = inputs.between(129, 192);
+    let centroids = inputs.between(2, 100);
     let [left, rows] = inputs.rows(count, words, squared_norm);
     let [right, norms] = inputs.rows(centroids, words, squared_norm);
     let steps = [(kmeans::ASSIGN, kmeans::Job { words, centroids, first_tile: 1 }, (2, 1))];
@@ -197,7 +203,9 @@ fn assignments(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
 fn seeding(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     use kmeans_seeding::{DRAW, Job, MEASURE, TAKE};
     let mut inputs = Inputs(Draws::new(seed));
-    let (words, rows, trials) = (16 * inputs.between(1, 3), inputs.between(257, 400), inputs.between(2, 16));
+    let words = 16 * inputs.between(1, 3);
+    let rows = inputs.between(257, 400);
+    let trials = inputs.between(2, 16);
     let tiles = rows.div_ceil(64);
     let job = Job { words, tiles, rows, first_row: 0, first_span: 0, spans: 2, trials };
     let round = |trials| [(TAKE, job, (trials, 1)), (MEASURE, job, (2, 1)), (DRAW, job, (1, 1))];
@@ -212,7 +220,9 @@ fn seeding(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
 
 fn pairs(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     let mut inputs = Inputs(Draws::new(seed));
-    let (words, count, is_triangle) = (16 * inputs.between(1, 3), inputs.between(129, 192), seed as u32 & 1);
+    let words = 16 * inputs.between(1, 3);
+    let count = inputs.between(129, 192);
+    let is_triangle = seed as u32 & 1;
     let job = all_pairs::Job {
         words,
         left_count: count,
@@ -226,7 +236,8 @@ fn pairs(gpu: &Gpu, shader: &Shader, seed: u64) -> Buffers {
     };
     let left = inputs.rows(count, words, u32::count_ones);
     let right = if is_triangle == 1 { left.clone() } else { inputs.rows(count, words, u32::count_ones) };
-    let ([left_rows, left], [right_rows, right]) = (left, right);
+    let [left_rows, left] = left;
+    let [right_rows, right] = right;
     let buffers = [left_rows, right_rows, left, right, zeros(3 + 2 * job.capacity)];
     let mut out = run(gpu, shader, &[(all_pairs::PAIRS, job, (2, 2))], &buffers);
     let count = out[4][2];

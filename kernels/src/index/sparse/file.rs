@@ -51,8 +51,8 @@ impl SparseIndex {
         };
         let mut out = BufWriter::with_capacity(1 << 20, file);
         out.seek(SeekFrom::Start(HEADER_BYTES))?;
-        let (columns, values) =
-            (rows.iter().map(|row| cast_slice(row.0)), rows.iter().map(|row| cast_slice(row.1)));
+        let columns = rows.iter().map(|row| cast_slice(row.0));
+        let values = rows.iter().map(|row| cast_slice(row.1));
         for bytes in [cast_slice(&lens)].into_iter().chain(columns).chain(values) {
             header.values_crc = crc32c_append(header.values_crc, bytes);
             out.write_all(bytes)?;

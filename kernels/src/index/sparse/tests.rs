@@ -82,7 +82,8 @@ fn wrong_ids_and_dimensions_are_refused() {
 #[test]
 fn the_version_1_file_opens_and_is_what_save_writes() {
     fn shareable(_: &(impl Send + Sync + 'static)) {}
-    let (mut index, dir) = (open(FIXTURE).unwrap(), tempfile::tempdir().unwrap());
+    let mut index = open(FIXTURE).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     shareable(&index);
     assert!(index.iter().eq(fixture_index().iter()));
     let path = dir.path().join("rows.index");
@@ -114,7 +115,8 @@ fn every_changed_byte_and_every_truncation_is_reported() {
 #[test]
 fn wrong_content_under_valid_checksums_is_reported() {
     // The dimension, rows, values in all, a length, two columns and two values.
-    let (max, nan) = (u32::MAX, f32::NAN.to_bits());
+    let max = u32::MAX;
+    let nan = f32::NAN.to_bits();
     for (at, word) in [(12, 0), (16, max), (28, max), (64, max), (76, 999), (80, 1_000), (88, 0), (92, nan)] {
         let mut bytes = FIXTURE.to_vec();
         bytes[at..at + 4].copy_from_slice(&word.to_le_bytes());

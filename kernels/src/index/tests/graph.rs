@@ -6,7 +6,8 @@ const ROWS: usize = 8_000;
 const TOP: Query<'static> = Query::new(Metric::Cosine).top(10).with_recall(0.9);
 
 fn with_graph(values: &[f32]) -> Index {
-    let (mut index, options) = (index_of(values), TrainOptions::new(Metric::Cosine).by(TrainMethod::Graph));
+    let mut index = index_of(values);
+    let options = TrainOptions::new(Metric::Cosine).by(TrainMethod::Graph);
     index.train(best(), &TrainOptions { max_k: 30, ..options }).unwrap();
     index
 }
@@ -29,7 +30,8 @@ fn checked(index: &Index, queries: &[f32], query: &Query<'_>) -> Vec<Vec<Hit>> {
 
 #[test]
 fn later_rows_are_found_and_removed_ones_are_walked_through() {
-    let (mut index, queries) = (with_graph(&rows(ROWS, 1)), [vec![0.0; DIM], rows(299, 2)].concat());
+    let mut index = with_graph(&rows(ROWS, 1));
+    let queries = [vec![0.0; DIM], rows(299, 2)].concat();
     let before = checked(&index, &queries, &TOP);
     assert!(index.prepared_bytes() > ROWS * DIM * 3 / 2);
     // First a few rows, which are simply scored, and then enough for a search of their own.
@@ -55,7 +57,8 @@ fn later_rows_are_found_and_removed_ones_are_walked_through() {
 
 #[test]
 fn answers_depend_on_the_rows_and_not_on_how_they_came() {
-    let (values, queries) = (rows(ROWS, 1), rows(300, 2));
+    let values = rows(ROWS, 1);
+    let queries = rows(300, 2);
     let mut index = with_graph(&values);
     let expected = checked(&index, &queries, &TOP);
     (0..5_000).for_each(|id| assert!(index.remove(id)));
@@ -67,7 +70,8 @@ fn answers_depend_on_the_rows_and_not_on_how_they_came() {
 
 #[test]
 fn a_filter_gets_its_rows_at_the_recall_even_far_from_the_query() {
-    let (values, queries) = (rows(ROWS, 1), rows(300, 2));
+    let values = rows(ROWS, 1);
+    let queries = rows(300, 2);
     let index = with_graph(&values);
     let half = Vec::from_iter((0..ROWS as u64).step_by(2));
     let one_side = Vec::from_iter((0..ROWS as u64).filter(|&id| values[id as usize * DIM] > 0.0));
@@ -85,7 +89,8 @@ fn a_filter_gets_its_rows_at_the_recall_even_far_from_the_query() {
 
 #[test]
 fn a_beam_is_widened_until_it_has_enough_rows_that_count() {
-    let (index, query) = (with_graph(&rows(3_000, 1)), rows(1, 2));
+    let index = with_graph(&rows(3_000, 1));
+    let query = rows(1, 2);
     let graph = index.training().unwrap().as_graph().unwrap();
     let nearest =
         ids(&index.search(best(), view(&query), Metric::Cosine, Wanted::Top(101)).unwrap().value[0]);
@@ -102,13 +107,17 @@ fn a_beam_is_widened_until_it_has_enough_rows_that_count() {
 
 #[test]
 fn a_file_answers_as_the_index_did_and_damage_is_an_error() {
-    let (mut index, queries, dir) = (with_graph(&rows(3_000, 1)), rows(200, 2), tempfile::tempdir().unwrap());
+    let mut index = with_graph(&rows(3_000, 1));
+    let queries = rows(200, 2);
+    let dir = tempfile::tempdir().unwrap();
     (0..300).for_each(|id| assert!(index.remove(7 * id)));
     index.upsert(&Vec::from_iter(2_980..3_020), view(&queries[..40 * DIM])).unwrap();
     index.attach(b"names");
-    let (path, expected) = (dir.path().join("a.index"), checked(&index, &queries, &TOP));
+    let path = dir.path().join("a.index");
+    let expected = checked(&index, &queries, &TOP);
     index.save_prepared(best(), &path).unwrap();
-    let (sound, opened) = (fs::read(&path).unwrap(), Index::open(&path).unwrap());
+    let sound = fs::read(&path).unwrap();
+    let opened = Index::open(&path).unwrap();
     assert!(checked(&opened, &queries, &TOP) == expected && opened.attachment() == b"names");
     opened.save(&path).unwrap();
     assert!(fs::read(&path).unwrap() == sound && !MappedIndex::codes_path(&path).exists());
@@ -130,7 +139,8 @@ fn where_a_graph_does_not_help_the_search_is_exact_and_says_so() {
     for values in
         [&noise[..], &noise[..DIM], &noise[..300 * DIM], &vec![0.0; 600 * DIM], &vec![1.0; 600 * DIM]]
     {
-        let (index, queries) = (with_graph(values), view(&noise[..5 * DIM]));
+        let index = with_graph(values);
+        let queries = view(&noise[..5 * DIM]);
         let found = index.query(best(), queries, &TOP.with_recall(0.99)).unwrap().value;
         assert!(found.probing.is_some_and(|probing| probing.is_exact && probing.recall == 1.0));
         assert_eq!(
@@ -142,9 +152,10 @@ fn where_a_graph_does_not_help_the_search_is_exact_and_says_so() {
 
 #[test]
 fn a_cancelled_or_refused_graph_leaves_the_index_as_it_was() {
-    let (mut index, control) = (trained(&rows(ROWS, 1), Metric::L2), Control::new());
-    let (kernels, options) =
-        (best().with_control(&control), TrainOptions::new(Metric::L2).by(TrainMethod::Graph));
+    let mut index = trained(&rows(ROWS, 1), Metric::L2);
+    let control = Control::new();
+    let kernels = best().with_control(&control);
+    let options = TrainOptions::new(Metric::L2).by(TrainMethod::Graph);
     let result = std::thread::scope(|scope| {
         let building = scope.spawn(|| index.train(&kernels, &options));
         while control.progress().total != ROWS as u64 && !building.is_finished() {

@@ -42,25 +42,29 @@ fn check(values: &[f32], given: Option<&[f32]>, queries: &[f32], metric: Metric)
 
 #[test]
 fn copies_do_not_flatter_the_recall() {
-    let (values, queries) = (repeated(&points(2_000, 1), 5, 0.0), points(QUERIES, 2));
+    let values = repeated(&points(2_000, 1), 5, 0.0);
+    let queries = points(QUERIES, 2);
     assert_eq!(check(&values, None, &queries, Metric::Cosine), [3, 3]);
 }
 
 #[test]
 fn near_copies_do_not_flatter_the_recall() {
-    let (originals, queries) = (points(400, 1), points(QUERIES, 2));
+    let originals = points(400, 1);
+    let queries = points(QUERIES, 2);
     check(&repeated(&originals, 50, 0.02), None, &queries, Metric::L2);
 }
 
 #[test]
 fn given_queries_that_are_rows_do_not_flatter_the_recall() {
-    let (values, queries) = (points(6_000, 1), points(QUERIES, 2));
+    let values = points(6_000, 1);
+    let queries = points(QUERIES, 2);
     assert_eq!(check(&values, Some(&values[..1_000 * WIDTH]), &queries, Metric::Cosine), [3, 3]);
 }
 
 #[test]
 fn the_recall_holds_in_well_separated_clusters() {
-    let (centres, split) = (points(20, 3), 8_000 * WIDTH);
+    let centres = points(20, 3);
+    let split = 8_000 * WIDTH;
     let all: Vec<f32> =
         points(8_000 + QUERIES, 1).iter().zip(centres.iter().cycle()).map(|(x, c)| x + 5.0 * c).collect();
     assert_eq!(check(&all[..split], None, &all[split..], Metric::L2), [3, 3]);
@@ -68,7 +72,9 @@ fn the_recall_holds_in_well_separated_clusters() {
 
 #[test]
 fn the_recall_holds_for_uneven_norms_and_rows_without_a_code() {
-    let (mut all, mut draws, split) = (points(8_000 + QUERIES, 1), Draws::new(5), 8_000 * WIDTH);
+    let mut all = points(8_000 + QUERIES, 1);
+    let mut draws = Draws::new(5);
+    let split = 8_000 * WIDTH;
     for row in all.chunks_mut(WIDTH) {
         let factor = (1 << (10.0 * draws.unit()) as u32) as f32;
         row.iter_mut().for_each(|x| *x *= factor);
@@ -82,13 +88,15 @@ fn the_recall_holds_for_uneven_norms_and_rows_without_a_code() {
 
 #[test]
 fn many_changes_make_the_training_stale_also_in_its_file() {
-    let (values, dir) = (rows(1_200, 1), tempfile::tempdir().unwrap());
+    let values = rows(1_200, 1);
+    let dir = tempfile::tempdir().unwrap();
     for method in [TrainMethod::Lists, TrainMethod::Graph] {
-        let (mut index, options) = (index_of(&values), TrainOptions::new(Metric::L2).by(method));
+        let mut index = index_of(&values);
+        let options = TrainOptions::new(Metric::L2).by(method);
         let is_stale = |index: &Index| {
             index.save(dir.path().join("index")).unwrap();
-            let (opened, vector) =
-                (MappedIndex::open(dir.path().join("index")).unwrap(), view(&values[..DIM]));
+            let opened = MappedIndex::open(dir.path().join("index")).unwrap();
+            let vector = view(&values[..DIM]);
             let found = opened.search_approximate(best(), vector, Metric::L2, 1, 0.8, None).unwrap().value;
             (opened.training().unwrap().changed_rows(), found.probing.is_stale)
         };

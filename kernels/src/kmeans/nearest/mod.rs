@@ -37,7 +37,8 @@ pub(crate) fn labels(
     rows: DenseView<'_>,
     cancellation: &Cancellation,
 ) -> Vec<u32> {
-    let (nearest, mut labels) = (Nearest::new(level, metric, centroids, rows), vec![0; rows.rows()]);
+    let nearest = Nearest::new(level, metric, centroids, rows);
+    let mut labels = vec![0; rows.rows()];
     let len = nearest.task_rows();
     let tasks = labels.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled());
     tasks.for_each(|(task, out)| nearest.label(rows.slice(task * len, out.len()), out));
@@ -63,7 +64,8 @@ enum Filter {
 impl<'a> Nearest<'a> {
     /// Prepares at least one centroid for rows like these.
     pub(super) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
-        let (k, dim) = (centroids.rows(), centroids.dim());
+        let k = centroids.rows();
+        let dim = centroids.dim();
         let targets = match centroids.contiguous() {
             _ if metric == Metric::Cosine => Cow::Owned(directions(centroids)),
             Some(values) => Cow::Borrowed(values),
@@ -119,7 +121,8 @@ impl<'a> Nearest<'a> {
             lower.push(low);
             reach = reach.min(high);
         }
-        let (mut count, mut last) = (0, 0);
+        let mut count = 0;
+        let mut last = 0;
         for (&id, &low) in candidates.iter().zip(&*lower) {
             (count, last) = (count + usize::from(low <= reach), if low <= reach { id } else { last });
         }

@@ -68,13 +68,15 @@ pub(crate) struct FloatCentroids {
 
 impl FloatCentroids {
     pub(crate) fn new<'a>(frame: &Frame, centroids: impl ExactSizeIterator<Item = &'a [f32]>) -> Self {
-        let (dim, len) = (frame.dim(), centroids.len());
+        let dim = frame.dim();
+        let len = centroids.len();
         let mut tiles = vec![[0.0; TILE]; len.next_multiple_of(PANEL) / TILE * (dim + 1)];
         tiles.iter_mut().step_by(dim + 1).for_each(|offsets| *offsets = [FAR; TILE]);
         let mut panels = vec![[[f32::INFINITY; 8]; 2]; len.div_ceil(PANEL) * dim];
         let mut longest = 0.0f32;
         for (slot, centroid) in centroids.enumerate() {
-            let (tile, panel) = (&mut tiles[slot / TILE * (dim + 1)..], &mut panels[slot / PANEL * dim..]);
+            let tile = &mut tiles[slot / TILE * (dim + 1)..];
+            let panel = &mut panels[slot / PANEL * dim..];
             longest = longest.max(key_terms(frame, centroid, |at, term| tile[at][slot % TILE] = term));
             for (lanes, c) in panel.iter_mut().zip(centroid) {
                 lanes.as_flattened_mut()[slot % PANEL] = c * frame.scale;
@@ -110,7 +112,8 @@ impl FloatCentroids {
         first: usize,
         out: &mut [[F32x8; 2]],
     ) -> F32x8 {
-        let (scale, mut least) = (cpu.splat(frame.scale), cpu.splat(FAR));
+        let scale = cpu.splat(frame.scale);
+        let mut least = cpu.splat(FAR);
         for (panel, out) in (first..).zip(out) {
             let mut sums = [cpu.zero(); 2];
             for (&x, lanes) in x.iter().zip(&self.panels[panel * self.dim..][..self.dim]) {
@@ -128,8 +131,11 @@ impl FloatCentroids {
     #[inline(always)]
     fn least_keys(&self, cpu: Cpu, frame: &Frame, rows: &LaneRows) -> ([u32; 16], u32) {
         // A key carries its centroid's place in the panel in its four lowest bits.
-        let (high_bits, low_bits) = (cpu.splat(f32::from_bits(!15)), cpu.splat(f32::from_bits(15)));
-        let (mut least, mut second, mut firsts) = ([cpu.splat(FAR); 2], [cpu.splat(FAR); 2], [cpu.zero(); 2]);
+        let high_bits = cpu.splat(f32::from_bits(!15));
+        let low_bits = cpu.splat(f32::from_bits(15));
+        let mut least = [cpu.splat(FAR); 2];
+        let mut second = [cpu.splat(FAR); 2];
+        let mut firsts = [cpu.zero(); 2];
         let mut places = [cpu.zero(); PANEL];
         for (place, out) in (0..).zip(&mut places) {
             *out = cpu.splat(f32::from_bits(place));
@@ -151,7 +157,8 @@ impl FloatCentroids {
                 firsts[half] = before[half].le(least[half]).select(firsts[half], here);
             }
         }
-        let (mut ids, mut sure) = ([[0.0; 8]; 2], 0);
+        let mut ids = [[0.0; 8]; 2];
+        let mut sure = 0;
         for half in 0..2 {
             ids[half] = (firsts[half] | (least[half] & low_bits)).to_array();
             let reach = least[half] + margin(cpu, frame, self.longest, rows.squares[half], least[half]);
@@ -178,7 +185,8 @@ impl LaneRows {
     /// Replaces the first or the second eight rows.
     #[inline(always)]
     pub(crate) fn fill(&mut self, cpu: Cpu, frame: &Frame, half: usize, rows: &EightRows<'_>) {
-        let (scale, mut square) = (cpu.splat(frame.scale), cpu.zero());
+        let scale = cpu.splat(frame.scale);
+        let mut square = cpu.zero();
         let centre = &frame.centre.as_flattened().as_chunks::<4>().0[..frame.dim().div_ceil(4)];
         for (quad, (out, centre)) in self.columns.as_chunks_mut::<4>().0.iter_mut().zip(centre).enumerate() {
             let columns = cpu.columns(rows, quad);
@@ -198,12 +206,16 @@ impl LaneRows {
 }
 
 pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: DenseView<'_>, out: &mut [u32]) {
-    let (cpu, frame, panels) = (Cpu::of(nearest.level), &nearest.frame, centroids.len.div_ceil(PANEL));
+    let cpu = Cpu::of(nearest.level);
+    let frame = &nearest.frame;
+    let panels = centroids.len.div_ceil(PANEL);
     cpu.run(
         #[inline(always)]
         || {
-            let (mut lanes, mut squares) = (LaneRows::new(cpu), vec![[cpu.zero(); 2]; panels]);
-            let (mut candidates, mut scratch) = (vec![0; panels * PANEL + 8], Vec::new());
+            let mut lanes = LaneRows::new(cpu);
+            let mut squares = vec![[cpu.zero(); 2]; panels];
+            let mut candidates = vec![0; panels * PANEL + 8];
+            let mut scratch = Vec::new();
             for (first, out) in (0usize..).step_by(16).zip(out.chunks_mut(16)) {
                 for half in 0..2 {
                     let row = |lane: usize| rows.row((first + 8 * half + lane).min(rows.rows() - 1));
@@ -215,7 +227,8 @@ pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: Den
                     let is_in_range = lanes.squares[lane / 8].to_array()[lane % 8] <= MAX_NORM * MAX_NORM;
                     ids[lane] = if frame.is_euclidean && is_in_range {
                         let least = centroids.distances(cpu, frame, x, 0, &mut squares);
-                        let (reach, mut len) = (Rounding::of_chain(x.len()).reach(cpu, least), 0);
+                        let reach = Rounding::of_chain(x.len()).reach(cpu, least);
+                        let mut len = 0;
                         for (part, squares) in squares.as_flattened().iter().enumerate() {
                             len = append(&mut candidates, len, 8 * part, squares.at_most(reach));
                         }

@@ -28,14 +28,16 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// `None` for a codebook that is empty or too large.
     pub(crate) fn new(level: Level, book: &Codebook) -> Option<Self> {
-        let (k, dim) = (book.len(), book.dim());
+        let k = book.len();
+        let dim = book.dim();
         if k == 0 || dim > MAX_COLUMNS || k * dim > MAX_VALUES {
             return None;
         }
         let units = (book.metric() == Metric::Cosine).then(|| directions(book.view()));
         let targets = DenseView::from_checked(units.as_deref().unwrap_or(book.centroids()), k, dim);
         let frame = Frame::for_centroids(targets, targets, book.metric() == Metric::L2);
-        let (mut terms, mut longest) = (AlignedBuf::zeroed(k.div_ceil(BLOCK) * (dim + 1)), 0.0f32);
+        let mut terms = AlignedBuf::zeroed(k.div_ceil(BLOCK) * (dim + 1));
+        let mut longest = 0.0f32;
         terms.iter_mut().step_by(dim + 1).for_each(|offsets| *offsets = [[FAR; 8]; BLOCK / 8]);
         for (id, centroid) in targets.iter().enumerate() {
             let block = &mut terms[id / BLOCK * (dim + 1)..];
@@ -47,12 +49,16 @@ impl Lookup {
 
     /// The nearest centroid of a row of their dimension. `None` if f32 cannot tell, or if a value is not finite.
     pub(crate) fn nearest(&self, x: &[f32]) -> Option<u32> {
-        let (cpu, frame) = (self.cpu, &self.frame);
+        let cpu = self.cpu;
+        let frame = &self.frame;
         cpu.run(
             #[inline(always)]
             move || {
-                let (mut least, mut second) = (cpu.splat(FAR), cpu.splat(FAR));
-                let (mut firsts, mut square, mut first) = (cpu.zero(), cpu.zero(), 0);
+                let mut least = cpu.splat(FAR);
+                let mut second = cpu.splat(FAR);
+                let mut firsts = cpu.zero();
+                let mut square = cpu.zero();
+                let mut first = 0;
                 for block in self.terms.chunks_exact(x.len() + 1) {
                     let mut keys = [cpu.zero(); BLOCK / 8];
                     for (keys, offsets) in keys.iter_mut().zip(&block[0]) {
@@ -73,8 +79,10 @@ impl Lookup {
                     }
                 }
                 let reach = least.least() + margin(cpu, frame, self.longest, square, least.least());
-                let (near, is_in_range) = (least.at_most(reach), square.first() <= MAX_NORM * MAX_NORM);
-                let (lane, firsts) = (near.trailing_zeros(), firsts.to_array());
+                let near = least.at_most(reach);
+                let is_in_range = square.first() <= MAX_NORM * MAX_NORM;
+                let lane = near.trailing_zeros();
+                let firsts = firsts.to_array();
                 let is_sure = is_in_range && near.is_power_of_two() && second.at_most(reach) == 0;
                 is_sure.then(|| firsts[lane as usize].to_bits() + lane)
             },

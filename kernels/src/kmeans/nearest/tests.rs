@@ -8,7 +8,8 @@ use crate::types::Codebook;
 
 /// Returns the least share of the rows that a single lookup decided.
 fn check(centroids: &[f32], rows: &[f32], dim: usize) -> f64 {
-    let (rows, mut decided) = (view(rows, dim), usize::MAX);
+    let rows = view(rows, dim);
+    let mut decided = usize::MAX;
     for metric in [Metric::L2, Metric::Dot, Metric::Cosine] {
         let book = Codebook::new(metric, centroids.len() / dim, dim, centroids.to_vec()).unwrap();
         let expected: Vec<u32> =
@@ -91,7 +92,8 @@ fn ordinary_rows_need_no_search_even_beside_a_distant_centroid() {
         assert!(check(&centroids, &rows, dim) > 0.95);
         centroids[0] = 1e6;
         for level in Level::all() {
-            let (rows, mut out) = (view(&rows, dim), [0; 300]);
+            let rows = view(&rows, dim);
+            let mut out = [0; 300];
             let nearest = Nearest::new(level, Metric::L2, view(&centroids, dim), rows);
             match nearest.filter.as_ref().unwrap() {
                 Filter::Narrow(filter) => narrow::label(&nearest, filter, rows, &mut out),

@@ -11,14 +11,20 @@ use crate::types::DenseView;
 type Lanes = [f32; PANEL];
 
 pub(super) fn label(nearest: &Nearest<'_>, panels: &Panels, rows: DenseView<'_>, out: &mut [u32]) {
-    let (level, cpu, count) = (nearest.level, Cpu::of(nearest.level), panels.terms.len());
-    let (mut coder, mut multiplier) = (Coder::new(level, &nearest.frame), Multiplier::new(level, panels));
-    let (batch, many) = (BATCH.min(out.len()), MANY.max(count * PANEL / 4));
-    let (mut coded, list) = (CodedRows::zeroed(batch, rows.dim()), Vec::from_iter(0..batch as u32));
+    let level = nearest.level;
+    let cpu = Cpu::of(nearest.level);
+    let count = panels.terms.len();
+    let mut coder = Coder::new(level, &nearest.frame);
+    let mut multiplier = Multiplier::new(level, panels);
+    let batch = BATCH.min(out.len());
+    let many = MANY.max(count * PANEL / 4);
+    let mut coded = CodedRows::zeroed(batch, rows.dim());
+    let list = Vec::from_iter(0..batch as u32);
     // For each row the lower bounds of every panel. An odd stride spreads the rows over the sets of the cache.
     let stride = count | 1;
     let lower = &mut AlignedBuf::<Lanes>::zeroed(batch * stride)[..];
-    let (mut candidates, mut scratch) = (vec![0; count * PANEL + 1], Vec::new());
+    let mut candidates = vec![0; count * PANEL + 1];
+    let mut scratch = Vec::new();
     for (first, out) in (0..).step_by(BATCH).zip(out.chunks_mut(BATCH)) {
         (0..out.len()).for_each(|at| coded.set(&mut coder, at, rows.row(first + at)));
         let mut least = [[f32::INFINITY; PANEL]; BATCH];
@@ -38,7 +44,8 @@ pub(super) fn label(nearest: &Nearest<'_>, panels: &Panels, rows: DenseView<'_>,
             #[inline(always)]
             || {
                 for (at, (out, row)) in out.iter_mut().zip(&coded.terms).enumerate() {
-                    let (lower, mut len) = (&lower[at * stride..][..count], 0);
+                    let lower = &lower[at * stride..][..count];
+                    let mut len = 0;
                     if row.norm <= MAX_NORM {
                         len = list_candidates(nearest, panels, row, lower, &least[at], &mut candidates);
                     }
@@ -92,7 +99,8 @@ fn list_candidates(
     let (bound, lane) = least.least();
     let panel =
         (0..lower.len()).fold(0, |found, panel| if lower[panel][lane] <= bound { panel } else { found });
-    let (reach, mut len) = (panels.terms[panel].upper(nearest.frame.rounding(), row, lane, bound), 0);
+    let reach = panels.terms[panel].upper(nearest.frame.rounding(), row, lane, bound);
+    let mut len = 0;
     for lane in bits(least.at_most(reach)) {
         for (panel, bounds) in lower.iter().enumerate() {
             out[len] = (panel * PANEL + lane) as u32;

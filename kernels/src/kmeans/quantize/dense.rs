@@ -24,7 +24,8 @@ pub(crate) fn quantize(
     let len = nearest.task_rows();
     found.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, out)| {
         let rows = rows.slice(task * len, out.len());
-        let (mut labels, mut scores) = (vec![0; out.len()], vec![0.0; out.len()]);
+        let mut labels = vec![0; out.len()];
+        let mut scores = vec![0.0; out.len()];
         nearest.label(rows, &mut labels);
         LabelledRows { rows, centroids: book.view(), labels: &labels }.scores(
             level,

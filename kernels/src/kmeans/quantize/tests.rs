@@ -119,7 +119,8 @@ proptest! {
 #[test]
 fn the_greatest_operands_do_not_overflow() {
     let dim = 65_536u32;
-    let (high, low) = (vec![127i8; dim as usize], vec![-127i8; dim as usize]);
+    let high = vec![127i8; dim as usize];
+    let low = vec![-127i8; dim as usize];
     let mut nearly = high.clone();
     nearly[65_535] = 126;
     let codes = [low, nearly, high].concat();

@@ -38,7 +38,8 @@ pub(crate) struct Rows<'a> {
 
 impl<'a> Rows<'a> {
     pub(crate) fn pack(level: Level, points: CodePoints<'a>) -> Self {
-        let (rows, dim) = (points.rows(), points.dim());
+        let rows = points.rows();
+        let dim = points.dim();
         let panels = BytePanels::pack_with(rows, dim, |row, out| out.copy_from_slice(points.row(row)));
         let mut squares = vec![[0; SIDE]; panels.panels()];
         squares.par_iter_mut().enumerate().for_each(|(panel, squares)| {
@@ -211,7 +212,8 @@ impl Sink for Nearest<'_> {
     fn take<S: Simd>(&mut self, _: S, block: usize, panel: usize, dots: &Dots) {
         let squares = &self.rows.squares[panel];
         let panel = panel - self.task * PANELS_PER_TASK;
-        let (mut least, mut nearest) = (self.least[panel], self.out[panel]);
+        let mut least = self.least[panel];
+        let mut nearest = self.out[panel];
         for (id, square, dots) in self.centroids.of_block(block, dots) {
             for lane in 0..SIDE {
                 let distance = distance(squares[lane], square, dots[lane]);

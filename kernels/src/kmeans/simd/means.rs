@@ -56,7 +56,8 @@ impl<'a> Means<'a> {
 
     /// Moves the centroid of each cluster that has members to their mean.
     pub(super) fn update(&mut self, labels: &[u32], centroids: &mut [f32]) {
-        let (rows, dim) = (self.rows, self.rows.points.dim());
+        let rows = self.rows;
+        let dim = self.rows.points.dim();
         let clusters = self.clusters.par_iter_mut().zip(centroids.par_chunks_exact_mut(dim));
         clusters.for_each(|(cluster, centroid)| cluster.follow_moves(rows, centroid));
 
@@ -79,7 +80,8 @@ impl<'a> Means<'a> {
 
 /// The rows of each open cluster among those from `first` on, ascending.
 fn members(labels: &[u32], first: usize, is_open: &[bool]) -> Vec<Vec<u32>> {
-    let (mut members, mut open) = (vec![Vec::new(); is_open.len()], [0; TASK]);
+    let mut members = vec![Vec::new(); is_open.len()];
+    let mut open = [0; TASK];
     for (first, labels) in (first..).step_by(TASK).zip(labels.chunks(TASK)) {
         // A branch for each row would often be mispredicted.
         let mut len = 0;
@@ -95,7 +97,8 @@ fn members(labels: &[u32], first: usize, is_open: &[bool]) -> Vec<Vec<u32>> {
 impl Cluster {
     /// Applies the moves to the sums, and writes the columns of the centroid that they decide.
     fn follow_moves(&mut self, rows: &Rows<'_>, centroid: &mut [f32]) {
-        let (joined, left) = (self.joined.len(), self.left.len());
+        let joined = self.joined.len();
+        let left = self.left.len();
         if joined + left == 0 {
             return;
         }
@@ -143,12 +146,14 @@ struct Sums {
 
 impl Sums {
     fn zeroed(dim: usize) -> Self {
-        let (totals, magnitudes) = (vec![0.0; dim], vec![0.0; dim]);
+        let totals = vec![0.0; dim];
+        let magnitudes = vec![0.0; dim];
         Self { members: 0, operations: 0, totals, magnitudes, mass: 0.0, mass_magnitude: 0.0 }
     }
 
     fn add(&mut self, rows: &Rows<'_>, list: &[u32]) {
-        let (totals, magnitudes) = (&mut self.totals[..], &mut self.magnitudes[..]);
+        let totals = &mut self.totals[..];
+        let magnitudes = &mut self.magnitudes[..];
         for_each_row(
             rows,
             list,
@@ -183,7 +188,8 @@ impl Sums {
     fn divisors(&self, rows: &Rows<'_>) -> Option<[f64; 2]> {
         let (divisor, error) = if rows.points.metric() == Metric::Cosine {
             let norm = |values: &[f64]| values.iter().map(|x| x * x).sum::<f64>().sqrt();
-            let (length, rounding) = (norm(&self.totals), (self.totals.len() + 4) as f64 * f64::EPSILON);
+            let length = norm(&self.totals);
+            let rounding = (self.totals.len() + 4) as f64 * f64::EPSILON;
             (length, self.error() * norm(&self.magnitudes) + rounding * length)
         } else {
             (self.mass, rows.points.weights().map_or(0.0, |_| self.error() * self.mass_magnitude))
@@ -229,7 +235,8 @@ impl Sums {
 /// The f32 to which every quotient of `total` ± `error` and a divisor in the interval rounds, or NaN if they differ.
 #[inline(always)]
 fn quotient(total: f64, error: f64, [least, greatest]: [f64; 2]) -> f32 {
-    let (low, high) = (((total.abs() - error) / greatest) as f32, ((total.abs() + error) / least) as f32);
+    let low = ((total.abs() - error) / greatest) as f32;
+    let high = ((total.abs() + error) / least) as f32;
     // An interval that ends at zero leaves the sign of a zero open.
     let is_sure = (low.to_bits() == high.to_bits()) & ((error < total.abs()) | (error == 0.0));
     if is_sure { low.copysign(total as f32) } else { f32::NAN }

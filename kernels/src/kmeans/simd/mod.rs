@@ -85,7 +85,8 @@ impl Points for Rows<'_> {
     }
 
     fn working_bytes(&self, k: usize) -> usize {
-        let (rows, dim) = (self.rows(), self.points.dim());
+        let rows = self.rows();
+        let dim = self.points.dim();
         rows.saturating_mul(CodedRows::bytes_per_row(dim)).saturating_add(Means::bytes(rows, dim, k))
     }
 
@@ -118,7 +119,8 @@ impl Points for Rows<'_> {
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        let (centroids, mut deviations) = (self.view_of(centroids), vec![0.0; assignments.len()]);
+        let centroids = self.view_of(centroids);
+        let mut deviations = vec![0.0; assignments.len()];
         let tasks = deviations.par_chunks_mut(TASK).zip(assignments.par_chunks(TASK)).enumerate();
         tasks.filter(|_| !self.cancellation.is_cancelled()).for_each(|(task, (out, labels))| {
             let rows = self.points.view().slice(task * TASK, labels.len());

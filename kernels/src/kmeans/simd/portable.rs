@@ -40,7 +40,8 @@ impl<'a> Rows<'a> {
     /// Calls `take(first, group)` with the scaled `rows`, a group at a time.
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, Distance>)) {
-        let (points, cancellation) = (&self.0.points, self.cancellation());
+        let points = &self.0.points;
+        let cancellation = self.cancellation();
         let mut scratch = Padded::scratch(points.dim());
         for first in rows.clone().step_by(GROUP).take_while(|_| !cancellation.is_cancelled()) {
             take(first, scratch.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
@@ -78,13 +79,16 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        let (points, scaled) = (&self.0.points, self.scaled(centroids));
+        let points = &self.0.points;
+        let scaled = self.scaled(centroids);
         // These sums round no more often than one chain of this length.
         let bound = Rounding::of_chain(depth(points.dim()));
         let mut ids = vec![0; self.rows()];
         ids.par_chunks_mut(TASK).enumerate().for_each(|(task, ids)| {
             self.in_groups(task * TASK..task * TASK + ids.len(), |first, group| {
-                let (mut least, mut second, mut best) = (f32x4::INFINITY, f32x4::INFINITY, u32x4::ZERO);
+                let mut least = f32x4::INFINITY;
+                let mut second = f32x4::INFINITY;
+                let mut best = u32x4::ZERO;
                 group.with_each(&scaled, 0, |id, distances| {
                     best = distances.simd_lt(least).select(u32x4::splat(id as u32), best);
                     second = second.fast_min(least.fast_max(distances));
@@ -107,7 +111,8 @@ impl Points for Rows<'_> {
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        let (points, dim) = (&self.0.points, self.0.points.dim());
+        let points = &self.0.points;
+        let dim = self.0.points.dim();
         let mut deviations = vec![0.0; assignments.len()];
         deviations.par_chunks_mut(GROUP).enumerate().for_each(|(group, out)| {
             let pairs = std::array::from_fn(|lane| {
@@ -124,7 +129,8 @@ impl SeedDistances for Rows<'_> {
     type Weight = f32;
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        let (seeds, bound) = (self.scaled(&self.gather(candidates)), Rounding::of_chain(self.0.points.dim()));
+        let seeds = self.scaled(&self.gather(candidates));
+        let bound = Rounding::of_chain(self.0.points.dim());
         in_tasks(self.rows(), candidates.len(), nearest, out, sums, |rows, out| {
             self.in_groups(rows.clone(), |first, group| {
                 group.with_each(&seeds, 0, |trial, distances| {
@@ -149,7 +155,8 @@ fn squared_distances(pairs: [(&[f32], &[f32]); GROUP]) -> [f64; GROUP] {
         let difference = f64x4::from(x.map(f64::from)) - f64x4::from(c.map(f64::from));
         difference * difference
     };
-    let (dim, mut sums) = (pairs[0].0.len(), f64x4::ZERO);
+    let dim = pairs[0].0.len();
+    let mut sums = f64x4::ZERO;
     let vectors = pairs.map(|(x, c)| (&x.as_chunks().0[..dim / 4], &c.as_chunks().0[..dim / 4]));
     for at in 0..dim / 4 {
         for terms in f64x4::transpose(vectors.map(|(x, c)| squares(x[at], c[at]))) {
@@ -199,10 +206,12 @@ impl Points for Codes<'_> {
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
-        let (centroids, mut ids) = (self.widened(centroids), vec![0; self.rows()]);
+        let centroids = self.widened(centroids);
+        let mut ids = vec![0; self.rows()];
         ids.par_chunks_mut(TASK).enumerate().for_each(|(task, ids)| {
             self.in_groups(task * TASK..task * TASK + ids.len(), |first, group| {
-                let (mut least, mut best) = (u32x4::MAX, u32x4::ZERO);
+                let mut least = u32x4::MAX;
+                let mut best = u32x4::ZERO;
                 group.with_each(&centroids, 0, |id, distances| {
                     let is_nearer = distances.simd_lt(least);
                     best = is_nearer.select(u32x4::splat(id as u32), best);
@@ -227,7 +236,8 @@ impl SeedDistances for Codes<'_> {
     type Weight = u32;
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        let (seeds, trials) = (self.widened(&self.gather(candidates)), candidates.len());
+        let seeds = self.widened(&self.gather(candidates));
+        let trials = candidates.len();
         in_tasks(self.rows(), trials, nearest, out, sums, |rows, out| {
             self.in_groups(rows, |first, group| {
                 group.with_each(&seeds, 0, |trial, distances| {

@@ -26,8 +26,8 @@ fn bits(values: &[f32]) -> &[u32] {
 
 /// Every kind of rows meets every variant of the options as `first_variant` goes from 0 to 4.
 fn check_runs(count: usize, dim: usize, k: usize, first_variant: usize) {
-    let (pool, weights) =
-        (rayon::ThreadPoolBuilder::new().num_threads(3).build().unwrap(), uneven_weights(count));
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(3).build().unwrap();
+    let weights = uneven_weights(count);
     for (variant, kind) in (first_variant..).zip(KINDS) {
         let values = sample(kind, count, dim);
         let options = KMeansFitOptions {
@@ -70,7 +70,9 @@ fn runs_of_every_shape_and_variant_have_those_bytes() {
 
 #[test]
 fn running_means_are_those_of_fresh_sums() {
-    let (count, dim, k) = (400, 40, 3);
+    let count = 400;
+    let dim = 40;
+    let k = 3;
     let uneven = uneven_weights(count);
     for (kind, metric) in KINDS.into_iter().flat_map(|kind| [(kind, Metric::L2), (kind, Metric::Cosine)]) {
         let mut values = sample(kind, count, dim);
@@ -92,9 +94,11 @@ fn running_means_are_those_of_fresh_sums() {
             let points =
                 DensePoints::new(view(&values, dim), metric).unwrap().weighted(weights.map(Vec::as_slice));
             let rows = Rows::new(level, points, Cancellation::default());
-            let (mut means, mut draws) = (Means::new(&rows, k), Draws::new(1));
+            let mut means = Means::new(&rows, k);
+            let mut draws = Draws::new(1);
             let mut labels = Vec::from_iter((0..count).map(|_| draws.below(3) as u32));
-            let (mut centroids, mut expected) = (vec![1.0; k * dim], vec![1.0; k * dim]);
+            let mut centroids = vec![1.0; k * dim];
+            let mut expected = vec![1.0; k * dim];
             for round in 0..30 {
                 means.update(&labels, &mut centroids);
                 let clusters = Clusters::group(&labels, k);
@@ -103,7 +107,8 @@ fn running_means_are_those_of_fresh_sums() {
                 }
                 assert_eq!(bits(&centroids), bits(&expected), "{kind:?}, {metric}, round {round}");
                 for row in [round % 3, 3 + draws.below(397) as u32] {
-                    let (from, to) = (labels[row as usize], (labels[row as usize] + 1) % 3);
+                    let from = labels[row as usize];
+                    let to = (labels[row as usize] + 1) % 3;
                     labels[row as usize] = to;
                     means.record(&[Move { row, from, to }]);
                 }
@@ -118,7 +123,9 @@ fn roundings_that_all_go_one_way_are_allowed_for() {
     let mut values = [1.0f32.next_up(); 1_000];
     values[0] = 2f32.powi(31);
     for rows in at_every_level(&values, 1, None) {
-        let (mut means, mut labels, mut centroids) = (Means::new(&rows, 2), [0; 1_000], [0.0; 2]);
+        let mut means = Means::new(&rows, 2);
+        let mut labels = [0; 1_000];
+        let mut centroids = [0.0; 2];
         means.update(&labels, &mut centroids);
         labels[0] = 1;
         means.record(&[Move { row: 0, from: 0, to: 1 }]);
@@ -136,7 +143,9 @@ fn a_centroid_stays_when_the_directions_of_its_members_come_to_cancel() {
             DensePoints::new(view(&values, 2), Metric::Cosine).unwrap(),
             Cancellation::default(),
         );
-        let (mut means, mut labels, mut centroids) = (Means::new(&rows, 2), [0; 82], [0.0; 4]);
+        let mut means = Means::new(&rows, 2);
+        let mut labels = [0; 82];
+        let mut centroids = [0.0; 4];
         labels[1] = 1;
         means.update(&labels, &mut centroids);
         means.record(&[Move { row: 1, from: 1, to: 0 }]);

@@ -76,7 +76,8 @@ impl SearchBatcher {
         run: impl Fn(SearchRows<'_>) -> Run<Answers>,
     ) -> Run<Answers> {
         let start = Instant::now();
-        let (count, dim) = (queries.rows(), queries.dim());
+        let count = queries.rows();
+        let dim = queries.dim();
         let mut state = self.state();
         let is_alone = state.in_flight == 0 && state.waiting.is_none();
         if is_alone || count == 0 || dim == 0 || count > MOST_OF_ONE {
@@ -199,7 +200,9 @@ mod tests {
             vec![Neighbor { row, score: 0.0 }]
         };
         let value = (0..queries.rows()).map(near).collect();
-        let (backend, isa, elapsed) = (BackendKind::Gpu, Isa::Scalar, Duration::ZERO);
+        let backend = BackendKind::Gpu;
+        let isa = Isa::Scalar;
+        let elapsed = Duration::ZERO;
         Run { value, info: RunInfo { backend, fallback: None, choice: None, isa, threads: 1, elapsed } }
     }
 
@@ -215,10 +218,15 @@ mod tests {
     /// One search that is in flight until seven others wait, and the sizes of all that were run.
     fn eight(keys: impl Fn(usize) -> BatchKey + Sync, waiting: usize) -> Vec<usize> {
         let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
-        let (began, may_end, sizes) = (Barrier::new(2), Barrier::new(2), Mutex::new(Vec::new()));
+        let began = Barrier::new(2);
+        let may_end = Barrier::new(2);
+        let sizes = Mutex::new(Vec::new());
         std::thread::scope(|scope| {
-            let (batcher, keys, sizes) = (&batcher, &keys, &sizes);
-            let (began, may_end) = (&began, &may_end);
+            let batcher = &batcher;
+            let keys = &keys;
+            let sizes = &sizes;
+            let began = &began;
+            let may_end = &may_end;
             scope.spawn(move || {
                 batcher.search(KEY, DenseView::new(&[99.0], 1, 1).unwrap().into(), |queries| {
                     began.wait();

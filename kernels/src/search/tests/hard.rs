@@ -126,7 +126,8 @@ proptest! {
 fn threads_do_not_matter() {
     let dim = 512;
     for kind in [Kind::Noise, Kind::Clusters, Kind::NearlyEqual] {
-        let (corpus, asked) = (hard_rows(kind, 3_000, dim, 3), hard_rows(kind, 17, dim, 4));
+        let corpus = hard_rows(kind, 3_000, dim, 3);
+        let asked = hard_rows(kind, 17, dim, 4);
         for threads in [1, 3] {
             let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().unwrap();
             let wanted = if matches!(kind, Kind::NearlyEqual) { Wanted::Top(3) } else { Wanted::Top(20) };
@@ -138,7 +139,8 @@ fn threads_do_not_matter() {
 #[test]
 fn a_query_that_bytes_leave_too_many_rows_to_is_answered_all_the_same() {
     for kind in [Kind::Equal, Kind::Outlier] {
-        let (corpus, asked) = (hard_rows(kind, 6_000, 6, 5), hard_rows(kind, 2, 6, 6));
+        let corpus = hard_rows(kind, 6_000, 6, 5);
+        let asked = hard_rows(kind, 2, 6, 6);
         for metric in METRICS {
             agreed(view(&corpus, 6), view(&asked, 6), metric, Wanted::Top(2));
         }

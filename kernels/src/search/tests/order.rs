@@ -54,7 +54,8 @@ fn a_wrong_guess_loses_no_row() {
 
 #[test]
 fn for_a_large_k_hardly_more_rows_are_scored_than_returned() {
-    let (rows, queries) = (noise(8_000, 3), noise(20, 4));
+    let rows = noise(8_000, 3);
+    let queries = noise(20, 4);
     for metric in METRICS {
         for stats in stats(view(&rows), view(&queries), SearchSpec::new(metric, Some(500), None)) {
             assert!(stats.scored < stats.returned * 21 / 20, "{metric}: {stats}");
@@ -65,7 +66,8 @@ fn for_a_large_k_hardly_more_rows_are_scored_than_returned() {
 #[test]
 fn estimates_that_are_only_noise_lose_no_row() {
     // The codes cannot order the rows of a cluster, and the k-th row lies within one.
-    let (centres, mut rows) = (noise(24, 5), noise(4_800, 6));
+    let centres = noise(24, 5);
+    let mut rows = noise(4_800, 6);
     for (row, centre) in rows.iter_mut().zip(centres.iter().cycle()) {
         *row = std::array::from_fn(|column| centre[column] + 3e-3 * row[column]);
     }
@@ -78,7 +80,9 @@ fn estimates_that_are_only_noise_lose_no_row() {
 
 #[test]
 fn of_thousands_of_equal_rows_only_the_first_are_scored() {
-    let (mut rows, queries, mask) = (noise(9_000, 1), noise(5, 2), RowMask::from_fn(9_000, |row| row > 100));
+    let mut rows = noise(9_000, 1);
+    let queries = noise(5, 2);
+    let mask = RowMask::from_fn(9_000, |row| row > 100);
     rows.iter_mut().step_by(3).for_each(|row| *row = row.map(|x| x * 0.0));
     for only in [None, Some(&mask)] {
         for stats in stats(
@@ -93,7 +97,8 @@ fn of_thousands_of_equal_rows_only_the_first_are_scored() {
 
 #[test]
 fn masks_of_any_share_and_shape_agree() {
-    let (rows, queries) = (noise(3_000, 4), noise(70, 5));
+    let rows = noise(3_000, 4);
+    let queries = noise(70, 5);
     let shapes: [fn(usize) -> bool; 4] =
         [|row| row % 500 == 7, |row| row % 5 == 0, |row| row % 5 != 0, |row| (1_000..1_700).contains(&row)];
     for (shape, metric) in shapes.into_iter().zip(METRICS.into_iter().cycle()) {
@@ -106,8 +111,10 @@ fn masks_of_any_share_and_shape_agree() {
 
 #[test]
 fn rows_that_miss_a_limit_are_not_scored() {
-    let (rows, queries) = (noise(3_000, 6), noise(3, 7));
-    let (rows, queries) = (view(&rows).into(), view(&queries).into());
+    let rows = noise(3_000, 6);
+    let queries = noise(3, 7);
+    let rows = view(&rows).into();
+    let queries = view(&queries).into();
     for (level, metric) in levels().flat_map(|level| METRICS.map(|metric| (level, metric))) {
         let spec = SearchSpec::new(metric, Some(200), None);
         let mut expected = reference(rows, queries, spec);
@@ -135,7 +142,8 @@ fn listed_rows_keep_their_heads_and_errors() {
     for (index, row) in rows.iter_mut().enumerate() {
         *row = row.map(|x| (x + 2.0) * (1 << (index % 7)) as f32);
     }
-    let (queries, mask) = (noise(40, 9), RowMask::from_fn(rows.len(), |row| row % 9 == 4));
+    let queries = noise(40, 9);
+    let mask = RowMask::from_fn(rows.len(), |row| row % 9 == 4);
     for metric in METRICS {
         let spec = SearchSpec { only: Some(&mask), ..SearchSpec::new(metric, Some(5), None) };
         for stats in stats(view(&rows), view(&queries), spec) {
@@ -146,15 +154,16 @@ fn listed_rows_keep_their_heads_and_errors() {
 
 #[test]
 fn the_probed_lists_are_the_exactly_nearest_among_centroids_that_nearly_tie() {
-    let (groups, queries, weights) =
-        (noise(4, 1), noise(20, 2), Vec::from_iter((0..200).map(|list| list % 3)));
+    let groups = noise(4, 1);
+    let queries = noise(20, 2);
+    let weights = Vec::from_iter((0..200).map(|list| list % 3));
     let near = |(at, row): (usize, Row)| -> Row {
         std::array::from_fn(|column| groups[at % 4][column] + 1e-4 * row[column])
     };
     let values: Vec<f32> = noise(200, 3).into_iter().enumerate().flat_map(near).collect();
     for (level, metric) in levels().flat_map(|level| [(level, Metric::Cosine), (level, Metric::L2)]) {
-        let (centroids, context) =
-            (Centroids::new(Codebook::new(metric, 200, DIM, values.clone()).unwrap()), Context::of(level));
+        let centroids = Centroids::new(Codebook::new(metric, 200, DIM, values.clone()).unwrap());
+        let context = Context::of(level);
         for need in [1, 20, 50, 130, 500] {
             let [found, expected] = [context, Context { level: CpuLevel::Scalar, simd: None, ..context }]
                 .map(|context| {

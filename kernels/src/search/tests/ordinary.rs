@@ -40,7 +40,9 @@ fn generate(kind: Kind) -> (Vec<f32>, usize) {
     let mut normal = || (0..12).map(|_| f64::from(rng.next_u32()) / f64::from(u32::MAX)).sum::<f64>() - 6.0;
     let centres: Vec<f64> = (0..40 * dim).map(|_| normal()).collect();
     let value = |index: usize| {
-        let (row, column, noise) = (index / dim, index % dim, normal());
+        let row = index / dim;
+        let column = index % dim;
+        let noise = normal();
         let is_copy = row % 10 == 0 || row >= ROWS;
         (match kind {
             Kind::CommonMean => 3.0 * centres[column] + noise,
@@ -65,7 +67,8 @@ fn split(data: &[f32], dim: usize) -> (DenseView<'_>, DenseView<'_>) {
 
 /// The counts of the int8 scan on each instruction set, after its result has been compared with the oracle's.
 pub(super) fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpec<'_>) -> Vec<SearchStats> {
-    let (expected, method) = (reference(rows.into(), queries.into(), spec), Some(SearchMethod::Int8));
+    let expected = reference(rows.into(), queries.into(), spec);
+    let method = Some(SearchMethod::Int8);
     let on_level = |level| {
         let corpus = Corpus::pack(level, rows.into(), Cancellation::NONE);
         let found = search(level, &corpus, queries.into(), SearchSpec { method, ..spec }).unwrap();
@@ -125,9 +128,10 @@ fn copies_are_ranked_without_big_integers() {
 /// Checks that the int8 scan finds each row with a limit just short of its score, alone and in a batch.
 fn finds_rows_at_their_scores(rows: DenseView<'_>, query: &[f32], case: &str) {
     for (level, metric) in levels().flat_map(|level| METRICS.map(|metric| (level, metric))) {
-        let (corpus, spec) =
-            (Corpus::pack(level, rows.into(), Cancellation::NONE), SearchSpec::new(metric, Some(48), None));
-        let (queries, short) = (query.repeat(48), if metric == Metric::L2 { 1e-14 } else { -1e-14 });
+        let corpus = Corpus::pack(level, rows.into(), Cancellation::NONE);
+        let spec = SearchSpec::new(metric, Some(48), None);
+        let queries = query.repeat(48);
+        let short = if metric == Metric::L2 { 1e-14 } else { -1e-14 };
         let queries = DenseView::new(&queries, 48, query.len()).unwrap();
         let expected = reference(rows.into(), queries.slice(0, 1).into(), spec).remove(0);
         let limits = Vec::from_iter(expected.iter().map(|near| Some(near.score + short * near.score.abs())));

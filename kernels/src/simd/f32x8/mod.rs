@@ -78,7 +78,8 @@ impl Pair {
     /// With infinity in one lane.
     #[inline(always)]
     pub(crate) fn without(self, lane: u32) -> Self {
-        let (Self { cpu, halves: [low, high] }, infinity) = (self, self.cpu.splat(f32::INFINITY));
+        let Self { cpu, halves: [low, high] } = self;
+        let infinity = self.cpu.splat(f32::INFINITY);
         let low = cpu.equal(&[0, 1, 2, 3, 4, 5, 6, 7], lane).select(infinity, low);
         let high = cpu.equal(&[8, 9, 10, 11, 12, 13, 14, 15], lane).select(infinity, high);
         Self { cpu, halves: [low, high] }
@@ -121,9 +122,11 @@ impl<'a> EightRows<'a> {
 
 /// The positions of the set bits of each byte.
 static POSITIONS: [[u32; 8]; 256] = {
-    let (mut table, mut byte) = ([[0; 8]; 256], 0usize);
+    let mut table = [[0; 8]; 256];
+    let mut byte = 0usize;
     while byte < 256 {
-        let (mut rest, mut at) = (byte, 0);
+        let mut rest = byte;
+        let mut at = 0;
         while rest != 0 {
             table[byte][at] = rest.trailing_zeros();
             (rest, at) = (rest & (rest - 1), at + 1);

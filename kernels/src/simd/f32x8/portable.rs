@@ -81,7 +81,8 @@ impl Cpu {
         let mut sums = [0.0; 8];
         for quad in 0..a.dim / 4 {
             for (x, y) in self.columns(a, quad).into_iter().zip(self.columns(b, quad)) {
-                let (x, y) = (x.to_array().map(f64::from), y.to_array().map(f64::from));
+                let x = x.to_array().map(f64::from);
+                let y = y.to_array().map(f64::from);
                 sums = from_fn(|at| {
                     sums[at] + if IS_L2 { (x[at] - y[at]) * (x[at] - y[at]) } else { x[at] * y[at] }
                 });

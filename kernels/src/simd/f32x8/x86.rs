@@ -72,7 +72,8 @@ impl Cpu {
     /// Lanes that add up to the dot product of 64 int8 values, none of which is −128.
     #[inline(always)]
     pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
-        let (f, mut sum) = (self.0.avx2, self.splat_word(0));
+        let f = self.0.avx2;
+        let mut sum = self.splat_word(0);
         for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
             let (a, b) = (self.load_words(a).1, self.load_words(b).1);
             let pairs = f._mm256_maddubs_epi16(f._mm256_abs_epi8(a), f._mm256_sign_epi8(b, a));
@@ -109,7 +110,8 @@ impl Cpu {
             for (half, sum) in sums.iter_mut().enumerate() {
                 let mut terms = [*sum; 4];
                 for (lane, term) in terms.iter_mut().enumerate() {
-                    let (x, y) = (a.rows[4 * half + lane].as_ptr(), b.rows[4 * half + lane].as_ptr());
+                    let x = a.rows[4 * half + lane].as_ptr();
+                    let y = b.rows[4 * half + lane].as_ptr();
                     // SAFETY: every row has `dim` values, so it has this quad.
                     let (x, y) = unsafe { (_mm_loadu_ps(x.add(4 * quad)), _mm_loadu_ps(y.add(4 * quad))) };
                     let (x, y) = (f._mm256_cvtps_pd(x), f._mm256_cvtps_pd(y));
@@ -146,7 +148,8 @@ impl Cpu {
     /// 32 integers from −128 to 127 as bytes, four to a word.
     #[inline(always)]
     pub(crate) fn pack(self, values: [[i32; 8]; 4]) -> [i32; 8] {
-        let (f, [a, b, c, d]) = (self.0.avx2, cast::<_, [__m256i; 4]>(values));
+        let f = self.0.avx2;
+        let [a, b, c, d] = cast::<_, [__m256i; 4]>(values);
         let bytes = f._mm256_packs_epi16(f._mm256_packs_epi32(a, b), f._mm256_packs_epi32(c, d));
         cast(f._mm256_permutevar8x32_epi32(bytes, cast([0, 4, 1, 5, 2, 6, 3, 7])))
     }
@@ -154,12 +157,14 @@ impl Cpu {
     /// Four columns of the rows, from column `4 · quad` on. Those beyond the last are zero.
     #[inline(always)]
     pub(crate) fn columns(self, rows: &EightRows<'_>, quad: usize) -> [F32x8; 4] {
-        let (f, first) = (self.0.avx, 4 * quad);
+        let f = self.0.avx;
+        let first = 4 * quad;
         assert!(first < rows.dim);
         let mut halves = [f._mm256_setzero_ps(); 4];
         if rows.dim - first >= 4 {
             for (lane, out) in halves.iter_mut().enumerate() {
-                let (low, high) = (rows.rows[lane].as_ptr(), rows.rows[lane + 4].as_ptr());
+                let low = rows.rows[lane].as_ptr();
+                let high = rows.rows[lane + 4].as_ptr();
                 // SAFETY: every row has `dim` values, so four follow from `first` on.
                 *out =
                     unsafe { f._mm256_set_m128(_mm_loadu_ps(high.add(first)), _mm_loadu_ps(low.add(first))) };
@@ -167,7 +172,8 @@ impl Cpu {
         } else {
             let mask = f._mm256_castsi256_si128(first_lanes(rows.dim - first));
             for (lane, out) in halves.iter_mut().enumerate() {
-                let (low, high) = (rows.rows[lane].as_ptr(), rows.rows[lane + 4].as_ptr());
+                let low = rows.rows[lane].as_ptr();
+                let high = rows.rows[lane + 4].as_ptr();
                 // SAFETY: `self` proves AVX. Every row has `dim` values, and the mask selects those from `first` on.
                 *out = unsafe {
                     f._mm256_set_m128(
@@ -199,7 +205,8 @@ impl F32x8 {
     #[inline(always)]
     pub(crate) fn to_f64(self) -> [f64; 8] {
         let f = self.0.avx;
-        let (low, high) = (f._mm256_castps256_ps128(self.1), f._mm256_extractf128_ps::<1>(self.1));
+        let low = f._mm256_castps256_ps128(self.1);
+        let high = f._mm256_extractf128_ps::<1>(self.1);
         cast([f._mm256_cvtps_pd(low), f._mm256_cvtps_pd(high)])
     }
 

@@ -17,7 +17,8 @@ fn stream(from: &[u32], to: &mut [u32]) {
     use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_sfence, _mm_stream_si128};
     // SAFETY: any bits are four words.
     let (head, lines, _) = unsafe { to.align_to_mut::<[__m128i; 4]>() };
-    let (head, lines) = (head.len(), lines.len());
+    let head = head.len();
+    let lines = lines.len();
     to[..head].copy_from_slice(&from[..head]);
     assert!(from.len() == to.len() && head + 16 * lines <= to.len());
     for line in 0..lines {

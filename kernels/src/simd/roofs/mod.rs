@@ -79,7 +79,8 @@ impl WithSimd for MultiplyAdd {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> u64 {
         // Factors that keep every sum finite, hidden from the compiler.
-        let (a, b) = (std::hint::black_box(0.999), std::hint::black_box(0.001));
+        let a = std::hint::black_box(0.999);
+        let b = std::hint::black_box(0.001);
         let (a, b) = (simd.splat_f32s(a), simd.splat_f32s(b));
         let mut sums = [b; SUMS];
         for _ in 0..self.rounds {
@@ -146,7 +147,8 @@ mod tests {
             let has_vnni = CpuLevel::serving(isa) >= CpuLevel::CascadeLake;
             assert_eq!(arithmetic(isa, Unit::Int8, 10).is_some(), has_vnni);
             assert!(arithmetic(isa, Unit::Bf16, 10).is_none() || isa >= Isa::Avx512Vnni);
-            let (one, two) = (arithmetic(isa, Unit::F32, 1), arithmetic(isa, Unit::F32, 2));
+            let one = arithmetic(isa, Unit::F32, 1);
+            let two = arithmetic(isa, Unit::F32, 2);
             assert_eq!(one.map(|ops| 2 * ops), two);
         }
     }

@@ -43,7 +43,8 @@ impl Amx {
     /// fit it.
     #[inline(always)]
     pub(super) fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-        let (stride, steps) = (left.stride, left.stride / WIDTH);
+        let stride = left.stride;
+        let steps = left.stride / WIDTH;
         assert!(stride == steps * WIDTH && left.codes.len() == SIDE * stride && panel.len() == SIDE * stride);
         // SAFETY: the processor has the instructions and the system allows them (`self`). Rows are read at
         // `codes + row · stride + 64 · step` for row < 32 and step < stride / 64: inside 32 · stride bytes.

@@ -139,7 +139,8 @@ impl Madd for Emulated {
     }
 
     fn pairs(self, quads: [i32; 16], quad: i32) -> [i32; 16] {
-        let (bytes, signed): ([[u8; 2]; 32], [[i8; 2]; 2]) = (bytemuck::cast(quads), bytemuck::cast(quad));
+        let bytes: [[u8; 2]; 32] = bytemuck::cast(quads);
+        let signed: [[i8; 2]; 2] = bytemuck::cast(quad);
         let product = |i: usize, j: usize| i16::from(bytes[i][j]) * i16::from(signed[i % 2][j]);
         let pairs: [i16; 32] = std::array::from_fn(|i| product(i, 0).saturating_add(product(i, 1)));
         bytemuck::cast(pairs)

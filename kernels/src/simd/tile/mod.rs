@@ -233,7 +233,8 @@ mod tests {
     }
 
     fn check(rows: &[i8], corpus: &[i8], dim: usize) {
-        let (n, m) = (rows.len() / dim, corpus.len() / dim);
+        let n = rows.len() / dim;
+        let m = corpus.len() / dim;
         let expected = naive(rows, corpus, dim);
         for level in Level::all() {
             let isa = level.cpu_level();
@@ -304,7 +305,8 @@ mod tests {
     #[test]
     fn a_row_may_be_set_again_after_a_product() {
         for level in Level::all() {
-            let (mut left, right) = (ByteRows::pack(&[1; 8], 4), panels(&[1; 4], 4));
+            let mut left = ByteRows::pack(&[1; 8], 4);
+            let right = panels(&[1; 4], 4);
             let mut sink = Collect { rows: 2, corpus: 1, all: vec![0; 2] };
             products(level, &left, 0..1, &right, 0..1, &mut sink);
             left.set(1, &[2; 4]);
@@ -318,7 +320,8 @@ mod tests {
         for level in Level::all() {
             let outer = prepare(level);
             check(&[1, 2, 3], &[4, 5, 6], 3); // prepares and releases
-            let (left, right) = (ByteRows::pack(&[3; 320], 10), panels(&[2; 320], 10));
+            let left = ByteRows::pack(&[3; 320], 10);
+            let right = panels(&[2; 320], 10);
             let mut dots = Aligned::default();
             level.dispatch(Times(level, left.block(0), right.panel(0), &mut dots.0));
             drop(outer);

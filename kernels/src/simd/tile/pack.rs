@@ -39,7 +39,8 @@ impl ByteRows {
     /// `rows` rows of zeros, to be filled by [`set`](Self::set).
     pub(crate) fn zeroed(rows: usize, dim: usize) -> Self {
         assert!(dim < DIM_LIMIT, "a dot product must fit 32 bits");
-        let (padded, stride) = (rows.next_multiple_of(SIDE), dim.next_multiple_of(DEPTH));
+        let padded = rows.next_multiple_of(SIDE);
+        let stride = dim.next_multiple_of(DEPTH);
         Self {
             rows,
             dim,
@@ -199,8 +200,10 @@ pub(crate) fn pack_both_sides<T: Send>(
     fill: impl Fn(Range<usize>, &mut [i8], usize) -> T + Sync,
 ) -> (ByteRows, BytePanels, Vec<T>) {
     let padded = rows.div_ceil(SIDE) * SIDE * digits;
-    let (mut left, mut right) = (ByteRows::zeroed(padded, dim), BytePanels::zeroed(padded, dim));
-    let (depth, together) = (left.stride, (SIDE * digits).max(1));
+    let mut left = ByteRows::zeroed(padded, dim);
+    let mut right = BytePanels::zeroed(padded, dim);
+    let depth = left.stride;
+    let together = (SIDE * digits).max(1);
     let bytes = (together * depth).max(1);
     let blocks = left.codes.par_chunks_exact_mut(bytes).zip(left.starts.par_chunks_exact_mut(together));
     let blocks = blocks.zip(right.codes.par_chunks_exact_mut(bytes)).enumerate();

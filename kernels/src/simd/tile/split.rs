@@ -62,8 +62,10 @@ impl Split {
 
     /// These codes, and what they lack of the block.
     fn with(block: Block<'_>, codes: AlignedBuf<i8>, is_by_twos: bool) -> Option<Self> {
-        let (whole, kept) = (block.codes.as_chunks::<4>().0, codes.as_chunks::<4>().0);
-        let (words, mut rests) = (block.dim.div_ceil(4), Vec::new());
+        let whole = block.codes.as_chunks::<4>().0;
+        let kept = codes.as_chunks::<4>().0;
+        let words = block.dim.div_ceil(4);
+        let mut rests = Vec::new();
         let most = block.rows * words / if is_by_twos { WORDS_PER_REST_OF_TWO } else { WORDS_PER_REST };
         for word in 0..words {
             for row in 0..block.rows {
@@ -85,8 +87,10 @@ impl Split {
 /// As much of the second pair as may be added to the first in 16 bits.
 #[inline(always)]
 fn beside(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
-    let ([a, b], [c, d]) = (first.map(i16::from), second.map(i16::from));
-    let (low, high) = (-128 - a.min(0) - b.min(0), 128 - a.max(0) - b.max(0));
+    let [a, b] = first.map(i16::from);
+    let [c, d] = second.map(i16::from);
+    let low = -128 - a.min(0) - b.min(0);
+    let high = 128 - a.max(0) - b.max(0);
     let c = c.max(low).min(high);
     [c as i8, d.max(low - c.min(0)).min(high - c.max(0)) as i8]
 }
@@ -129,7 +133,8 @@ pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut 
     }
     let words: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
     for rest in rests {
-        let (dots, lanes) = (&mut dots[usize::from(rest.row) % SIDE], &words[usize::from(rest.word)]);
+        let dots = &mut dots[usize::from(rest.row) % SIDE];
+        let lanes = &words[usize::from(rest.word)];
         for v in 0..SIDE / S::LANES {
             let sum = simd.dot4(load::<S>(dots, v), load::<S>(lanes, v), rest.codes);
             store::<S>(dots, v, sum);
@@ -145,7 +150,8 @@ fn in_steps<S: Madd, const R: usize, const W: usize>(
     vectors: &[[S::Words; 2]],
     dots: &mut Dots,
 ) {
-    let (steps, bytes) = (left.rows.div_ceil(R), size_of_val(vectors));
+    let steps = left.rows.div_ceil(R);
+    let bytes = size_of_val(vectors);
     for (number, first) in (0..left.rows).step_by(R).enumerate() {
         // With few rows memory sets the pace, so every step fetches its share of the next panel.
         let ahead = if (2..=4).contains(&steps) {

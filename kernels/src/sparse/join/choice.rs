@@ -72,8 +72,8 @@ pub(crate) fn check_method(pairs: &Pairs<'_>, options: &SparseJoinOptions) -> Re
             got: Metric::Cosine,
         }),
         (Some(BitPlanes), _) => {
-            let (got, limit) =
-                (Vocabulary::of(pairs.right()).len().max(longest(pairs.left())), Planes::MAX_COLUMNS);
+            let got = Vocabulary::of(pairs.right()).len().max(longest(pairs.left()));
+            let limit = Planes::MAX_COLUMNS;
             if got <= limit {
                 Ok(())
             } else {
@@ -92,10 +92,13 @@ pub(super) fn choose<'a>(
     at_least: Decimal,
     cancellation: &Cancellation,
 ) -> (Choice<'a>, Estimates) {
-    let (right, entries) = (pairs.right(), pairs.size().1);
+    let right = pairs.right();
+    let entries = pairs.size().1;
     let considers = |method, may_win: bool| options.method.map_or(may_win, |requested| requested == method);
     let is_jaccard = options.similarity == Similarity::Jaccard;
-    let (mut best, mut best_ns, mut estimates) = (Choice::Scan, f64::INFINITY, Estimates::default());
+    let mut best = Choice::Scan;
+    let mut best_ns = f64::INFINITY;
+    let mut estimates = Estimates::default();
 
     let are_long_sets = right.dim() as usize > Planes::MAX_COLUMNS && right.nnz() >= LONG_SET * right.rows();
     if considers(SparseJoinMethod::Signatures, is_jaccard && are_long_sets) {
@@ -163,14 +166,17 @@ pub(crate) fn explain(
 fn sample_scan(level: Level, pairs: &Pairs<'_>) -> (Explanation, u32) {
     let factor = (pairs.size().1 >> 20) as u32 + 1;
     let sample = |rows: &SparseBatch<'_>| {
-        let (mut indptr, mut indices, last) = (vec![0], Vec::new(), u32::MAX / factor);
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        let last = u32::MAX / factor;
         for row in 0..rows.rows() {
             indices.extend(rows.row(row).0.iter().filter(|column| column.wrapping_mul(0x9E37_79B1) <= last));
             indptr.push(indices.len());
         }
         (indptr, indices)
     };
-    let (left, right) = (sample(pairs.left()), (!pairs.is_triangle()).then(|| sample(pairs.right())));
+    let left = sample(pairs.left());
+    let right = (!pairs.is_triangle()).then(|| sample(pairs.right()));
     let right = right.as_ref().map(|(indptr, indices)| Side { indptr, indices, units: Vec::new() });
     let left = Side { indptr: &left.0, indices: &left.1, units: Vec::new() };
     (Index::explain(level, wants(Similarity::Jaccard), &left, right.as_ref()), factor)
@@ -190,7 +196,9 @@ fn sample(rows: usize) -> impl ExactSizeIterator<Item = usize> {
 fn estimate_planes(pairs: &Pairs<'_>, columns: usize, at_least: f64) -> f64 {
     let sizes =
         |rows: &SparseBatch<'_>| Vec::from_iter(sample(rows.rows()).map(|row| rows.row_len(row) as f64));
-    let (left, right, rows) = (sizes(pairs.left()), sizes(pairs.right()), pairs.right().rows());
+    let left = sizes(pairs.left());
+    let right = sizes(pairs.right());
+    let rows = pairs.right().rows();
     let of_row = |&a: &f64| {
         let near = right.iter().filter(|&&b| a.min(b) >= 0.9 * at_least * a.max(b)).count();
         Planes::counting_ns(rows * near / right.len().max(1), a)
@@ -207,7 +215,10 @@ fn estimate_signatures(
     filter: &SignatureFilter<'_>,
     cancellation: &Cancellation,
 ) -> PrefixFilterEstimate {
-    let (left, mut probe, mut candidates, mut merged) = (pairs.left(), SignatureProbe::default(), 0, 0);
+    let left = pairs.left();
+    let mut probe = SignatureProbe::default();
+    let mut candidates = 0;
+    let mut merged = 0;
     for i in sample(left.rows()).take_while(|_| !cancellation.is_cancelled()) {
         let found = filter.candidates(level, &mut probe, i).len();
         (candidates, merged) = (candidates + found, merged + found * left.row_len(i));
@@ -249,7 +260,10 @@ pub(crate) fn estimate(
     cancellation: &Cancellation,
 ) -> PrefixFilterEstimate {
     let rows = filter.left().rows();
-    let (mut probe, mut entries, mut candidates, mut scored) = (Probe::default(), 0, 0, 0);
+    let mut probe = Probe::default();
+    let mut entries = 0;
+    let mut candidates = 0;
+    let mut scored = 0;
     for i in sample(rows).take_while(|_| !cancellation.is_cancelled()) {
         let found = probe.candidates(level, filter, i);
         entries += filter.left().row_len(i);

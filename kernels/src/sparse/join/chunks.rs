@@ -60,7 +60,8 @@ fn in_chunks(
     run: &(dyn Fn(Range<usize>) -> Vec<ScoredPair> + Sync),
     give: ChunkSink<'_>,
 ) -> ControlFlow<()> {
-    let (mut first, mut tasks_per_thread) = (0, 1);
+    let mut first = 0;
+    let mut tasks_per_thread = 1;
     while first < count {
         let tasks = first..count.min(first + tasks_per_thread * pool.current_num_threads());
         first = tasks.end;

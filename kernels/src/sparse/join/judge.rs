@@ -108,12 +108,15 @@ impl<F: Filter> Consumer for Found<'_, F> {
         let limit = filter.limit(i);
         let mut least = filter.least(first);
         let len = dots.len().max(counts.len());
-        let (mut dots, mut rest) = (&dots[..], &counts[..]);
+        let mut dots = &dots[..];
+        let mut rest = &counts[..];
         let mut candidates = std::mem::take(&mut self.candidates);
         let mut at = 0;
         while !dots.is_empty() || !rest.is_empty() {
             // A last group that is not full is filled up with pairs that share nothing, which may pass as any.
-            let (dots, counts, least) = (take(&mut dots), take(&mut rest), take(&mut least));
+            let dots = take(&mut dots);
+            let counts = take(&mut rest);
+            let least = take(&mut least);
             let mut passes = [false; LANES];
             for lane in 0..LANES {
                 passes[lane] = F::may_pass(limit, least[lane], dots[lane], counts[lane]);
@@ -152,7 +155,8 @@ impl<'a> Cosines<'a> {
             (0..batch.rows()).map(|row| SquaredNorm::of_values(batch.row(row).1)).collect()
         };
         let longest = pairs.right().indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0);
-        let (left_norms, right_norms) = (norms(pairs.left()), norms(pairs.right()));
+        let left_norms = norms(pairs.left());
+        let right_norms = norms(pairs.right());
         Self { pairs, at_least, left_norms, right_norms, longest }
     }
 }

@@ -126,7 +126,8 @@ impl<'a> Join<'a> {
             Method::Filter(source, judge) => self.filter(source, judge, tasks),
             Method::Planes(planes, vocabulary, threshold) => {
                 self.tasks.together(tasks, self.cancellation, |rows| {
-                    let (left, goal) = (self.pairs.left(), Goal::join(*threshold, self.pairs.is_triangle()));
+                    let left = self.pairs.left();
+                    let goal = Goal::join(*threshold, self.pairs.is_triangle());
                     let has_partners =
                         |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
                     let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();

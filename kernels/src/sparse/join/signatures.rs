@@ -113,7 +113,8 @@ impl<T: bytemuck::Pod + Send> Ragged<T> {
 
     #[inline(always)]
     fn rows<'a>(&'a self) -> impl Fn(usize) -> &'a [T] {
-        let (starts, items) = (&self.starts[..], &self.items[..]);
+        let starts = &self.starts[..];
+        let items = &self.items[..];
         move |row| &items[starts[row]..starts[row + 1]]
     }
 }
@@ -135,7 +136,9 @@ fn write_signature(columns: &[u32], signature: &mut [u64]) {
 #[inline(always)]
 fn differing_bits(a: &[u64], b: &[u64]) -> usize {
     let (short, long) = if a.len() <= b.len() { (a, b) } else { (b, a) };
-    let (short, long, mut count) = (short.as_chunks::<4>().0, long.as_chunks::<4>().0, 0);
+    let short = short.as_chunks::<4>().0;
+    let long = long.as_chunks::<4>().0;
+    let mut count = 0;
     for (mut at, mut words) in short.iter().copied().enumerate() {
         while let Some(others) = long.get(at) {
             words.iter_mut().zip(others).for_each(|(word, other)| *word ^= other);
@@ -169,8 +172,8 @@ impl<'a> SignatureFilter<'a> {
         at_least: Decimal,
         cancellation: &Cancellation,
     ) -> Self {
-        let (at_least, frequencies) =
-            (AtLeast(at_least.ten_thousandths() as u64), Frequencies::of(pairs.right()));
+        let at_least = AtLeast(at_least.ten_thousandths() as u64);
+        let frequencies = Frequencies::of(pairs.right());
         let prefix = |columns: &[u32], prefix: &mut [u32]| frequencies.write_prefix(columns, prefix);
         let signature = |columns: &[u32], words: &mut [u64]| {
             compiled_for(
@@ -183,7 +186,8 @@ impl<'a> SignatureFilter<'a> {
             prefixes: Ragged::of(rows, |size| at_least.prefix_len(size), prefix, cancellation),
             signatures: Ragged::of(rows, |size| at_least.signature_words(size), signature, cancellation),
         };
-        let (left, right) = ((!pairs.is_triangle()).then(|| sketches(pairs.left())), sketches(pairs.right()));
+        let left = (!pairs.is_triangle()).then(|| sketches(pairs.left()));
+        let right = sketches(pairs.right());
         let table = PrefixTable::new(&right.prefixes.items, &right.prefixes.starts, cancellation);
         Self { pairs: *pairs, at_least, right, left, table }
     }
@@ -193,8 +197,11 @@ impl<'a> SignatureFilter<'a> {
         let left = self.left.as_ref().unwrap_or(&self.right);
         let candidates =
             self.table.sharing_rows(&mut probe.lookup, left.prefixes.row(i), self.pairs.first_partner(i));
-        let (size, signature, mut kept) = (self.pairs.left().row(i).0.len(), left.signatures.row(i), 0);
-        let (starts, signatures) = (self.pairs.right().indptr(), self.right.signatures.rows());
+        let size = self.pairs.left().row(i).0.len();
+        let signature = left.signatures.row(i);
+        let mut kept = 0;
+        let starts = self.pairs.right().indptr();
+        let signatures = self.right.signatures.rows();
         candidates.iter().for_each(|&j| prefetch(signatures(j as usize), 0));
         compiled_for(
             Some(level),

@@ -17,11 +17,14 @@ fn rows(count: usize, longest: u64, columns: u64, stride: u32) -> SparseBatch<'s
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (state >> 33) % n
     };
-    let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::<f32>::new());
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut values = Vec::<f32>::new();
     for row in 0..count {
         let mut new = below(longest + 1);
         if row > 0 && below(2) == 0 {
-            let (source, sign) = (below(row as u64) as usize, if below(4) == 0 { -1.0 } else { 1.0 });
+            let source = below(row as u64) as usize;
+            let sign = if below(4) == 0 { -1.0 } else { 1.0 };
             for at in (indptr[source]..indptr[source + 1]).filter(|_| below(8) > 0) {
                 indices.push(indices[at]);
                 values.push(sign * values[at]);
@@ -75,10 +78,14 @@ fn every_backend() -> Vec<Kernels> {
 #[test]
 fn all_methods_find_the_pairs_of_a_brute_force() {
     const SCALE: i128 = 1_000_000_000;
-    let (short, wider, long) = (rows(200, 5, 30, 1), rows(40, 5, 60, 1), rows(24, 150, 400, 1));
-    let (spread, other) = (rows(60, 6, 90, 1 << 24), rows(50, 6, 200, 1 << 24));
+    let short = rows(200, 5, 30, 1);
+    let wider = rows(40, 5, 60, 1);
+    let long = rows(24, 150, 400, 1);
+    let spread = rows(60, 6, 90, 1 << 24);
+    let other = rows(50, 6, 200, 1 << 24);
     let between = |left, right| Pairs::between(left, right).unwrap();
-    let (backends, mut on_threshold) = (every_backend(), 0);
+    let backends = every_backend();
+    let mut on_threshold = 0;
     for pairs in [Pairs::of(&short), Pairs::of(&long), between(&wider, &short), between(&other, &spread)] {
         for similarity in [Similarity::Cosine, Similarity::Jaccard] {
             let all = brute_force(&pairs, similarity);
@@ -134,7 +141,8 @@ fn empty_rows_can_be_left_out() {
 
 #[test]
 fn a_threshold_out_of_range_is_refused() {
-    let (batch, kernels) = (rows(2, 2, 2, 1), Kernels::detect().unwrap());
+    let batch = rows(2, 2, 2, 1);
+    let kernels = Kernels::detect().unwrap();
     for text in ["0", "-0.5", "0.00009999", "1.00000000000000000001"] {
         let error = kernels.sparse_join(&Pairs::of(&batch), &options(Similarity::Cosine, text)).unwrap_err();
         assert!(error.to_string().contains("from 0.0001 to 1"), "{error}");
@@ -146,8 +154,10 @@ fn a_sink_or_a_control_stops_the_join() {
     let batch = rows(600, 5, 30, 1);
     for kernels in every_backend() {
         for method in [Scan, Prefix, BitPlanes, Signatures] {
-            let (pairs, options) = (Pairs::of(&batch), options(Similarity::Jaccard, "0.5").method(method));
-            let (control, mut chunks) = (Control::new(), 0);
+            let pairs = Pairs::of(&batch);
+            let options = options(Similarity::Jaccard, "0.5").method(method);
+            let control = Control::new();
+            let mut chunks = 0;
             let stopped = kernels.sparse_join_into(&pairs, &options, &mut |_| {
                 chunks += 1;
                 ControlFlow::Break(())
@@ -167,7 +177,8 @@ fn a_sink_or_a_control_stops_the_join() {
 #[test]
 fn many_short_rows_are_filtered_and_long_ones_scanned() {
     let kernels = Kernels::detect().unwrap();
-    let (short, long) = (rows(20_000, 12, 3_000, 1), rows(1_000, 300, 400, 1));
+    let short = rows(20_000, 12, 3_000, 1);
+    let long = rows(1_000, 300, 400, 1);
     let options = options(Similarity::Cosine, "0.8");
     let explain = |batch| kernels.explain_sparse_join(&Pairs::of(batch), &options).unwrap();
     let (Some(of_short), Some(of_long)) = (explain(&short), explain(&long)) else {
@@ -191,8 +202,8 @@ fn sets_are_joined_by_the_method_that_suits_them() {
         (rows(30_000, 12, 3_000, 1), "0.95", Prefix),
     ];
     for (batch, at_least, method) in cases {
-        let (pairs, options) =
-            (Pairs::of(&batch), options(Similarity::Jaccard, at_least).skip_empty_rows(true));
+        let pairs = Pairs::of(&batch);
+        let options = options(Similarity::Jaccard, at_least).skip_empty_rows(true);
         let explanation = kernels.explain_sparse_join(&pairs, &options).unwrap().unwrap();
         assert_eq!(explanation.method, method, "{explanation}");
         let [chosen, scanned] = [options, options.method(Scan)]
@@ -203,7 +214,8 @@ fn sets_are_joined_by_the_method_that_suits_them() {
 
 #[test]
 fn a_method_that_cannot_join_the_rows_is_refused() {
-    let (batch, kernels) = (rows(500, 1_000, 1 << 22, 997), Kernels::detect().unwrap());
+    let batch = rows(500, 1_000, 1 << 22, 997);
+    let kernels = Kernels::detect().unwrap();
     let error = |similarity, method| {
         kernels
             .sparse_join(&Pairs::of(&batch), &options(similarity, "0.5").method(method))
@@ -216,7 +228,8 @@ fn a_method_that_cannot_join_the_rows_is_refused() {
 
 #[test]
 fn conflicting_pairs_are_those_of_the_conflict_matrix() {
-    let (batch, thresholds) = (rows(200, 6, 60, 1), Thresholds::default());
+    let batch = rows(200, 6, 60, 1);
+    let thresholds = Thresholds::default();
     let job = Comparison { left: &batch, right: &batch, triangle: true, keys: None };
     let mut expected =
         crate::conflict::reference::matrix::conflict_matrix(&job, &thresholds, Cancellation::NONE)
@@ -225,8 +238,8 @@ fn conflicting_pairs_are_those_of_the_conflict_matrix() {
     expected.retain(|pair| pair.class == ConflictClass::Conflicting);
     let rules: std::collections::BTreeSet<_> = expected.iter().map(|pair| pair.rule.number()).collect();
     assert_eq!(Vec::from_iter(rules), [4, 5, 7]);
-    let (input, cancellation) =
-        (ConflictInput::all_pairs((&batch).into(), None).unwrap(), Cancellation::default());
+    let input = ConflictInput::all_pairs((&batch).into(), None).unwrap();
+    let cancellation = Cancellation::default();
     for kernels in every_backend() {
         assert!(kernels.conflicting_pairs(&input, &thresholds).unwrap().value == expected, "{kernels:?}");
         if let Some(level) = Level::open(kernels.isa()) {

@@ -244,13 +244,15 @@ impl<'a> Survey<'a> {
 
     fn plan(&self, level: Level, wants: Wants) -> (Plan, Explanation) {
         let column = |number: usize| {
-            let (left, right) = (self.left_counts[number], self.right_counts[number]);
+            let left = self.left_counts[number];
+            let right = self.right_counts[number];
             // Columns number at most u32::MAX.
             self.meets(number).then_some(Column { number: number as u32, left, right })
         };
         let columns = (0..self.right_counts.len()).filter_map(column).collect();
         let entries = self.entries();
-        let (left_rows, right_rows) = (self.left.rows(), self.right.rows());
+        let left_rows = self.left.rows();
+        let right_rows = self.right.rows();
         choose(level, wants, Shape { left_rows, right_rows, triangle: self.triangle, entries }, columns)
     }
 
@@ -333,7 +335,8 @@ impl<'a> Survey<'a> {
         }
         // Whole groups need no loop over what is left; places must fit 32 bits all the same.
         let group = if columns.len() < MOST_FILLED { GROUP } else { 1 };
-        let (mut starts, mut next) = (Vec::with_capacity(layout.lists + 1), Vec::with_capacity(layout.lists));
+        let mut starts = Vec::with_capacity(layout.lists + 1);
+        let mut next = Vec::with_capacity(layout.lists);
         let mut end = 0;
         for &len in &lens {
             starts.push(end);
@@ -371,7 +374,8 @@ impl<'a> Survey<'a> {
             if is_placed {
                 continue;
             }
-            let (chunk, lane) = (local / CHUNK, local % CHUNK);
+            let chunk = local / CHUNK;
+            let lane = local % CHUNK;
             #[expect(clippy::needless_range_loop, reason = "`at` numbers entries of several slices")]
             for at in self.right.indptr[row]..self.right.indptr[row + 1] {
                 match role_of(self.right_columns[at]) {
@@ -413,7 +417,8 @@ impl<'a> Survey<'a> {
         let ends = &self.right.indptr[rows.start..=rows.end];
         let is_full = |row: &[usize]| layout.full_row(&self.right_columns[row[0]..row[1]]).is_some();
         let Some(full) = layout.full.as_ref().filter(|_| ends.windows(2).all(is_full)) else { return false };
-        let (chunk, lane) = ((rows.start - block.first) / CHUNK, (rows.start - block.first) % CHUNK);
+        let chunk = (rows.start - block.first) / CHUNK;
+        let lane = (rows.start - block.first) % CHUNK;
         for (column, &place) in full.places.iter().enumerate() {
             let line =
                 &mut block.tile[(chunk * layout.dense + place as usize) * CHUNK + lane..][..rows.len()];

@@ -159,7 +159,8 @@ impl<C: Consumer> Task<'_, C> {
     /// Fills the accumulators of a group of rows with what the dense dimensions give.
     #[inline(always)]
     fn dense<S: pulp::Simd>(&mut self, simd: S, rows: Range<usize>, block: &Block) {
-        let (index, stride) = (self.index, block.stride());
+        let index = self.index;
+        let stride = block.stride();
         let first = self.first_partner(rows.start, block) / CHUNK;
         if C::WANTS.dots {
             let chunk_len = block.tile.len() / (stride / CHUNK);
@@ -182,7 +183,8 @@ impl<C: Consumer> Task<'_, C> {
     fn row<S: pulp::Simd>(&mut self, simd: S, i: usize, block: &Block, at: usize, first: usize, dense: bool) {
         let own = self.is_own(i, block);
         let Scratch { dots, counts, .. } = &mut *self.scratch;
-        let (mut dots, mut counts) = (&mut dots[..], &mut counts[..]);
+        let mut dots = &mut dots[..];
+        let mut counts = &mut counts[..];
         if C::WANTS.dots {
             dots = &mut dots[at..at + block.stride()];
         }

@@ -18,7 +18,9 @@ impl Accumulator {
     /// Adds a term to each of some rows.
     #[inline]
     pub(super) fn add(&mut self, terms: impl Iterator<Item = (u32, i32)>) {
-        let (sums, touched, mut count) = (&mut self.sums[..], &mut self.touched[..], self.count);
+        let sums = &mut self.sums[..];
+        let touched = &mut self.touched[..];
+        let mut count = self.count;
         for (row, term) in terms {
             let sum = &mut sums[row as usize];
             // No branch: whether a row is new is unpredictable.

@@ -30,15 +30,19 @@ pub(super) struct InvertedLists {
 
 impl InvertedLists {
     pub(super) fn new(corpus: &SparseCorpus<'_>, cancellation: &Cancellation) -> Result<Self, KernelError> {
-        let (rows, counts, norms) = (corpus.rows(), &corpus.vocabulary.counts, &corpus.norms().of_rows);
-        let (lists, common_len) =
-            (corpus.vocabulary.entries(rows), (rows.rows() / COMMON).max(MIN_SKIPPED_LIST));
-        let (mut ranges, mut postings) = (Buckets::of_lens(counts), vec![Posting::default(); rows.nnz()]);
+        let rows = corpus.rows();
+        let counts = &corpus.vocabulary.counts;
+        let norms = &corpus.norms().of_rows;
+        let lists = corpus.vocabulary.entries(rows);
+        let common_len = (rows.rows() / COMMON).max(MIN_SKIPPED_LIST);
+        let mut ranges = Buckets::of_lens(counts);
+        let mut postings = vec![Posting::default(); rows.nnz()];
         let mut common_shares = Vec::with_capacity(rows.rows());
         let mut scatter = Scatter::new(&mut postings);
         for (row, &norm) in norms.iter().enumerate() {
             cancellation.check()?;
-            let (values, mut common_square) = (rows.row(row).1, 0.0);
+            let values = rows.row(row).1;
+            let mut common_square = 0.0;
             for (&list, &value) in lists[rows.indptr()[row]..].iter().zip(values) {
                 scatter.put(ranges.place(list), Posting { row: row as u32, value: fixed(value, norm) });
                 common_square +=

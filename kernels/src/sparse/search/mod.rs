@@ -120,7 +120,8 @@ impl Search<'_> {
 
     fn sweep(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
         let Self { level, corpus, goal, cancellation, .. } = *self;
-        let (index, vocabulary) = (corpus.sweep_index(goal.metric, cancellation)?, &corpus.vocabulary);
+        let index = corpus.sweep_index(goal.metric, cancellation)?;
+        let vocabulary = &corpus.vocabulary;
         let task = |chosen: &[u32]| {
             let queries: Vec<_> = chosen.iter().map(|&query| self.queries.row(query as usize)).collect();
             let candidates = corpus.sums.lend(Sums::new, |sums| {
@@ -136,7 +137,8 @@ impl Search<'_> {
     /// Fills in the missing results of the queries from `first` on.
     fn scan(&self, first: usize, results: &mut [Found]) -> Result<(), KernelError> {
         let Self { corpus, queries, goal, cancellation, .. } = *self;
-        let (lists, new) = (corpus.lists(cancellation)?, || Accumulator::new(corpus.rows().rows()));
+        let lists = corpus.lists(cancellation)?;
+        let new = || Accumulator::new(corpus.rows().rows());
         results.par_chunks_mut(SCANNED).enumerate().for_each(|(task, results)| {
             corpus.accumulators.lend(new, |accumulator| {
                 for (query, result) in (first + task * SCANNED..).zip(results) {
@@ -152,7 +154,8 @@ impl Search<'_> {
     }
 
     fn refine(&self, query: Row<'_>, candidates: &[u32]) -> Vec<Neighbor> {
-        let (rows, Goal { metric, k, threshold, .. }) = (self.corpus.rows(), self.goal);
+        let rows = self.corpus.rows();
+        let Goal { metric, k, threshold, .. } = self.goal;
         // The rows are scattered, so fetch them together to overlap the cache misses.
         for (columns, values) in candidates.iter().take(64).map(|&row| rows.row(row as usize)) {
             prefetch_all(columns);

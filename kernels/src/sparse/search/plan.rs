@@ -39,7 +39,9 @@ pub(super) fn exhaustive_queries(
     let costs: Vec<_> = range.clone().into_par_iter().with_min_len(1_024).map(cost).collect();
     let all = range.start as u32..range.end as u32;
     let total = |cost: fn(&(f64, f64)) -> f64| costs.iter().map(cost).sum::<f64>();
-    let (only_scan, no_scan, mixed) = (total(|c| c.0), total(|c| c.1), total(|c| c.0.min(c.1)));
+    let only_scan = total(|c| c.0);
+    let no_scan = total(|c| c.1);
+    let mixed = total(|c| c.0.min(c.1));
     let [lists, index] = building_ns(corpus, goal.metric);
     if (lists + only_scan).min(index + no_scan) <= lists + index + mixed {
         let scans = lists + only_scan <= index + no_scan;
@@ -52,7 +54,8 @@ pub(super) fn exhaustive_queries(
 /// What the inverted lists and the metric's other index still cost. Any search may be the last, so an index is built
 /// only once doing without has cost as much (the ski rental rule).
 fn building_ns(corpus: &SparseCorpus<'_>, metric: SparseMetric) -> [f64; 2] {
-    let (lists, lost) = (INDEX_NS * corpus.rows().nnz() as f64, corpus.lost_ns.load(Relaxed) as f64);
+    let lists = INDEX_NS * corpus.rows().nnz() as f64;
+    let lost = corpus.lost_ns.load(Relaxed) as f64;
     let index = if metric == SparseMetric::Jaccard { Planes::building_ns(corpus.rows()) } else { lists };
     [(lists, corpus.has_lists()), (index, corpus.has_exhaustive_index(metric))]
         .map(|(ns, is_built)| if is_built { 0.0 } else { (ns - lost).max(0.0) })
@@ -71,7 +74,8 @@ fn exhaustive_ns(
         SparseMetric::Jaccard => (corpus.has_compact_planes && columns.len() <= Planes::MAX_QUERY_LEN)
             .then(|| Planes::counting_ns(rows, columns.len() as f64)),
         SparseMetric::Cosine | SparseMetric::Dot => {
-            let (mut postings, mut bytes) = (0, 0);
+            let mut postings = 0;
+            let mut bytes = 0;
             for count in columns.iter().map(|&column| corpus.vocabulary.count(column)) {
                 let is_common = usize::from(is_common(count, rows));
                 (postings, bytes) = (postings + (1 - is_common) * count, bytes + is_common * rows);
@@ -90,7 +94,8 @@ fn exhaustive_ns(
 fn scan_ns(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: Goal<'_>) -> f64 {
     let lists = query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.vocabulary.count(column), value));
     let postings: usize = if goal.threshold.is_some() {
-        let (bounds, mut lists) = (Bounds::new(corpus, query, goal.metric), Vec::from_iter(lists));
+        let bounds = Bounds::new(corpus, query, goal.metric);
+        let mut lists = Vec::from_iter(lists);
         let mut spare = bounds.budget(bounds.cutoff(goal.threshold)) / 4.0;
         lists.sort_unstable_by_key(|list| Reverse(list.0));
         let is_skipped = |list: &&(usize, f32)| {

@@ -69,7 +69,8 @@ impl<'a> Scan<'a> {
     pub(super) fn candidates(&mut self) -> Vec<u32> {
         let mut cutoff = self.bounds.cutoff(self.goal.threshold);
         // A threshold lets other lists wait too. Using a quarter of its budget keeps the intervals narrow.
-        let (lists, spare) = (self.lists, self.bounds.budget(cutoff) / 4.0);
+        let lists = self.lists;
+        let spare = self.bounds.budget(cutoff) / 4.0;
         let may_wait = |list: &List<'_>| {
             lists.is_common(list.postings) || list.postings.len() >= MIN_SKIPPED_LIST && list.weight <= spare
         };
@@ -150,7 +151,8 @@ impl<'a> Scan<'a> {
         mut measure: impl FnMut(u32, i64) -> Option<(f64, f64)>,
     ) -> bool {
         let shares = &self.lists.common_shares[..];
-        let (mut cutoff, mut least) = (shortlist.cutoff, self.bounds.least_sum(shortlist.cutoff));
+        let mut cutoff = shortlist.cutoff;
+        let mut least = self.bounds.least_sum(shortlist.cutoff);
         for (row, sum) in self.accumulator.sums() {
             let most = slack.most(sum, shares[row as usize]);
             if most < least || self.bounds.interval(row, most).1 < cutoff || !self.goal.allows(row) {
@@ -169,7 +171,8 @@ impl<'a> Scan<'a> {
     /// With all lists read, untouched rows share no column with the query. So their order is known, and only the first
     /// k can be in the result.
     fn add_untouched_rows(&self, cutoff: f64, rows: &mut Vec<u32>) {
-        let (corpus, Goal { metric, k, .. }) = (self.corpus, self.goal);
+        let corpus = self.corpus;
+        let Goal { metric, k, .. } = self.goal;
         let is_open = |row: &u32| !self.accumulator.is_touched(*row) && self.goal.allows(*row);
         let all = (0..corpus.rows().rows() as u32).filter(is_open);
         if metric == SparseMetric::L2 {

@@ -10,7 +10,9 @@ const DIM: u32 = 400;
 /// Up to 11 values a row, in columns with Zipf frequencies. Frequent columns get small values, as in TF-IDF.
 fn text(rows: usize, factors: &[f32]) -> SparseBatch<'static> {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let (mut indptr, mut columns, mut values) = (vec![0], Vec::new(), Vec::new());
+    let mut indptr = vec![0];
+    let mut columns = Vec::new();
+    let mut values = Vec::new();
     for _ in 0..rows {
         for _ in 0..rng.next_u32() % 12 {
             let column = libm::pow(DIM.into(), f64::from(rng.next_u32()) / f64::from(u32::MAX)) as u32;
@@ -64,7 +66,8 @@ fn top_k_without_a_threshold_reads_a_fraction_of_the_postings() {
     let rows = text(5_000, &[1.0]);
     let corpus = SparseCorpus::new(&rows);
     let mut accumulator = Accumulator::new(rows.rows());
-    let (mut read, mut all) = (0, 0);
+    let mut read = 0;
+    let mut all = 0;
     for query in (0..100).map(|row| rows.row(row)) {
         let mut scan = Scan::new(
             &corpus,
@@ -86,7 +89,8 @@ fn sweeps_and_planes_lose_no_row() {
     let masks = [2, 40].map(|step| RowMask::from_fn(9_000, |row| row % step == 1));
     for factors in [&[1.0][..], &[1.0, -1.0, 0.3], &[1.0, 1.0, 1.0, 1e30, 1e-30]] {
         let rows = text(masks[0].rows(), factors);
-        let (corpus, mut answered) = (SparseCorpus::new(&rows), [0; 3]);
+        let corpus = SparseCorpus::new(&rows);
+        let mut answered = [0; 3];
         for query in 0..120 {
             let (metric, threshold) = [(Cosine, "0.3"), (Dot, "20"), (Jaccard, "0.25")][query % 3];
             let threshold = (query % 8 >= 3).then(|| threshold.parse().unwrap());
@@ -112,7 +116,8 @@ fn an_index_is_built_once_doing_without_has_cost_as_much() {
     let rows = text(9_000, &[1.0]);
     let queries = SparseBatch::view(DIM, &[0, 0, 2], &[0, 1], &[1.0; 2]).unwrap();
     for (metric, method) in [(SparseMetric::Dot, "16-bit sweep"), (SparseMetric::Jaccard, "bit planes")] {
-        let (corpus, goal) = (SparseCorpus::new(&rows), Goal::new(metric, Some(10), None));
+        let corpus = SparseCorpus::new(&rows);
+        let goal = Goal::new(metric, Some(10), None);
         let run = |query, goal| {
             search(None, &corpus, &queries, query..query + 1, goal, Cancellation::NONE).unwrap()
         };
@@ -126,7 +131,8 @@ fn an_index_is_built_once_doing_without_has_cost_as_much() {
 
 #[test]
 fn a_cancelled_search_keeps_no_partial_index() {
-    let (rows, control) = (text(2_000, &[1.0]), crate::Control::new());
+    let rows = text(2_000, &[1.0]);
+    let control = crate::Control::new();
     let corpus = SparseCorpus::new(&rows);
     control.cancel();
     for metric in [SparseMetric::Cosine, SparseMetric::Jaccard, SparseMetric::L2] {

@@ -43,11 +43,11 @@ fn add_eight<'p>(
     for (found, &column) in planes.iter_mut().zip(columns) {
         *found = plane(column);
     }
-    let (a, b) =
-        (full_add(logic, ones, *planes[0], *planes[1]), full_add(logic, ones, *planes[2], *planes[3]));
+    let a = full_add(logic, ones, *planes[0], *planes[1]);
+    let b = full_add(logic, ones, *planes[2], *planes[3]);
     let first = full_add(logic, twos, a, b);
-    let (a, b) =
-        (full_add(logic, ones, *planes[4], *planes[5]), full_add(logic, ones, *planes[6], *planes[7]));
+    let a = full_add(logic, ones, *planes[4], *planes[5]);
+    let b = full_add(logic, ones, *planes[6], *planes[7]);
     let second = full_add(logic, twos, a, b);
     full_add(logic, fours, first, second)
 }
@@ -80,7 +80,9 @@ impl Counts {
         needed: u32,
     ) -> Plane {
         let Some(may_miss) = ((STEP * columns.len()) as u32).checked_sub(needed) else { return Plane::ZERO };
-        let (mut low, mut middle, mut done) = ([Plane::ZERO; 3], [Plane::ZERO; 2], 0);
+        let mut low = [Plane::ZERO; 3];
+        let mut middle = [Plane::ZERO; 2];
+        let mut done = 0;
         self.len = 5;
         for steps in columns.chunks(4) {
             // In four steps, a count passes a multiple of 32 at most once.
@@ -117,7 +119,9 @@ impl Counts {
     /// The k-th greatest count, for k ≤ 512.
     #[inline(always)]
     pub(super) fn kth_greatest(&self, logic: impl Logic, k: usize) -> u32 {
-        let (mut kth, mut above, mut equal) = (0, 0, Plane::FULL);
+        let mut kth = 0;
+        let mut above = 0;
+        let mut equal = Plane::FULL;
         for &digit in self.digits[..self.len].iter().rev() {
             let set = logic.and(equal, digit);
             let reaching = above + set.count_ones();

@@ -47,7 +47,8 @@ pub(crate) struct Nearest {
 
 impl Nearest {
     pub(super) fn new(goal: Goal<'_>, query: u32, size: u32) -> Self {
-        let (metric, first_row) = (goal.threshold.metric(), if goal.triangle { query + 1 } else { 0 });
+        let metric = goal.threshold.metric();
+        let first_row = if goal.triangle { query + 1 } else { 0 };
         let heap = BinaryHeap::with_capacity(if goal.k <= 128 { goal.k } else { 0 });
         let mut nearest =
             Self { metric, k: goal.k, query, first_row, size, limit: 0.0, slope: 0, intercept: 0, heap };

@@ -60,7 +60,8 @@ pub(crate) fn search(
 ) -> Vec<Vec<Neighbor>> {
     let part = (PART_BYTES / (corpus.width() + ROW_BYTES)).next_power_of_two();
     let part = if queries.rows() < PLANE_QUERIES { usize::MAX } else { part };
-    let (all, mut results) = (Vec::from_iter(0..queries.rows() as u32), vec![Vec::new(); queries.rows()]);
+    let all = Vec::from_iter(0..queries.rows() as u32);
+    let mut results = vec![Vec::new(); queries.rows()];
     let sign = if goal.threshold.metric() == BitMetric::Hamming { 1.0 } else { -1.0 };
     cancellation.begin(queries.rows() as u64 * corpus.rows().div_ceil(part) as u64);
     for first in (0..corpus.rows()).step_by(part).take_while(|_| !cancellation.is_cancelled()) {
@@ -104,13 +105,15 @@ impl<'a> Search<'a> {
 
     /// The pairs of some queries, ascending.
     pub(crate) fn pairs(&self, queries: Range<usize>, skip_empty_rows: bool) -> Vec<ScoredPair> {
-        let (threshold, metric) = (self.goal.threshold, self.goal.threshold.metric());
+        let threshold = self.goal.threshold;
+        let metric = self.goal.threshold.metric();
         let mut chosen: Vec<u32> = (queries.start as u32..queries.end as u32).collect();
         if skip_empty_rows && metric == BitMetric::Jaccard && !threshold.admits(0.0) {
             chosen.retain(|&query| self.queries.size(query) > 0);
         }
         let finish = |nearest: Nearest| {
-            let (skips_equal_rows, mut pairs) = (skip_empty_rows && nearest.size == 0, nearest.into_pairs());
+            let skips_equal_rows = skip_empty_rows && nearest.size == 0;
+            let mut pairs = nearest.into_pairs();
             pairs.retain(|pair| !skips_equal_rows || pair.score != metric.score(0, 0, 0));
             pairs
         };

@@ -69,7 +69,9 @@ impl Planes {
         triangle: bool,
         cancellation: &Cancellation,
     ) -> Self {
-        let (entries, starts, columns) = (vocabulary.entries(rows), rows.indptr(), vocabulary.len());
+        let entries = vocabulary.entries(rows);
+        let starts = rows.indptr();
+        let columns = vocabulary.len();
         let row = |row: usize| &entries[starts[row]..starts[row + 1]];
         let block = |members: &[Member]| {
             let sets: Vec<_> = members.iter().map(|member| row(member.row as usize)).collect();
@@ -157,7 +159,8 @@ impl Block {
         if 4 * columns <= sets.iter().map(|set| set.len()).sum() {
             return Self::new(members, set_bits(fetched, columns + 1, |column| column as usize), None);
         }
-        let (mut slots, mut used) = (vec![0_u16; columns + 1], 0);
+        let mut slots = vec![0_u16; columns + 1];
+        let mut used = 0;
         fetched.flatten().for_each(|&column| slots[column as usize] = 1);
         for slot in &mut slots {
             used += *slot;

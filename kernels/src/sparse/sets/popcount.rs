@@ -54,8 +54,10 @@ fn scan_tile<const WIDTH: usize>(
         #[inline(always)]
         move || {
             let query = if WIDTH == 0 { query } else { &query[..WIDTH] };
-            let (fours, mut limit) = (tile.chunks_exact(4 * query.len()), nearest.limit as u32);
-            let (rest, mut row) = (fours.remainder(), first);
+            let fours = tile.chunks_exact(4 * query.len());
+            let mut limit = nearest.limit as u32;
+            let rest = fours.remainder();
+            let mut row = first;
             for four in fours {
                 // The hardware does not prefetch across pages.
                 four.as_chunks::<64>().0.iter().for_each(|line| prefetch(line, 2_048));

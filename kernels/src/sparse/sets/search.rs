@@ -32,7 +32,8 @@ impl Queries for SparseQueries<'_> {
     }
 
     fn append_columns(&self, query: u32, columns: &mut Vec<u32>) {
-        let (numbers, padding) = (self.1.numbers(self.0.row(query as usize).0), self.1.len() as u32);
+        let numbers = self.1.numbers(self.0.row(query as usize).0);
+        let padding = self.1.len() as u32;
         columns.extend(numbers.iter().map(|&number| number.min(padding)));
     }
 }
@@ -89,13 +90,15 @@ impl Planes {
             }
         };
         let mut queries: Vec<Query> = order.into_iter().map(prepare).collect();
-        let (steps, counts) = (columns.as_chunks().0, &mut Counts::new());
+        let steps = columns.as_chunks().0;
+        let counts = &mut Counts::new();
         let first_row = queries.iter().map(|query| query.nearest.first_row).min().unwrap_or(0);
         for block in self.blocks.iter().filter(|block| block.last_row >= first_row) {
             if cancellation.is_cancelled() {
                 return Vec::new();
             }
-            let (queries, planes) = (&mut queries[..], &block.planes[..]);
+            let queries = &mut queries[..];
+            let planes = &block.planes[..];
             if let Some(slots) = block.slots.as_deref() {
                 let plane = move |column: u32| &planes[usize::from(slots[column as usize])];
                 Visit { block, plane, queries, steps, counts, goal }.run(level);
@@ -124,7 +127,8 @@ impl<'p, P: Fn(u32) -> &'p Plane + Copy> WithLogic for Visit<'_, P> {
     #[inline(always)]
     fn with_logic(self, logic: impl Logic) {
         let Self { block: Block { members, last_row, .. }, plane, queries, steps, counts, goal } = self;
-        let (smallest, largest) = (members[0].size, members[members.len() - 1].size);
+        let smallest = members[0].size;
+        let largest = members[members.len() - 1].size;
         let all_compete = goal.only.is_none() && !goal.triangle && goal.k < members.len() / 2;
         for Query { steps: own, nearest, .. } in queries {
             // A row is at least as large as what it shares.

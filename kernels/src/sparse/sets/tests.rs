@@ -10,7 +10,8 @@ use crate::{BitPairs, BitView, Control, CpuLevel, KernelError, Kernels, Threads}
 
 /// Rows of any density from empty to full. A third are copies of earlier ones, with a few bits flipped or none.
 fn bytes(rows: usize, width: usize) -> Vec<u8> {
-    let (mut rng, mut bytes) = (ChaCha8Rng::seed_from_u64(1), Vec::new());
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let mut bytes = Vec::new();
     for row in 0..rows {
         if row % 3 == 2 {
             let source = rng.next_u32() as usize % row * width;
@@ -52,7 +53,8 @@ fn searches_agree_for_every_width_and_number_of_queries() {
         for (metric, k, threshold) in goals {
             assert_agreement(&format!("{width} bytes, {metric}, {k:?}, {threshold}"), |kernels| {
                 [(count, 15), (count, 50), (9, 50), (0, 2), (9, 0)].map(|(corpus, queries)| {
-                    let (corpus, queries) = (rows.slice(0..corpus), rows.slice(0..queries));
+                    let corpus = rows.slice(0..corpus);
+                    let queries = rows.slice(0..queries);
                     kernels.search_bits(corpus, queries, metric, k, threshold.parse().ok()).unwrap().value
                 })
             });
@@ -73,7 +75,8 @@ fn a_corpus_of_several_tasks_and_parts_is_merged() {
 
 #[test]
 fn counting_goes_on_for_a_row_that_misses_only_the_first_columns() {
-    let (queries, mut rows) = ([[u64::MAX, 0]; 50], [[0, u64::MAX << 2]; 300]);
+    let queries = [[u64::MAX, 0]; 50];
+    let mut rows = [[0, u64::MAX << 2]; 300];
     rows[7] = [u64::MAX << 2, 0];
     let [queries, rows] =
         [&queries[..], &rows].map(|rows| BitView::new(bytemuck::cast_slice(rows), rows.len(), 16).unwrap());
@@ -105,9 +108,11 @@ fn joins_agree() {
 
 #[test]
 fn a_control_stops_a_join() {
-    let (bytes, control, mut chunks) = (bytes(2_000, 8), Control::new(), 0);
-    let (pairs, kernels) =
-        (BitPairs::of(BitView::new(&bytes, 2_000, 8).unwrap()), Kernels::detect().unwrap());
+    let bytes = bytes(2_000, 8);
+    let control = Control::new();
+    let mut chunks = 0;
+    let pairs = BitPairs::of(BitView::new(&bytes, 2_000, 8).unwrap());
+    let kernels = Kernels::detect().unwrap();
     let result =
         kernels.with_control(&control).bit_join_into(pairs, Hamming, "2".parse().unwrap(), &mut |_| {
             chunks += 1;

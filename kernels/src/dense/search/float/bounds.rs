@@ -59,7 +59,8 @@ impl RowTerms {
     /// one more rounding of the error.
     #[inline(always)]
     pub(crate) fn unfused_bounds(self, dot: f32, query_norm: f32) -> (f32, f32) {
-        let (key, error) = (dot * self.scale + self.offset, self.slack * query_norm + self.fixed);
+        let key = dot * self.scale + self.offset;
+        let error = self.slack * query_norm + self.fixed;
         (key - error, key + error)
     }
 }

@@ -32,7 +32,8 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
     query: &[f32],
 ) -> [(f32, f32); R] {
     let (parts, tail) = query.as_chunks::<PART>();
-    let (mut squares, mut dots) = ([simd.splat_f32s(0.0); R], [simd.splat_f32s(0.0); R]);
+    let mut squares = [simd.splat_f32s(0.0); R];
+    let mut dots = [simd.splat_f32s(0.0); R];
     let mut elements: [&[[T; PART]]; R] = [&[]; R];
     for r in 0..R {
         elements[r] = &rows[r].as_chunks().0[..parts.len()];
@@ -51,7 +52,8 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
     }
     let mut both = [(0.0, 0.0); R];
     for r in 0..R {
-        let (mut square, mut dot) = (0.0, 0.0);
+        let mut square = 0.0;
+        let mut dot = 0.0;
         for (&element, &q) in rows[r][parts.len() * PART..].iter().zip(tail) {
             let x = widen(element);
             (square, dot) = (x.mul_add(x, square), x.mul_add(q, dot));

@@ -97,12 +97,14 @@ impl<'a> Group<'a> {
     }
 
     fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
-        let (&Search { level, rows: corpus, cancellation, .. }, selection) =
-            (self.search, self.search.selection());
+        let &Search { level, rows: corpus, cancellation, .. } = self.search;
+        let selection = self.search.selection();
         let block = (BLOCK_BYTES / (4 * corpus.dim())).clamp(1, BLOCK_ROWS).next_multiple_of(24);
-        let (order, next) = (Vec::from_iter(spread(selection.len().div_ceil(block))), AtomicUsize::new(0));
+        let order = Vec::from_iter(spread(selection.len().div_ceil(block)));
+        let next = AtomicUsize::new(0);
         let scan = |_| {
-            let (mut progress, mut scratch) = (self.start(), Vec::new());
+            let mut progress = self.start();
+            let mut scratch = Vec::new();
             while let Some(index) =
                 order.get(next.fetch_add(1, Relaxed)).filter(|_| !cancellation.is_cancelled())
             {
@@ -176,8 +178,8 @@ impl ScanBlock<'_> {
         let Progress { terms, last_dots, .. } = &mut *self.progress;
         terms.resize(selection.len(), RowTerms::default());
         last_dots.resize(selection.len(), 0.0);
-        let (mut buffers, apart) =
-            ([(); STREAMS].map(|()| corpus.scratch()), selection.len().div_ceil(STREAMS));
+        let mut buffers = [(); STREAMS].map(|()| corpus.scratch());
+        let apart = selection.len().div_ceil(STREAMS);
         // Plain loops: lane code inside a closure may be compiled without the level.
         for first in 0..apart {
             let places: [usize; STREAMS] =

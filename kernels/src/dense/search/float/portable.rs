@@ -26,7 +26,8 @@ pub(crate) fn search(
     spec: SearchSpec<'_>,
     cancellation: &Cancellation,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-    let (corpus, queries) = (corpus.for_metric(spec.metric), queries.for_metric(spec.metric));
+    let corpus = corpus.for_metric(spec.metric);
+    let queries = queries.for_metric(spec.metric);
     cancellation.begin(queries.rows() as u64 * corpus.rows() as u64);
     // An empty corpus may have any dimension.
     if spec.goal.k == Some(0) || corpus.rows() == 0 {
@@ -103,14 +104,16 @@ impl Batch<'_> {
 
     /// For each query, those of `rows` that may be wanted.
     fn scan(&self, rows: Range<usize>) -> Vec<Shortlist> {
-        let (SearchSpec { metric, goal, .. }, dim) = (self.spec, self.corpus.dim());
+        let SearchSpec { metric, goal, .. } = self.spec;
+        let dim = self.corpus.dim();
         let begin = |query| {
             let square = self.queries.row(query).iter().map(|&x| f64::from(x) * f64::from(x)).sum();
             let cutoff = goal.threshold.map_or(f32::NEG_INFINITY, |t| least_key(metric, t.clamped(), square));
             (query_norm(square), Shortlist::new(goal.k, cutoff))
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();
-        let (epsilon, mut scratch) = (epsilon(dim, depth(dim)), Padded::scratch(dim));
+        let epsilon = epsilon(dim, depth(dim));
+        let mut scratch = Padded::scratch(dim);
         for first in rows.clone().step_by(STRETCH).take_while(|_| !self.cancellation.is_cancelled()) {
             let stretch = first..(first + STRETCH).min(rows.end);
             for first in stretch.clone().step_by(GROUP) {
@@ -119,7 +122,8 @@ impl Batch<'_> {
                 let mut terms = [None; GROUP];
                 for (lane, _) in (0..GROUP).zip(first..stretch.end).filter(|&(_, row)| self.spec.allows(row))
                 {
-                    let (square, row) = (squares.as_array()[lane], group.0[lane].as_flattened());
+                    let square = squares.as_array()[lane];
+                    let row = group.0[lane].as_flattened();
                     terms[lane] = Some(row_terms(metric, epsilon, square, row));
                 }
                 offer(&mut lists[0], first, &terms, dots, norms[0]);
@@ -154,7 +158,8 @@ impl Batch<'_> {
         let asked = rows.iter().take_while(|_| !self.cancellation.is_cancelled());
         let nearest =
             refiner.nearest(asked.map(|&row| refiner.candidate(row, &mut scratch)).collect(), self.spec.goal);
-        let (scored, exact) = (rows.len() as u64, refiner.exact_rows());
+        let scored = rows.len() as u64;
+        let exact = refiner.exact_rows();
         (nearest, SearchStats { candidates: scored, scored, exact, f32_queries: 1, ..SearchStats::default() })
     }
 }
@@ -169,7 +174,8 @@ mod tests {
         for kind in HalfKind::ALL {
             let bits: Vec<u16> = (0..=u16::MAX).filter(|&bits| kind.is_finite(&[bits])).collect();
             let rows = SearchRows::from(HalfView::from_bits(kind, &bits, 2, bits.len() / 2).unwrap());
-            let (mut out, mut scratch) = (rows.scratch(), rows.scratch());
+            let mut out = rows.scratch();
+            let mut scratch = rows.scratch();
             for row in 0..2 {
                 widen(rows, row, &mut out);
                 assert!(

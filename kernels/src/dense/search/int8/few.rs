@@ -29,21 +29,25 @@ impl Scan<'_> {
         queries: &[Segment],
         selector: &mut Selector<'_>,
     ) {
-        let (cpu, (segments, terms)) =
-            (Cpu::of(self.level), self.packed.unwrap_or((&chunk.segments, &chunk.terms)));
-        let (len, stride) = (self.stride(), self.basis.stride());
-        let (queries, ahead) = (Vec::from_iter(queries.chunks_exact(len)), AHEAD.div_ceil(8 * len * SEGMENT));
+        let cpu = Cpu::of(self.level);
+        let (segments, terms) = self.packed.unwrap_or((&chunk.segments, &chunk.terms));
+        let len = self.stride();
+        let stride = self.basis.stride();
+        let queries = Vec::from_iter(queries.chunks_exact(len));
+        let ahead = AHEAD.div_ceil(8 * len * SEGMENT);
         cpu.run(
             #[inline(always)]
             move || {
-                let (codes, row_terms) =
-                    (Listed::new(segments, len, groups), Listed::new(terms, stride, groups));
-                let (mut products, mut uppers) = ([[0; 8]; FEW_QUERIES], Zeroable::zeroed());
+                let codes = Listed::new(segments, len, groups);
+                let row_terms = Listed::new(terms, stride, groups);
+                let mut products = [[0; 8]; FEW_QUERIES];
+                let mut uppers = Zeroable::zeroed();
                 // Memory serves several streams faster than one.
                 let part = groups.len().div_ceil(STREAMS);
                 for group in (0..STREAMS * part).map(|step| step % STREAMS * part + step / STREAMS) {
                     let Some(slots) = groups.get(group) else { continue };
-                    let (next, mut passing) = ((group + ahead).min(groups.len() - 1), 0);
+                    let next = (group + ahead).min(groups.len() - 1);
+                    let mut passing = 0;
                     if groups[next][7] - groups[next][0] > 8 {
                         codes.prefetch(next);
                         row_terms.prefetch(next);

@@ -63,8 +63,8 @@ impl Search<'_> {
         // Codes with and without VNNI differ, and a level that has packed rows exists on this machine.
         let level =
             packed.map(|packed| packed.level).filter(|level| level.lacks_vnni() != self.level.lacks_vnni());
-        let (level, basis) =
-            (level.unwrap_or(self.level), &Basis::new(frame, self.rows.dim(), self.spec.metric));
+        let level = level.unwrap_or(self.level);
+        let basis = &Basis::new(frame, self.rows.dim(), self.spec.metric);
         let packed = packed.map(|packed| (&packed.segments[..], packed.terms(self, basis)));
         let scan = Scan { search: self, level, frame, basis, packed, within };
         // Each batch fetches all rows, and codes them unless they are packed.
@@ -110,11 +110,12 @@ impl Scan<'_> {
     }
 
     fn code(&self, queries: &[QueryRow<'_>]) -> CodedQueries {
-        let (rows, are_few) = (self.search.rows, queries.len() <= FEW_QUERIES);
-        let (mut encoder, mut segments) =
-            (Encoder::new(self.level, self.frame, rows), vec![Segment::zeroed(); self.stride()]);
-        let (mut few, mut panels) =
-            (Vec::new(), Panels::zeroed(if are_few { 0 } else { queries.len() }, rows.dim()));
+        let rows = self.search.rows;
+        let are_few = queries.len() <= FEW_QUERIES;
+        let mut encoder = Encoder::new(self.level, self.frame, rows);
+        let mut segments = vec![Segment::zeroed(); self.stride()];
+        let mut few = Vec::new();
+        let mut panels = Panels::zeroed(if are_few { 0 } else { queries.len() }, rows.dim());
         let mut terms = vec![QueryTerms::default(); queries.len().div_ceil(PANEL)];
         for (at, query) in queries.iter().enumerate() {
             let (head, coded) = encoder.encode(rows.view_of(query.values).into(), 0, &mut segments);
@@ -141,7 +142,8 @@ impl Scan<'_> {
         let panels = selectors.len().div_ceil(shares);
         let tasks = selectors.chunks_mut(panels).zip(queries.chunks(panels * PANEL));
         let answers = map_tasks(shares, tasks, |(selectors, queries)| {
-            let (mut candidates, mut rankings) = (Candidates::default(), Vec::with_capacity(queries.len()));
+            let mut candidates = Candidates::default();
+            let mut rankings = Vec::with_capacity(queries.len());
             selectors.iter_mut().for_each(|selector| selector.finish(&mut candidates, &mut rankings));
             self.search.rerank(queries, candidates, rankings)
         });
@@ -155,7 +157,8 @@ impl Scan<'_> {
         coded: &'a CodedQueries,
         shares: usize,
     ) -> Vec<Selector<'a>> {
-        let (search, next) = (self.search, AtomicUsize::new(0));
+        let search = self.search;
+        let next = AtomicUsize::new(0);
         // With one panel no packed row is read twice, and memory is fastest in long runs.
         let len = self.cached_rows() * if queries.len() <= PANEL && self.packed.is_some() { 8 } else { 1 };
         let chunks = Vec::from_iter(spread(search.selection().len().div_ceil(len)));
@@ -164,7 +167,8 @@ impl Scan<'_> {
             let selector =
                 |(queries, terms)| Selector::new(search, queries, terms, self.skipped_lists(queries));
             let mut selectors = Vec::from_iter(queries.chunks(PANEL).zip(&coded.terms).map(selector));
-            let (mut multiplier, mut chunk) = (Multiplier::new(self.level, &coded.panels), Chunk::default());
+            let mut multiplier = Multiplier::new(self.level, &coded.panels);
+            let mut chunk = Chunk::default();
             while let Some(&number) =
                 chunks.get(next.fetch_add(1, Relaxed)).filter(|_| !search.cancellation.is_cancelled())
             {
@@ -215,10 +219,11 @@ impl Scan<'_> {
 
     /// Hands the products of a chunk with each panel of queries to its selector.
     fn multiply(&self, chunk: &Chunk, multiplier: &mut Multiplier<'_>, selectors: &mut [Selector<'_>]) {
-        let (cpu, (segments, terms)) =
-            (Cpu::of(self.level), self.packed.unwrap_or((&chunk.segments, &chunk.terms)));
-        let (group, ahead, mut uppers) =
-            (self.cached_rows() / PANEL, 4 + AHEAD / (self.stride() * SEGMENT), Zeroable::zeroed());
+        let cpu = Cpu::of(self.level);
+        let (segments, terms) = self.packed.unwrap_or((&chunk.segments, &chunk.terms));
+        let group = self.cached_rows() / PANEL;
+        let ahead = 4 + AHEAD / (self.stride() * SEGMENT);
+        let mut uppers = Zeroable::zeroed();
         cpu.run(
             #[inline(always)]
             || {

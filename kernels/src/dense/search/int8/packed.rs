@@ -59,10 +59,11 @@ impl PackedRows {
         threads: usize,
         cancellation: &Cancellation,
     ) -> Option<Self> {
-        let (stride, len) = (rows.dim().div_ceil(SEGMENT), TASK_VALUES.div_ceil(rows.dim()));
+        let stride = rows.dim().div_ceil(SEGMENT);
+        let len = TASK_VALUES.div_ceil(rows.dim());
         let mut segments = AlignedBuf::try_zeroed(rows.rows() * stride)?;
-        let (frame, mut coded) =
-            (HeadFrame::find(level, rows, RowSelection::all(rows.rows())), vec![Coded::UNKNOWN; rows.rows()]);
+        let frame = HeadFrame::find(level, rows, RowSelection::all(rows.rows()));
+        let mut coded = vec![Coded::UNKNOWN; rows.rows()];
         cancellation.begin(rows.rows() as u64);
         let tasks = segments.chunks_mut(len * stride).zip(coded.chunks_mut(len)).enumerate();
         map_tasks(threads, tasks, |(task, (segments, coded))| {
@@ -102,11 +103,13 @@ impl PackedRows {
     /// The [terms](super::terms) of all rows. Their heads are computed again for each metric, because storing them in
     /// f64 would take more memory than all other terms together.
     pub(super) fn terms(&self, search: &Search<'_>, basis: &Basis) -> &[f32] {
-        let (slot, rows) = (&self.terms[search.spec.metric as usize], search.rows);
+        let slot = &self.terms[search.spec.metric as usize];
+        let rows = search.rows;
         if let Some(known) = slot.get() {
             return known;
         }
-        let (mut terms, len) = (vec![0.0; rows.rows() * basis.stride()], TASK_VALUES.div_ceil(rows.dim()));
+        let mut terms = vec![0.0; rows.rows() * basis.stride()];
+        let len = TASK_VALUES.div_ceil(rows.dim());
         // Not under the lock: a thread that waits for its part of the work may take up another search of this corpus.
         map_tasks(search.threads, terms.chunks_mut(len * basis.stride()).enumerate(), |(task, terms)| {
             let mut encoder = Encoder::new(self.level, &self.frame, rows);

@@ -18,7 +18,8 @@ const STRIDE: usize = 20;
 
 impl Scan<'_> {
     pub(super) fn answer_with_pilot(&self, queries: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
-        let (&Search { level, rows, spec, threads, .. }, selection) = (self.search, self.search.selection());
+        let &Search { level, rows, spec, threads, .. } = self.search;
+        let selection = self.search.selection();
         let is_large = |k: &usize| {
             (MIN_K..selection.len() / 4).contains(k)
                 && selection.len() >= MIN_ROWS
@@ -29,7 +30,8 @@ impl Scan<'_> {
         let drawn =
             (0..selection.len() / STRIDE).map(|index| selection.row(sample::nth(selection.len(), index)));
         // The sample's share of the wanted rows, and three standard deviations.
-        let (sample, rank) = (RowMask::of(rows.rows(), drawn), k / STRIDE + (9 * k / STRIDE).isqrt() + 3);
+        let sample = RowMask::of(rows.rows(), drawn);
+        let rank = k / STRIDE + (9 * k / STRIDE).isqrt() + 3;
         let pilot = SearchSpec { only: Some(&sample), ..SearchSpec::new(spec.metric, Some(rank), None) };
         let pilot =
             Scan { search: &Search::new(level, rows, pilot, threads, self.search.cancellation), ..*self };
@@ -46,7 +48,8 @@ impl Scan<'_> {
         };
         let guessing: Vec<_> = queries.iter().zip(keys.map(f64::from)).map(guess).collect();
 
-        let (mut answers, mut scratch) = (self.answer(&guessing, shares), rows.scratch());
+        let mut answers = self.answer(&guessing, shares);
+        let mut scratch = rows.scratch();
         let is_wrong = |&at: &usize| {
             let Some(guess) = guessing[at].limit else { return false };
             answers[at].get(k - 1).is_none_or(|last| {

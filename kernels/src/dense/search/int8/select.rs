@@ -91,7 +91,8 @@ impl<'a> Selector<'a> {
             cutoffs[lane] = terms.least_upper(lane, cutoff_of(search.spec.metric, query.limit));
         }
         let rows = search.selection().len().min(WAITING_ROWS + BATCH);
-        let (maxima, hits) = (Vec::new(), Vec::with_capacity(rows));
+        let maxima = Vec::new();
+        let hits = Vec::with_capacity(rows);
         // Limits are mostly close to the final cutoffs.
         let allowance = 4
             * search.spec.goal.k.unwrap_or(0)
@@ -143,14 +144,16 @@ impl<'a> Selector<'a> {
     /// Takes the integer products of a batch of rows.
     #[inline(always)]
     pub(super) fn add(&mut self, cpu: Cpu, batch: RowBatch<'_>, dots: &[Dots], uppers: &mut [Lanes; BATCH]) {
-        let (scale, margin) =
-            (cpu.load_pair(&self.terms.scale).halves, cpu.load_pair(&self.terms.margin).halves);
-        let (cutoffs, mut passed) = (cpu.load_pair(&self.cutoffs).halves, 0_u32);
+        let scale = cpu.load_pair(&self.terms.scale).halves;
+        let margin = cpu.load_pair(&self.terms.margin).halves;
+        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
+        let mut passed = 0_u32;
         for ((&slot, dots), out) in batch.slots.iter().zip(dots).zip(&mut *uppers) {
             let (row, head) = batch.terms[slot as usize * batch.stride..][..batch.stride].split_at(HEAD);
             let mut upper = [cpu.splat(row[OFFSET]); 2];
             for (&coordinate, queries) in head.iter().zip(&self.terms.heads) {
-                let (coordinate, queries) = (cpu.splat(coordinate), cpu.load_pair(queries).halves);
+                let coordinate = cpu.splat(coordinate);
+                let queries = cpu.load_pair(queries).halves;
                 upper = [queries[0].mul_add(coordinate, upper[0]), queries[1].mul_add(coordinate, upper[1])];
             }
             for (half, dots) in dots.as_chunks().0.iter().enumerate() {
@@ -164,7 +167,8 @@ impl<'a> Selector<'a> {
             passed = 2 * passed + u32::from((cutoffs[0].le(upper[0]) | cutoffs[1].le(upper[1])).signs() != 0);
         }
         for at in bits(passed).map(|bit| dots.len() - 1 - bit) {
-            let (row, mut upper) = (batch.rows[at], uppers[at]);
+            let row = batch.rows[at];
+            let mut upper = uppers[at];
             if let Some((lists, skipped)) = &self.skipped {
                 for (upper, skips) in
                     upper.iter_mut().zip(skipped[lists[row as usize] as usize].to_le_bytes())
@@ -187,7 +191,8 @@ impl<'a> Selector<'a> {
 
     /// Makes entries of the hits that reach the cutoffs. Returns whether it was time to raise those.
     fn flush(&mut self) -> bool {
-        let (cpu, k) = (Cpu::of(self.search.level), self.search.spec.goal.k);
+        let cpu = Cpu::of(self.search.level);
+        let k = self.search.spec.goal.k;
         cpu.run(
             #[inline(always)]
             || {
@@ -209,15 +214,16 @@ impl<'a> Selector<'a> {
     /// Raises the maxima of the groups by the hits, and returns how many of their pairs pass.
     #[inline(always)]
     fn deal_hits(&mut self, cpu: Cpu) -> usize {
-        let (margins, cutoffs) =
-            (cpu.load_pair(&self.terms.margin).halves, cpu.load_pair(&self.cutoffs).halves);
-        let (mut group, mut passed) = (self.next_group, 0);
+        let margins = cpu.load_pair(&self.terms.margin).halves;
+        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
+        let mut group = self.next_group;
+        let mut passed = 0;
         let used = self.maxima.len().max(self.groups.min(group + self.hits.len()));
         self.maxima.resize(used, [[f32::NEG_INFINITY; 8]; 2]);
         for &Hit { errors: [margin, own], ref upper, .. } in &self.hits {
             for (half, maximum) in self.maxima[group].iter_mut().enumerate() {
-                let (upper, error) =
-                    (cpu.load(&upper[half]), margins[half].mul_add(cpu.splat(margin), cpu.splat(own)));
+                let upper = cpu.load(&upper[half]);
+                let error = margins[half].mul_add(cpu.splat(margin), cpu.splat(own));
                 *maximum = error.mul_add(cpu.splat(-2.0), upper).max(cpu.load(maximum)).to_array();
                 passed += cutoffs[half].at_most(upper).count_ones() as usize;
             }
@@ -230,7 +236,8 @@ impl<'a> Selector<'a> {
     /// Replaces the hits by an entry for each pair that passes, and returns the number of those.
     #[inline(always)]
     fn enter_hits(&mut self, cpu: Cpu) -> usize {
-        let (cutoffs, margins) = (cpu.load_pair(&self.cutoffs).halves, &self.terms.margin);
+        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
+        let margins = &self.terms.margin;
         let before = self.entries.len();
         for hits in self.hits.chunks(64 / PANEL) {
             let mut passed = 0;
@@ -239,9 +246,10 @@ impl<'a> Selector<'a> {
                 passed = passed << PANEL | u64::from(own);
             }
             self.entries.extend(counted_bits(passed).map(|bit| {
-                let (hit, lane) = (&hits[bit / PANEL], bit % PANEL);
-                let (upper, error) =
-                    (hit.upper.as_flattened()[lane], margins[lane] * hit.errors[0] + hit.errors[1]);
+                let hit = &hits[bit / PANEL];
+                let lane = bit % PANEL;
+                let upper = hit.upper.as_flattened()[lane];
+                let error = margins[lane] * hit.errors[0] + hit.errors[1];
                 Entry { pair: Pair { row: hit.row, query: lane as u32 }, lower: upper - 2.0 * error, upper }
             }));
         }
@@ -254,7 +262,8 @@ impl<'a> Selector<'a> {
         for (lane, cutoff) in self.cutoffs[..self.queries.len()].iter_mut().enumerate() {
             *cutoff = cutoff.max(self.terms.beaten_by(lane, reached[lane]));
         }
-        let (entries, mut kept) = (&mut self.entries[..], 0);
+        let entries = &mut self.entries[..];
+        let mut kept = 0;
         for first in (0..entries.len()).step_by(64) {
             let part = &entries[first..entries.len().min(first + 64)];
             for at in counted_bits(mask_of(part, |entry| entry.upper >= self.cutoffs[entry.lane()])) {
@@ -290,16 +299,20 @@ impl<'a> Selector<'a> {
         for (half, out) in
             reached.as_chunks_mut().0.iter_mut().enumerate().take(self.queries.len().div_ceil(8))
         {
-            let (mut low, mut high, mut found) = (cpu.splat(f32::INFINITY), cpu.load(out), cpu.load(out));
+            let mut low = cpu.splat(f32::INFINITY);
+            let mut high = cpu.load(out);
+            let mut found = cpu.load(out);
             for maxima in &self.maxima {
                 (low, high) = (cpu.load(&maxima[half]).min(low), cpu.load(&maxima[half]).max(high));
             }
             let cutoffs = cpu.load_pair(&self.cutoffs).halves[half];
-            let (mut low, mut open) = (cutoffs.max(low), cutoffs.at_most(high));
+            let mut low = cutoffs.max(low);
+            let mut open = cutoffs.at_most(high);
             while open != 0 {
                 let middle = ordered(cpu, low.to_bits()).shift_right::<1>()
                     + ordered(cpu, high.to_bits()).shift_right::<1>();
-                let (middle, mut count) = (ordered(cpu, middle).reinterpret(), cpu.splat_word(0));
+                let middle = ordered(cpu, middle).reinterpret();
+                let mut count = cpu.splat_word(0);
                 for maxima in &self.maxima {
                     count = count + middle.le(cpu.load(&maxima[half])).to_bits();
                 }
@@ -317,7 +330,8 @@ impl<'a> Selector<'a> {
 
     /// Scores the entries now, since the codes cannot tell them apart.
     fn settle(&mut self) {
-        let (mut candidates, mut sorter) = (Candidates::default(), Sorter::new(self.search));
+        let mut candidates = Candidates::default();
+        let mut sorter = Sorter::new(self.search);
         self.hand_over(0, &mut candidates);
         self.search.add_candidates(self.queries, candidates, &mut self.rankings);
         for (lane, (query, ranking)) in self.queries.iter().zip(&mut self.rankings).enumerate() {

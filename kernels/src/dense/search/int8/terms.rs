@@ -115,7 +115,8 @@ impl Basis {
 
     #[inline(always)]
     fn margin(&self, scale: f64, coded: Coded, rounding: f64) -> f32 {
-        let (length, rest) = (f64::from(coded.length) + f64::from(coded.rest), f64::from(coded.rest));
+        let length = f64::from(coded.length) + f64::from(coded.rest);
+        let rest = f64::from(coded.rest);
         let by_codes = scale * scale * (BALANCE * length * length + rest * rest / BALANCE);
         ((by_codes + rounding).sqrt() * (1.0 + 2.0 * self.epsilon)) as f32
     }
@@ -162,7 +163,9 @@ impl QueryTerms {
         let Some(query) = basis.place(head, coded, &centre).filter(|_| is_bounded) else {
             return self.margin[lane] = f32::NAN;
         };
-        let (epsilon, drift, radius) = (basis.epsilon, basis.drift, query.radius);
+        let epsilon = basis.epsilon;
+        let drift = basis.drift;
+        let radius = query.radius;
         let (shift, weight, slack) = if is_dot {
             (head.iter().zip(&basis.centre).map(|(a, b)| a * b).sum(), epsilon * radius, 4.0 * drift * radius)
         } else {

@@ -48,11 +48,13 @@ impl WithSimd for Score<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Vec<Candidate> {
         let Search { level, rows: corpus, spec, .. } = *self.search;
-        let (cpu, mut query) = (Cpu::of(level), Vec::with_capacity(corpus.dim() + 3));
+        let cpu = Cpu::of(level);
+        let mut query = Vec::with_capacity(corpus.dim() + 3);
         query.extend(self.query.iter().map(|&x| f64::from(x)));
         query.extend([0.0; 3]);
         let mut parallel = None;
-        let (mut scratch, mut candidates) = (Vec::new(), Vec::with_capacity(self.rows.len()));
+        let mut scratch = Vec::new();
+        let mut candidates = Vec::with_capacity(self.rows.len());
         for rows in self.rows.chunks(128) {
             let values = fetch::rows(level, corpus, rows.iter().map(|&row| row as usize), &mut scratch);
             for first in (0..rows.len()).step_by(8) {
@@ -110,7 +112,9 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
 ) -> [[f64; 8]; 2] {
     // Unused lanes repeat the last row.
     let from = |first: usize| EightRows::new(rows[0].len(), |lane| rows[(first + lane).min(rows.len() - 1)]);
-    let (own, next, [mut sums, mut squares]) = (from(0), from(8), [[simd.splat_f64s(0.0); 8]; 2]);
+    let own = from(0);
+    let next = from(8);
+    let [mut sums, mut squares] = [[simd.splat_f64s(0.0); 8]; 2];
     let quads = rows[0].len().div_ceil(4);
     for (quad, query) in query.as_chunks::<4>().0[..quads].iter().enumerate() {
         // The rows' own lines come first, and then the first ones of the next rows.
@@ -119,7 +123,8 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
             Some(quad) => next.prefetch(quad),
         }
         for (&q, column) in query.iter().zip(&cpu.columns(&own, quad)) {
-            let (q, lanes) = (simd.splat_f64s(q), column.to_f64());
+            let q = simd.splat_f64s(q);
+            let lanes = column.to_f64();
             for (v, &x) in S::as_simd_f64s(&lanes).0.iter().enumerate() {
                 if IS_L2 {
                     let difference = simd.sub_f64s(q, x);

@@ -28,7 +28,9 @@ impl Search<'_> {
 
     /// Hands on each pair with the bounds of its key.
     pub(super) fn bound(&self, queries: &[QueryRow<'_>], pairs: &[Pair], mut take: impl FnMut(Pair, Bounds)) {
-        let (cpu, dim, mut scratch) = (Cpu::of(self.level), self.rows.dim(), self.rows.scratch());
+        let cpu = Cpu::of(self.level);
+        let dim = self.rows.dim();
+        let mut scratch = self.rows.scratch();
         let epsilon = f64::from(bounds::epsilon(dim, dim / 16 + 8));
         count(&self.counts.candidates, pairs.len());
         cpu.run(
@@ -64,13 +66,15 @@ impl Search<'_> {
 /// The dot product, and the squared length of the row or of the difference. Meanwhile the `next` row is prefetched.
 #[inline(always)]
 fn sums<const IS_L2: bool>(cpu: Cpu, query: &[f32], row: &[f32], next: &[u8]) -> [f32; 2] {
-    let ((query_lines, query_rest), (lines, rest)) = (query.as_chunks::<16>(), row.as_chunks::<16>());
+    let (query_lines, query_rest) = query.as_chunks::<16>();
+    let (lines, rest) = row.as_chunks::<16>();
     let mut sums = [[cpu.zero(); 2]; 2];
     // The bytes in which sixteen values are stored.
     let step = 16 << (next.len().ilog2() - row.len().ilog2());
     for (line, (q, x)) in query_lines.iter().zip(lines).enumerate() {
         prefetch(next, step * line);
-        let (q, x) = (cpu.load_pair(q).halves, cpu.load_pair(x).halves);
+        let q = cpu.load_pair(q).halves;
+        let x = cpu.load_pair(x).halves;
         sums = [add::<IS_L2>(sums[0], q[0], x[0]), add::<IS_L2>(sums[1], q[1], x[1])];
     }
     for (q, x) in query_rest.chunks(8).zip(rest.chunks(8)) {

@@ -89,7 +89,8 @@ impl Search<'_> {
         candidates: Candidates,
         rankings: &mut [Ranking],
     ) {
-        let (Candidates { likely, close, doubtful }, mut sorter) = (candidates, Sorter::new(self));
+        let Candidates { likely, close, doubtful } = candidates;
+        let mut sorter = Sorter::new(self);
         count(&self.counts.candidates, likely.len());
         let filtered =
             self.score(queries, &in_row_order(likely, queries), &in_row_order(close, queries), rankings);

@@ -66,8 +66,10 @@ impl Search<'_> {
     /// The scores, and [`Ranking::greatest`] of their rows.
     fn score_block(&self, queries: &[QueryRow<'_>], pairs: &[Pair]) -> (Vec<f64>, f32) {
         // A row that several queries want is widened and squared once.
-        let (mut distinct, mut len, mut recent, mut slots) =
-            ([u32::MAX; BLOCK], 0, [0_u8; BLOCK], [0_u8; BLOCK]);
+        let mut distinct = [u32::MAX; BLOCK];
+        let mut len = 0;
+        let mut recent = [0_u8; BLOCK];
+        let mut slots = [0_u8; BLOCK];
         for (pair, slot) in pairs.iter().zip(&mut slots) {
             let recent = &mut recent[pair.row as usize % BLOCK];
             let is_new = distinct[usize::from(*recent)] != pair.row;
@@ -90,8 +92,8 @@ impl Search<'_> {
                 0.0,
             );
         }
-        let (mut scores, squares) =
-            (sums::<false, false>(self.level, &left, &right), self.row_squares(&distinct[..len], &rows));
+        let mut scores = sums::<false, false>(self.level, &left, &right);
+        let squares = self.row_squares(&distinct[..len], &rows);
         if self.spec.metric == Metric::Dot {
             return (scores, (squares.into_iter().fold(0.0, f64::max).sqrt() as f32).min(f32::MAX));
         }
@@ -137,17 +139,16 @@ fn sums<const IS_L2: bool, const ARE_SAME: bool>(
     right: &[&[f32]],
 ) -> Vec<f64> {
     let Some(dim) = left.first().map(|row| row.len()) else { return Vec::new() };
-    let (cpu, mut sums) = (Cpu::of(level), Vec::with_capacity(left.len() + 7));
+    let cpu = Cpu::of(level);
+    let mut sums = Vec::with_capacity(left.len() + 7);
     cpu.run(
         #[inline(always)]
         || {
             for first in (0..left.len()).step_by(8) {
                 // Unused lanes repeat the last pair.
                 let at = |lane: usize| (first + lane).min(left.len() - 1);
-                let (a, next) = (
-                    EightRows::new(dim, |lane| left[at(lane)]),
-                    EightRows::new(dim, |lane| left[at(lane + 12)]),
-                );
+                let a = EightRows::new(dim, |lane| left[at(lane)]);
+                let next = EightRows::new(dim, |lane| left[at(lane + 12)]);
                 let b = if ARE_SAME { a } else { EightRows::new(dim, |lane| right[at(lane)]) };
                 sums.extend(cpu.ordered_sums::<IS_L2>(&a, &b, &next));
             }

@@ -36,7 +36,9 @@ impl<'a> Sorter<'a> {
 
     /// A score that every wanted row reaches, given the rows of this ranking.
     pub(crate) fn limit(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) -> Option<f64> {
-        let (sign, error, found) = (self.sign, self.error(query, ranking), &mut ranking.found[..]);
+        let sign = self.sign;
+        let error = self.error(query, ranking);
+        let found = &mut ranking.found[..];
         let Some(k) = self.search.spec.goal.k.filter(|&k| k <= found.len()) else { return query.limit };
         // A list that needs no pruning will be sorted anyway, and seldom gets more rows.
         if found.len() <= (k + k / 8).max(SHORT / 2) {
@@ -50,8 +52,11 @@ impl<'a> Sorter<'a> {
 
     /// Leaves the wanted rows, nearest first, ties by the lower row.
     pub(crate) fn order(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) {
-        let (search, sign, error) = (self.search, self.sign, self.error(query, ranking));
-        let (k, threshold) = (search.spec.goal.k.unwrap_or(usize::MAX), search.threshold());
+        let search = self.search;
+        let sign = self.sign;
+        let error = self.error(query, ranking);
+        let k = search.spec.goal.k.unwrap_or(usize::MAX);
+        let threshold = search.threshold();
         if search.cancellation.is_cancelled() {
             return ranking.found.clear();
         }
@@ -67,9 +72,11 @@ impl<'a> Sorter<'a> {
         self.sort(found);
         let is_inside =
             |score: f64| threshold.is_none_or(|t| sign * score < sign * t && !error.are_close(score, t));
-        let (mut start, mut len) = (0, 0);
+        let mut start = 0;
+        let mut len = 0;
         while start < found.len() && len < k {
-            let (first, mut end) = (found[start], start + 1);
+            let first = found[start];
+            let mut end = start + 1;
             while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
                 end += 1;
             }
@@ -93,7 +100,8 @@ impl<'a> Sorter<'a> {
 
     /// Whether these rows are all equal. Queries meet the same pairs, and comparing long rows would fetch them again.
     fn are_copies(&mut self, stretch: &[Neighbor]) -> bool {
-        let (rows, known) = (self.search.rows, &mut self.equal_pairs);
+        let rows = self.search.rows;
+        let known = &mut self.equal_pairs;
         let is_copy = |other: &Neighbor| rows.are_identical(stretch[0].row as usize, other.row as usize);
         if stretch.len() > 4 || rows.dim() < 256 {
             return stretch[1..].iter().all(is_copy);

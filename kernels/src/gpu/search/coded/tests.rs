@@ -38,10 +38,11 @@ fn byte(tails: &TileRows, row: usize, at: usize) -> i32 {
 fn check_keys(level: Level, metric: Metric, rows: DenseView<'_>, asked: DenseView<'_>) {
     let coding = Coding::new(level, rows.into(), 0..rows.rows(), metric);
     let (tails, coded) = coding.rows(rows.into(), 0..rows.rows(), 1);
-    let (mut vectors, mut heads) =
-        (Vectors::with_capacity(0, coding.directions()), Heads::zeroed(64, coding.directions()));
+    let mut vectors = Vectors::with_capacity(0, coding.directions());
+    let mut heads = Heads::zeroed(64, coding.directions());
     vectors.extend(&coded);
-    let (bounds, numbers) = (RowBounds::of(&vectors), Vec::from_iter(0..asked.rows() as u32));
+    let bounds = RowBounds::of(&vectors);
+    let numbers = Vec::from_iter(0..asked.rows() as u32);
     let queries = CodedQueries::new(&coding, &bounds, asked.into(), &numbers, metric, Wanted::Top(1));
     let times = |number: i32, scale: i32| {
         i32::try_from((i64::from(number) * i64::from(scale)) >> SCALE_BITS).unwrap()
@@ -51,10 +52,11 @@ fn check_keys(level: Level, metric: Metric, rows: DenseView<'_>, asked: DenseVie
         for (i, bound) in queries.bounds.iter().enumerate() {
             let product =
                 (0..4 * tails.words()).map(|at| byte(&queries.tails, i, at) * byte(&tails, j, at)).sum();
-            let (mut whole, mut mixed) = (0, 0);
+            let mut whole = 0;
+            let mut mixed = 0;
             for direction in 0..coding.directions() {
-                let ([a, a_rest], [b, b_rest]) =
-                    (queries.heads.digits(i, direction), heads.digits(j, direction));
+                let [a, a_rest] = queries.heads.digits(i, direction);
+                let [b, b_rest] = heads.digits(j, direction);
                 (whole, mixed) = (whole + a * b, mixed + a * b_rest + a_rest * b);
             }
             let key =

@@ -52,7 +52,9 @@ struct Shard<'a> {
 
 /// From 1 to `k` seeds, and the nearest one of each row. `k` is between 1 and the number of rows.
 pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
-    let (mut search, mut draws, mut chosen) = (Search::new(rows, k), Draws::new(seed), Vec::new());
+    let mut search = Search::new(rows, k);
+    let mut draws = Draws::new(seed);
+    let mut chosen = Vec::new();
     let mut candidates = match rows.points.weights() {
         Some(weights) => draw_by_mass(&mut draws, weights.len(), |row| weights[row].into(), 1),
         None => vec![draws.below(rows.rows() as u64) as usize],
@@ -65,7 +67,8 @@ pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
         }
         candidates = search.draw(&mut draws, trials(k));
     }
-    let (mut labels, centroids) = (search.labels, rows.gather(&chosen));
+    let mut labels = search.labels;
+    let centroids = rows.gather(&chosen);
     drop(search.shards);
     decide_rest(rows.points.view(), &mut labels, |rest| {
         nearest::labels(rows.level, Metric::L2, rows.view_of(&centroids), rest, &rows.cancellation)
@@ -88,9 +91,11 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(rows: &'a Rows<'a>, k: usize) -> Self {
-        let (view, count) = (rows.points.view(), rows.rows());
+        let view = rows.points.view();
+        let count = rows.rows();
         let shards = (count * view.dim() / MIN_SHARD_VALUES).clamp(1, rayon::current_num_threads());
-        let (shard_rows, is_narrow) = (count.div_ceil(shards).next_multiple_of(TASK), narrow::pays(view, k));
+        let shard_rows = count.div_ceil(shards).next_multiple_of(TASK);
+        let is_narrow = narrow::pays(view, k);
         let shard = |first: usize| {
             let view = view.slice(first, shard_rows.min(count - first));
             let weights = rows.points.weights().map(|weights| &weights[first..][..view.rows()]);
@@ -137,7 +142,8 @@ impl<'a> Search<'a> {
         let drawn: Vec<usize> = (0..drawn.len()).filter(is_new).map(|at| drawn[at]).collect();
         let candidates: Vec<&[f32]> = drawn.iter().map(|&row| view.row(row)).collect();
         let margin = self.sums.iter().sum::<f64>() * (view.rows() + BLOCK) as f64 * 4.0 * f64::EPSILON;
-        let (mut winner, mut best) = (0, f64::NEG_INFINITY);
+        let mut winner = 0;
+        let mut best = f64::NEG_INFINITY;
         for (trial, bound) in self.bound_gains(&candidates) {
             if bound + margin < best {
                 break;
@@ -200,7 +206,9 @@ impl<'a> Search<'a> {
     /// Applies each shard's `best`. D² is the least chain of all earlier seeds, so a seed that is surely nearer than
     /// that is the nearest, and one that is surely farther changes no label.
     fn accept(&mut self, trial: usize, candidate: &[f32], id: u32) {
-        let (rows, len, rounding) = (self.rows, self.shard_rows, Rounding::of_chain(candidate.len()));
+        let rows = self.rows;
+        let len = self.shard_rows;
+        let rounding = Rounding::of_chain(candidate.len());
         let parts = self.squares.par_chunks_mut(len).zip(self.labels.par_chunks_mut(len));
         let shards = self.shards.par_iter_mut().zip(self.sums.par_chunks_mut(len / TASK));
         shards.zip(parts).enumerate().for_each(|(number, ((shard, sums), (squares, labels)))| {
@@ -257,7 +265,8 @@ impl GainWeights {
         let Some(weights) = weights else {
             return Self { relative: Vec::new(), unit: 1.0, rows: view.rows() };
         };
-        let (unit, mut relative) = (weights.iter().copied().fold(0.0, f32::max), vec![[0.0; 8]; len / 8]);
+        let unit = weights.iter().copied().fold(0.0, f32::max);
+        let mut relative = vec![[0.0; 8]; len / 8];
         for (out, row) in relative.as_flattened_mut().iter_mut().zip(order) {
             *out = (weights[row] / unit).max(f32::MIN_POSITIVE).next_up();
         }

@@ -50,11 +50,14 @@ pub(super) struct Boxes<'a> {
 
 impl<'a> Boxes<'a> {
     pub(super) fn new(rows: &'a Rows<'a>, view: DenseView<'_>, weights: Option<&[f32]>, k: usize) -> Self {
-        let (count, dim, blocks) = (view.rows(), view.dim(), view.rows().div_ceil(BLOCK));
+        let count = view.rows();
+        let dim = view.dim();
+        let blocks = view.rows().div_ceil(BLOCK);
         let order = if k < MIN_SORTED_SEEDS { (0..count as u32).collect() } else { z_order(rows, view) };
         let mut columns = AlignedBuf::<Lanes>::zeroed(blocks * dim);
         let mut boxes = vec![[[0.0; 8]; 2]; blocks.div_ceil(8) * dim];
-        let (cpu, factors) = (Cpu::of(rows.level), rows.points.factors());
+        let cpu = Cpu::of(rows.level);
+        let factors = rows.points.factors();
         cpu.run(
             #[inline(always)]
             || {
@@ -77,8 +80,8 @@ impl<'a> Boxes<'a> {
                 }
             },
         );
-        let (mut squares, mut reaches) =
-            (AlignedBuf::<Lanes>::zeroed(blocks), vec![[-1.0; 8]; blocks.div_ceil(8)]);
+        let mut squares = AlignedBuf::<Lanes>::zeroed(blocks);
+        let mut reaches = vec![[-1.0; 8]; blocks.div_ceil(8)];
         let (real, padding) = squares.as_flattened_mut().as_flattened_mut().split_at_mut(count);
         real.fill(f32::INFINITY);
         padding.fill(-1.0);
@@ -107,14 +110,19 @@ impl<'a> Boxes<'a> {
     /// The gain of a candidate in some blocks. Those in which it reaches a row are moved to the front and counted.
     #[inline(always)]
     fn gain(&self, cpu: Cpu, blocks: &mut [u32], candidate: &[f32]) -> (f32, usize) {
-        let (columns, squares, weights) =
-            (&*self.columns, &*self.squares, self.weights.relative.as_chunks().0);
-        let (rounding, mut sum, mut kept) = (Rounding::of_chain(candidate.len()), cpu.zero(), 0);
+        let columns = &*self.columns;
+        let squares = &*self.squares;
+        let weights = self.weights.relative.as_chunks().0;
+        let rounding = Rounding::of_chain(candidate.len());
+        let mut sum = cpu.zero();
+        let mut kept = 0;
         for at in 0..blocks.len() {
             let block = blocks[at] as usize;
-            let (new, old) = (chains(cpu, columns, block, candidate), load(cpu, &squares[block]));
+            let new = chains(cpu, columns, block, candidate);
+            let old = load(cpu, &squares[block]);
             let weights = load(cpu, weights.get(block).unwrap_or(&[[1.0; 8]; 4]));
-            let (mut gain, mut reached) = (cpu.zero(), cpu.zero());
+            let mut gain = cpu.zero();
+            let mut reached = cpu.zero();
             for part in 0..BLOCK / 8 {
                 gain = (old[part] - new[part]).max(cpu.zero()).mul_add(weights[part], gain);
                 reached = reached | new[part].le(rounding.reach(cpu, old[part]));
@@ -129,7 +137,8 @@ impl<'a> Boxes<'a> {
 impl Filter for Boxes<'_> {
     fn bound_gains(&mut self, candidates: &[&[f32]], _: &[f32]) -> Vec<f64> {
         let scaled: Vec<_> = candidates.iter().map(|candidate| self.scaled(candidate)).collect();
-        let (cpu, mut totals) = (Cpu::of(self.rows.level), vec![0.0; candidates.len()]);
+        let cpu = Cpu::of(self.rows.level);
+        let mut totals = vec![0.0; candidates.len()];
         self.reached.resize(candidates.len(), Vec::new());
         self.reached.iter_mut().for_each(Vec::clear);
         // A run of blocks stays in the first-level cache for all candidates.
@@ -157,15 +166,19 @@ impl Filter for Boxes<'_> {
     }
 
     fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<Near>) {
-        let (cpu, candidate) = (Cpu::of(self.rows.level), self.scaled(candidate));
-        let (rounding, columns, squares) =
-            (Rounding::of_chain(candidate.len()), &*self.columns, &*self.squares);
+        let cpu = Cpu::of(self.rows.level);
+        let candidate = self.scaled(candidate);
+        let rounding = Rounding::of_chain(candidate.len());
+        let columns = &*self.columns;
+        let squares = &*self.squares;
         cpu.run(
             #[inline(always)]
             || {
                 for block in self.reached[trial].iter().map(|&block| block as usize) {
-                    let (new, old) = (chains(cpu, columns, block, &candidate), load(cpu, &squares[block]));
-                    let (mut found, mut reached) = (Lanes::default(), 0);
+                    let new = chains(cpu, columns, block, &candidate);
+                    let old = load(cpu, &squares[block]);
+                    let mut found = Lanes::default();
+                    let mut reached = 0;
                     for part in 0..BLOCK / 8 {
                         found[part] = new[part].to_array();
                         reached |= new[part].at_most(rounding.reach(cpu, old[part])) << (8 * part);
@@ -180,9 +193,11 @@ impl Filter for Boxes<'_> {
     }
 
     fn accept(&mut self, trial: usize, candidate: &[f32]) {
-        let (cpu, candidate) = (Cpu::of(self.rows.level), self.scaled(candidate));
-        let (rounding, columns, squares) =
-            (Rounding::of_chain(candidate.len()), &*self.columns, &mut *self.squares);
+        let cpu = Cpu::of(self.rows.level);
+        let candidate = self.scaled(candidate);
+        let rounding = Rounding::of_chain(candidate.len());
+        let columns = &*self.columns;
+        let squares = &mut *self.squares;
         cpu.run(
             #[inline(always)]
             || {
@@ -230,14 +245,16 @@ fn z_order(rows: &Rows<'_>, view: DenseView<'_>) -> Vec<u32> {
         halvings: u32,
         keys: [u32; 256],
     }
-    let (count, scale) = (view.rows(), rows.frame.scale);
+    let count = view.rows();
+    let scale = rows.frame.scale;
     let axis = |column: usize| {
         let mut sample: [f32; SAMPLE] =
             std::array::from_fn(|at| view.row(at * count / SAMPLE)[column] * scale);
         sample.sort_unstable_by(f32::total_cmp);
         Axis { column, low: sample[4], width: sample[SAMPLE - 5] - sample[4], halvings: 0, keys: [0; 256] }
     };
-    let (mut axes, key_bits) = (Vec::from_iter((0..view.dim()).map(axis)), count.ilog2().min(16));
+    let mut axes = Vec::from_iter((0..view.dim()).map(axis));
+    let key_bits = count.ilog2().min(16);
     for bit in (0..key_bits).rev() {
         let cell = |axis: &Axis| axis.width / (1 << axis.halvings) as f32;
         let divisible = axes.iter_mut().filter(|axis| axis.halvings < 8);

@@ -11,13 +11,17 @@ fn chain(rows: &Rows<'_>, x: &[f32], c: &[f32]) -> f32 {
 
 /// Takes the first rows as seeds. Returns the sum of the bounds on their gains over the sum of those gains.
 fn check_steps(rows: &Rows<'_>) -> f64 {
-    let (mut search, view, mut bounds, mut gains) = (Search::new(rows, 20), rows.points.view(), 0.0, 0.0);
+    let mut search = Search::new(rows, 20);
+    let view = rows.points.view();
+    let mut bounds = 0.0;
+    let mut gains = 0.0;
     search.choose(&[0], 0);
     for (id, seed) in view.iter().enumerate().take(20).skip(1) {
         let old = search.squares.clone();
         let new: Vec<f32> = view.iter().zip(&old).map(|(x, old)| old.min(chain(rows, x, seed))).collect();
         let gain = |row: usize| rows.points.weight(row) * (f64::from(old[row]) - f64::from(new[row]));
-        let (gain, bound) = ((0..new.len()).map(gain).sum::<f64>(), search.bound_gains(&[seed])[0].1);
+        let gain = (0..new.len()).map(gain).sum::<f64>();
+        let bound = search.bound_gains(&[seed])[0].1;
         assert!(gain <= bound, "seed {id} gains {gain}, not {bound}");
         (bounds, gains) = (bounds + bound, gains + gain);
         search.choose(&[id], id as u32);

@@ -39,19 +39,22 @@ impl<'a> Codes<'a> {
 impl Filter for Codes<'_> {
     fn bound_gains(&mut self, candidates: &[&[f32]], squares: &[f32]) -> Vec<f64> {
         let Rows { level, ref frame, ref points, ref cancellation } = *self.rows;
-        let (mut coder, mut coded) =
-            (Coder::new(level, frame), CodedRows::zeroed(candidates.len(), frame.dim()));
+        let mut coder = Coder::new(level, frame);
+        let mut coded = CodedRows::zeroed(candidates.len(), frame.dim());
         candidates.iter().enumerate().for_each(|(trial, values)| coded.set(&mut coder, trial, values));
-        let (list, count) = (Vec::from_iter(0..candidates.len() as u32), self.panels.terms.len());
+        let list = Vec::from_iter(0..candidates.len() as u32);
+        let count = self.panels.terms.len();
         // This is 1 unless the rows are so small that the frame's scale cannot reach theirs.
         let to_frame = libm::ldexpf(1.0, 2 * (libm::ilogbf(frame.scale) - points.exponent()));
-        let (cpu, chain) = (Cpu::of(level), Rounding::of_chain(frame.dim()));
-        let (mut multiplier, mut totals) =
-            (Multiplier::streaming(level, &self.panels), vec![0.0; list.len()]);
+        let cpu = Cpu::of(level);
+        let chain = Rounding::of_chain(frame.dim());
+        let mut multiplier = Multiplier::streaming(level, &self.panels);
+        let mut totals = vec![0.0; list.len()];
         self.reached.resize(list.len() * count, 0);
         self.is_backwards ^= true;
-        let (reached, squares, runs) =
-            (&mut self.reached[..], squares.as_chunks::<8>().0, count.div_ceil(RUN));
+        let reached = &mut self.reached[..];
+        let squares = squares.as_chunks::<8>().0;
+        let runs = count.div_ceil(RUN);
         for run in (0..runs).take_while(|_| !cancellation.is_cancelled()) {
             let first = RUN * if self.is_backwards { runs - 1 - run } else { run };
             cpu.run(
@@ -60,8 +63,9 @@ impl Filter for Codes<'_> {
                     let mut gains = [cpu.zero(); BATCH];
                     for panel in first..count.min(first + RUN) {
                         let dots = multiplier.times(&coded, &list, panel, false);
-                        let (lanes, mut reach, mut weights) =
-                            (self.panels.terms[panel], [cpu.zero(); 2], [cpu.zero(); 2]);
+                        let lanes = self.panels.terms[panel];
+                        let mut reach = [cpu.zero(); 2];
+                        let mut weights = [cpu.zero(); 2];
                         for half in 0..2 {
                             reach[half] =
                                 chain.reach(cpu, cpu.load(&squares[2 * panel + half]) * cpu.splat(to_frame));
@@ -71,7 +75,8 @@ impl Filter for Codes<'_> {
                         for (trial, ((dots, terms), sum)) in
                             dots.iter().zip(&coded.terms).zip(&mut gains).enumerate()
                         {
-                            let (lower, mut far) = (cpu.load_pair(&lanes.lower(terms, dots)).halves, 0);
+                            let lower = cpu.load_pair(&lanes.lower(terms, dots)).halves;
+                            let mut far = 0;
                             for half in 0..2 {
                                 let gain = reach[half] - lower[half];
                                 *sum = gain.max(cpu.zero()).mul_add(weights[half], *sum);
@@ -90,7 +95,9 @@ impl Filter for Codes<'_> {
     }
 
     fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<Near>) {
-        let (count, view, points) = (self.panels.terms.len(), self.view, &self.rows.points);
+        let count = self.panels.terms.len();
+        let view = self.view;
+        let points = &self.rows.points;
         for (panel, &mask) in self.reached[trial * count..][..count].iter().enumerate() {
             bits(mask.into())
                 .for_each(|lane| out.push(Near { row: (panel * PANEL + lane) as u32, square: 0.0 }));
@@ -98,15 +105,16 @@ impl Filter for Codes<'_> {
         // Columns of zeros leave a chain as it is.
         let mut scaled = vec![[0.0; 4]; view.dim().div_ceil(4)];
         scaled.as_flattened_mut().iter_mut().zip(candidate).for_each(|(out, &c)| *out = points.scaled(c));
-        let (cpu, factors) = (Cpu::of(self.rows.level), points.factors());
+        let cpu = Cpu::of(self.rows.level);
+        let factors = points.factors();
         cpu.run(
             #[inline(always)]
             || {
                 for first in (0..out.len()).step_by(8).take_while(|_| !self.rows.cancellation.is_cancelled())
                 {
                     let row = |at: usize| view.row(out[(first + at).min(out.len() - 1)].row as usize);
-                    let (rows, next) =
-                        (EightRows::new(view.dim(), row), EightRows::new(view.dim(), |at| row(at + 8)));
+                    let rows = EightRows::new(view.dim(), row);
+                    let next = EightRows::new(view.dim(), |at| row(at + 8));
                     let mut sum = cpu.zero();
                     for (quad, scaled) in scaled.iter().enumerate() {
                         next.prefetch(quad);

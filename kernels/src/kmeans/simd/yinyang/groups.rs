@@ -69,7 +69,8 @@ fn bisect(scale: f32, centroids: DenseView<'_>, width: usize, ids: &mut [u32]) {
 }
 
 fn dot(a: &[f32], b: &[f32]) -> f32 {
-    let ((a, a_tail), (b, b_tail)) = (a.as_chunks::<16>(), b.as_chunks::<16>());
+    let (a, a_tail) = a.as_chunks::<16>();
+    let (b, b_tail) = b.as_chunks::<16>();
     let mut sums = [0.0; 16];
     for (a, b) in a.iter().zip(b) {
         (0..16).for_each(|lane| sums[lane] += a[lane] * b[lane]);

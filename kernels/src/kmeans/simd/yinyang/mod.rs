@@ -53,8 +53,11 @@ pub(super) struct Yinyang<'a> {
 impl<'a> Yinyang<'a> {
     /// Groups the centroids. Nothing is known of any row yet.
     pub(super) fn new(rows: &'a Rows<'a>, centroids: &[f32]) -> Self {
-        let (view, centroids) = (rows.points.view(), rows.view_of(centroids));
-        let (count, dim, k) = (view.rows(), view.dim(), centroids.rows());
+        let view = rows.points.view();
+        let centroids = rows.view_of(centroids);
+        let count = view.rows();
+        let dim = view.dim();
+        let k = centroids.rows();
         let codes = (!costs::rounds_in_f32(rows.level, dim, k)).then(|| {
             (CodedRows::new(rows.level, &rows.frame, view, &rows.cancellation), Panels::zeroed(k, dim))
         });
@@ -76,15 +79,19 @@ impl<'a> Yinyang<'a> {
 
     /// Drops the bounds of a row whose label was changed from outside.
     pub(super) fn forget(&mut self, row: usize) {
-        let (len, groups) = (self.task_rows, self.groups.len());
+        let len = self.task_rows;
+        let groups = self.groups.len();
         self.upper[row] = f32::INFINITY;
         (0..groups).for_each(|group| self.lower[(row / len * groups + group) * len + row % len] = 0.0);
     }
 
     /// Gives each row its nearest centroid, after they have moved from `old`.
     pub(super) fn reassign(&mut self, old: &[f32], centroids: &[f32], labels: &mut [u32]) -> Vec<Move> {
-        let (rows, groups, len) = (self.rows, &self.groups, self.task_rows);
-        let (view, drifts) = (rows.view_of(centroids), drifts(rows, old, centroids));
+        let rows = self.rows;
+        let groups = &self.groups;
+        let len = self.task_rows;
+        let view = rows.view_of(centroids);
+        let drifts = drifts(rows, old, centroids);
         let is_first_round = std::mem::take(&mut self.is_first_round);
         let filter = match &mut self.codes {
             Some((coded, panels)) => {
@@ -135,7 +142,9 @@ fn max_groups(rows: usize, dim: usize) -> usize {
 
 /// At least the distance by which each centroid has moved; 0 if and only if it has not.
 fn drifts(rows: &Rows<'_>, old: &[f32], new: &[f32]) -> Vec<f32> {
-    let (cpu, frame, dim) = (Cpu::of(rows.level), &rows.frame, rows.frame.dim());
+    let cpu = Cpu::of(rows.level);
+    let frame = &rows.frame;
+    let dim = rows.frame.dim();
     let drift = |(old, new): (&[f32], &[f32])| {
         if bytemuck::cast_slice::<_, u8>(old) == bytemuck::cast_slice::<_, u8>(new) {
             return 0.0;

@@ -25,7 +25,10 @@ impl<'a> FloatScan<'a> {
     /// Lower bounds on the distances of sixteen rows from a group's centroids, except their own.
     #[inline(always)]
     fn bound_others(&mut self, task: &Task<'_>, group: usize, rows: &[u32; 16]) -> [[f32; 8]; 2] {
-        let (cpu, view, frame, groups) = (task.cpu, task.view, &task.round.rows.frame, task.round.groups);
+        let cpu = task.cpu;
+        let view = task.view;
+        let frame = &task.round.rows.frame;
+        let groups = task.round.groups;
         let mut own = [[0; 8]; 2];
         for (half, rows) in rows.as_chunks::<8>().0.iter().enumerate() {
             for lane in 0..8 {
@@ -38,9 +41,11 @@ impl<'a> FloatScan<'a> {
                 &EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize)),
             );
         }
-        let (slots, mut least) = (groups.slots_in(group), [cpu.splat(FAR); 2]);
+        let slots = groups.slots_in(group);
+        let mut least = [cpu.splat(FAR); 2];
         for (tile, ids) in (slots.start / TILE..).zip(groups.ids[slots].chunks(TILE)) {
-            let (keys, ids) = (self.centroids.keys(cpu, &self.lanes, tile), padded::<TILE>(ids));
+            let keys = self.centroids.keys(cpu, &self.lanes, tile);
+            let ids = padded::<TILE>(ids);
             for at in 0..TILE {
                 for half in 0..2 {
                     // A mask is NaN, which `min` passes over.
@@ -59,10 +64,14 @@ impl<'a> FloatScan<'a> {
     /// Only the nearest centroids of a group can be rivals.
     #[inline(always)]
     fn find_rivals(&mut self, task: &mut Task<'_>, group: usize, row: usize) {
-        let (cpu, x, panels) = (task.cpu, task.view.row(row), task.round.groups.panels_in(group));
-        let (rounding, squares) = (Rounding::of_chain(x.len()), &mut self.squares[..panels.len()]);
+        let cpu = task.cpu;
+        let x = task.view.row(row);
+        let panels = task.round.groups.panels_in(group);
+        let rounding = Rounding::of_chain(x.len());
+        let squares = &mut self.squares[..panels.len()];
         let least = self.centroids.distances(cpu, &task.round.rows.frame, x, panels.start, squares);
-        let (reach, mut others) = (rounding.reach(cpu, least), cpu.splat(FAR));
+        let reach = rounding.reach(cpu, least);
+        let mut others = cpu.splat(FAR);
         for (first, squares) in (panels.start * PANEL..).step_by(32).zip(squares.as_flattened().chunks(4)) {
             let mut nearest = 0;
             for (part, &squares) in squares.iter().enumerate() {
@@ -83,9 +92,11 @@ impl Scan for FloatScan<'_> {
         task.cpu.run(
             #[inline(always)]
             || {
-                let (cpu, view, frame) = (task.cpu, task.view, &task.round.rows.frame);
-                let (centroids, rounding) =
-                    (task.round.rows.view_of(task.round.centroids), Rounding::of_chain(view.dim()));
+                let cpu = task.cpu;
+                let view = task.view;
+                let frame = &task.round.rows.frame;
+                let centroids = task.round.rows.view_of(task.round.centroids);
+                let rounding = Rounding::of_chain(view.dim());
                 for rows in rows.chunks(8).map(padded::<8>) {
                     let x = EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize));
                     let own = EightRows::new(view.dim(), |lane| {

@@ -119,18 +119,21 @@ impl<'a> Task<'a> {
         lower: &'a mut [f32],
         scratch: &'a mut Scratch,
     ) -> Self {
-        let (cpu, view) = (Cpu::of(round.rows.level), round.rows.points.view().slice(first, labels.len()));
+        let cpu = Cpu::of(round.rows.level);
+        let view = round.rows.points.view().slice(first, labels.len());
         scratch.contests.drain(..).for_each(|contest| scratch.places[contest.row as usize] = u16::MAX);
         scratch.places.resize(upper.len(), u16::MAX);
         Self { cpu, round, first, view, labels, upper, lower, scratch }
     }
 
     pub(super) fn run(&mut self, filter: &mut dyn Scan) -> Vec<Move> {
-        let (cpu, len) = (self.cpu, self.upper.len());
+        let cpu = self.cpu;
+        let len = self.upper.len();
         cpu.run(
             #[inline(always)]
             || {
-                let (mut least, mut list) = ([f32::INFINITY; MAX_TASK_ROWS], [0; MAX_TASK_ROWS + 8]);
+                let mut least = [f32::INFINITY; MAX_TASK_ROWS];
+                let mut list = [0; MAX_TASK_ROWS + 8];
                 self.loosen(&mut least);
                 let open = open_rows(cpu, &least, self.upper, &mut list);
                 if open.is_empty() {
@@ -148,7 +151,8 @@ impl<'a> Task<'a> {
             },
         );
         let outcome = |contest: &Contest| {
-            let (from, to) = (contest.old_label, self.labels[contest.row as usize]);
+            let from = contest.old_label;
+            let to = self.labels[contest.row as usize];
             (from != to).then_some(Move { row: self.first as u32 + contest.row, from, to })
         };
         let mut moves = Vec::with_capacity(self.scratch.contests.len());
@@ -159,7 +163,8 @@ impl<'a> Task<'a> {
     /// Step 1. `least` gets each row's least lower bound.
     #[inline(always)]
     fn loosen(&mut self, least: &mut [f32]) {
-        let (cpu, drifts) = (self.cpu, &self.round.drifts[..]);
+        let cpu = self.cpu;
+        let drifts = &self.round.drifts[..];
         for (upper, &label) in self.upper.iter_mut().zip(&*self.labels) {
             *upper = (*upper + drifts[label as usize]) * UP;
         }
@@ -193,15 +198,19 @@ impl<'a> Task<'a> {
     /// Gives a row the nearer of its centroid and a rival. Returns the other, and a lower bound on its distance.
     #[inline(always)]
     fn compare(&mut self, row: usize, rival: u32) -> (u32, f32) {
-        let (round, x, own) = (self.round, self.view.row(row), self.labels[row]);
-        let (frame, rounding) = (&round.rows.frame, round.rows.frame.rounding());
+        let round = self.round;
+        let x = self.view.row(row);
+        let own = self.labels[row];
+        let frame = &round.rows.frame;
+        let rounding = round.rows.frame.rounding();
         if usize::from(self.scratch.places[row]) >= self.scratch.contests.len() {
             let square = frame.squared_distance(self.cpu, x, round.centroid(own));
             self.scratch.places[row] = self.scratch.contests.len() as u16;
             self.scratch.contests.push(Contest { row: row as u32, old_label: own, square });
         }
         let contest = &mut self.scratch.contests[usize::from(self.scratch.places[row])];
-        let (held, square) = (contest.square, frame.squared_distance(self.cpu, x, round.centroid(rival)));
+        let held = contest.square;
+        let square = frame.squared_distance(self.cpu, x, round.centroid(rival));
         let mut wins = rounding.surely_less(square, held);
         if wins == rounding.surely_less(held, square) {
             wins = nearest(x, round.centroids, [own.min(rival), own.max(rival)].into_iter()) == rival;

@@ -16,7 +16,8 @@ impl Yinyang<'_> {
             assert_eq!(labels[row], nearest(x, centroids, 0..self.groups.ids.len() as u32), "row {row}");
             for (id, c) in (0..).zip(centroids.chunks(x.len())) {
                 let real = real_square(self.rows.frame.scale, x, c).sqrt();
-                let (lower, upper) = (self.lower_of(row, self.groups.of(id)), self.upper[row]);
+                let lower = self.lower_of(row, self.groups.of(id));
+                let upper = self.upper[row];
                 let holds = if id == labels[row] { real <= upper.into() } else { real >= lower.into() };
                 assert!(holds, "row {row} is {real} from centroid {id}, with the bounds {lower} and {upper}");
             }
@@ -31,8 +32,10 @@ fn bounds_hold_after_every_round_and_close_most_groups() {
     {
         let values = sample(kind, 170, dim);
         for rows in at_every_level(&values, dim, None) {
-            let (mut centroids, mut labels) = (values[..k * dim].to_vec(), vec![0; 170]);
-            let (mut yinyang, mut old) = (Yinyang::new(&rows, &centroids), centroids.clone());
+            let mut centroids = values[..k * dim].to_vec();
+            let mut labels = vec![0; 170];
+            let mut yinyang = Yinyang::new(&rows, &centroids);
+            let mut old = centroids.clone();
             for round in 0..4 {
                 labels[round] = 7;
                 yinyang.forget(round);
@@ -52,7 +55,8 @@ fn bounds_hold_after_every_round_and_close_most_groups() {
 fn drifts_too_small_for_the_last_place_of_a_bound_still_add_up() {
     // The first centroid creeps away from its own row, and towards the row of the second.
     for rows in at_every_level(&[-1.0, 1.5], 1, None) {
-        let (mut centroids, mut labels) = ([0.0, 1.5], [0, 1]);
+        let mut centroids = [0.0, 1.5];
+        let mut labels = [0, 1];
         let mut yinyang = Yinyang::new(&rows, &centroids);
         for _ in 0..400 {
             let old = centroids;

@@ -20,11 +20,17 @@ impl<'a> ByteScan<'a> {
     /// Compares squared distances, and takes the roots of all rows at the end.
     #[inline(always)]
     fn scan_batch(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
-        let (cpu, groups, rounding) = (task.cpu, task.round.groups, task.round.rows.frame.rounding());
-        let (panels, terms) = (groups.panels_in(group), &self.coded.terms[..]);
-        let (mut list, mut own, mut reaches) = ([0; BATCH], [0; BATCH], [0.0; BATCH]);
+        let cpu = task.cpu;
+        let groups = task.round.groups;
+        let rounding = task.round.rows.frame.rounding();
+        let panels = groups.panels_in(group);
+        let terms = &self.coded.terms[..];
+        let mut list = [0; BATCH];
+        let mut own = [0; BATCH];
+        let mut reaches = [0.0; BATCH];
         for (at, &row) in (0..BATCH).zip(rows) {
-            let (upper, label) = (task.upper[row as usize], task.labels[row as usize]);
+            let upper = task.upper[row as usize];
+            let label = task.labels[row as usize];
             (list[at], own[at], reaches[at]) =
                 (task.first as u32 + row, groups.slots[label as usize], upper * upper * UP);
         }
@@ -33,8 +39,8 @@ impl<'a> ByteScan<'a> {
             let dots = self.multiplier.times(self.coded, &list[..rows.len()], panel, panel > panels.start);
             let lanes = &self.panels.terms[panel];
             for (at, dots) in (0..BATCH).zip(dots) {
-                let (terms, own_lane) =
-                    (&terms[list[at] as usize], own[at].wrapping_sub((panel * PANEL) as u32));
+                let terms = &terms[list[at] as usize];
+                let own_lane = own[at].wrapping_sub((panel * PANEL) as u32);
                 let squares = lanes.lower(terms, dots);
                 let mut pair = cpu.load_pair(&squares);
                 if let Some(&square) = squares.get(own_lane as usize) {
@@ -58,9 +64,11 @@ impl<'a> ByteScan<'a> {
             rows.chunks(8).zip(others.as_chunks::<8>().0).zip(reaches.as_chunks().0)
         {
             let others = EightRows::new(8, |lane| &others[lane]);
-            let ([a, b, c, d], [e, f, g, h]) = (cpu.columns(&others, 0), cpu.columns(&others, 1));
+            let [a, b, c, d] = cpu.columns(&others, 0);
+            let [e, f, g, h] = cpu.columns(&others, 1);
             let least = a.min(b).min(c.min(d)).min(e.min(f).min(g.min(h)));
-            let (below, above) = (roots_below(cpu, least), roots_above(cpu, cpu.load(reaches)));
+            let below = roots_below(cpu, least);
+            let above = roots_above(cpu, cpu.load(reaches));
             for (lane, &row) in (0..8).zip(rows) {
                 lower[row as usize] = below[lane];
                 task.upper[row as usize] = lesser(task.upper[row as usize], above[lane]);

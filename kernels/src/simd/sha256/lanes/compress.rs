@@ -13,7 +13,9 @@ pub(super) const INITIAL_STATE: [u32; 8] =
 
 /// Section 4.2.2: the fractions of the cube roots of the first 64 primes.
 const ROUND_CONSTANTS: [[u32; 16]; 4] = {
-    let (mut constants, mut count, mut prime) = ([[0; 16]; 4], 0, 2_u128);
+    let mut constants = [[0; 16]; 4];
+    let mut count = 0;
+    let mut prime = 2_u128;
     while count < 64 {
         let mut divisor = 2;
         while !prime.is_multiple_of(divisor) {
@@ -21,7 +23,8 @@ const ROUND_CONSTANTS: [[u32; 16]; 4] = {
         }
         if divisor == prime {
             // The cube root of prime · 2⁹⁶, bit by bit.
-            let (mut root, mut bit) = (0_u128, 1 << 35);
+            let mut root = 0_u128;
+            let mut bit = 1 << 35;
             while bit > 0 {
                 root += if (root + bit).pow(3) <= prime << 96 { bit } else { 0 };
                 bit /= 2;
@@ -190,7 +193,8 @@ impl Lanes<16> for V4 {
     #[inline(always)]
     fn transpose(self, blocks: &[&Block; 16]) -> [__m512i; 16] {
         let halves = blocks.as_chunks::<8>().0;
-        let (low, high) = (V3::transpose(*self, &halves[0]), V3::transpose(*self, &halves[1]));
+        let low = V3::transpose(*self, &halves[0]);
+        let high = V3::transpose(*self, &halves[1]);
         let mut words = [self.splat(0); 16];
         for at in 0..16 {
             words[at] =

@@ -38,8 +38,10 @@ impl Job<'_> {
             return self.finish_alone(0);
         }
         let mut busy: [Option<(usize, Message<'_>)>; N] = [const { None }; N];
-        let (mut states, mut scratch) = ([[0; N]; 8], [[0; 64]; N]);
-        let (mut next, mut count) = (0, 0);
+        let mut states = [[0; N]; 8];
+        let mut scratch = [[0; 64]; N];
+        let mut next = 0;
+        let mut count = 0;
         loop {
             for (lane, slot) in busy.iter_mut().enumerate().filter(|(_, slot)| slot.is_none()) {
                 let Some(body) = self.bodies.get(next) else { break };

@@ -26,7 +26,8 @@ impl Hits {
     pub(super) fn new(query: &Query, goal: Goal<'_>, spare: usize) -> Option<Self> {
         let proved_floor =
             goal.threshold.map_or(0, |threshold| (threshold.to_f64() * query.unit - 1.0) as i16).into();
-        let (k, error) = (goal.k, query.error);
+        let k = goal.k;
+        let error = query.error;
         (k < usize::MAX || proved_floor > error).then(|| Self {
             k,
             error,
@@ -85,7 +86,10 @@ impl Hits {
     fn prune(&mut self, simd: impl I16x16) {
         self.sums.extend_from_slice(&[0; GROUP]);
         self.raise_floor(kth_greatest(simd, self.sums.as_chunks().0, self.k));
-        let (cutoff, rows, sums, mut kept) = (self.cutoff(), &mut self.rows[..], &mut self.sums[..], 0);
+        let cutoff = self.cutoff();
+        let rows = &mut self.rows[..];
+        let sums = &mut self.sums[..];
+        let mut kept = 0;
         for at in 0..rows.len() {
             (rows[kept], sums[kept]) = (rows[at], sums[at]);
             kept += usize::from(sums[at] > cutoff);
@@ -111,7 +115,8 @@ impl Hits {
     fn sort_if_few(&mut self, simd: impl I16x16) {
         if self.rows.len() <= GROUP {
             self.sums.resize(GROUP, 0);
-            let (all, mut sorted) = (cast(self.sums.as_chunks::<GROUP>().0[0]), [0; GROUP]);
+            let all = cast(self.sums.as_chunks::<GROUP>().0[0]);
+            let mut sorted = [0; GROUP];
             for (at, (&row, &sum)) in self.rows.iter().zip(&self.sums).enumerate() {
                 let before =
                     simd.above(all, simd.splat(sum)) | simd.above(all, simd.splat(sum - 1)) & ((1 << at) - 1);

@@ -195,13 +195,16 @@ impl SweepIndex {
         common: &[Column],
         postings: &mut [Posting],
     ) -> (Segment, Vec<(u32, RarePosting)>) {
-        let (starts, columns, rare_list) = (corpus.rows().indptr(), &self.columns[..], self.common.end);
+        let starts = corpus.rows().indptr();
+        let columns = &self.columns[..];
+        let rare_list = self.common.end;
         let entries = &corpus.vocabulary.entries(corpus.rows())[starts[rows.start]..starts[rows.end]];
         let mut lists = Buckets::of_keys(
             rare_list as usize + 1,
             entries.iter().map(|&column| columns[column as usize].list),
         );
-        let (mut scatter, mut rare) = (Scatter::new(postings), Vec::new());
+        let mut scatter = Scatter::new(postings);
+        let mut rare = Vec::new();
         // Common columns become postings first: a branch on the kind of column would be unpredictable.
         for_each_entry(corpus, rows.clone(), self.is_normalised, |row, column, value| {
             let Column { scale, list } = columns[column as usize];
@@ -212,10 +215,12 @@ impl SweepIndex {
             }
         });
         drop(scatter);
-        let ((zero, steps), mut squares) = (self.byte_range(), vec![0.0; rows.len()]);
+        let (zero, steps) = self.byte_range();
+        let mut squares = vec![0.0; rows.len()];
         let mut bytes = vec![ByteColumn::filled(zero); common.len()];
         for (bytes, column) in bytes.iter_mut().zip(common) {
-            let (to_byte, to_value) = (steps / POSTING_STEPS, f64::from(column.scale).recip());
+            let to_byte = steps / POSTING_STEPS;
+            let to_value = f64::from(column.scale).recip();
             for posting in &postings[lists.range(column.list)] {
                 bytes.set(posting.row(), zero.wrapping_add(round(posting.code() * to_byte) as i8));
                 squares[posting.row()] += ((posting.code().abs() + 1.0) * to_value).powi(2);
@@ -237,7 +242,8 @@ fn assign_lists(counts: &[u32], rows: usize) -> (Vec<u32>, Range<u32>) {
     let has_postings = |count: u32| !is_common(count) && 4 * count as usize > rows / SEGMENT;
     let start = counts.iter().filter(|&&count| has_postings(count)).count() as u32;
     let common = start..start + counts.iter().filter(|&&count| is_common(count)).count() as u32;
-    let (mut next_postings, mut next_bytes) = (0..start, common.clone());
+    let mut next_postings = 0..start;
+    let mut next_bytes = common.clone();
     let list = |&count: &u32| match count {
         _ if has_postings(count) => next_postings.next(),
         _ if is_common(count) => next_bytes.next(),
@@ -254,7 +260,8 @@ fn for_each_entry(
     is_normalised: bool,
     mut visit: impl FnMut(usize, u32, f64),
 ) {
-    let (batch, norms) = (corpus.rows(), &corpus.norms().of_rows);
+    let batch = corpus.rows();
+    let norms = &corpus.norms().of_rows;
     let columns = corpus.vocabulary.entries(batch);
     for row in rows {
         let scale = if is_normalised { norms[row].recip() } else { 1.0 };

@@ -54,20 +54,25 @@ impl Query {
         vocabulary: &Vocabulary,
         (columns, values): Row<'_>,
     ) -> Option<Self> {
-        let (mut entries, mut by_maxima, mut common_square) = (Vec::with_capacity(columns.len()), 0.0, 0.0);
+        let mut entries = Vec::with_capacity(columns.len());
+        let mut by_maxima = 0.0;
+        let mut common_square = 0.0;
         for (&column, &value) in columns.iter().zip(values) {
             let Some(number) = vocabulary.find(column) else { continue };
-            let (column, value) = (index.columns[number as usize], f64::from(value));
+            let column = index.columns[number as usize];
+            let value = f64::from(value);
             let weight = value * POSTING_STEPS / f64::from(column.scale);
             by_maxima += weight.abs();
             common_square += f64::from(index.common.contains(&column.list)) * value * value;
             entries.push((number, column.list, weight));
         }
         entries.first()?;
-        let (norm, common_norm) = (magnitude(values), common_square.sqrt());
+        let norm = magnitude(values);
+        let common_norm = common_square.sqrt();
         // The bound on the common columns has to fit as well.
         let scale = TOP / (norm * index.longest).min(by_maxima).max(common_norm * index.longest_common);
-        let (mut terms, mut rare) = (Vec::with_capacity(entries.len()), Vec::new());
+        let mut terms = Vec::with_capacity(entries.len());
+        let mut rare = Vec::new();
         let mut postings_error = 0.0;
         entries.retain(|&(number, list, weight)| {
             let factor = (scale * weight * (Posting::ONE / POSTING_STEPS)) as i32;
@@ -83,8 +88,11 @@ impl Query {
             false
         });
         rare.sort_unstable_by_key(|term| Reverse(term.0));
-        let (lists, (zero, steps)) = (terms.len(), index.byte_range());
-        let (mut error, mut bias, mut common_most) = (postings_error, 0_i16, 0.0);
+        let lists = terms.len();
+        let (zero, steps) = index.byte_range();
+        let mut error = postings_error;
+        let mut bias = 0_i16;
+        let mut common_most = 0.0;
         for (_, list, weight) in entries {
             let (weight, factor) = (scale * weight, round(scale * weight * (128.0 / steps)));
             terms.push(Term { source: list - index.common.start, factor: factor.into() });

@@ -19,7 +19,8 @@ const FEW_COLUMNS: usize = 2;
 
 /// The positions of the set bits of each byte, one in each byte.
 static POSITIONS: [u64; 256] = {
-    let (mut table, mut byte) = ([0; 256], 1_usize);
+    let mut table = [0; 256];
+    let mut byte = 1_usize;
     while byte < 256 {
         table[byte] = table[byte & (byte - 1)] << 8 | byte.trailing_zeros() as u64;
         byte += 1;
@@ -50,7 +51,8 @@ impl Sums {
     }
 
     pub(super) fn add_postings(&mut self, segment: &Segment, query: &mut Query) {
-        let (sums, postings): (&mut [i16; SEGMENT], _) = (cast_mut(&mut self.groups), &segment.postings[..]);
+        let sums: &mut [i16; SEGMENT] = cast_mut(&mut self.groups);
+        let postings = &segment.postings[..];
         // The lists are short and scattered, so fetch them together to overlap the cache misses.
         for term in query.lists() {
             let first = &postings[segment.lists.range(term.source).start];
@@ -87,9 +89,10 @@ impl Sums {
         floor: i32,
     ) {
         // One unit for rounding the product, and one since a row may equal the floor.
-        let (cutoff, groups) =
-            ((floor - query.postings_error - 2) as i16, segment.rows.len().div_ceil(GROUP));
-        let (by_maxima, mut len) = (cutoff.saturating_sub(query.common_most), 0);
+        let cutoff = (floor - query.postings_error - 2) as i16;
+        let groups = segment.rows.len().div_ceil(GROUP);
+        let by_maxima = cutoff.saturating_sub(query.common_most);
+        let mut len = 0;
         if by_maxima < 0 {
             (self.open, len) = (std::array::from_fn(|group| group as u8), groups);
         } else {
@@ -112,10 +115,12 @@ impl Sums {
         }
         let factor =
             simd.splat((query.common_norm * segment.longest_common * (128.0 / NORM_STEPS) + 1.0) as i16);
-        let (open, norms, mut kept) = (self.open, &segment.common_norms.0, 0);
+        let open = self.open;
+        let norms = &segment.common_norms.0;
+        let mut kept = 0;
         for &group in &open[..len] {
-            let ([low, high], norms): ([S::Vector; 2], _) =
-                (cast(self.groups[usize::from(group)]), cast(norms[usize::from(group)]));
+            let [low, high]: [S::Vector; 2] = cast(self.groups[usize::from(group)]);
+            let norms = cast(norms[usize::from(group)]);
             let low = simd.saturating_add(low, simd.mul_q15(simd.shift_left_8(norms), factor));
             // The low bytes only raise this bound.
             let high = simd.saturating_add(high, simd.mul_q15(norms, factor));
@@ -128,8 +133,11 @@ impl Sums {
     /// Completes the sums of the open groups.
     #[inline(always)]
     pub(super) fn add_bytes<S: I16x16>(&mut self, simd: S, segment: &Segment, query: &Query) {
-        let (bias, high_bytes) = (simd.splat(query.bias), simd.splat(-256));
-        let (terms, columns, len) = (query.byte_columns(), &segment.bytes[..], self.len);
+        let bias = simd.splat(query.bias);
+        let high_bytes = simd.splat(-256);
+        let terms = query.byte_columns();
+        let columns = &segment.bytes[..];
+        let len = self.len;
         // The last step repeats its last group, and stores the same sums again.
         for at in len..len + IN_REGISTERS - 1 {
             self.open[at.min(GROUPS - 1)] = self.open[len.saturating_sub(1)];
@@ -143,7 +151,8 @@ impl Sums {
                 *totals = [simd.wrapping_add(low, bias), simd.wrapping_add(high, bias)];
             }
             for term in terms {
-                let (column, factor) = (&columns[term.source as usize], simd.splat(term.factor as i16));
+                let column = &columns[term.source as usize];
+                let factor = simd.splat(term.factor as i16);
                 for ([low, high], &group) in totals.iter_mut().zip(groups) {
                     let bytes = cast(column.0[usize::from(group)]);
                     *low = simd.wrapping_add(*low, simd.mul_q15(simd.shift_left_8(bytes), factor));

@@ -7,7 +7,8 @@ use crate::platform::isa::Level;
 use crate::types::{SparseBatch, SparseMetric};
 
 fn batch(rows: impl IntoIterator<Item = Vec<(u32, f32)>>) -> SparseBatch<'static> {
-    let (mut indptr, mut entries) = (vec![0], (Vec::new(), Vec::new()));
+    let mut indptr = vec![0];
+    let mut entries = (Vec::new(), Vec::new());
     for row in rows {
         entries.extend(row);
         indptr.push(entries.0.len());
@@ -21,7 +22,8 @@ fn equal_values(columns: std::ops::Range<u32>, value: f32) -> Vec<(u32, f32)> {
 
 /// Sweeps for each of the first rows of the true ranking: with its rank as k, and with its score as the threshold.
 fn check(rows: &SparseBatch<'_>, query: Vec<(u32, f32)>, first: usize) {
-    let (corpus, queries) = (SparseCorpus::new(rows), batch([query]));
+    let corpus = SparseCorpus::new(rows);
+    let queries = batch([query]);
     let goal = |k, threshold| Goal::new(SparseMetric::Dot, k, threshold);
     let expected = ranked(rows, queries.row(0), goal(Some(first), None));
     for (k, last) in (1..).zip(&expected) {
@@ -96,7 +98,8 @@ fn queries_that_sixteen_bits_cannot_answer_are_left_to_the_scan() {
     );
     // All rows tie; an outlier leaves no resolution; one row matches; none does; the best scores are negative.
     let queries = batch([(0, 1.0), (1, 1.0), (2, 1.0), (9_999, 1.0), (0, -1.0)].map(|entry| vec![entry]));
-    let (corpus, goal) = (SparseCorpus::new(&rows), Goal::new(SparseMetric::Dot, Some(3), None));
+    let corpus = SparseCorpus::new(&rows);
+    let goal = Goal::new(SparseMetric::Dot, Some(3), None);
     let search =
         Search { level: None, corpus: &corpus, queries: &queries, goal, cancellation: Cancellation::NONE };
     assert_eq!(search.sweep(&[0, 1, 2, 3, 4]).unwrap(), vec![None; 5]);
