@@ -35,7 +35,7 @@ const BOTH: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd];
 /// [`Fallback`](crate::Fallback).
 const ALL: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd, BackendKind::Gpu];
 
-/// Every operation.
+/// The operations, apart from sparse search, rows of bits and score matrices.
 pub const OPERATIONS: &[Operation] = &[
     Operation {
         name: "sparse_pair",

@@ -31,8 +31,8 @@
 //! | store rows in fewer bits | [`Kernels::int8_quantize`] | [`Int8Rows`], [`wire`] |
 //! | choose threads, a CPU level or a GPU; cancel a call | [`Kernels::at_level`], [`Kernels::with_control`] | [`devices`] |
 //!
-//! Inputs such as [`DenseView`] and [`SparseBatch`] are checked once, by their constructors. [`OPERATIONS`] lists every
-//! operation with its formula and cost.
+//! Inputs such as [`DenseView`] and [`SparseBatch`] are checked once, by their constructors. [`OPERATIONS`] gives the
+//! formula and cost of most operations. Sparse search, rows of bits and score matrices state theirs at their methods.
 //!
 //! # No answer depends on the hardware
 //!

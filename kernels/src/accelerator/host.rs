@@ -57,7 +57,8 @@ thread_local! {
 pub(crate) fn profile<T>(clock: fn() -> Duration, call: impl FnOnce() -> T) -> (T, HostTimes) {
     PROFILE.set(Some(Profile { clock, phase: Phase::Ranking, since: clock(), times: HostTimes::default() }));
     let value = Phase::Ranking.run(call);
-    (value, PROFILE.take().map(|profile| profile.times).unwrap_or_default())
+    let times = PROFILE.take().map(|profile| profile.times).unwrap_or_default();
+    (value, times)
 }
 
 impl Phase {
@@ -65,11 +66,13 @@ impl Phase {
     pub(crate) fn run<T>(self, work: impl FnOnce() -> T) -> T {
         let outer = self.enter();
         let value = work();
-        outer.and_then(Self::enter);
+        if let Some(outer) = outer {
+            outer.enter();
+        }
         value
     }
 
-    /// Returns the phase that ends.
+    /// Switches to this phase. Returns the one that ends, or `None` if the thread is not being profiled.
     fn enter(self) -> Option<Self> {
         PROFILE.with_borrow_mut(|profile| {
             let Profile { clock, phase, since, times } = profile.as_mut()?;
@@ -80,8 +83,10 @@ impl Phase {
                 Self::Ranking => &mut times.ranking,
                 Self::Driver => &mut times.driver,
             };
+
             let now = clock();
-            *total += now.saturating_sub(std::mem::replace(since, now));
+            *total += now.saturating_sub(*since);
+            *since = now;
             Some(std::mem::replace(phase, self))
         })
     }

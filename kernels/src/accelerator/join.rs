@@ -9,10 +9,13 @@ pub type JoinChunks<'a> = Box<dyn Iterator<Item = Result<(usize, Vec<ScoredPair>
 
 /// The number of buckets into which the cosine filter folds the columns of wide rows. A power of two.
 pub(crate) const FOLDED_COLUMNS: usize = 1 << 10;
+/// Rows with more entries than this on average are not folded.
+const MAX_FOLDED_ENTRIES: usize = FOLDED_COLUMNS / 4;
 
 /// Whether the cosine filter folds these rows. If they filled most buckets, all folded rows would look alike.
 pub(crate) fn is_folded(pairs: &Pairs<'_>) -> bool {
-    let (left, right) = (pairs.left(), pairs.right());
-    let is_sparse = left.nnz() + right.nnz() <= (left.rows() + right.rows()) * (FOLDED_COLUMNS / 4);
+    let left = pairs.left();
+    let right = pairs.right();
+    let is_sparse = left.nnz() + right.nnz() <= (left.rows() + right.rows()) * MAX_FOLDED_ENTRIES;
     left.dim() as usize > FOLDED_COLUMNS && is_sparse
 }

@@ -1,4 +1,14 @@
 //! The trait for a device beside the CPU, and the selector that chooses between the two.
+//!
+//! A call passes through these stages:
+//!
+//! 1. It is described as a [`Request`] or a [`Task`], and the [`Accelerator`] says whether it supports that shape.
+//! 2. The [`selector`], if there is one, compares the expected times. The device's includes the work that stays on the
+//!    [`host`].
+//! 3. The accelerator returns the same bytes as the CPU would, in chunks for a [`join`]. Or it returns a [`Fallback`], and
+//!    the CPU computes. So the choice never changes an answer.
+//!
+//! The implementation for graphics processors is the module `gpu`.
 
 pub(crate) mod host;
 mod join;
@@ -265,13 +275,13 @@ pub struct Link {
 }
 
 impl Link {
-    /// The parts of a way there and back: submissions, bytes sent, bytes read.
+    /// The times of the round trips, of the upload and of the download. `up` and `down` are bytes.
     pub(crate) fn time(&self, round_trips: f64, up: f64, down: f64) -> [Duration; 3] {
         [round_trips * self.round_trip_s, up / self.up, down / self.down].map(seconds)
     }
 }
 
-/// Seconds that may be anything as a duration; what is no time at all is the longest.
+/// Converts without panicking: negative seconds and NaN give zero, and too many give [`Duration::MAX`].
 pub(crate) fn seconds(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)
 }

@@ -99,11 +99,13 @@ impl Kernels {
         let start = Instant::now();
         let threshold = SetThreshold::new(metric, Some(threshold));
         let flow = self.watched(|cancellation| {
-            self.engine.bit_join(&self.pool, pairs, threshold, cancellation, &mut |chunk| match &chunk[..] {
-                _ if cancellation.is_cancelled() => ControlFlow::Break(()),
-                [] => ControlFlow::Continue(()),
-                chunk => sink(chunk),
-            })
+            let mut give = |chunk: Vec<ScoredPair>| {
+                if cancellation.is_cancelled() {
+                    return ControlFlow::Break(());
+                }
+                if chunk.is_empty() { ControlFlow::Continue(()) } else { sink(&chunk) }
+            };
+            self.engine.bit_join(&self.pool, pairs, threshold, cancellation, &mut give)
         })?;
         Ok(self.ran(flow, start))
     }

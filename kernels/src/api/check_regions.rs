@@ -1,10 +1,9 @@
 //! Tests of vectors against regions, with the codebook searches on the accelerator.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
 use super::Kernels;
-use crate::accelerator::Task;
+use crate::accelerator::{Accelerator, Task};
 use crate::conflict::check_regions::{Outside, Point, RecentEntries, Region, check_with_candidates};
 use crate::run::Run;
 use crate::types::KernelError;
@@ -34,20 +33,18 @@ impl Kernels {
         // Both sides borrow it, but only one of them gets to use it.
         let recent = Mutex::new(recent);
         let decide = |candidates: &[Vec<u32>]| {
-            check_with_candidates(
-                checks,
-                candidates,
-                &mut recent.lock().unwrap_or_else(PoisonError::into_inner),
-            )
+            let mut recent = recent.lock().unwrap_or_else(PoisonError::into_inner);
+            check_with_candidates(checks, candidates, &mut recent)
         };
-        let on_cpu = || {
-            let start = Instant::now();
-            self.ran(decide(&[]), start)
-        };
+
+        let on_cpu = || self.run_here(|| decide(&[]));
         if checks.is_empty() {
             return on_cpu().transpose();
         }
-        self.run_task(&task, |accelerator| Ok(decide(&accelerator.candidate_entries(checks)?)), on_cpu)
-            .transpose()
+        let on_device = |accelerator: &dyn Accelerator| {
+            let candidates = accelerator.candidate_entries(checks)?;
+            Ok(decide(&candidates))
+        };
+        self.run_task(&task, on_device, on_cpu).transpose()
     }
 }

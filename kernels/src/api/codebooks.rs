@@ -2,7 +2,7 @@
 
 use super::kmeans::{Stopped, train_on};
 use super::{Kernels, same_dim};
-use crate::accelerator::{Request, Task};
+use crate::accelerator::{Accelerator, Request, Task};
 use crate::kmeans::residual::{HierarchicalCodes, hierarchical_codes};
 use crate::kmeans::stream::KMeansStream;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
@@ -90,22 +90,18 @@ impl Kernels {
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
         let KMeansOptions { k, max_iterations, metric, .. } = *options;
         let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
-        self.watched(|cancellation| {
-            self.run_task(
-                &task,
-                |accelerator| {
-                    let train =
-                        |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
-                    Stopped::split(on_directions(rows, metric, train))
-                },
-                || {
-                    self.run(|engine| {
-                        on_directions(rows, metric, |rows| engine.kmeans(rows, options, cancellation))
-                    })
-                },
-            )
-        })?
-        .transpose()
+        let run = self.watched(|cancellation| {
+            let on_device = |accelerator: &dyn Accelerator| {
+                let train = |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
+                Stopped::split(on_directions(rows, metric, train))
+            };
+            let on_cpu = || {
+                let train = |rows: DenseView<'_>| self.engine.kmeans(rows, options, cancellation);
+                self.run(|_| on_directions(rows, metric, train))
+            };
+            self.run_task(&task, on_device, on_cpu)
+        })?;
+        run.transpose()
     }
 
     /// Updates an online codebook with one batch, and returns each row's nearest centroid before the update; empty if

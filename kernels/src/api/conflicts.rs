@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
 use super::{Kernels, same_len};
 use crate::accelerator::Request;
@@ -70,17 +69,13 @@ impl Kernels {
         inputs: &[ConflictInput<'_>],
         thresholds: &Thresholds,
     ) -> Run<Vec<ConflictList>> {
-        let on_cpu = || {
-            let start = Instant::now();
-            let list = |input: &ConflictInput<'_>| {
-                self.run_sized(input.size(), |engine| {
-                    engine.conflict_matrix(input, thresholds, Cancellation::NONE)
-                })
-                .value
-            };
-            let lists = inputs.iter().map(list).collect();
-            self.ran(lists, start)
+        let list = |input: &ConflictInput<'_>| {
+            let run = self.run_sized(input.size(), |engine| {
+                engine.conflict_matrix(input, thresholds, Cancellation::NONE)
+            });
+            run.value
         };
+        let on_cpu = || self.run_here(|| inputs.iter().map(list).collect());
         self.run_accelerated(
             &Request::ConflictMatrices(inputs, thresholds),
             |accelerator| {
@@ -152,12 +147,14 @@ impl Kernels {
             listed.extend_from_slice(pairs);
             ControlFlow::Continue(())
         };
+
         let run = self.conflict_rows(vectors, keys, thresholds, &sink)?;
         if run.value.is_break() {
             let what = "pairs that are not orthogonal";
             let got = limit.saturating_add(1);
             return Err(KernelError::TooLarge { what, got, limit });
         }
+
         let mut pairs = listed.into_inner().unwrap_or_else(PoisonError::into_inner);
         pairs.sort_unstable();
         Ok(run.map(|_| ConflictList::triangle(vectors.rows(), pairs)))

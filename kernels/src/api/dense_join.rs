@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
-use std::time::Instant;
 
 use super::Kernels;
 use super::join_stream::JoinStream;
@@ -67,26 +66,25 @@ impl Kernels {
         let give = |chunk: &[ScoredPair]| {
             if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(chunk) }
         };
-        self.watched(|cancellation| {
+
+        let run = self.watched(|cancellation| {
             let on_device = |accelerator: &dyn Accelerator| {
                 cancellation.begin(pairs.count());
                 let start = || accelerator.dense_join(pairs, metric, threshold);
                 stream.run(self, start, |row| pairs.before(row), |chunk| give(&chunk)).map(Ok)
             };
             let on_cpu = || {
-                let start = Instant::now();
                 let sink = &mut |chunk: &[ScoredPair]| give(&chunk[stream.repeated(chunk)..]);
-                self.ran(
-                    self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, cancellation),
-                    start,
-                )
+                self.run_here(|| {
+                    self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, cancellation)
+                })
             };
-            match self.dense_join_uses_tree(pairs, metric) {
-                true => on_cpu(),
-                false => self.run_task_here(&Task::DenseJoin(pairs), on_device, on_cpu),
+            if self.dense_join_uses_tree(pairs, metric) {
+                return on_cpu();
             }
-        })?
-        .transpose()
+            self.run_task_here(&Task::DenseJoin(pairs), on_device, on_cpu)
+        })?;
+        run.transpose()
     }
 
     /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance or cosine, in up to four
@@ -118,7 +116,8 @@ impl Kernels {
         right: impl Into<SearchRows<'a>>,
         metric: Metric,
     ) -> Result<Run<Vec<f64>>, KernelError> {
-        self.scores(DensePairs::between(left, right)?.for_metric(metric), metric)
+        let pairs = DensePairs::between(left, right)?;
+        self.scores(pairs.for_metric(metric), metric)
     }
 
     /// The values of [`score_matrix`](Self::score_matrix), each rounded to the nearest f32, which is infinite beyond
@@ -132,7 +131,8 @@ impl Kernels {
         right: impl Into<SearchRows<'a>>,
         metric: Metric,
     ) -> Result<Run<Vec<f32>>, KernelError> {
-        self.scores(DensePairs::between(left, right)?.for_metric(metric), metric)
+        let pairs = DensePairs::between(left, right)?;
+        self.scores(pairs.for_metric(metric), metric)
     }
 
     fn scores<T: Score>(&self, pairs: DensePairs<'_>, metric: Metric) -> Result<Run<Vec<T>>, KernelError> {

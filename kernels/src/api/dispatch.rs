@@ -18,16 +18,16 @@ pub(crate) struct Accelerated {
     pub(crate) accelerator: Arc<dyn Accelerator>,
     /// Without a selector, the accelerator is used regardless of cost.
     pub(crate) selector: Option<Arc<Selector>>,
-    asked: Arc<Mutex<DispatchCounts>>,
+    counts: Arc<Mutex<DispatchCounts>>,
 }
 
 impl Accelerated {
     pub(crate) fn new(accelerator: Arc<dyn Accelerator>) -> Self {
-        Self { accelerator, selector: None, asked: Arc::default() }
+        Self { accelerator, selector: None, counts: Arc::default() }
     }
 
     pub(crate) fn asked(&self) -> DispatchCounts {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Whether the accelerator may be asked at present.
@@ -37,7 +37,7 @@ impl Accelerated {
 
     /// A number that handles have in common if and only if they share this one.
     pub(crate) fn id(&self) -> usize {
-        Arc::as_ptr(&self.asked).addr()
+        Arc::as_ptr(&self.counts).addr()
     }
 
     /// Runs a request on the accelerator, and on the CPU where that is not asked or says why not. `work` is why the
@@ -45,27 +45,25 @@ impl Accelerated {
     pub(crate) fn run<T>(
         &self,
         kernels: &Kernels,
-        (operation, work): (&'static str, Result<Option<Work>, Fallback>),
+        operation: &'static str,
+        work: Result<Option<Work>, Fallback>,
         host: &HostWork,
         on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback>,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         let start = Instant::now();
         let accelerator = &*self.accelerator;
-        let Decision { who, choice } = match (work, &self.selector) {
-            (Ok(Some(work)), Some(selector)) => selector.decide(kernels.both(accelerator), &work, host),
-            (Ok(None), Some(_)) => Decision { who: Err(Fallback::Slower), choice: None },
-            (accepted, _) => Decision { who: accepted.map(drop), choice: None },
+        let Decision { offload, choice } = match (work, &self.selector) {
+            (Ok(Some(work)), Some(selector)) => selector.decide(kernels.processors(accelerator), &work, host),
+            (Ok(None), Some(_)) => Decision { offload: Err(Fallback::Slower), choice: None },
+            (accepted, _) => Decision { offload: accepted.map(drop), choice: None },
         };
+
         let asked_at = Instant::now();
-        let answer = who.and_then(|()| on_device(accelerator));
+        let answer = offload.and_then(|()| on_device(accelerator));
         let fallback = answer.as_ref().err().copied();
-        *self
-            .asked
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry((operation, fallback))
-            .or_default() += 1;
+        self.count(operation, fallback);
+
         let (mut run, took) = match answer {
             Ok(value) => {
                 let run = kernels.ran(value, start);
@@ -77,17 +75,20 @@ impl Accelerated {
                 (run, took)
             }
         };
+
         // The time of a cancelled call says nothing about its work.
-        if let (Ok(Some(work)), Some(selector), false) =
-            (work, &self.selector, kernels.cancellation.is_cancelled())
+        if let (Ok(Some(work)), Some(selector)) = (work, &self.selector)
+            && !kernels.cancellation.is_cancelled()
         {
-            selector.learn(
-                &selector.with_host(kernels.both(accelerator), &work, host),
-                fallback.is_none(),
-                took,
-            );
+            let work = selector.with_host(kernels.processors(accelerator), &work, host);
+            selector.learn(&work, fallback.is_none(), took);
         }
         run.info = RunInfo { fallback, choice, elapsed: start.elapsed(), ..run.info };
         run
+    }
+
+    fn count(&self, operation: &'static str, fallback: Option<Fallback>) {
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        *counts.entry((operation, fallback)).or_default() += 1;
     }
 }

@@ -1,7 +1,6 @@
 //! Trains the IVF lists of an index, and assigns its rows, on the accelerator where that is chosen.
 
 use std::cell::RefCell;
-use std::time::Instant;
 
 use super::Kernels;
 use super::kmeans::{Stopped, train_on};
@@ -22,17 +21,11 @@ impl Offload for Kernels {
         let rows = sample.len() / dim;
         let sample = RefCell::new(sample);
         let on_device = |accelerator: &dyn Accelerator| {
-            Stopped::split(train_on(
-                accelerator,
-                &self.cancellation,
-                DenseView::from_checked(&sample.borrow(), rows, dim),
-                options,
-            ))
+            let sample = sample.borrow();
+            let view = DenseView::from_checked(&sample, rows, dim);
+            Stopped::split(train_on(accelerator, &self.cancellation, view, options))
         };
-        let on_cpu = || {
-            let start = Instant::now();
-            self.ran(fit_on_cpu(self.context(), &mut sample.borrow_mut(), dim, options), start)
-        };
+        let on_cpu = || self.run_here(|| fit_on_cpu(self.context(), &mut sample.borrow_mut(), dim, options));
         let task = Task::KMeans { rows, dim, k: options.k, max_iterations: options.max_iterations };
         self.run_task_here(&task, on_device, on_cpu).value
     }
@@ -44,10 +37,6 @@ impl Offload for Kernels {
                 nearest.map(|entry| entry.row).filter(|&label| (label as usize) < book.len()).collect();
             if labels.len() == rows.rows() { Ok(labels) } else { Err(Fallback::Mismatch) }
         };
-        let on_cpu = || {
-            let start = Instant::now();
-            self.ran(on_cpu(), start)
-        };
-        self.run_task_here(&Task::Quantize(book, rows), on_device, on_cpu).value
+        self.run_task_here(&Task::Quantize(book, rows), on_device, || self.run_here(on_cpu)).value
     }
 }

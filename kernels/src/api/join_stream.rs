@@ -29,8 +29,11 @@ impl JoinStream {
             let _loan = cancellation.lend();
             start()
         })?;
-        while let Some((end, chunk)) = kernels.install(|| chunks.next()).transpose()? {
-            cancellation.advance(pairs_before(end) - pairs_before(self.rows_done.replace(end)));
+
+        while let Some(next) = kernels.install(|| chunks.next()) {
+            let (end, chunk) = next?;
+            let first = self.rows_done.replace(end);
+            cancellation.advance(pairs_before(end) - pairs_before(first));
             if cancellation.is_cancelled() || sink(chunk).is_break() {
                 return Ok(ControlFlow::Break(()));
             }

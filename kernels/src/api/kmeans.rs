@@ -46,8 +46,9 @@ impl Kernels {
         if matches!(options.init, KMeansInit::Sampled) && options.k > 0 {
             return self.kmeans_from_samples(rows, options);
         }
+
         let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
-        self.watched(|cancellation| {
+        let run = self.watched(|cancellation| {
             let job =
                 || KMeansJob::new(self.engine.level(), cancellation, rows, metric, options.init.centroids());
             let on_cpu = || self.run(|_| job()?.fit(options, KMeansJob::train));
@@ -58,13 +59,10 @@ impl Kernels {
                 };
                 Stopped::split(job().map_err(Stopped::from).and_then(|job| job.fit(options, train)))
             };
-            self.run_task(
-                &Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations },
-                on_device,
-                on_cpu,
-            )
-        })?
-        .transpose()
+            let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
+            self.run_task(&task, on_device, on_cpu)
+        })?;
+        run.transpose()
     }
 
     /// The best of the runs from [`KMeansInit::Sampled`].
@@ -77,12 +75,18 @@ impl Kernels {
         let mut seeds = Draws::new(options.seed);
         let run = |seed| {
             let options = KMeansFitOptions { seed, runs: 1, ..*options };
-            let job =
-                |cancellation| KMeansJob::new(self.engine.level(), cancellation, rows, options.metric, None);
-            let first = self.run_watched(|_, _| job(&self.cancellation)?.seed_on_sample(&options))?.value?;
-            let init = first.as_ref().map_or(KMeansInit::PlusPlus, |book| KMeansInit::Given(book.view()));
+            let seeded = self.run_watched(|engine, cancellation| {
+                let job = KMeansJob::new(engine.level(), cancellation, rows, options.metric, None)?;
+                job.seed_on_sample(&options)
+            })?;
+            let first = seeded.value?;
+            let init = match &first {
+                Some(book) => KMeansInit::Given(book.view()),
+                None => KMeansInit::PlusPlus,
+            };
             self.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
         };
+
         let mut best = run(options.seed)?;
         for _ in 1..options.runs {
             let other = run(seeds.bits())?;
@@ -105,11 +109,7 @@ impl Kernels {
         book: &Codebook,
         rows: KMeansRows<'_>,
     ) -> Result<Run<KMeansPrediction>, KernelError> {
-        self.run_watched(|engine, cancellation| {
-            cancellation.begin(rows.rows() as u64);
-            KMeansJob::new(engine.level(), cancellation, rows, book.metric(), Some(book.view()))?.predict()
-        })?
-        .transpose()
+        self.with_centroids(book, rows, |job| job.predict())
     }
 
     /// The assignments of [`kmeans_predict`](Self::kmeans_predict) without their distances, which is faster.
@@ -127,11 +127,7 @@ impl Kernels {
     /// # Errors
     /// As [`kmeans_predict`](Self::kmeans_predict).
     pub fn kmeans_labels(&self, book: &Codebook, rows: KMeansRows<'_>) -> Result<Run<Vec<u32>>, KernelError> {
-        self.run_watched(|engine, cancellation| {
-            cancellation.begin(rows.rows() as u64);
-            KMeansJob::new(engine.level(), cancellation, rows, book.metric(), Some(book.view()))?.labels(book)
-        })?
-        .transpose()
+        self.with_centroids(book, rows, |job| job.labels(book))
     }
 
     /// Writes the Euclidean distance of each row from each centroid to `out`, row-major. For a codebook by cosine, both
@@ -148,12 +144,22 @@ impl Kernels {
         out: &mut [f64],
     ) -> Result<Run<()>, KernelError> {
         same_len("out", out.len(), rows.rows().saturating_mul(book.len()))?;
-        self.run_watched(|engine, cancellation| {
+        self.with_centroids(book, rows, |job| job.transform(out))
+    }
+
+    /// Runs work on rows and trained centroids. Progress counts rows.
+    fn with_centroids<T: Send>(
+        &self,
+        book: &Codebook,
+        rows: KMeansRows<'_>,
+        work: impl FnOnce(KMeansJob<'_>) -> Result<T, KernelError> + Send,
+    ) -> Result<Run<T>, KernelError> {
+        let run = self.run_watched(|engine, cancellation| {
             cancellation.begin(rows.rows() as u64);
-            KMeansJob::new(engine.level(), cancellation, rows, book.metric(), Some(book.view()))?
-                .transform(out)
-        })?
-        .transpose()
+            let job = KMeansJob::new(engine.level(), cancellation, rows, book.metric(), Some(book.view()))?;
+            work(job)
+        })?;
+        run.transpose()
     }
 }
 

@@ -1,4 +1,11 @@
 //! The public entry point: [`Kernels`] validates shapes, runs an engine on its threads and reports what ran.
+//!
+//! Each file adds the methods of one family of operations. A method
+//!
+//! 1. checks that its inputs fit each other; each one was validated by its constructor;
+//! 2. starts the progress and watches for cancellation ([`Kernels::watched`]);
+//! 3. offers the work to the accelerator, if there is one ([`dispatch`]);
+//! 4. otherwise calls the [`Engine`], in the pool unless the call is small.
 
 mod bits;
 mod check_regions;
@@ -30,7 +37,7 @@ use std::time::{Duration, Instant};
 
 use self::dispatch::Accelerated;
 use crate::accelerator::host::{self, HostTimes};
-use crate::accelerator::selector::{Both, HostWork, Selector, Work};
+use crate::accelerator::selector::{HostWork, Processors, Selector, Work};
 use crate::accelerator::{Accelerator, Request, Task};
 use crate::backend::{Backend, Engine};
 use crate::platform::cpu_level::CpuLevel;
@@ -92,7 +99,8 @@ impl Kernels {
     /// [`KernelError::IsaUnavailable`] or, for a level that is no [`Isa`], [`KernelError::LevelUnavailable`] if this
     /// machine lacks it. There is no fallback to another level.
     pub fn at_level(level: CpuLevel, threads: Threads) -> Result<Self, KernelError> {
-        Self::with_engine(Engine::open(level).ok_or_else(|| level.unavailable())?, threads)
+        let engine = Engine::open(level).ok_or_else(|| level.unavailable())?;
+        Self::with_engine(engine, threads)
     }
 
     /// A custom backend, such as a test's mock that records calls or injects failures.
@@ -159,7 +167,7 @@ impl Kernels {
     pub fn calibrate(&self) -> Result<(), Fallback> {
         match &self.accelerated {
             Some(Accelerated { accelerator, selector: Some(selector), .. }) => {
-                selector.measure_all(self.both(&**accelerator))
+                selector.measure_all(self.processors(&**accelerator))
             }
             _ => Ok(()),
         }
@@ -222,7 +230,7 @@ impl Kernels {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };
         let work = accelerated.accelerator.accepts(request).map(|()| Some(Work::of(request)));
         let on_device = |accelerator: &dyn Accelerator| self.install(|| on_device(accelerator));
-        accelerated.run(self, (request.operation(), work), &HostWork::of(request), on_device, on_cpu)
+        accelerated.run(self, request.operation(), work, &HostWork::of(request), on_device, on_cpu)
     }
 
     /// The same for a task.
@@ -244,12 +252,12 @@ impl Kernels {
     ) -> Run<T> {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };
         let work = accelerated.accelerator.accepts_task(task).map(|()| Work::of_task(task));
-        accelerated.run(self, (task.operation(), work), &HostWork::of_task(task), on_device, on_cpu)
+        accelerated.run(self, task.operation(), work, &HostWork::of_task(task), on_device, on_cpu)
     }
 
     /// Both sides, to be measured.
-    pub(crate) fn both<'a>(&'a self, accelerator: &'a dyn Accelerator) -> Both<'a> {
-        Both { accelerator, engine: &self.engine, pool: &self.pool }
+    pub(crate) fn processors<'a>(&'a self, accelerator: &'a dyn Accelerator) -> Processors<'a> {
+        Processors { accelerator, engine: &self.engine, pool: &self.pool }
     }
 
     /// Runs something on the worker threads.
@@ -264,18 +272,22 @@ impl Kernels {
         (left_rows, entries): (usize, usize),
         operation: impl FnOnce(&Engine) -> T + Send,
     ) -> Run<T> {
-        if !is_small(left_rows, entries) {
-            return self.run(operation);
+        if is_small(left_rows, entries) {
+            self.run_here(|| operation(&self.engine))
+        } else {
+            self.run(operation)
         }
-        let start = Instant::now();
-        let value = operation(&self.engine);
-        self.ran(value, start)
     }
 
     /// Runs one operation on the pool and notes what ran.
     fn run<T: Send>(&self, operation: impl FnOnce(&Engine) -> T + Send) -> Run<T> {
+        self.run_here(|| self.install(|| operation(&self.engine)))
+    }
+
+    /// Runs an operation on the caller's thread, and reports what ran.
+    fn run_here<T>(&self, operation: impl FnOnce() -> T) -> Run<T> {
         let start = Instant::now();
-        let value = self.install(|| operation(&self.engine));
+        let value = operation();
         self.ran(value, start)
     }
 
@@ -292,7 +304,8 @@ impl Kernels {
         self.cancellation.check()?;
         self.cancellation.begin(0);
         let value = call(&self.cancellation);
-        self.cancellation.finish().map(|()| value)
+        self.cancellation.finish()?;
+        Ok(value)
     }
 
     pub(crate) fn ran<T>(&self, value: T, start: Instant) -> Run<T> {

@@ -9,7 +9,7 @@ use crate::backend::Engine;
 use crate::run::Run;
 use crate::search::corpus::Corpus;
 use crate::search::corpus::batching::BatchKey;
-use crate::search::{Context, Job};
+use crate::search::{Context, SearchJob};
 use crate::types::{
     Answers, Cancellation, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask,
     SearchMethod, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
@@ -47,21 +47,23 @@ impl Kernels {
         let rows = corpus.rows();
         let vectors = vectors.into();
         check_dim(rows, vectors)?;
+
         let listed;
         let only = match query.filter {
             None => None,
             Some(Filter::Mask(mask)) => {
-                same_len("row mask", mask.rows(), rows.rows()).map(|()| Some(mask))?
+                same_len("row mask", mask.rows(), rows.rows())?;
+                Some(mask)
             }
             Some(Filter::Ids(ids)) => {
                 listed = RowMask::of(rows.rows(), ids.iter().filter_map(|&id| usize::try_from(id).ok()));
                 Some(&listed)
             }
         };
-        self.answer(
-            corpus,
-            &Job::new(self.context(), corpus.source(), vectors, SearchSpec { only, ..query.spec() }),
-        )
+
+        let spec = SearchSpec { only, ..query.spec() };
+        let job = SearchJob::new(self.context(), corpus.source(), vectors, spec);
+        self.answer(corpus, &job)
     }
 
     /// The nearest rows of `corpus` for each query, nearest first, ties by the lower row.
@@ -127,9 +129,9 @@ impl Kernels {
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
         let Goal { k, threshold } = options.wanted.into();
         let filter = options.only.map(Filter::Mask);
-        Ok(self
-            .query(corpus, queries, &Query { k, threshold, filter, ..Query::new(options.metric) })?
-            .map(|answers| answers.nearest))
+        let query = Query { k, threshold, filter, ..Query::new(options.metric) };
+        let run = self.query(corpus, queries, &query)?;
+        Ok(run.map(|answers| answers.nearest))
     }
 
     /// [`search_with_stats`](Self::search_with_stats) in `rows × dim` values that are not checked yet, and are searched
@@ -159,19 +161,26 @@ impl Kernels {
         threshold: Option<Threshold>,
     ) -> Result<Run<Lists>, KernelError> {
         let queries = queries.into();
-        if let Some(rows) =
-            values.shaped(rows, dim).filter(|_| queries.dim() == dim && !self.may_accelerate())
+        if let Some(rows) = values.shaped(rows, dim)
+            && queries.dim() == dim
+            && !self.may_accelerate()
         {
             let start = Instant::now();
             let corpus = Corpus::unpacked(rows);
-            let job =
-                Job::new(self.context(), corpus.source(), queries, SearchSpec::new(metric, k, threshold));
+            let job = SearchJob::new(
+                self.context(),
+                corpus.source(),
+                queries,
+                SearchSpec::new(metric, k, threshold),
+            );
             if let Some(nearest) = self.watched(|_| job.run_unchecked())? {
                 return Ok(self.ran(nearest, start));
             }
         }
+
         let corpus = Corpus::unpacked(values.checked(rows, dim)?);
-        Ok(self.search_with_stats(&corpus, queries, metric, k, threshold)?.0)
+        let (run, _stats) = self.search_with_stats(&corpus, queries, metric, k, threshold)?;
+        Ok(run)
     }
 
     /// For each query, every row at least as near as `threshold`: a dot product or cosine of at least that, or a
@@ -196,7 +205,8 @@ impl Kernels {
         metric: Metric,
         threshold: Threshold,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
-        Ok(self.search_with_stats(corpus, queries, metric, None, Some(threshold))?.0)
+        let (run, _stats) = self.search_with_stats(corpus, queries, metric, None, Some(threshold))?;
+        Ok(run)
     }
 
     /// For each query the `k` nearest of the rows within `threshold`, and how many rows each stage of the search left.
@@ -244,7 +254,7 @@ impl Kernels {
     pub(crate) fn answer(
         &self,
         corpus: &Corpus<'_>,
-        job: &Job<'_>,
+        job: &SearchJob<'_>,
     ) -> Result<Run<Answers<Neighbor>>, KernelError> {
         let start = Instant::now();
         self.watched(|_| match self.delegated(job) {
@@ -255,23 +265,30 @@ impl Kernels {
 
     /// The options of a search that is offered to an accelerator or a custom backend. A k-d tree beats both, but an
     /// accelerator without a selector is always asked.
-    fn delegated<'a>(&self, job: &Job<'a>) -> Option<SearchOptions<'a>> {
+    fn delegated<'a>(&self, job: &SearchJob<'a>) -> Option<SearchOptions<'a>> {
         let SearchSpec { metric, goal, only, limits, method } = job.spec;
         let has_other = self.accelerated.is_some() || matches!(self.engine, Engine::Custom(_));
-        let wanted = (has_other && method.is_none() && job.within.is_none()).then(|| goal.to_wanted())??;
+        if !has_other || method.is_some() || job.within.is_some() {
+            return None;
+        }
+        let wanted = goal.to_wanted()?;
+
         let is_offered = match job.method() {
             SearchMethod::Tree => self.accelerated.is_some() && self.selector().is_none(),
             SearchMethod::Bands if job.source.preparation.is_some() => self.may_accelerate(),
             _ => limits.is_empty() || self.may_accelerate(),
         };
-        (is_offered && job.source.is_sound()).then_some(SearchOptions { metric, wanted, only })
+        if !is_offered || !job.source.is_sound() {
+            return None;
+        }
+        Some(SearchOptions { metric, wanted, only })
     }
 
     /// A search that may go to an accelerator, batched with those of other callers.
     fn delegate(
         &self,
         corpus: &Corpus<'_>,
-        job: &Job<'_>,
+        job: &SearchJob<'_>,
         options: &SearchOptions<'_>,
     ) -> Run<Answers<Neighbor>> {
         let stats = Cell::new(SearchStats::default());
@@ -280,7 +297,7 @@ impl Kernels {
                 return self.run(|engine| engine.search(corpus, queries, options, &self.cancellation));
             }
             let start = Instant::now();
-            let answers = Job::new(job.context, job.source, queries, options.into()).run_unforced();
+            let answers = SearchJob::new(job.context, job.source, queries, options.into()).run_unforced();
             stats.set(answers.stats);
             self.ran(answers.nearest, start)
         };
@@ -294,6 +311,7 @@ impl Kernels {
                 || on_cpu(queries),
             )
         };
+
         let run = match &self.accelerated {
             // A thread of the pool must not wait for another caller, who may need the pool. A call that can be
             // cancelled must not answer for others.
@@ -310,6 +328,7 @@ impl Kernels {
             }
             _ => search(job.queries),
         };
+
         run.map(|mut nearest| {
             options.metric.clamp_lists(&mut nearest);
             let mut answers = Answers::exact(corpus.rows().rows(), nearest);

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::{Kernels, same_dim};
 use crate::backend::{Engine, Lookup};
-use crate::exact::{FloatPair, SquaredNorm, classify, cosine_score};
+use crate::exact::{FloatPair, PositionCounts, SquaredNorm, classify, cosine_score};
 use crate::types::sparse_score::{cosine_of, intersect, jaccard};
 use crate::types::{
     Codebook, ConflictClass, DenseView, KernelError, KeyRelation, Metric, Neighbor, Rule, SparseVec,
@@ -55,6 +55,7 @@ impl CodebookLookup {
         let Self { kernels, book, filter } = self;
         same_dim(vector.len(), book.dim())?;
         kernels.cancellation.check()?;
+
         let filter = filter.get_or_init(|| match kernels.engine {
             Engine::Simd(level) => Lookup::new(level, book),
             _ => None,
@@ -121,14 +122,19 @@ impl Kernels {
     ) -> Result<ClassifiedPair, KernelError> {
         same_dim(right.dim() as usize, left.dim() as usize)?;
         self.cancellation.check()?;
+
         let (a, b) = (left.values(), right.values());
         let norms = (SquaredNorm::of_values(a), SquaredNorm::of_values(b));
-        let (shared, dot) = intersect(left.indices(), right.indices())
-            .fold((0, 0.0), |(shared, dot), (i, j)| {
-                (shared + 1, dot + f64::from(a[i as usize]) * f64::from(b[j as usize]))
-            });
+        let mut shared = 0;
+        let mut dot = 0.0;
+        for (i, j) in intersect(left.indices(), right.indices()) {
+            shared += 1;
+            dot += f64::from(a[i as usize]) * f64::from(b[j as usize]);
+        }
+
         let pair = FloatPair::new(dot, norms, (left.indices(), a), (right.indices(), b));
-        let (class, rule) = classify((a.len(), b.len(), shared as u64), &pair, || keys, thresholds);
+        let counts = PositionCounts { left: a.len(), right: b.len(), shared: shared as u64 };
+        let (class, rule) = classify(counts, &pair, || keys, thresholds);
         let cosine = cosine_of(dot, norms.0.root * norms.1.root);
         Ok(ClassifiedPair { class, rule, cosine, jaccard: jaccard(shared, a.len(), b.len()) })
     }

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
-use std::time::Instant;
 
 use super::Kernels;
 use super::join_stream::JoinStream;
@@ -63,8 +62,9 @@ impl Kernels {
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let cutoff = Cutoff::new(options.at_least)?;
-        let sink = RefCell::new(sink);
         check_method(pairs, options)?;
+
+        let sink = RefCell::new(sink);
         let similarity = options.similarity;
         let at_least = cutoff.floor();
         self.watched(|cancellation| {
@@ -76,33 +76,26 @@ impl Kernels {
                 cutoff.correct_scores(pairs, &mut chunk);
                 if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(&chunk) }
             };
+
             let stream = JoinStream::default();
             let on_device = |accelerator: &dyn Accelerator| {
                 cancellation.begin(pairs.count());
                 let start = || accelerator.sparse_join(pairs, similarity, at_least, options.skip_empty_rows);
                 stream.run(self, start, |row| pairs.before(row), give)
             };
-            let on_cpu = || {
-                let start = Instant::now();
-                let flow = self.engine.sparse_join(
-                    &self.pool,
-                    pairs,
-                    options,
-                    at_least,
-                    cancellation,
-                    &|mut chunk| {
-                        chunk.drain(..stream.repeated(&chunk));
-                        give(chunk)
-                    },
-                );
-                self.ran(flow, start)
+            let give_rest = |mut chunk: Vec<ScoredPair>| {
+                chunk.drain(..stream.repeated(&chunk));
+                give(chunk)
             };
-            match options.method {
-                Some(_) => on_cpu(),
-                None => {
-                    self.run_task_here(&Task::SparseJoin(*pairs, similarity, at_least), on_device, on_cpu)
-                }
+            let join =
+                || self.engine.sparse_join(&self.pool, pairs, options, at_least, cancellation, &give_rest);
+            let on_cpu = || self.run_here(join);
+
+            // The methods that a caller can request are the CPU's.
+            if options.method.is_some() {
+                return on_cpu();
             }
+            self.run_task_here(&Task::SparseJoin(*pairs, similarity, at_least), on_device, on_cpu)
         })
     }
 
@@ -118,11 +111,10 @@ impl Kernels {
     ) -> Result<Option<SparseJoinExplanation>, KernelError> {
         let at_least = Cutoff::new(options.at_least)?.floor();
         check_method(pairs, options)?;
-        Ok(self
-            .run_watched(|engine, cancellation| {
-                engine.explain_sparse_join(pairs, options, at_least, cancellation)
-            })?
-            .value)
+        let run = self.run_watched(|engine, cancellation| {
+            engine.explain_sparse_join(pairs, options, at_least, cancellation)
+        })?;
+        Ok(run.value)
     }
 
     /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are

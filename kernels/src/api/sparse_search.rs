@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Kernels, same_dim};
 use crate::run::Run;
-use crate::sparse::search::{Goal, SparseCorpus};
+use crate::sparse::search::{SparseCorpus, SparseGoal};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
 
 impl Kernels {
@@ -55,12 +55,12 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        let goal = Goal::new(metric, k, threshold);
-        let mut run = self
-            .run_watched(|engine, cancellation| {
-                engine.search_sparse(corpus, queries, range, goal, cancellation)
-            })?
-            .transpose()?;
+
+        let goal = SparseGoal::new(metric, k, threshold);
+        let run = self.run_watched(|engine, cancellation| {
+            engine.search_sparse(corpus, queries, range, goal, cancellation)
+        })?;
+        let mut run = run.transpose()?;
         metric.order().clamp_lists(&mut run.value);
         Ok(run)
     }

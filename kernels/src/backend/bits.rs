@@ -9,7 +9,7 @@ use crate::exact::SetThreshold;
 use crate::platform::pool::install;
 use crate::run::BackendKind;
 use crate::sparse;
-use crate::sparse::sets::Goal;
+use crate::sparse::sets::SetGoal;
 use crate::sparse::sets::packed::{self, is_small};
 use crate::types::{BitPairs, BitView, Cancellation, Neighbor, ScoredPair};
 
@@ -30,7 +30,7 @@ impl Engine {
             let nearest = |query| sparse::reference::bits::nearest(corpus, queries.row(query), k, threshold);
             return cancellation.rows(queries.rows()).map(nearest).collect();
         }
-        let goal = Goal { k, threshold, only: None, triangle: false };
+        let goal = SetGoal { k, threshold, only: None, triangle: false };
         let search = || packed::search(self.simd(), corpus, queries, goal, cancellation);
         if is_small(corpus, queries.rows()) { search() } else { install(pool, search) }
     }

@@ -10,8 +10,8 @@ use super::Backend;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::search::corpus::Corpus;
-use crate::search::{Context, Job};
-use crate::sparse::search::{Goal, SparseCorpus};
+use crate::search::{Context, SearchJob};
+use crate::sparse::search::{SparseCorpus, SparseGoal};
 use crate::types::delta_panels::DeltaPanels;
 use crate::types::{
     Cancellation, DeltaVector, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
@@ -81,7 +81,8 @@ impl Engine {
         spec: SearchSpec<'_>,
         cancellation: &Cancellation,
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        let answers = Job::new(self.context(cancellation), corpus.source(), queries, spec).run_unforced();
+        let answers =
+            SearchJob::new(self.context(cancellation), corpus.source(), queries, spec).run_unforced();
         (answers.nearest, answers.stats)
     }
 
@@ -90,7 +91,7 @@ impl Engine {
         corpus: &SparseCorpus<'_>,
         queries: &SparseBatch<'_>,
         range: Range<usize>,
-        goal: Goal<'_>,
+        goal: SparseGoal<'_>,
         cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
         sparse::search::search(self.simd(), corpus, queries, range, goal, cancellation)

@@ -1,4 +1,7 @@
 //! The CPU backends: the scalar reference and SIMD. Both give the same answers.
+//!
+//! This folder only dispatches. [`Engine`] sends each operation to its kernel's reference, to its fast code, or to a
+//! custom [`Backend`].
 
 use std::fmt::Debug;
 use std::ops::ControlFlow;

@@ -88,10 +88,11 @@ impl<'a> Coder<'a> {
             #[inline(always)]
             || {
                 self.shift(x);
-                let Quantized { step, square, lost } = self.quantizer.quantize(x, out);
+                let Quantized { step, square, squared_error } = self.quantizer.quantize(x, out);
+
                 let relative = self.frame.rounding().relative;
                 let length = square.sqrt();
-                let residual = lost.sqrt() * (1.0 + relative) + length * relative + LEAST;
+                let residual = squared_error.sqrt() * (1.0 + relative) + length * relative + LEAST;
                 let square = if self.frame.is_euclidean { square * (1.0 - relative) } else { 0.0 };
                 Terms { step, square, norm: length + residual, residual }
             },
@@ -105,6 +106,7 @@ impl<'a> Coder<'a> {
         let values = self.quantizer.values().as_chunks_mut().0;
         let scale = cpu.splat(self.frame.scale);
         let (x, tail) = x.as_chunks();
+
         for ((y, x), centre) in values.iter_mut().zip(x).zip(centre) {
             *y = cpu.load(x).mul_sub(scale, cpu.load(centre)).to_array();
         }

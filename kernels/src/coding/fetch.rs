@@ -35,11 +35,14 @@ pub(crate) fn rows<'a>(
     if let SearchRows::F32(rows) = rows {
         return indices.map(|index| rows.row(index)).collect();
     }
+
     scratch.resize(indices.len() * rows.dim(), 0.0);
     let buffers = scratch.chunks_exact_mut(rows.dim().max(1));
     let widen = |(index, scratch)| {
         // Consecutive rows are the usual case.
-        rows.stored(index).iter().step_by(64).for_each(|line| prefetch(line, AHEAD));
+        for line in rows.stored(index).iter().step_by(64) {
+            prefetch(line, AHEAD);
+        }
         row(level, rows, index, scratch)
     };
     indices.zip(buffers).map(widen).collect()

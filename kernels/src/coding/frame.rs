@@ -37,25 +37,33 @@ impl Frame {
         let centre = if is_euclidean { centre_of(rows) } else { vec![0.0; centroids.dim()] };
         let greatest = centroids.iter().map(greatest_magnitude).fold(greatest_magnitude(&centre), f32::max);
         // By distance, rows are about as large as their centroids. Otherwise they may be of any size.
-        let exponent = if is_euclidean { 40 } else { 10 };
-        Self::new(&centre, if greatest > 0.0 { exponent - libm::ilogbf(greatest) } else { 0 }, is_euclidean)
+        let target = if is_euclidean { 40 } else { 10 };
+        let exponent = if greatest > 0.0 { target - libm::ilogbf(greatest) } else { 0 };
+        Self::new(&centre, exponent, is_euclidean)
     }
 
     pub(crate) fn new(centre: &[f32], exponent: i32, is_euclidean: bool) -> Self {
         let scale = libm::ldexpf(1.0, exponent.clamp(-126, 127));
         let mut padded = vec![[0.0; 8]; centre.len().div_ceil(8)];
-        padded.as_flattened_mut().iter_mut().zip(centre).for_each(|(out, x)| *out = x * scale);
+        for (out, x) in padded.as_flattened_mut().iter_mut().zip(centre) {
+            *out = x * scale;
+        }
         Self { dim: centre.len(), scale, centre: padded, is_euclidean }
     }
 
     /// Whether typical distances between these rows are well above [`TINY`]. If an outlier is some 10²⁴ times larger
     /// than those, they are not, and no filter can tell one centroid from another.
     pub(crate) fn resolves(&self, rows: DenseView<'_>) -> bool {
-        let step = rows.rows().div_ceil(16).max(1);
+        const SAMPLE_ROWS: usize = 16;
+        /// How many times [`TINY`] a squared distance must be.
+        const HEADROOM: f64 = 1e6;
+
+        let step = rows.rows().div_ceil(SAMPLE_ROWS).max(1);
         let square = |row| quick_squared_distance(rows.row(row - step), rows.row(row));
         let squares = (step..rows.rows()).step_by(step).map(square).filter(|&square| square > 0.0);
-        let least = f64::from(TINY) * 1e6 / f64::from(self.scale).powi(2);
-        squares.map(|square| if square < least { -1 } else { 1 }).sum::<i32>() >= 0
+        let least = f64::from(TINY) * HEADROOM / f64::from(self.scale).powi(2);
+        let votes: i32 = squares.map(|square| if square < least { -1 } else { 1 }).sum();
+        votes >= 0
     }
 
     pub(crate) const fn dim(&self) -> usize {
@@ -71,9 +79,11 @@ impl Frame {
     /// ‖σx − σc‖² in f32.
     #[inline(always)]
     pub(crate) fn squared_distance(&self, cpu: Cpu, x: &[f32], c: &[f32]) -> f32 {
-        let ((x, x_tail), (c, c_tail)) = (x.as_chunks::<8>(), c[..x.len()].as_chunks::<8>());
+        let (c, c_tail) = c[..x.len()].as_chunks::<8>();
+        let (x, x_tail) = x.as_chunks::<8>();
         let (x_fours, x) = x.as_chunks::<4>();
         let (c_fours, c) = c.as_chunks::<4>();
+
         let mut sum = cpu.zero();
         if !x_fours.is_empty() {
             let mut sums = [sum; 4];
@@ -84,6 +94,7 @@ impl Frame {
             }
             sum = (sums[0] + sums[1]) + (sums[2] + sums[3]);
         }
+
         for (x, c) in x.iter().zip(c) {
             sum = self.add_square(cpu, sum, cpu.load(x), cpu.load(c));
         }
@@ -113,13 +124,16 @@ impl Frame {
             let square = self.squared_distance(cpu, x, c);
             return [rounding.lower(square), rounding.upper(square)];
         }
+
         let scale = cpu.splat(self.scale);
         let mut dot = cpu.zero();
         let mut magnitude = cpu.zero();
         for (x, c) in x.chunks(8).zip(c.chunks(8)) {
             let product = (cpu.load_partial(x) * scale) * (cpu.load_partial(c) * scale);
-            (dot, magnitude) = (dot + product, magnitude + product.abs());
+            dot = dot + product;
+            magnitude = magnitude + product.abs();
         }
+
         let dot = dot.sum();
         let error = magnitude.sum() * rounding.relative + 1.0 / MAX_NORM;
         [-2.0 * (dot + error), -2.0 * (dot - error)]
@@ -134,12 +148,16 @@ fn centre_of(rows: DenseView<'_>) -> Vec<f32> {
     let mut sums = vec![vec![0.0; rows.dim()]; parts];
     for at in 0..parts * each {
         let row = rows.row(at * (rows.rows() / (parts * each)));
-        sums[at % parts].iter_mut().zip(row).for_each(|(sum, &x)| *sum += f64::from(x));
+        for (sum, &x) in sums[at % parts].iter_mut().zip(row) {
+            *sum += f64::from(x);
+        }
     }
+
     let median = |column: usize| {
         let [a, b, c, d, e] = std::array::from_fn(|part| sums[part % parts][column]);
         // The least and the greatest of four cannot be the median of five.
-        let (low, high) = (a.min(b).max(c.min(d)), a.max(b).min(c.max(d)));
+        let low = a.min(b).max(c.min(d));
+        let high = a.max(b).min(c.max(d));
         (e.clamp(low.min(high), low.max(high)) / each.max(1) as f64) as f32
     };
     (0..rows.dim()).map(median).collect()

@@ -30,7 +30,7 @@ pub(crate) const MAX_DIRECTIONS: usize = 8;
 const SAMPLE_ROWS: usize = 256;
 const SAMPLE_VALUES: usize = 1 << 20;
 /// A direction is kept if it holds this much more of the remaining energy than the best direction of pure noise would.
-const LEAST_SHARE: f64 = 0.06;
+const MIN_SHARE: f64 = 0.06;
 /// Steps of power iteration. A direction worth keeping stands out enough to converge in these.
 const ITERATIONS: usize = 3;
 
@@ -44,8 +44,10 @@ pub(crate) struct HeadFrame {
     len: usize,
     /// One padded vector after the other.
     directions: AlignedBuf<f64>,
-    /// The median head of the rows, and that of their unit vectors.
-    centres: [Head; 2],
+    /// The median head of the rows.
+    centre: Head,
+    /// That of their unit vectors.
+    unit_centre: Head,
 }
 
 impl HeadFrame {
@@ -60,9 +62,10 @@ impl HeadFrame {
             _ if (128..192).contains(&dim) && selection.len() > 1 << 20 => 4,
             _ => MAX_DIRECTIONS.min(dim),
         };
+
         let directions = AlignedBuf::zeroed(most * wide::padded(dim));
-        let frame = Self { dim, len: 0, directions, centres: Default::default() };
-        if most == 0 { frame } else { level.dispatch(Find { level, rows, selection, most, frame }) }
+        let frame = Self { dim, len: 0, directions, centre: Head::default(), unit_centre: Head::default() };
+        if most == 0 { frame } else { level.dispatch(FindDirections { level, rows, selection, most, frame }) }
     }
 
     /// Number of directions.
@@ -72,7 +75,7 @@ impl HeadFrame {
 
     /// What is subtracted from the heads of rows.
     pub(crate) fn centre(&self, metric: Metric) -> &Head {
-        &self.centres[usize::from(metric == Metric::Cosine)]
+        if metric == Metric::Cosine { &self.unit_centre } else { &self.centre }
     }
 
     /// δ = 128γ: the relative error of a split, doubled to cover dividing by the length computed from it.
@@ -120,7 +123,7 @@ pub(crate) fn squared_length(head: &Head) -> f64 {
 }
 
 /// Fills an empty frame with up to `most` directions.
-struct Find<'a> {
+struct FindDirections<'a> {
     level: Level,
     rows: SearchRows<'a>,
     selection: RowSelection<'a>,
@@ -128,7 +131,7 @@ struct Find<'a> {
     frame: HeadFrame,
 }
 
-impl WithSimd for Find<'_> {
+impl WithSimd for FindDirections<'_> {
     type Output = HeadFrame;
 
     #[inline(always)]
@@ -140,30 +143,30 @@ impl WithSimd for Find<'_> {
             (selection.len() / 8).clamp(8, SAMPLE_ROWS).min(SAMPLE_VALUES / stride).min(selection.len());
         // Unit vectors, so that a few long rows do not choose the directions.
         let (mut sample, lengths) = level.dispatch(Sample { level, rows, selection, count, as_units: true });
+
         let mut direction = wide::vector(dim);
         let mut heads = vec![Head::default(); count];
         for index in 0..most {
-            let is_found = if dim <= MAX_DIRECTIONS {
+            if dim <= MAX_DIRECTIONS {
                 direction.fill(0.0);
                 direction[index] = 1.0;
-                true
-            } else {
-                dominant(simd, &frame, &sample, &mut direction)
-            };
-            if !is_found {
+            } else if !dominant(simd, &frame, &sample, &mut direction) {
                 break;
             }
             frame.directions[index * stride..][..stride].copy_from_slice(&direction);
             frame.len += 1;
+
+            // Deflation: the next direction is sought in what this one leaves.
             for (vector, head) in sample.chunks_exact_mut(stride).zip(&mut heads) {
                 head[index] = wide::dot(simd, vector, &direction);
                 wide::add_multiple(simd, vector, -head[index], &direction);
             }
         }
+
         for index in 0..frame.len {
             let units = heads.iter().map(|head| head[index]);
-            frame.centres[0][index] = median(units.clone().zip(&lengths).map(|(x, n)| x * n).collect());
-            frame.centres[1][index] = median(units.collect());
+            frame.centre[index] = median(units.clone().zip(&lengths).map(|(x, n)| x * n).collect());
+            frame.unit_centre[index] = median(units.collect());
         }
         frame
     }
@@ -175,6 +178,8 @@ impl WithSimd for Find<'_> {
 fn dominant<S: Simd>(simd: S, frame: &HeadFrame, sample: &[f64], direction: &mut [f64]) -> bool {
     let vectors = sample.chunks_exact(direction.len());
     let count = vectors.len() as f64;
+
+    // The power iteration starts from the longest vector.
     let mut energy = 0.0;
     let mut longest = 0.0;
     for vector in vectors.clone() {
@@ -185,9 +190,11 @@ fn dominant<S: Simd>(simd: S, frame: &HeadFrame, sample: &[f64], direction: &mut
             direction.copy_from_slice(vector);
         }
     }
+
     if energy <= count * frame.negligible() {
         return false;
     }
+
     wide::normalise(simd, direction);
     let stride = direction.len();
     let mut held = 0.0;
@@ -197,7 +204,8 @@ fn dominant<S: Simd>(simd: S, frame: &HeadFrame, sample: &[f64], direction: &mut
         held = wide::dot(simd, direction, direction).sqrt();
         Orthonormalise { before, direction, dim: frame.dim }.with_simd(simd);
     }
+
     // The upper edge of the Marchenko–Pastur distribution.
     let of_noise = (count.sqrt().recip() + (frame.dim as f64).sqrt().recip()).powi(2);
-    held >= (LEAST_SHARE + of_noise) * energy && direction.iter().any(|&x| x != 0.0)
+    held >= (MIN_SHARE + of_noise) * energy && direction.iter().any(|&x| x != 0.0)
 }

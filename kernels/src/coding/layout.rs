@@ -42,8 +42,12 @@ impl CodedRows {
         let mut coded = Self::zeroed(rows.rows(), rows.dim());
         let stride = coded.stride;
         let len = TASK_VALUES.div_ceil(rows.dim());
+
         let tasks = coded.segments.par_chunks_mut(len * stride).zip(coded.terms.par_chunks_mut(len));
-        tasks.enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, (segments, terms))| {
+        tasks.enumerate().for_each(|(task, (segments, terms))| {
+            if cancellation.is_cancelled() {
+                return;
+            }
             let mut coder = Coder::new(level, frame);
             for ((row, out), terms) in (task * len..).zip(segments.chunks_exact_mut(stride)).zip(terms) {
                 *terms = coder.encode(rows.row(row), out);
@@ -76,7 +80,10 @@ impl Panels {
         let panels = len.div_ceil(PANEL);
         let depth = dim.div_ceil(16) * 4;
         let mut padding = PanelTerms::zeroed();
-        (0..PANEL).for_each(|lane| padding.set(lane, Terms::PADDING));
+        for lane in 0..PANEL {
+            padding.set(lane, Terms::PADDING);
+        }
+
         let quads = AlignedBuf::zeroed(panels * depth);
         let terms = vec![padding; panels];
         Self { len, dim, depth, quads, terms, tiles: None }
@@ -111,22 +118,24 @@ impl Panels {
 
     /// Copies the codes for the tiles, where those [suit](Self::suit_tiles).
     pub(crate) fn add_tiles(&mut self, level: Level) {
-        self.tiles = Self::suit_tiles(level, self.len, self.dim).then(|| {
-            let mut tiles = BytePanels::zeroed(self.len, self.dim);
-            for (panel, quads) in self.quads.chunks_exact(self.depth).enumerate() {
-                tiles
-                    .halves_mut(panel / 2)
-                    .iter_mut()
-                    .zip(quads)
-                    .for_each(|(out, quad)| out[panel % 2] = *quad);
+        if !Self::suit_tiles(level, self.len, self.dim) {
+            self.tiles = None;
+            return;
+        }
+
+        let mut tiles = BytePanels::zeroed(self.len, self.dim);
+        for (panel, quads) in self.quads.chunks_exact(self.depth).enumerate() {
+            for (out, quad) in tiles.halves_mut(panel / 2).iter_mut().zip(quads) {
+                out[panel % 2] = *quad;
             }
-            tiles
-        });
+        }
+        self.tiles = Some(tiles);
     }
 
     /// Writes the codes of one vector, for a caller that keeps its own terms.
     pub(crate) fn set_codes(&mut self, vector: usize, segments: &[Segment]) {
-        set_lane(&mut self.quads[vector / PANEL * self.depth..][..self.depth], vector % PANEL, segments);
+        let quads = &mut self.quads[vector / PANEL * self.depth..][..self.depth];
+        set_lane(quads, vector % PANEL, segments);
     }
 
     #[inline(always)]
@@ -137,6 +146,8 @@ impl Panels {
 
 fn set_lane(quads: &mut [[i32; PANEL]], lane: usize, segments: &[Segment]) {
     for (quads, segment) in quads.chunks_mut(SEGMENT / 4).zip(segments) {
-        quads.iter_mut().zip(&segment.quads).for_each(|(out, quad)| out[lane] = quad ^ TOP_BITS);
+        for (out, quad) in quads.iter_mut().zip(&segment.quads) {
+            out[lane] = quad ^ TOP_BITS;
+        }
     }
 }

@@ -8,6 +8,7 @@
 //!
 //! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its
 //! vectors. Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
+//! [`fetch`] reads rows as f32, [`selection`] says which ones, and [`wide`] is the vector arithmetic in f64.
 //!
 //! Codes depend on the level. They only ever filter, so answers do not.
 
@@ -31,8 +32,7 @@ mod tests;
 pub(crate) mod wide;
 
 pub(crate) use coder::{Coder, PanelTerms, Terms};
-pub(crate) use frame::MAX_DIM;
-pub(crate) use frame::{FAR, Frame, MAX_NORM, Rounding, TINY};
+pub(crate) use frame::{FAR, Frame, MAX_DIM, MAX_NORM, Rounding, TINY};
 pub(crate) use layout::{CodedRows, PANEL, Panels};
 pub(crate) use products::{BATCH, Dots, Multiplier, Product};
 pub(crate) use quantizer::{Quantized, Quantizer, SEGMENT, Segment};

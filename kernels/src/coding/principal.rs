@@ -21,20 +21,25 @@ const GROUP: usize = 8;
 pub(crate) fn directions(
     level: Level,
     sample: &[f64],
-    (dim, count): (usize, usize),
+    dim: usize,
+    count: usize,
     iterations: usize,
     cancellation: &Cancellation,
 ) -> AlignedBuf<f64> {
     let stride = wide::padded(dim);
     let mut directions = AlignedBuf::<f64>::zeroed(count * stride);
     directions.copy_from_slice(&sample[..count * stride]);
+
     for _ in 0..iterations {
-        directions.par_chunks_mut(GROUP * stride).filter(|_| !cancellation.is_cancelled()).for_each(
-            |group| {
+        directions.par_chunks_mut(GROUP * stride).for_each(|group| {
+            if !cancellation.is_cancelled() {
                 level.dispatch(Multiply { sample, stride, group });
-            },
-        );
-        for index in (0..count).take_while(|_| !cancellation.is_cancelled()) {
+            }
+        });
+        for index in 0..count {
+            if cancellation.is_cancelled() {
+                break;
+            }
             let (before, rest) = directions.split_at_mut(index * stride);
             level.dispatch(Orthonormalise { before, direction: &mut rest[..stride], dim });
         }
@@ -88,6 +93,7 @@ impl WithSimd for Orthonormalise<'_> {
             }
             wide::normalise(simd, direction);
         }
+
         let mut is_orthonormal = (wide::dot(simd, direction, direction) - 1.0).abs() <= gamma;
         for other in others {
             is_orthonormal &= wide::dot(simd, direction, other).abs() <= gamma;

@@ -42,7 +42,7 @@ pub(crate) struct Quantized {
     /// ‖y‖².
     pub(crate) square: f32,
     /// ‖y − ŷ‖².
-    pub(crate) lost: f32,
+    pub(crate) squared_error: f32,
 }
 
 /// Rounds vectors of one dimension, on one thread. No code is −128.
@@ -74,14 +74,17 @@ impl Quantizer {
     #[inline(always)]
     pub(crate) fn quantize<T>(&self, source: &[T], out: &mut [Segment]) -> Quantized {
         let (step, square) = self.measure();
-        Quantized { step, square, lost: self.round(source, step, out) }
+        Quantized { step, square, squared_error: self.round(source, step, out) }
     }
 
     /// The step, and ‖y‖².
     #[inline(always)]
     fn measure(&self) -> (f32, f32) {
         let cpu = self.cpu;
-        let [mut total, mut peak, mut pair_peak, mut sum_peak] = [cpu.zero(); 4];
+        let mut total = cpu.zero();
+        let mut peak = cpu.zero();
+        let mut pair_peak = cpu.zero();
+        let mut sum_peak = cpu.zero();
         for segment in &self.values {
             let mut squares = cpu.zero();
             for y in segment {
@@ -93,12 +96,14 @@ impl Quantizer {
             total = total + squares;
             sum_peak = sum_peak.max(by_16_bit_sum(squares));
         }
+
         let mut steps = peak * cpu.splat(1.0 / self.max_code);
         if self.sums_in_16_bits {
             steps = steps.max(pair_peak * cpu.splat(1.0 / 127.0));
             steps = steps.max(sum_peak.sqrt() * cpu.splat(1.0 / MAX_SUM_NORM));
         }
-        (steps.max(cpu.splat(LEAST)).greatest().first(), total.sum())
+        let step = steps.max(cpu.splat(LEAST)).greatest().first();
+        (step, total.sum())
     }
 
     /// Writes the codes and returns ‖y − ŷ‖². Meanwhile it prefetches the rows that follow `x`.
@@ -107,12 +112,14 @@ impl Quantizer {
         let cpu = self.cpu;
         let inverse = cpu.splat(1.0 / step);
         let step = cpu.splat(step);
-        let mut lost = cpu.zero();
+        let mut squared_error = cpu.zero();
         let mut start = 0i32;
+
         for (number, (segment, out)) in self.values.iter().zip(out).enumerate() {
             for line in 0..4 {
                 prefetch(x, AHEAD.max(size_of_val(x)) + (4 * number + line) * 64);
             }
+
             let mut sums = cpu.zero();
             let mut squares = cpu.zero();
             for (half, quads) in segment.as_chunks::<4>().0.iter().zip(out.quads.as_chunks_mut().0) {
@@ -120,16 +127,18 @@ impl Quantizer {
                 for (y, codes) in half.iter().zip(&mut codes) {
                     *codes = (cpu.load(y) * inverse).round();
                     let residual = cpu.convert(codes).mul_sub(step, cpu.load(y));
-                    (sums, squares) = (sums + cpu.convert(codes), residual.mul_add(residual, squares));
+                    sums = sums + cpu.convert(codes);
+                    squares = residual.mul_add(residual, squares);
                 }
                 *quads = cpu.pack(codes);
             }
-            lost = lost + squares;
+
+            squared_error = squared_error + squares;
             let [low, _, high, ..] = (by_16_bit_sum(sums) * cpu.splat(-128.0)).round();
             start = start.wrapping_add(low).wrapping_add(high);
             out.start = if self.sums_in_16_bits { (high << 16) | (low & 0xFFFF) } else { start };
         }
-        lost.sum()
+        squared_error.sum()
     }
 }
 

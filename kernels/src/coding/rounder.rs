@@ -30,10 +30,11 @@ impl Rounder {
         for (out, x) in self.quantizer.values().iter_mut().zip(values) {
             *out = (x * inverse) as f32;
         }
-        let lost = self.quantizer.round(source, 1.0, &mut self.segments);
+
+        let squared_error = self.quantizer.round(source, 1.0, &mut self.segments);
         for (out, segment) in codes.as_chunks_mut::<SEGMENT>().0.iter_mut().zip(&self.segments) {
             *out = cast(segment.quads);
         }
-        (1.01 * f64::from(lost) + 1e-5 * values.len() as f64) * step * step
+        (1.01 * f64::from(squared_error) + 1e-5 * values.len() as f64) * step * step
     }
 }

@@ -82,7 +82,8 @@ impl<'a> RowCoder<'a> {
     }
 
     pub(crate) fn measure(&mut self) -> Extent {
-        self.level.dispatch(Split { frame: None, vector: &mut self.vector }).1
+        let (_, extent) = self.level.dispatch(Split { frame: None, vector: &mut self.vector });
+        extent
     }
 
     /// Replaces the vector by its tail. Returns the head, and the size of the tail.

@@ -8,10 +8,13 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::types::SearchRows;
 
+/// 2³² divided by the golden ratio.
+const GOLDEN_STEP: u32 = 0x9e37_79b9;
+
 /// The row with this index in an endless sample of this many rows. Steps of the golden ratio avoid aliasing with any
 /// period in the data.
 pub(crate) fn nth(rows: usize, index: usize) -> usize {
-    let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
+    let fraction = u64::from((index as u32).wrapping_mul(GOLDEN_STEP));
     ((fraction * rows as u64) >> 32) as usize
 }
 
@@ -41,6 +44,7 @@ impl WithSimd for Sample<'_> {
         let mut scratch = rows.scratch();
         let mut vectors = AlignedBuf::<f64>::zeroed(count * stride);
         let mut lengths = Vec::new();
+
         for (index, vector) in vectors.chunks_exact_mut(stride).enumerate() {
             let row = selection.row(nth(selection.len(), index));
             wide::widen(fetch::row(level, rows, row, &mut scratch), vector);

@@ -33,7 +33,8 @@ impl<'a> RowSelection<'a> {
 
     /// Those at some positions, of which the last may not exist.
     pub(crate) fn part(self, positions: Range<usize>) -> Self {
-        let Range { start, end } = positions.start..positions.end.min(self.len());
+        let start = positions.start;
+        let end = positions.end.min(self.len());
         match self {
             Self::Span { first, .. } => Self::Span { first: first + start, len: end - start },
             Self::Listed(rows) => Self::Listed(&rows[start..end]),

@@ -12,19 +12,20 @@
 /// ```
 #[must_use]
 pub fn independent_set(rows: u32, incompatible: &[(u32, u32)]) -> Vec<u32> {
-    let edges = || incompatible.iter().filter(|&&(a, b)| a < rows && b < rows);
+    let edges = incompatible.iter().filter(|&&(a, b)| a < rows && b < rows);
     let mut neighbors = vec![Vec::new(); rows as usize];
-    for &(a, b) in edges() {
+    for &(a, b) in edges {
         neighbors[a as usize].push(b);
         neighbors[b as usize].push(a);
     }
+
     let mut order: Vec<u32> = (0..rows).collect();
     order.sort_unstable_by_key(|&row| (neighbors[row as usize].len(), row));
 
     let mut taken = vec![false; rows as usize];
     for row in order {
-        taken[row as usize] =
-            !neighbors[row as usize].iter().any(|&other| other == row || taken[other as usize]);
+        let is_blocked = neighbors[row as usize].iter().any(|&other| other == row || taken[other as usize]);
+        taken[row as usize] = !is_blocked;
     }
     (0..rows).filter(|&row| taken[row as usize]).collect()
 }

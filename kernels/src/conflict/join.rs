@@ -20,6 +20,8 @@ use crate::types::{Cancellation, ConflictClass, ConflictPair, Similarity, Thresh
 
 /// Classifying a candidate merges its two rows twice: nanoseconds for each entry of an average row.
 const CLASSIFY_NS: f64 = 8.0;
+/// One for the cosine and one for the Jaccard index.
+const FILTERS: usize = 2;
 
 /// The conflicting pairs, ascending; `None` if a scan is expected to be faster.
 pub(crate) fn conflicting<B: ExactRows>(
@@ -29,14 +31,15 @@ pub(crate) fn conflicting<B: ExactRows>(
     cancellation: &Cancellation,
 ) -> Option<Vec<ConflictPair>> {
     let scan_ns = expected_ns(&survey(level, job, WANTS));
-    if !may_pay(scan_ns, 2 * entries(job)) {
+    if !may_pay(scan_ns, FILTERS * entries(job)) {
         return None;
     }
+
     let filters = filters(job, thresholds, cancellation);
     let candidate_ns = CLASSIFY_NS * job.right.indices().len() as f64 / job.right.rows().max(1) as f64;
     let estimates = filters.iter().map(|filter| estimate(level, filter, cancellation));
     let filters_ns: f64 = estimates.map(|work| work.ns + work.candidates as f64 * candidate_ns).sum();
-    (filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, cancellation))
+    if filters_ns < scan_ns { Some(classify(level, job, thresholds, &filters, cancellation)) } else { None }
 }
 
 /// The conflicting pairs, ascending, among those that `scan` passes to its sink from any thread.
@@ -61,17 +64,19 @@ fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {
     job.left.indices().len() + if job.triangle { 0 } else { job.right.indices().len() }
 }
 
-pub(crate) fn filters<'a, B: ExactRows>(
+fn filters<'a, B: ExactRows>(
     job: &Comparison<'a, B>,
     thresholds: &Thresholds,
     cancellation: &Cancellation,
-) -> [PrefixFilter<'a>; 2] {
-    [(Similarity::Cosine, thresholds.conflict), (Similarity::Jaccard, thresholds.structural)]
-        .map(|(similarity, at_least)| PrefixFilter::new(job, similarity, at_least, cancellation))
+) -> [PrefixFilter<'a>; FILTERS] {
+    [
+        PrefixFilter::new(job, Similarity::Cosine, thresholds.conflict, cancellation),
+        PrefixFilter::new(job, Similarity::Jaccard, thresholds.structural, cancellation),
+    ]
 }
 
 /// The conflicting pairs among the candidates of the filters, ascending.
-pub(crate) fn classify<B: ExactRows>(
+fn classify<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
@@ -80,6 +85,7 @@ pub(crate) fn classify<B: ExactRows>(
 ) -> Vec<ConflictPair> {
     let classifier = ExactClassifier::new(job, thresholds);
     let tasks = Tasks::begin(job.left.rows(), entries(job), job.triangle, cancellation);
+
     let run = |probe: &mut Probe, task: usize| {
         let mut found = Vec::new();
         let mut candidates = Vec::new();
@@ -89,6 +95,7 @@ pub(crate) fn classify<B: ExactRows>(
             }
             candidates.sort_unstable();
             candidates.dedup();
+
             let verdicts = candidates.drain(..).filter_map(|j| classifier.verdict(i, j as usize));
             found.extend(verdicts.filter(|pair| pair.class == ConflictClass::Conflicting));
         }
@@ -96,4 +103,36 @@ pub(crate) fn classify<B: ExactRows>(
         found
     };
     (0..tasks.count()).into_par_iter().map_init(Probe::default, run).collect::<Vec<_>>().concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::conflict::reference::matrix::conflict_matrix;
+    use crate::exact::ConflictInput;
+    use crate::sparse::join::tests::{every_backend, rows};
+
+    #[test]
+    fn conflicting_pairs_are_those_of_the_conflict_matrix() {
+        let batch = rows(200, 6, 60, 1);
+        let thresholds = Thresholds::default();
+        let job = Comparison { left: &batch, right: &batch, triangle: true, keys: None };
+        let mut expected = conflict_matrix(&job, &thresholds, Cancellation::NONE).pairs().to_vec();
+        expected.retain(|pair| pair.class == ConflictClass::Conflicting);
+        let rules: BTreeSet<_> = expected.iter().map(|pair| pair.rule.number()).collect();
+        assert_eq!(Vec::from_iter(rules), [4, 5, 7]);
+
+        let input = ConflictInput::all_pairs((&batch).into(), None).unwrap();
+        let cancellation = Cancellation::default();
+        for kernels in every_backend() {
+            assert!(kernels.conflicting_pairs(&input, &thresholds).unwrap().value == expected, "{kernels:?}");
+            if let Some(level) = Level::open(kernels.isa()) {
+                let filters = filters(&job, &thresholds, &cancellation);
+                let found = kernels.install(|| classify(level, &job, &thresholds, &filters, &cancellation));
+                assert!(found == expected, "{kernels:?}");
+            }
+        }
+    }
 }

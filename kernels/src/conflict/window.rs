@@ -34,10 +34,16 @@ use crate::types::{DeltaVector, Segment, Thresholds};
 const BAND_NORM: f64 = 8_192.0;
 /// Adding it rounds an f32 to an integer, and leaves that integer's two's complement in the low bits.
 const ROUNDER: f32 = (3 << 22) as f32;
+/// More than the rounding of a scaled code, ½ + 2⁻¹¹.
+const CODE_ERROR: f64 = 0.501;
+/// More than the roundings in f32 besides those of the bands.
+const OTHER_ROUNDINGS: usize = 16;
+/// The greatest Jaccard index, in ten-thousandths. A threshold above it turns that rule off.
+const MAX_JACCARD: i32 = 10_000;
 /// New deltas in a tile. Their sums fill half the registers of AVX2.
-const TILE: usize = 4;
+const TILE_DELTAS: usize = 4;
 /// New deltas in a task. Their first bands stay in the nearest cache while the window passes.
-const TASK: usize = 128;
+const TASK_DELTAS: usize = 128;
 
 /// For each delta, the first row from its own start on that it conflicts with.
 pub(crate) fn first_conflicts(
@@ -47,28 +53,39 @@ pub(crate) fn first_conflicts(
     deltas: &[(&DeltaVector, u64)],
     thresholds: &Thresholds,
 ) -> Vec<Option<u64>> {
-    let end = segments.last().and_then(|segment| segment.numbers.last()).map_or(0, |last| last + 1);
+    let last_row = segments.last().and_then(|segment| segment.numbers.last());
+    let end = last_row.map_or(0, |last| last + 1);
     let mut order: Vec<usize> = (0..deltas.len()).filter(|&at| deltas[at].1 < end).collect();
     // Deltas that start at about the same row share a tile.
     order.sort_unstable_by_key(|&at| deltas[at].1);
+
     let parts = segments.chunks(segments.len().div_ceil(threads).max(1));
-    let tasks = parts.flat_map(|part| order.chunks(TASK).map(move |some| (part, some)));
-    let found = map_tasks(threads, tasks, |(part, some)| {
-        let mut probes = Probe::all(level, some.iter().map(|&at| (at, deltas[at].0)), thresholds);
+    let tasks = parts.flat_map(|part| order.chunks(TASK_DELTAS).map(move |batch| (part, batch)));
+    let found = map_tasks(threads, tasks, |(part, batch)| {
+        let mut probes = DeltaProbe::all(level, batch.iter().map(|&at| (at, deltas[at].0)), thresholds);
         let mut found = Vec::new();
         for segment in part {
             for probe in &mut probes {
                 probe.rows = segment.position_of(deltas[probe.id].1)..segment.numbers.len();
             }
-            Scan { panels: &segment.rows, thresholds, is_first_enough: true }.run(level, &mut probes);
-            let first = |probe: &Probe| Some((probe.id, segment.numbers[*probe.hits.last()?]));
-            probes.retain(|probe| first(probe).map(|hit| found.push(hit)).is_none());
+            WindowScan { panels: &segment.rows, thresholds, is_first_enough: true }.run(level, &mut probes);
+
+            // A probe with a hit is finished: later segments have only later rows.
+            for probe in &probes {
+                if let Some(&hit) = probe.hits.last() {
+                    found.push((probe.id, segment.numbers[hit]));
+                }
+            }
+            probes.retain(|probe| probe.hits.is_empty());
         }
         found
     });
+
     let mut first = vec![None; deltas.len()];
     // The tasks are in the order of the window.
-    found.concat().into_iter().for_each(|(at, row)| _ = first[at].get_or_insert(row));
+    for (at, row) in found.concat() {
+        first[at].get_or_insert(row);
+    }
     first
 }
 
@@ -80,14 +97,20 @@ pub(crate) fn conflicts_within(
     thresholds: &Thresholds,
 ) -> Vec<(u32, u32)> {
     let mut panels = DeltaPanels::new(deltas.first().map_or(0, |delta| delta.dim()));
-    deltas.iter().for_each(|delta| panels.push(delta));
-    let found = map_tasks(threads, (0..deltas.len()).step_by(TASK), |start| {
-        let mut probes =
-            Probe::all(level, deltas.iter().copied().enumerate().skip(start).take(TASK), thresholds);
-        probes.iter_mut().for_each(|probe| probe.rows = probe.id + 1..deltas.len());
-        Scan { panels: &panels, thresholds, is_first_enough: false }.run(level, &mut probes);
+    for delta in deltas {
+        panels.push(delta);
+    }
+
+    let found = map_tasks(threads, (0..deltas.len()).step_by(TASK_DELTAS), |start| {
+        let batch = deltas.iter().copied().enumerate().skip(start).take(TASK_DELTAS);
+        let mut probes = DeltaProbe::all(level, batch, thresholds);
+        for probe in &mut probes {
+            probe.rows = probe.id + 1..deltas.len();
+        }
+        WindowScan { panels: &panels, thresholds, is_first_enough: false }.run(level, &mut probes);
+
         let mut pairs = Vec::new();
-        for Probe { id, mut hits, .. } in probes {
+        for DeltaProbe { id, mut hits, .. } in probes {
             // Both rules may have found a row.
             hits.sort_unstable();
             hits.dedup();
@@ -99,13 +122,15 @@ pub(crate) fn conflicts_within(
 }
 
 /// A new delta that is not zero, prepared for scans.
-struct Probe {
+struct DeltaProbe {
     /// Its position in the caller's list.
     id: usize,
     delta: BandedDelta,
     bands: Vec<ScaledBand>,
-    /// S·t − r and S·t + r, the products with a unit row below which there is no conflict, and from which there is one.
-    cuts: [f32; 2],
+    /// S·t − r: below this product with a unit row, there is no conflict.
+    possible_from: f32,
+    /// S·t + r: from this product on, there is one.
+    certain_from: f32,
     /// The rows that it is still to be compared with.
     rows: Range<usize>,
     /// Rows that it conflicts with. If the first one is enough, each is below those before it.
@@ -119,7 +144,7 @@ struct ScaledBand {
     tail: f32,
 }
 
-impl Probe {
+impl DeltaProbe {
     fn all<'d>(
         level: Option<Level>,
         deltas: impl Iterator<Item = (usize, &'d DeltaVector)>,
@@ -140,6 +165,7 @@ impl Probe {
         let delta = BandedDelta::new(delta);
         let longest = delta.squares.iter().copied().max().unwrap_or(1);
         let scale = (BAND_NORM / (longest as f64).sqrt()) as f32;
+
         let mut bands = Vec::with_capacity(delta.codes.len());
         for (codes, tail) in delta.codes.iter().zip(delta.tails()) {
             let mut scaled = [0; BAND];
@@ -148,11 +174,13 @@ impl Probe {
             }
             bands.push(ScaledBand { pairs: cast(scaled), tail: (f64::from(scale) * tail) as f32 });
         }
+
         let norm = f64::from(scale) * (delta.summary.squared_norm as f64).sqrt();
-        let roundings = (bands.len() + 16) as f64 * f64::from(f32::EPSILON) * norm;
-        let error = 0.501 * f64::from(delta.summary.nnz).sqrt() + roundings;
-        let cuts = [-error, error].map(|error| (norm * threshold + error) as f32);
-        Self { id, delta, bands, cuts, rows: 0..0, hits: Vec::new() }
+        let roundings = (bands.len() + OTHER_ROUNDINGS) as f64 * f64::from(f32::EPSILON) * norm;
+        let error = CODE_ERROR * f64::from(delta.summary.nnz).sqrt() + roundings;
+        let possible_from = (norm * threshold - error) as f32;
+        let certain_from = (norm * threshold + error) as f32;
+        Self { id, delta, bands, possible_from, certain_from, rows: 0..0, hits: Vec::new() }
     }
 
     /// Its rows in a panel.
@@ -164,14 +192,14 @@ impl Probe {
 
 /// A comparison of probes with the rows of some panels.
 #[derive(Clone, Copy)]
-struct Scan<'a> {
+struct WindowScan<'a> {
     panels: &'a DeltaPanels,
     thresholds: &'a Thresholds,
     is_first_enough: bool,
 }
 
-impl Scan<'_> {
-    fn run(self, level: Option<Level>, probes: &mut [Probe]) {
+impl WindowScan<'_> {
+    fn run(self, level: Option<Level>, probes: &mut [DeltaProbe]) {
         #[cfg(target_arch = "x86_64")]
         if let Some(level) = level {
             return match level.avx512() {
@@ -188,22 +216,23 @@ impl Scan<'_> {
         compiled_for(
             level,
             #[inline(always)]
-            || self.with(Portable, probes),
+            || self.with(PortableProducts, probes),
         );
     }
 
     #[inline(always)]
-    fn with(self, simd: impl Products, probes: &mut [Probe]) {
-        if self.thresholds.structural.ten_thousandths() <= 10_000 {
+    fn with(self, simd: impl BandProducts, probes: &mut [DeltaProbe]) {
+        if self.thresholds.structural.ten_thousandths() <= MAX_JACCARD {
             for probe in probes.iter_mut() {
                 self.by_positions(probe);
             }
         }
+
         let open = || probes.iter().map(|probe| &probe.rows).filter(|rows| !rows.is_empty());
-        let start = open().map(|rows| rows.start).min();
-        let end = open().map(|rows| rows.end).max();
-        let (tiles, rest) = probes.as_chunks_mut::<TILE>();
-        for panel in start.unwrap_or(0) / LANES..end.unwrap_or(0).div_ceil(LANES) {
+        let start = open().map(|rows| rows.start).min().unwrap_or(0);
+        let end = open().map(|rows| rows.end).max().unwrap_or(0);
+        let (tiles, rest) = probes.as_chunks_mut::<TILE_DELTAS>();
+        for panel in start / LANES..end.div_ceil(LANES) {
             for probes in tiles.iter_mut() {
                 self.by_cosine(simd, panel, probes);
             }
@@ -215,14 +244,14 @@ impl Scan<'_> {
 
     /// The Jaccard rule, exactly.
     #[inline(always)]
-    fn by_positions(self, probe: &mut Probe) {
+    fn by_positions(self, probe: &mut DeltaProbe) {
         for row in probe.rows.clone() {
             let mut shared = 0;
             for (own, other) in probe.delta.positions.iter().zip(self.panels.positions(row)) {
                 shared += u64::from((own & other).count_ones());
             }
             let union = u64::from(probe.delta.summary.nnz + self.panels.summaries[row].nnz) - shared;
-            if jaccard_at_least(shared, union, self.thresholds.structural) && self.note(probe, row) {
+            if jaccard_at_least(shared, union, self.thresholds.structural) && self.record_hit(probe, row) {
                 return;
             }
         }
@@ -230,48 +259,53 @@ impl Scan<'_> {
 
     /// The cosine rules, for `R` probes and one panel.
     #[inline(always)]
-    fn by_cosine<const R: usize>(self, simd: impl Products, number: usize, probes: &mut [Probe; R]) {
+    fn by_cosine<const R: usize>(self, simd: impl BandProducts, number: usize, probes: &mut [DeltaProbe; R]) {
         if probes.iter().all(|probe| probe.rows_in(number).is_empty()) {
             return;
         }
+
         let norms = &self.panels.norms[number];
         let mut products = [[0.0_f32; LANES]; R];
         for (band, panels) in self.panels.bands.iter().enumerate() {
             let panel = &panels[number];
             let scaled: [_; R] = from_fn(|r| &probes[r].bands[band]);
             let sums = simd.products(panel, scaled);
+
+            // The sign bit survives only if no pair of the tile can reach the threshold.
             let mut signs = [u32::MAX; LANES];
             for r in 0..R {
                 for lane in 0..LANES {
                     products[r][lane] += sums[r][lane] as f32;
                     let most = products[r][lane].abs() + scaled[r].tail * panel.tails[lane];
-                    signs[lane] &= (most - probes[r].cuts[0] * norms[lane]).to_bits();
+                    signs[lane] &= (most - probes[r].possible_from * norms[lane]).to_bits();
                 }
             }
             if signs.iter().fold(u32::MAX, |all, sign| all & sign) >> 31 == 1 {
                 return;
             }
         }
+
         for (probe, products) in probes.iter_mut().zip(products) {
             self.decide(probe, number, products);
         }
     }
 
-    /// Notes the conflicts of a probe in a panel, from its products with all columns.
+    /// Records the conflicts of a probe in a panel, from its products with all columns.
     #[inline(never)]
-    fn decide(self, probe: &mut Probe, panel: usize, products: [f32; LANES]) {
+    fn decide(self, probe: &mut DeltaProbe, panel: usize, products: [f32; LANES]) {
         for row in probe.rows_in(panel) {
             let product = products[row % LANES].abs();
             let norm = self.panels.norms[panel][row % LANES];
-            let [least, certain] = probe.cuts.map(|cut| cut * norm);
-            let conflicts = product >= certain || product >= least && self.conflicts_exactly(probe, row);
-            if conflicts && self.note(probe, row) {
+            let is_certain = product >= probe.certain_from * norm;
+            let is_possible = product >= probe.possible_from * norm;
+            let conflicts = is_certain || (is_possible && self.conflicts_exactly(probe, row));
+            if conflicts && self.record_hit(probe, row) {
                 return;
             }
         }
     }
 
-    fn conflicts_exactly(self, Probe { delta, .. }: &Probe, row: usize) -> bool {
+    fn conflicts_exactly(self, DeltaProbe { delta, .. }: &DeltaProbe, row: usize) -> bool {
         let codes = self.panels.codes(row).zip(delta.codes.as_flattened());
         let dot = codes.map(|(a, &b)| i64::from(a) * i64::from(b)).sum();
         let own = delta.summary.squared_norm;
@@ -281,7 +315,7 @@ impl Scan<'_> {
 
     /// Records a conflict, and returns whether later rows no longer matter.
     #[inline(always)]
-    fn note(self, probe: &mut Probe, row: usize) -> bool {
+    fn record_hit(self, probe: &mut DeltaProbe, row: usize) -> bool {
         probe.hits.push(row);
         if self.is_first_enough {
             probe.rows.end = row;
@@ -291,13 +325,13 @@ impl Scan<'_> {
 }
 
 /// A level's product of pairs of 16 bits.
-trait Products: Copy {
+trait BandProducts: Copy {
     /// The dot product of each band with each lane of the panel.
     fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R];
 }
 
 #[cfg(target_arch = "x86_64")]
-impl<M: Madd> Products for M {
+impl<M: Madd> BandProducts for M {
     #[inline(always)]
     #[expect(clippy::needless_range_loop, reason = "indices of registers")]
     fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
@@ -312,6 +346,7 @@ impl<M: Madd> Products for M {
                 }
             }
         }
+
         let mut products = [[0; LANES]; R];
         for r in 0..R {
             for v in 0..vectors {
@@ -324,9 +359,9 @@ impl<M: Madd> Products for M {
 
 /// The 128-bit vectors of any processor.
 #[derive(Clone, Copy)]
-struct Portable;
+struct PortableProducts;
 
-impl Products for Portable {
+impl BandProducts for PortableProducts {
     #[inline(always)]
     fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
         bands.map(|band| {

@@ -11,20 +11,23 @@ const ROWS_PER_TASK: usize = 256;
 /// The nearest delta of each row.
 pub(crate) fn delta(level: Level, rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {
     let starts: Vec<usize> = (0..rows.rows()).step_by(ROWS_PER_TASK).collect();
-    let tasks: Vec<_> = starts.into_par_iter().map(|first| level.dispatch(Encode { rows, first })).collect();
-    // In order: of several rows that are out of range the first is named, whichever thread came first.
+    let tasks: Vec<_> =
+        starts.into_par_iter().map(|first| level.dispatch(EncodeRows { rows, first })).collect();
+
+    // Collected in order, so that the error names the first row that is out of range, whichever thread found one first.
     let tasks = tasks.into_iter().collect::<Result<Vec<_>, _>>()?;
     let (codes, exponents): (Vec<_>, Vec<_>) = tasks.into_iter().unzip();
     Ok(DeltaBatch::from_encoded(rows, codes.concat(), exponents.concat()))
 }
 
 /// Encodes the rows of one task.
-struct Encode<'a> {
+struct EncodeRows<'a> {
     rows: &'a SparseBatch<'a>,
     first: usize,
 }
 
-impl pulp::WithSimd for Encode<'_> {
+impl pulp::WithSimd for EncodeRows<'_> {
+    /// The codes of all rows, and the exponent of each.
     type Output = Result<(Vec<i16>, Vec<i8>), KernelError>;
 
     #[inline(always)]
@@ -38,6 +41,7 @@ impl pulp::WithSimd for Encode<'_> {
                 let got = values.len();
                 return Err(KernelError::TooLarge { what: "delta components", got, limit: MAX_NNZ });
             }
+
             let exponent = smallest_exponent(values, rows.indptr()[row])?;
             // Scaling by a power of two is exact, except for results below 2^-126, which round to zero anyway.
             let scale = exact_power_of_two(-exponent);

@@ -19,16 +19,24 @@ pub(crate) trait PairView {
     }
 }
 
-/// The class of a pair and the rule that decided, for rows of `left` and `right` non-zero positions of
-/// which `shared` are common. `keys` is asked only by the rules that need it.
+/// How many non-zero positions each row of a pair has, and how many both have.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PositionCounts {
+    pub(crate) left: usize,
+    pub(crate) right: usize,
+    pub(crate) shared: u64,
+}
+
+/// The class of a pair and the rule that decided. `keys` is called only by the rules that need it.
 pub(crate) fn classify(
-    (left, right, shared): (usize, usize, u64),
+    counts: PositionCounts,
     pair: &impl PairView,
     keys: impl Fn() -> KeyRelation,
     thresholds: &Thresholds,
 ) -> (ConflictClass, Rule) {
     use ConflictClass::{Ambiguous, Conflicting, Identical, LowConflict, Opposite, Orthogonal};
 
+    let PositionCounts { left, right, shared } = counts;
     if left == 0 || right == 0 {
         let class = match keys() {
             KeyRelation::Disjoint => Orthogonal,
@@ -37,6 +45,7 @@ pub(crate) fn classify(
         };
         return (class, Rule::ZERO);
     }
+
     let union = left as u64 + right as u64 - shared;
     if shared == union && keys() == KeyRelation::Equal {
         if pair.cosine_at_least(thresholds.identical) && pair.norm_ratio_at_least(thresholds.identical_ratio)
@@ -47,6 +56,7 @@ pub(crate) fn classify(
             return (Opposite, Rule::OPPOSITE);
         }
     }
+
     if pair.cosine_at_least(thresholds.conflict) {
         return (Conflicting, Rule::SAME_DIRECTION);
     }
@@ -80,7 +90,7 @@ mod tests {
         let dot = shared.iter().map(|&(x, y)| i64::from(x) * i64::from(y)).sum();
         let pair =
             CodePair { dot, left: SquaredNorm::of_codes(a), right: SquaredNorm::of_codes(b), exponents: e };
-        let counts = (a.len(), b.len(), shared.len() as u64);
+        let counts = PositionCounts { left: a.len(), right: b.len(), shared: shared.len() as u64 };
         let (class, rule) = classify(counts, &pair, || keys, &Thresholds::default());
         (class, rule.number())
     }
@@ -140,7 +150,8 @@ mod tests {
             ThresholdsBuilder { allow_key_overlap_merge: true, ..Default::default() }.build().unwrap();
         let norm = SquaredNorm::of_codes(&[30, 10]);
         let pair = CodePair { dot: 300, left: norm, right: norm, exponents: (0, 0) };
-        let (class, rule) = classify((2, 2, 1), &pair, || Overlapping, &thresholds);
+        let (class, rule) =
+            classify(PositionCounts { left: 2, right: 2, shared: 1 }, &pair, || Overlapping, &thresholds);
         assert_eq!((class, rule.number()), (ConflictClass::LowConflict, 9));
     }
 

@@ -53,12 +53,14 @@ impl<'a> ConflictInput<'a> {
         keys: Option<(&'a KeySets, &'a KeySets)>,
     ) -> Result<Self, KernelError> {
         if left.dim() != right.dim() {
-            let got = right.dim() as usize;
-            let expected = left.dim() as usize;
-            return Err(KernelError::DimensionMismatch { got, expected });
+            return Err(KernelError::DimensionMismatch {
+                got: right.dim() as usize,
+                expected: left.dim() as usize,
+            });
         }
         check_keys(keys.map(|(keys, _)| keys), left)?;
         check_keys(keys.map(|(_, keys)| keys), right)?;
+
         match (left, right) {
             (Vectors::Sparse(left), Vectors::Sparse(right)) => {
                 Ok(Self::new(AnyComparison::Sparse(Comparison { left, right, triangle: false, keys })))
@@ -126,9 +128,7 @@ impl std::fmt::Debug for ConflictInput<'_> {
 fn check_keys(keys: Option<&KeySets>, vectors: Vectors<'_>) -> Result<(), KernelError> {
     match keys {
         Some(keys) if keys.rows() != vectors.rows() => {
-            let got = keys.rows();
-            let expected = vectors.rows();
-            Err(KernelError::LengthMismatch { what: "key sets", got, expected })
+            Err(KernelError::LengthMismatch { what: "key sets", got: keys.rows(), expected: vectors.rows() })
         }
         _ => Ok(()),
     }

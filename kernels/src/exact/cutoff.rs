@@ -22,8 +22,12 @@ impl Cutoff {
 
     /// A positive decimal that is at most the threshold, and close to it.
     pub(crate) fn floor(self) -> Decimal {
-        let below = || Decimal::from_ten_thousandths(((self.0.to_f64() * 1e4 - 1e-6) as i32).max(1));
-        self.0.to_decimal().unwrap_or_else(below)
+        if let Some(decimal) = self.0.to_decimal() {
+            return decimal;
+        }
+        // The subtraction outweighs the roundings, which could otherwise carry it up to the next decimal.
+        let ten_thousandths = (self.0.to_f64() * 1e4 - 1e-6) as i32;
+        Decimal::from_ten_thousandths(ten_thousandths.max(1))
     }
 
     /// Corrects the rounding of scores that reach the threshold: none is below it, and equal rows score 1.
@@ -40,17 +44,21 @@ impl Cutoff {
         if self.0.to_decimal().is_some() {
             return;
         }
+
         found.retain(|pair| {
             let excess = pair.score - self.0.to_f64();
             if excess.abs() > SCORE_ERROR {
                 return excess > 0.0;
             }
+
             let a = pairs.left().row(pair.left as usize);
             let b = pairs.right().row(pair.right as usize);
             match similarity {
                 Similarity::Cosine => {
                     let square = |values: &[f32]| Dyadic::dot(values.iter().map(|&value| (value, value)));
-                    self.0.cmp_cosine(&Dyadic::dot(shared_values(a, b)), &(square(a.1) * square(b.1))).is_ge()
+                    let dot = Dyadic::dot(shared_values(a, b));
+                    let norms = square(a.1) * square(b.1);
+                    self.0.cmp_cosine(&dot, &norms).is_ge()
                 }
                 Similarity::Jaccard => {
                     let shared = shared_values(a, b).count();

@@ -1,6 +1,6 @@
 //! Exact comparison of a single pair of deltas.
 
-use super::classify::{PairView, classify};
+use super::classify::{PairView, PositionCounts, classify};
 use super::{CodePair, SquaredNorm, shared_values};
 use crate::types::{Decimal, DeltaVector, KernelError, KeyRelation, Thresholds};
 
@@ -20,29 +20,36 @@ impl DeltaVector {
     /// Another dimension.
     pub fn cosine_magnitude_below(&self, other: &Self, t: Decimal) -> Result<bool, KernelError> {
         if other.dim() != self.dim() {
-            let got = other.dim() as usize;
-            let expected = self.dim() as usize;
-            return Err(KernelError::DimensionMismatch { got, expected });
+            return Err(KernelError::DimensionMismatch {
+                got: other.dim() as usize,
+                expected: self.dim() as usize,
+            });
         }
         if t.ten_thousandths() <= 0 || self.is_zero() || other.is_zero() {
             return Ok(t.ten_thousandths() > 0);
         }
-        Ok(self.pair(other).0.cosine_magnitude_below(t))
+
+        let (pair, _) = self.pair(other);
+        Ok(pair.cosine_magnitude_below(t))
     }
 
     /// Whether the nine rules reject two deltas of one dimension that share no key.
     pub(crate) fn conflicts_with(&self, other: &Self, thresholds: &Thresholds) -> bool {
         let (pair, shared) = self.pair(other);
-        classify((self.nnz(), other.nnz(), shared), &pair, || KeyRelation::Disjoint, thresholds)
-            .0
-            .should_reject()
+        let counts = PositionCounts { left: self.nnz(), right: other.nnz(), shared };
+        let (class, _) = classify(counts, &pair, || KeyRelation::Disjoint, thresholds);
+        class.should_reject()
     }
 
     /// The pair, and its number of shared positions.
     fn pair(&self, other: &Self) -> (CodePair, u64) {
-        let shared = shared_values((self.indices(), self.codes()), (other.indices(), other.codes()));
-        let (dot, count) =
-            shared.fold((0, 0), |(dot, count), (a, b)| (dot + i64::from(a) * i64::from(b), count + 1));
+        let mut dot = 0;
+        let mut count = 0;
+        for (a, b) in shared_values((self.indices(), self.codes()), (other.indices(), other.codes())) {
+            dot += i64::from(a) * i64::from(b);
+            count += 1;
+        }
+
         let left = SquaredNorm::of_codes(self.codes());
         let right = SquaredNorm::of_codes(other.codes());
         (CodePair { dot, left, right, exponents: (self.exponent(), other.exponent()) }, count)

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use super::{CodePair, FloatPair, PairView, SquaredNorm, classify, shared_values};
+use super::{CodePair, FloatPair, PairView, PositionCounts, SquaredNorm, classify, shared_values};
 use crate::types::{
     ByteView, ConflictClass, ConflictPair, CosineRows, DeltaBatch, DenseView, KeyRelation, Rule, Thresholds,
 };
@@ -19,21 +19,28 @@ impl<'a> Directions<'a> {
         fn unknown<T>(rows: usize) -> Vec<OnceLock<T>> {
             std::iter::repeat_with(OnceLock::new).take(rows).collect()
         }
-        let norms = rows.rows();
+        let count = rows.rows();
         match rows {
             CosineRows::F32(rows) => {
-                Self::F32 { rows, norms: unknown(norms), positions: (0..).take(rows.dim()).collect() }
+                Self::F32 { rows, norms: unknown(count), positions: (0..).take(rows.dim()).collect() }
             }
-            CosineRows::Bytes(rows) => Self::Bytes { rows, norms: unknown(norms) },
-            CosineRows::Deltas(rows) => Self::Deltas { rows, norms: unknown(norms) },
+            CosineRows::Bytes(rows) => Self::Bytes { rows, norms: unknown(count) },
+            CosineRows::Deltas(rows) => Self::Deltas { rows, norms: unknown(count) },
         }
     }
 
     /// The pair i < j, unless it is orthogonal. Row numbers fit in 32 bits.
     pub(crate) fn pair(&self, i: usize, j: usize, thresholds: &Thresholds) -> Option<ConflictPair> {
         let rule = self.rule(i, j, thresholds);
-        let (left, right) = (i as u32, j as u32);
-        (rule != 0).then(|| ConflictPair { left, right, class: Rule::class_of(rule), rule: Rule::new(rule) })
+        if rule == 0 {
+            return None;
+        }
+        Some(ConflictPair {
+            left: i as u32,
+            right: j as u32,
+            class: Rule::class_of(rule),
+            rule: Rule::new(rule),
+        })
     }
 
     /// The number of the rule that decides the pair, or 0 where it is orthogonal: rules 4, 6, 7 and 9 of
@@ -45,10 +52,10 @@ impl<'a> Directions<'a> {
                 let (a, b) = (rows.row(i), rows.row(j));
                 let norm = |row: usize, values| *norms[row].get_or_init(|| norm_of(values));
                 let (left, right) = (norm(i, a), norm(j, b));
-                let zero = left.squared == 0.0 || right.squared == 0.0;
-                let dot = if zero { 0.0 } else { dot(a, b) };
+                let has_zero_row = left.squared == 0.0 || right.squared == 0.0;
+                let dot = if has_zero_row { 0.0 } else { dot(a, b) };
                 let pair = FloatPair::new(dot, (left, right), (positions, a), (positions, b));
-                rule_of(zero, &pair, thresholds)
+                rule_of(has_zero_row, &pair, thresholds)
             }
             Self::Bytes { rows, norms } => {
                 let (a, b) = (rows.row(i), rows.row(j));
@@ -68,12 +75,13 @@ impl<'a> Directions<'a> {
     }
 }
 
-fn rule_of(zero: bool, pair: &impl PairView, thresholds: &Thresholds) -> u8 {
-    if zero {
+fn rule_of(has_zero_row: bool, pair: &impl PairView, thresholds: &Thresholds) -> u8 {
+    if has_zero_row {
         return 0;
     }
     // Not the real counts of positions: with these rule 5 never matches.
-    match classify((1, 1, 0), pair, || KeyRelation::Disjoint, thresholds) {
+    let counts = PositionCounts { left: 1, right: 1, shared: 0 };
+    match classify(counts, pair, || KeyRelation::Disjoint, thresholds) {
         (ConflictClass::Orthogonal, _) => 0,
         (_, rule) => rule.number(),
     }
@@ -89,6 +97,7 @@ fn dot(a: &[f32], b: &[f32]) -> f64 {
             *sum += f64::from(a) * f64::from(b);
         }
     }
+
     let tail: f64 = a_tail.iter().zip(b_tail).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum();
     let quarters: [f64; 4] =
         std::array::from_fn(|at| (sums[at] + sums[at + 4]) + (sums[at + 8] + sums[at + 12]));

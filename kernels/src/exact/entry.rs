@@ -49,31 +49,31 @@ impl<'a> DeltaRow<'a> {
         metric: Metric,
         entries: impl Iterator<Item = (usize, i64)>,
     ) -> Option<Neighbor> {
-        let met = entries.map(|(id, dot)| (id, Met { dot, norm: book.squared_norms()[id] }));
-        let nearer = |a: Met, b: Met| match metric {
+        let entries = entries.map(|(id, dot)| (id, EntrySums { dot, norm: book.squared_norms()[id] }));
+        let nearer = |a: EntrySums, b: EntrySums| match metric {
             Metric::Dot => a.dot.cmp(&b.dot),
             Metric::Cosine => a.compare_cosine(b),
             Metric::L2 => {
-                let distance = |met: Met| met.relative_distance(book.exponent(), self.exponent);
+                let distance = |sums: EntrySums| sums.relative_distance(book.exponent(), self.exponent);
                 distance(b).cmp(&distance(a))
             }
         };
-        let best = met.reduce(|best, met| if nearer(met.1, best.1).is_gt() { met } else { best });
-        best.map(|(id, met)| {
-            #[expect(clippy::cast_possible_truncation, reason = "a codebook has at most 65,536 entries")]
-            let row = id as u32;
-            Neighbor { row, score: self.score(book, id, metric, met) }
-        })
+
+        let (id, sums) =
+            entries.reduce(|best, next| if nearer(next.1, best.1).is_gt() { next } else { best })?;
+        #[expect(clippy::cast_possible_truncation, reason = "a codebook has at most 65,536 entries")]
+        let row = id as u32;
+        Some(Neighbor { row, score: self.score(book, id, metric, sums) })
     }
 
     /// The score of the f32 values of both. Unlike in search, the cosine of equal vectors may round to just below 1.
-    fn score(self, book: &ConsensusCodebook, id: usize, metric: Metric, met: Met) -> f64 {
+    fn score(self, book: &ConsensusCodebook, id: usize, metric: Metric, sums: EntrySums) -> f64 {
         #[expect(clippy::cast_precision_loss, reason = "|dot| < 2^38")]
-        let dot = met.dot as f64;
+        let dot = sums.dot as f64;
         match metric {
             Metric::Dot => dot * power_of_two(book.exponent()) * power_of_two(self.exponent),
             Metric::Cosine => {
-                let roots = SquaredNorm::of_codes(self.codes).root * f64::from(met.norm).sqrt();
+                let roots = SquaredNorm::of_codes(self.codes).root * f64::from(sums.norm).sqrt();
                 if roots == 0.0 { 0.0 } else { (dot / roots).clamp(-1.0, 1.0) }
             }
             Metric::L2 => self.distance(book, id),
@@ -102,12 +102,12 @@ fn power_of_two(exponent: i8) -> f64 {
 
 /// What the order of entries depends on: the dot product with the delta and the entry's squared norm.
 #[derive(Debug, Clone, Copy)]
-struct Met {
+struct EntrySums {
     dot: i64,
     norm: u32,
 }
 
-impl Met {
+impl EntrySums {
     /// dot/√norm against that of another; the delta's norm is common. By sign, then by square: each side
     /// is below 2^76 · 2^30. A zero entry has dot = 0.
     fn compare_cosine(self, other: Self) -> Ordering {

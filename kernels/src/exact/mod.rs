@@ -2,6 +2,23 @@
 //!
 //! Fast arithmetic elsewhere is only ever a filter with a proved error bound. Whatever falls inside
 //! the bound is decided here, so the answer never depends on the hardware or the order of a sum.
+//!
+//! # Arithmetic
+//! A comparison takes the first of these steps that decides it:
+//! 1. f64 with a worst-case error bound, such as that of [`score_error`].
+//! 2. A [`sum`] that measures its own rounding error, which is often zero.
+//! 3. [`dyadic`] fractions of big integers. For integer codes, the 128-bit [`predicates`] are enough.
+//!
+//! # Decisions
+//! | Question | Modules |
+//! |---|---|
+//! | The order and scores of a search's candidates | [`rank`], [`sparse_rank`] |
+//! | Whether a score reaches a threshold | [`threshold`], [`cutoff`], [`set_threshold`] |
+//! | Which of two products is greater | [`products`] |
+//! | The nearest centroid | [`nearest`] for f32 rows, [`entry`] for deltas |
+//! | The conflict class of a [`pair`] | [`mod@classify`], [`deltas`], [`directions`], [`zero_rows`] |
+//!
+//! The conflict kernels read their [input](conflict_input) through [`rows`].
 
 mod classify;
 mod conflict_input;
@@ -23,7 +40,7 @@ mod sum;
 mod threshold;
 mod zero_rows;
 
-pub(crate) use classify::{PairView, classify};
+pub(crate) use classify::{PairView, PositionCounts, classify};
 pub(crate) use conflict_input::AnyComparison;
 pub use conflict_input::ConflictInput;
 pub(crate) use cutoff::Cutoff;

@@ -13,18 +13,22 @@ const LANES: usize = 16;
 /// `centroids` is row-major with `x.len()` ≥ 1 components each; all values are finite.
 #[inline(always)] // so that the loop is compiled for the level of the caller
 pub(crate) fn nearest(x: &[f32], centroids: &[f32], ids: impl Iterator<Item = u32>) -> u32 {
-    let bound = Bound::new(x.len());
-    let mut best = (0, f64::INFINITY, &centroids[..0]);
+    let bound = DistanceError::new(x.len());
+    let mut best_id = 0;
+    let mut best_distance = f64::INFINITY;
+    let mut best_centroid = &centroids[..0];
     for id in ids {
         let centroid = &centroids[id as usize * x.len()..][..x.len()];
         let distance = quick_squared_distance(x, centroid);
-        let nearer = bound.surely_less(distance, best.1)
-            || (!bound.surely_less(best.1, distance) && exactly_nearer(x, centroid, best.2));
+        let nearer = bound.surely_less(distance, best_distance)
+            || (!bound.surely_less(best_distance, distance) && exactly_nearer(x, centroid, best_centroid));
         if nearer {
-            best = (id, distance, centroid);
+            best_id = id;
+            best_distance = distance;
+            best_centroid = centroid;
         }
     }
-    best.0
+    best_id
 }
 
 /// Σ (xᵢ − cᵢ)² in f64, in an order that suits lanes.
@@ -57,9 +61,9 @@ pub(crate) fn squared_distance(x: &[f32], centroid: &[f32]) -> f64 {
 /// one of its own, and the sum of n non-negative terms at most n more. None underflows: the least
 /// non-zero square is 2^-298. So |s − D| ≤ γ₍ₙ₊₃₎ D with γₘ = mu / (1 − mu), and s(1 + γ) < t(1 − γ)
 /// proves that the real sums compare likewise. γ₍ₙ₊₈₎ leaves room for the roundings of that comparison.
-struct Bound(f64);
+struct DistanceError(f64);
 
-impl Bound {
+impl DistanceError {
     fn new(dim: usize) -> Self {
         let mu = (dim as f64 + 8.0) * (f64::EPSILON / 2.0);
         Self(mu / (1.0 - mu))
@@ -79,6 +83,7 @@ fn exactly_nearer(x: &[f32], a: &[f32], b: &[f32]) -> bool {
     if let (Some(to_a), Some(to_b)) = (unrounded_squared_distance(x, a), unrounded_squared_distance(x, b)) {
         return to_a < to_b;
     }
+
     // ‖x − a‖² − ‖x − b‖² = a·a − b·b − 2 x·a + 2 x·b
     let terms =
         x.iter().zip(a).zip(b).flat_map(|((&x, &a), &b)| [(a, a), (-b, b), (-x, a), (-x, a), (x, b), (x, b)]);
@@ -96,6 +101,7 @@ fn unrounded_squared_distance(x: &[f32], centroid: &[f32]) -> Option<f64> {
         // Knuth's two-sum: the error of `difference` is the sum of these two, each exact where it is 0.
         let back = x - difference;
         let error = (x - (difference + back)) + (back - c);
+
         // The square of a 24-bit number is exact.
         let short = f64::from(difference as f32) == difference;
         let square = difference * difference;

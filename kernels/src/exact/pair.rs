@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 
 use super::classify::PairView;
-use super::predicates::{cosine_at_least, cosine_magnitude_below, norm_ratio_at_least};
+use super::predicates::{SQUARED_SCALE, cosine_at_least, cosine_magnitude_below, norm_ratio_at_least};
 use super::{Dyadic, Sum};
 use crate::types::Decimal;
 
@@ -12,12 +12,16 @@ const U: f64 = 1.0 / (1u64 << 53) as f64;
 
 /// A value known to lie within `error` of `approx`.
 #[derive(Debug, Clone, Copy)]
-struct Interval {
+struct Approximation {
     approx: f64,
     error: f64,
 }
 
-impl Interval {
+impl Approximation {
+    fn abs(self) -> Self {
+        Self { approx: self.approx.abs(), ..self }
+    }
+
     /// Whether the value is above (`Some(true)`) or below (`Some(false)`) a threshold, if f64 can tell.
     fn above(self, t: f64) -> Option<bool> {
         let distance = self.approx - t;
@@ -71,10 +75,10 @@ impl SquaredNorm<f64> {
 impl CodePair {
     /// The cosine, within 4u: dot is exact, each root has relative error ≤ u/2 + O(u²) in the root of
     /// an exact integer (correctly rounded: u), the product of roots adds u and the division u.
-    fn cosine(&self) -> Interval {
+    fn cosine(&self) -> Approximation {
         #[expect(clippy::cast_precision_loss, reason = "|dot| < 2^50")]
         let approx = self.dot as f64 / (self.left.root * self.right.root);
-        Interval { approx, error: 8.0 * U }
+        Approximation { approx, error: 8.0 * U }
     }
 }
 
@@ -86,8 +90,7 @@ impl PairView for CodePair {
     }
 
     fn cosine_magnitude_below(&self, t: Decimal) -> bool {
-        let Interval { approx, error } = self.cosine();
-        match (Interval { approx: approx.abs(), error }).above(t.to_f64()) {
+        match self.cosine().abs().above(t.to_f64()) {
             Some(above) => !above,
             None => cosine_magnitude_below(self.dot, self.left.squared, self.right.squared, t),
         }
@@ -133,17 +136,17 @@ impl<'a> FloatPair<'a> {
 
     /// The cosine. With n the longer row, the dot is off by at most γₙ‖a‖‖b‖, each norm by a relative
     /// γₙ/2 + u, and product and division add 2u: in all below (2n + 8)u for n < 2^32, since |cos| ≤ 1.
-    fn cosine(&self) -> Interval {
+    fn cosine(&self) -> Approximation {
         let longest = self.left_row.0.len().max(self.right_row.0.len());
         #[expect(clippy::cast_precision_loss, reason = "an upper bound; lengths are below 2^32")]
         let error = (2 * longest + 16) as f64 * U;
-        Interval { approx: self.dot / (self.left.root * self.right.root), error }
+        Approximation { approx: self.dot / (self.left.root * self.right.root), error }
     }
 
     /// The ratio of the norms, within a relative γₙ + 3u; at most 1.
-    fn norm_ratio(&self) -> Interval {
+    fn norm_ratio(&self) -> Approximation {
         let (a, b) = (self.left.root, self.right.root);
-        Interval { approx: a.min(b) / a.max(b), error: self.cosine().error }
+        Approximation { approx: a.min(b) / a.max(b), error: self.cosine().error }
     }
 
     fn exact(&self) -> &ExactPair {
@@ -153,6 +156,7 @@ impl<'a> FloatPair<'a> {
                 let one = || Dyadic::integer(1);
                 return ExactPair { dot: one(), left: one(), right: one() };
             }
+
             // f64 often has the whole sum, and a pair exactly on a threshold seldom comes alone.
             let dot = |a: &[f32], b: &[f32]| {
                 let in_full = || Dyadic::dot(a.iter().copied().zip(b.iter().copied()));
@@ -177,7 +181,8 @@ pub(crate) fn shared_values<'a, V: Copy>(
                 std::cmp::Ordering::Less => i += 1,
                 std::cmp::Ordering::Greater => j += 1,
                 std::cmp::Ordering::Equal => {
-                    (i, j) = (i + 1, j + 1);
+                    i += 1;
+                    j += 1;
                     return Some((a_values[i - 1], b_values[j - 1]));
                 }
             }
@@ -190,38 +195,42 @@ impl ExactPair {
     /// dot²·10⁸ against t²·|a|²·|b|².
     fn compare_squares(&self, t: Decimal) -> std::cmp::Ordering {
         let t = i64::from(t.ten_thousandths());
-        let left = self.dot.squared() * Dyadic::integer(100_000_000);
+        let left = self.dot.squared() * Dyadic::integer(SQUARED_SCALE);
         left.cmp(&(Dyadic::integer(t * t) * self.left.clone() * self.right.clone()))
     }
 }
 
 impl PairView for FloatPair<'_> {
     fn cosine_at_least(&self, t: Decimal) -> bool {
-        self.cosine().above(t.to_f64()).unwrap_or_else(|| {
-            let exact = self.exact();
-            match t.ten_thousandths() {
-                0 => exact.dot.signum() >= 0,
-                1.. => exact.dot.signum() > 0 && exact.compare_squares(t).is_ge(),
-                _ => exact.dot.signum() >= 0 || exact.compare_squares(t).is_le(),
-            }
-        })
+        if let Some(above) = self.cosine().above(t.to_f64()) {
+            return above;
+        }
+
+        let exact = self.exact();
+        match t.ten_thousandths() {
+            0 => exact.dot.signum() >= 0,
+            1.. => exact.dot.signum() > 0 && exact.compare_squares(t).is_ge(),
+            _ => exact.dot.signum() >= 0 || exact.compare_squares(t).is_le(),
+        }
     }
 
     fn cosine_magnitude_below(&self, t: Decimal) -> bool {
-        let Interval { approx, error } = self.cosine();
-        match (Interval { approx: approx.abs(), error }).above(t.to_f64()) {
+        match self.cosine().abs().above(t.to_f64()) {
             Some(above) => !above,
             None => self.exact().compare_squares(t).is_lt(),
         }
     }
 
     fn norm_ratio_at_least(&self, t: Decimal) -> bool {
-        self.norm_ratio().above(t.to_f64()).unwrap_or_else(|| {
-            let ExactPair { left, right, .. } = self.exact();
-            let t = i64::from(t.ten_thousandths());
-            left.min(right).clone() * Dyadic::integer(100_000_000)
-                >= Dyadic::integer(t * t) * left.max(right).clone()
-        })
+        if let Some(above) = self.norm_ratio().above(t.to_f64()) {
+            return above;
+        }
+
+        let ExactPair { left, right, .. } = self.exact();
+        let t = i64::from(t.ten_thousandths());
+        let least = left.min(right).clone();
+        let greatest = left.max(right).clone();
+        least * Dyadic::integer(SQUARED_SCALE) >= Dyadic::integer(t * t) * greatest
     }
 }
 

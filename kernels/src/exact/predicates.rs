@@ -8,6 +8,9 @@
 
 use crate::types::Decimal;
 
+/// The square of the denominator of a [`Decimal`].
+pub(super) const SQUARED_SCALE: u128 = 100_000_000;
+
 /// cos ≥ t.
 pub(crate) fn cosine_at_least(dot: i64, a: u64, b: u64, t: Decimal) -> bool {
     match t.ten_thousandths() {
@@ -43,20 +46,22 @@ pub(crate) fn norm_ratio_at_least((n, e): (u64, i8), (m, f): (u64, i8), t: Decim
         // under every threshold but 0.
         return t.ten_thousandths() <= 0;
     };
+
     let (least, greatest) = (low.min(high), low.max(high));
     let t = u128::from(t.ten_thousandths().max(0).unsigned_abs());
     // least, greatest < 2^100 and both factors are at most 10⁸ < 2^27.
-    least * 100_000_000 >= t * t * greatest
+    least * SQUARED_SCALE >= t * t * greatest
 }
 
 /// n · 2^shift, or `None` from 2^100 on.
 fn shifted(n: u64, shift: i32) -> Option<u128> {
     let shift = shift.unsigned_abs();
-    (shift < 100 && u128::from(n).leading_zeros() >= shift + 28).then(|| u128::from(n) << shift)
+    let n = u128::from(n);
+    if shift < 100 && n.leading_zeros() >= shift + 28 { Some(n << shift) } else { None }
 }
 
 fn scaled_square(dot: i64) -> u128 {
-    u128::from(dot.unsigned_abs()).pow(2) * 100_000_000
+    u128::from(dot.unsigned_abs()).pow(2) * SQUARED_SCALE
 }
 
 fn scaled_product(a: u64, b: u64, t: i32) -> u128 {

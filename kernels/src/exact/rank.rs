@@ -16,6 +16,8 @@ use crate::types::{Goal, Metric, Neighbor, ScoredPair, SearchRows, Threshold};
 
 /// Unit roundoff of f64.
 const U: f64 = f64::EPSILON / 2.0;
+/// A cosine above this keeps few digits of its distance from 1.
+const NEARLY_PARALLEL: f64 = 1.0 - 1e-6;
 
 /// Scores and ranks candidate rows of a corpus for one query.
 #[derive(Debug)]
@@ -37,7 +39,7 @@ pub(crate) struct Candidate {
     key: Interval,
     /// The cosine minus 1, where a backend has computed it.
     chord: Interval,
-    measured: OnceCell<Box<Measured>>,
+    measured: OnceCell<Box<MeasuredSums>>,
 }
 
 /// A real number known to lie within `bound` of `value`.
@@ -49,18 +51,18 @@ pub(crate) struct Interval {
 
 /// The sums of a candidate again, with the rounding error that they really have: none for small integers.
 #[derive(Debug)]
-struct Measured {
+struct MeasuredSums {
     key: Interval,
     /// Dot product, or squared distance for `L2`.
     sum: Sum,
     /// ‖row‖², for `Cosine` only.
     square: Sum,
-    exact: OnceCell<Exact>,
+    exact: OnceCell<ExactSums>,
 }
 
 /// `sum` and `square` without rounding.
 #[derive(Debug)]
-struct Exact {
+struct ExactSums {
     sum: Dyadic,
     square: Dyadic,
 }
@@ -80,7 +82,7 @@ impl Interval {
 impl Candidate {
     /// Whether this cosine is so close to 1 that f64 keeps few digits of the difference.
     pub(crate) fn is_nearly_parallel(&self) -> bool {
-        self.key.value > 1.0 - 1e-6
+        self.key.value > NEARLY_PARALLEL
     }
 
     /// Adds the cosine minus 1, computed without cancellation.
@@ -92,9 +94,14 @@ impl Candidate {
 impl<'a> Refiner<'a> {
     pub(crate) fn new(metric: Metric, corpus: SearchRows<'a>, query: &'a [f32]) -> Self {
         let query_square = if metric == Metric::L2 { 0.0 } else { ordered_sum(query, query, |a, b| a * b) };
-        let measured_query_square = OnceLock::new();
-        let exact_rows = AtomicU64::new(0);
-        Self { metric, corpus, query, query_square, measured_query_square, exact_rows }
+        Self {
+            metric,
+            corpus,
+            query,
+            query_square,
+            measured_query_square: OnceLock::new(),
+            exact_rows: AtomicU64::new(0),
+        }
     }
 
     /// The row with its score, in O(dim). `scratch` is [`SearchRows::scratch`].
@@ -133,15 +140,17 @@ impl<'a> Refiner<'a> {
         if let Some(threshold) = threshold {
             candidates.retain(|candidate| self.is_within(candidate, threshold));
         }
+
         // Small items sort much faster than candidates do.
         let mut order: Vec<&Candidate> = candidates.iter().collect();
-        match k.filter(|&k| k < order.len() / 2) {
-            Some(k) => {
+        match k {
+            Some(k) if k < order.len() / 2 => {
                 order.select_nth_unstable_by(k, |a, b| nearer(a, b));
                 order.truncate(k);
             }
-            None => order = self.sort_by_score(&order),
+            _ => order = self.sort_by_score(&order),
         }
+
         // The stable sort takes linear time where the rounded scores already gave the exact order.
         order.sort_by(|a, b| nearer(a, b));
         order.truncate(k.unwrap_or(usize::MAX));
@@ -162,15 +171,18 @@ impl<'a> Refiner<'a> {
     /// Sorts by the leading bits of the rounded scores, nearest first. Ties keep their order.
     fn sort_by_score<'c>(&self, candidates: &[&'c Candidate]) -> Vec<&'c Candidate> {
         let sign = if self.metric == Metric::L2 { 1.0 } else { -1.0 };
-        // Plain integers sort fastest, so the place takes the low bits.
-        let places = candidates.len().next_power_of_two().cast_signed() as i64 - 1;
-        let key = |(place, candidate): (i64, &&Candidate)| {
+        // Plain integers sort fastest, so the position takes the low bits.
+        let position_mask = candidates.len().next_power_of_two().cast_signed() as i64 - 1;
+        let key = |(position, candidate): (i64, &&Candidate)| {
             let bits = (sign * candidate.key.value).to_bits().cast_signed();
-            (bits ^ ((bits >> 63) & i64::MAX)) & !places | place
+            // With the magnitude of a negative number inverted, the integers have the order of the floats.
+            let ordered = bits ^ ((bits >> 63) & i64::MAX);
+            (ordered & !position_mask) | position
         };
+
         let mut keys: Vec<i64> = (0..).zip(candidates).map(key).collect();
         keys.sort_unstable();
-        keys.into_iter().map(|key| candidates[(key & places) as usize]).collect()
+        keys.into_iter().map(|key| candidates[(key & position_mask) as usize]).collect()
     }
 
     /// Rows that have needed big integers so far.
@@ -183,8 +195,11 @@ impl<'a> Refiner<'a> {
     fn score(&self, candidate: &Candidate, threshold: Option<Threshold>) -> f64 {
         let is_l2 = self.metric == Metric::L2;
         let score = if is_l2 { candidate.key.value.sqrt() } else { candidate.key.value };
-        let crossed = |&limit: &f64| if is_l2 { score > limit } else { score < limit };
-        threshold.map(Threshold::to_f64).filter(crossed).unwrap_or(score)
+        let Some(threshold) = threshold else { return score };
+
+        let limit = threshold.to_f64();
+        let has_crossed = if is_l2 { score > limit } else { score < limit };
+        if has_crossed { limit } else { score }
     }
 
     /// `Less` for the one that comes first.
@@ -206,13 +221,14 @@ impl<'a> Refiner<'a> {
         if let Some(order) = self.measured(a).key.compare(self.measured(b).key) {
             return order;
         }
+
         let (a, b) = (self.exact(a), self.exact(b));
         match self.metric {
             Metric::Dot | Metric::L2 => a.sum.cmp(&b.sum),
             // The query's norm is common: compare dot/‖row‖, by sign and then by square. The dot product of a zero row
             // has sign 0.
             Metric::Cosine => a.sum.signum().cmp(&b.sum.signum()).then_with(|| {
-                let scaled = |x: &Exact, y: &Exact| x.sum.squared() * y.square.clone();
+                let scaled = |x: &ExactSums, y: &ExactSums| x.sum.squared() * y.square.clone();
                 let squares = scaled(a, b).cmp(&scaled(b, a));
                 if a.sum.signum() < 0 { squares.reverse() } else { squares }
             }),
@@ -226,32 +242,47 @@ impl<'a> Refiner<'a> {
         if is_l2 && t < 0.0 {
             return false;
         }
+
         // The threshold is rounded once, and for L2 once more as it is squared. A square that underflows still lies
         // below every squared distance but 0.
         let value = if is_l2 { t * t } else { t };
         let limit = Interval { value, bound: value.abs() * 8.0 * U };
-        let ascending = (candidate.key.compare(limit))
-            .or_else(|| {
-                candidate.chord.compare(Interval { value: t - 1.0, bound: (t.abs() + 1.0) * 2.0 * U })
-            })
-            .or_else(|| {
-                let one = || Dyadic::integer(1);
-                self.is_query_itself(candidate).then(|| threshold.cmp_ratio(&one(), &one()))
-            })
-            .or_else(|| self.measured(candidate).key.compare(limit))
-            .unwrap_or_else(|| {
-                let Exact { sum, square } = self.exact(candidate);
-                match self.metric {
-                    Metric::Dot => threshold.cmp_ratio(sum, &Dyadic::integer(1)),
-                    Metric::L2 => threshold.cmp_root(sum),
-                    Metric::Cosine => {
-                        let query = self.measured_query_square().exact();
-                        let query = query.unwrap_or_else(|| exact_square(self.query));
-                        threshold.cmp_cosine(sum, &(square.clone() * query))
-                    }
-                }
-            });
+        let ascending = match candidate.key.compare(limit) {
+            Some(order) => order,
+            None => self.compare_close_to_threshold(candidate, threshold, limit),
+        };
         if is_l2 { ascending.is_le() } else { ascending.is_ge() }
+    }
+
+    /// The order of a key and the threshold, whose key is `limit`, where their worst-case errors overlap.
+    fn compare_close_to_threshold(
+        &self,
+        candidate: &Candidate,
+        threshold: Threshold,
+        limit: Interval,
+    ) -> Ordering {
+        let t = threshold.clamped();
+        let chord_limit = Interval { value: t - 1.0, bound: (t.abs() + 1.0) * 2.0 * U };
+        if let Some(order) = candidate.chord.compare(chord_limit) {
+            return order;
+        }
+        if self.is_query_itself(candidate) {
+            return threshold.cmp_ratio(&Dyadic::integer(1), &Dyadic::integer(1));
+        }
+        if let Some(order) = self.measured(candidate).key.compare(limit) {
+            return order;
+        }
+
+        let ExactSums { sum, square } = self.exact(candidate);
+        match self.metric {
+            Metric::Dot => threshold.cmp_ratio(sum, &Dyadic::integer(1)),
+            Metric::L2 => threshold.cmp_root(sum),
+            Metric::Cosine => {
+                let query = self.measured_query_square().exact();
+                let query = query.unwrap_or_else(|| exact_square(self.query));
+                threshold.cmp_cosine(sum, &(square.clone() * query))
+            }
+        }
     }
 
     /// Whether the cosine is exactly 1 because the row equals the query, which is not zero.
@@ -261,7 +292,7 @@ impl<'a> Refiner<'a> {
             && self.corpus.row(candidate.row as usize, &mut self.corpus.scratch()) == self.query
     }
 
-    fn measured<'c>(&self, candidate: &'c Candidate) -> &'c Measured {
+    fn measured<'c>(&self, candidate: &'c Candidate) -> &'c MeasuredSums {
         candidate.measured.get_or_init(|| {
             let mut scratch = self.corpus.scratch();
             let values = self.corpus.row(candidate.row as usize, &mut scratch);
@@ -274,7 +305,7 @@ impl<'a> Refiner<'a> {
                 Metric::Dot | Metric::L2 => Interval { value: sum.value(), bound: sum.bound() },
                 Metric::Cosine => measured_cosine(sum, self.measured_query_square(), square),
             };
-            Box::new(Measured { key, sum, square, exact: OnceCell::new() })
+            Box::new(MeasuredSums { key, sum, square, exact: OnceCell::new() })
         })
     }
 
@@ -282,7 +313,7 @@ impl<'a> Refiner<'a> {
         *self.measured_query_square.get_or_init(|| Sum::dot(self.query, self.query))
     }
 
-    fn exact<'c>(&self, candidate: &'c Candidate) -> &'c Exact {
+    fn exact<'c>(&self, candidate: &'c Candidate) -> &'c ExactSums {
         let measured = self.measured(candidate);
         measured.exact.get_or_init(|| {
             self.exact_rows.fetch_add(1, Relaxed);
@@ -295,7 +326,7 @@ impl<'a> Refiner<'a> {
                     pairs().map(|(a, b)| (Dyadic::from_f32(a) - Dyadic::from_f32(b)).squared()).sum()
                 }
             });
-            Exact { sum, square: measured.square.exact().unwrap_or_else(|| exact_square(values)) }
+            ExactSums { sum, square: measured.square.exact().unwrap_or_else(|| exact_square(values)) }
         })
     }
 }

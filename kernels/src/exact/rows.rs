@@ -144,7 +144,10 @@ pub(crate) struct Comparison<'a, B> {
 impl<B: ExactRows> Comparison<'_, B> {
     /// The relation between the key sets of two rows.
     pub(crate) fn key_relation(&self, i: usize, j: usize) -> KeyRelation {
-        self.keys.map_or(KeyRelation::Disjoint, |(left, right)| relation(left.row(i), right.row(j)))
+        match self.keys {
+            Some((left, right)) => relation(left.row(i), right.row(j)),
+            None => KeyRelation::Disjoint,
+        }
     }
 
     /// Number of pairs.

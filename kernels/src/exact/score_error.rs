@@ -27,12 +27,13 @@ impl ScoreError {
     /// `greatest` gives the greatest magnitude of any component of the rows.
     pub(crate) fn new(metric: Metric, query: &[f32], greatest: impl FnOnce() -> f32) -> Self {
         let of_sum = (query.len() + 16) as f64 * f64::EPSILON / 2.0 * (1.0 + 1.0 / 65_536.0);
-        let (absolute, relative) = match metric {
-            Metric::Dot => (of_sum * f64::from(greatest()) * magnitudes(query), 0.0),
-            Metric::L2 => (0.0, of_sum / 2.0),
-            Metric::Cosine => (2.0 * of_sum, 0.0),
-        };
-        Self { absolute, relative }
+        match metric {
+            Metric::Dot => {
+                Self { absolute: of_sum * f64::from(greatest()) * magnitudes(query), relative: 0.0 }
+            }
+            Metric::L2 => Self { absolute: 0.0, relative: of_sum / 2.0 },
+            Metric::Cosine => Self { absolute: 2.0 * of_sum, relative: 0.0 },
+        }
     }
 
     #[inline]
@@ -51,7 +52,9 @@ impl ScoreError {
 fn magnitudes(values: &[f32]) -> f64 {
     let mut sums = [0.0; 8];
     for values in values.chunks(8) {
-        sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += f64::from(value.abs()));
+        for (sum, value) in sums.iter_mut().zip(values) {
+            *sum += f64::from(value.abs());
+        }
     }
     sums.iter().sum()
 }

@@ -19,8 +19,8 @@ impl SetThreshold {
     pub(crate) const UNION_LIMIT: usize = 1 << 26;
 
     pub(crate) fn new(metric: BitMetric, threshold: Option<Threshold>) -> Self {
-        let order = |threshold: Threshold, (above, below): (u64, u64)| {
-            threshold.cmp_ratio(&Dyadic::integer(above), &Dyadic::integer(below))
+        let order = |threshold: Threshold, (numerator, denominator): (u64, u64)| {
+            threshold.cmp_ratio(&Dyadic::integer(numerator), &Dyadic::integer(denominator))
         };
         let limit = match (metric, threshold) {
             (BitMetric::Hamming, None) => Self::UNION_LIMIT as f64,
@@ -56,16 +56,19 @@ impl SetThreshold {
 /// a convergent of its continued fraction (Legendre).
 fn fraction_of(x: f64) -> Option<(u64, u64)> {
     // Exact from 2⁻²⁸ on. No such fraction rounds to a smaller positive number.
-    let mut above = (x * (1_u128 << 80) as f64) as u128;
-    let mut below = 1_u128 << 80;
+    let mut numerator = (x * (1_u128 << 80) as f64) as u128;
+    let mut denominator = 1_u128 << 80;
+
+    // The last two convergents.
     let mut p = [0, 1];
     let mut q = [1, 0];
-    while let Some(term) = above.checked_div(below) {
-        (p, q) = ([p[1], term * p[1] + p[0]], [q[1], term * q[1] + q[0]]);
+    while let Some(term) = numerator.checked_div(denominator) {
+        p = [p[1], term * p[1] + p[0]];
+        q = [q[1], term * q[1] + q[0]];
         if q[1] < SetThreshold::UNION_LIMIT as u128 && p[1] as f64 / q[1] as f64 == x {
             return Some((p[1] as u64, q[1] as u64));
         }
-        (above, below) = (below, above % below);
+        (numerator, denominator) = (denominator, numerator % denominator);
     }
     None
 }

@@ -19,28 +19,28 @@ pub(crate) struct SparseRefiner<'a> {
 }
 
 /// A row with its key: the dot product, cosine, Jaccard index or squared distance.
-struct Candidate {
+struct SparseCandidate {
     row: u32,
     key: f64,
     /// At least |key − exact key|, with room for the rounding of a comparison.
     bound: f64,
-    exact: OnceCell<Box<Exact>>,
+    exact: OnceCell<Box<ExactKey>>,
 }
 
-/// A key without rounding: `above / below`, or for the cosine `above / √(below · ‖query‖²)`.
-struct Exact {
-    above: Dyadic,
-    below: Dyadic,
+/// A key without rounding: `numerator / denominator`, or for the cosine `numerator / √(denominator · ‖query‖²)`.
+struct ExactKey {
+    numerator: Dyadic,
+    denominator: Dyadic,
 }
 
 /// The values of the query and of a row, aligned by column.
 #[derive(Default)]
-struct Aligned {
+struct AlignedValues {
     query: Vec<f32>,
     row: Vec<f32>,
 }
 
-impl Aligned {
+impl AlignedValues {
     fn push(&mut self, query: f32, row: f32) {
         self.query.push(query);
         self.row.push(row);
@@ -52,13 +52,18 @@ impl Aligned {
         self.row.resize(query.0.len(), 0.0);
         let of_query = &mut self.query[..];
         let of_row = &mut self.row[..];
+
         let mut i = 0;
         let mut j = 0;
         let mut len = 0;
-        while let (Some(x), Some(y)) = (query.0.get(i), row.0.get(j)) {
-            (of_query[len], of_row[len]) = (query.1[i], row.1[j]);
-            (i, j, len) = (i + usize::from(x <= y), j + usize::from(y <= x), len + usize::from(x == y));
+        while let (Some(&x), Some(&y)) = (query.0.get(i), row.0.get(j)) {
+            of_query[len] = query.1[i];
+            of_row[len] = row.1[j];
+            i += usize::from(x <= y);
+            j += usize::from(y <= x);
+            len += usize::from(x == y);
         }
+
         self.query.truncate(len);
         self.row.truncate(len);
     }
@@ -70,6 +75,7 @@ impl Aligned {
         if metric != SparseMetric::L2 {
             return self.intersect(query, row);
         }
+
         let (mut i, mut j) = (0, 0);
         while i < query.0.len() || j < row.0.len() {
             // Columns are below the dimension, so none is `u32::MAX`.
@@ -89,19 +95,21 @@ impl<'a> SparseRefiner<'a> {
 
     /// The `k` nearest of `rows` that meet the threshold, nearest first, ties by the lower row.
     pub(crate) fn nearest(&self, rows: &[u32], k: usize, threshold: Option<Threshold>) -> Vec<Neighbor> {
-        let mut aligned = Aligned::default();
-        let mut candidates: Vec<Candidate> =
+        let mut aligned = AlignedValues::default();
+        let mut candidates: Vec<SparseCandidate> =
             rows.iter().map(|&row| self.candidate(row, &mut aligned)).collect();
         if let Some(threshold) = threshold {
             candidates.retain(|candidate| self.is_within(candidate, threshold));
         }
-        let nearer = |a: &Candidate, b: &Candidate| self.compare(a, b);
+
+        let nearer = |a: &SparseCandidate, b: &SparseCandidate| self.compare(a, b);
         if k < candidates.len() / 2 {
             candidates.select_nth_unstable_by(k, nearer);
             candidates.truncate(k);
         }
         candidates.sort_unstable_by(nearer);
         candidates.truncate(k);
+
         // The exact score meets the threshold, so a rounded score that does not is replaced by the threshold.
         let score = |key: f64| match (self.metric, threshold.map(Threshold::to_f64)) {
             (SparseMetric::L2, limit) => key.sqrt().min(limit.unwrap_or(f64::INFINITY)),
@@ -113,9 +121,10 @@ impl<'a> SparseRefiner<'a> {
             .collect()
     }
 
-    fn candidate(&self, row: u32, aligned: &mut Aligned) -> Candidate {
+    fn candidate(&self, row: u32, aligned: &mut AlignedValues) -> SparseCandidate {
         let entries = self.corpus.row(row as usize);
         aligned.fill(self.metric, self.query, entries);
+
         let measured = |sum: Sum| (sum.value(), sum.bound());
         let (key, bound) = match self.metric {
             SparseMetric::Dot => measured(Sum::dot(&aligned.query, &aligned.row)),
@@ -123,7 +132,8 @@ impl<'a> SparseRefiner<'a> {
             SparseMetric::Cosine if aligned.row.is_empty() => (0.0, 0.0),
             SparseMetric::Cosine if entries == self.query => (1.0, 0.0),
             SparseMetric::Cosine => {
-                let (dot, square) = (Sum::dot(&aligned.query, &aligned.row), Sum::dot(entries.1, entries.1));
+                let dot = Sum::dot(&aligned.query, &aligned.row);
+                let square = Sum::dot(entries.1, entries.1);
                 let cosine = measured_cosine(dot, self.query_square, square);
                 (cosine.value, cosine.bound)
             }
@@ -135,11 +145,11 @@ impl<'a> SparseRefiner<'a> {
                 (key, if either < 1 << 26 { 0.0 } else { 2.0 * key * f64::EPSILON })
             }
         };
-        Candidate { row, key, bound, exact: OnceCell::new() }
+        SparseCandidate { row, key, bound, exact: OnceCell::new() }
     }
 
     /// Numerator and denominator of the Jaccard index.
-    fn jaccard(&self, row: Row<'_>, aligned: &Aligned) -> (usize, usize) {
+    fn jaccard(&self, row: Row<'_>, aligned: &AlignedValues) -> (usize, usize) {
         match self.query.0.len() + row.0.len() - aligned.row.len() {
             0 => (1, 1),
             either => (aligned.row.len(), either),
@@ -147,53 +157,61 @@ impl<'a> SparseRefiner<'a> {
     }
 
     /// `Less` for the one that comes first.
-    fn compare(&self, a: &Candidate, b: &Candidate) -> Ordering {
+    fn compare(&self, a: &SparseCandidate, b: &SparseCandidate) -> Ordering {
         let ascending = decide(a.key, b.key, a.bound + b.bound).unwrap_or_else(|| self.compare_exactly(a, b));
         let nearest_first = if self.metric == SparseMetric::L2 { ascending } else { ascending.reverse() };
         nearest_first.then(a.row.cmp(&b.row))
     }
 
-    fn compare_exactly(&self, a: &Candidate, b: &Candidate) -> Ordering {
+    fn compare_exactly(&self, a: &SparseCandidate, b: &SparseCandidate) -> Ordering {
         if self.corpus.row(a.row as usize) == self.corpus.row(b.row as usize) {
             return Ordering::Equal;
         }
+
         let (a, b) = (self.exact(a), self.exact(b));
         if self.metric != SparseMetric::Cosine {
-            return (a.above.clone() * b.below.clone()).cmp(&(b.above.clone() * a.below.clone()));
+            let scaled = |x: &ExactKey, y: &ExactKey| x.numerator.clone() * y.denominator.clone();
+            return scaled(a, b).cmp(&scaled(b, a));
         }
+
         // The query's norm is common to both: compare dot / ‖row‖ by sign, then by square.
-        a.above.signum().cmp(&b.above.signum()).then_with(|| {
-            let squares = (a.above.squared() * b.below.clone()).cmp(&(b.above.squared() * a.below.clone()));
-            if a.above.signum() < 0 { squares.reverse() } else { squares }
+        a.numerator.signum().cmp(&b.numerator.signum()).then_with(|| {
+            let scaled = |x: &ExactKey, y: &ExactKey| x.numerator.squared() * y.denominator.clone();
+            let squares = scaled(a, b).cmp(&scaled(b, a));
+            if a.numerator.signum() < 0 { squares.reverse() } else { squares }
         })
     }
 
     /// Whether the row is at least as near as the threshold.
-    fn is_within(&self, candidate: &Candidate, threshold: Threshold) -> bool {
+    fn is_within(&self, candidate: &SparseCandidate, threshold: Threshold) -> bool {
         let is_l2 = self.metric == SparseMetric::L2;
         let t = threshold.to_f64();
         // The threshold is rounded once, and once more if squared. A square that underflows is still below every
         // squared distance but 0, and one that overflows is left to the exact comparison.
         let limit = if is_l2 { t * t.abs() } else { t };
         let rounding = if t == 0.0 { 0.0 } else { 4.0 * f64::EPSILON * limit.abs() + f64::MIN_POSITIVE };
+
         let ascending = decide(candidate.key, limit, candidate.bound + rounding).unwrap_or_else(|| {
-            let Exact { above, below } = self.exact(candidate);
+            let ExactKey { numerator, denominator } = self.exact(candidate);
             match self.metric {
-                SparseMetric::Dot | SparseMetric::Jaccard => threshold.cmp_ratio(above, below),
-                SparseMetric::L2 => threshold.cmp_root(above),
-                SparseMetric::Cosine => threshold.cmp_cosine(above, &(below.clone() * square(self.query.1))),
+                SparseMetric::Dot | SparseMetric::Jaccard => threshold.cmp_ratio(numerator, denominator),
+                SparseMetric::L2 => threshold.cmp_root(numerator),
+                SparseMetric::Cosine => {
+                    threshold.cmp_cosine(numerator, &(denominator.clone() * square(self.query.1)))
+                }
             }
         });
         if is_l2 { ascending.is_le() } else { ascending.is_ge() }
     }
 
-    fn exact<'c>(&self, candidate: &'c Candidate) -> &'c Exact {
+    fn exact<'c>(&self, candidate: &'c SparseCandidate) -> &'c ExactKey {
         candidate.exact.get_or_init(|| {
             let entries = self.corpus.row(candidate.row as usize);
-            let mut aligned = Aligned::default();
+            let mut aligned = AlignedValues::default();
             aligned.fill(self.metric, self.query, entries);
+
             let pairs = aligned.query.iter().copied().zip(aligned.row.iter().copied());
-            let (above, below) = match self.metric {
+            let (numerator, denominator) = match self.metric {
                 SparseMetric::Dot => (Dyadic::dot(pairs), Dyadic::integer(1)),
                 SparseMetric::Cosine => (Dyadic::dot(pairs), square(entries.1)),
                 SparseMetric::L2 => {
@@ -205,7 +223,7 @@ impl<'a> SparseRefiner<'a> {
                     (Dyadic::integer(shared), Dyadic::integer(either))
                 }
             };
-            Box::new(Exact { above, below })
+            Box::new(ExactKey { numerator, denominator })
         })
     }
 }

@@ -32,8 +32,11 @@ pub(crate) fn pairs_of_zero_rows<'a, B: ExactRows>(
         let (left, right) = (i as u32, j as u32);
         (!job.triangle || i < j).then_some(ConflictPair { left, right, class, rule: Rule::ZERO })
     };
-    let is_any = zero_rows(job.left).chain(zero_rows(job.right)).next().is_some();
-    job.keys.filter(|_| is_any).into_iter().flat_map(move |(left_keys, right_keys)| {
+
+    // The keys are indexed only if there is a zero row.
+    let has_zero_row = zero_rows(job.left).chain(zero_rows(job.right)).next().is_some();
+    let keys = if has_zero_row { job.keys } else { None };
+    keys.into_iter().flat_map(move |(left_keys, right_keys)| {
         let left_index = KeyIndex::new(left_keys);
         let right_index = KeyIndex::new(right_keys);
         let of_left = zero_rows(job.left).map(move |i| {
@@ -62,13 +65,12 @@ impl KeyIndex {
 
     /// Rows that hold any of `ids`, ascending, each once.
     fn rows_sharing(&self, ids: &[u32]) -> Vec<usize> {
-        let mut rows: Vec<_> = ids
-            .iter()
-            .flat_map(|&id| {
-                let from = self.0.partition_point(|&(key, _)| key < id);
-                self.0[from..].iter().take_while(move |&&(key, _)| key == id).map(|&(_, row)| row)
-            })
-            .collect();
+        let mut rows = Vec::new();
+        for &id in ids {
+            let first = self.0.partition_point(|&(key, _)| key < id);
+            let entries = self.0[first..].iter().take_while(|&&(key, _)| key == id);
+            rows.extend(entries.map(|&(_, row)| row));
+        }
         rows.sort_unstable();
         rows.dedup();
         rows

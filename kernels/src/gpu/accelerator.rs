@@ -37,7 +37,7 @@ impl Accelerator for Gpu {
     }
 
     fn open(&self) -> Result<Opened, Fallback> {
-        let link = self.answer(link::measure)?;
+        let link = self.guarded(link::measure)?;
         let Adapter { name, driver, .. } = self.adapter();
         let kernels = format!("{:016x}", tensor_shaders::fingerprint());
         Ok(Opened { adapter: name.clone(), driver: driver.clone(), kernels, link })
@@ -54,7 +54,7 @@ impl Accelerator for Gpu {
     ) -> Result<Vec<ConflictList>, Fallback> {
         let jobs = conflict_matrix::for_gpu(self.options().least_pairs, inputs)?;
         let is_verified = inputs.iter().any(ConflictInput::is_verified);
-        self.answer(|gpu| conflict_matrix::conflict_matrices(gpu, &jobs, thresholds, is_verified))
+        self.guarded(|gpu| conflict_matrix::conflict_matrices(gpu, &jobs, thresholds, is_verified))
     }
 
     fn cosine_conflicts(
@@ -63,7 +63,7 @@ impl Accelerator for Gpu {
         thresholds: &Thresholds,
     ) -> Result<ConflictList, Fallback> {
         let coded = cosine_classes::for_gpu(self.options().least_pairs, rows)?;
-        self.answer(|gpu| cosine_classes::cosine_conflicts(gpu, coded, rows, thresholds))
+        self.guarded(|gpu| cosine_classes::cosine_conflicts(gpu, coded, rows, thresholds))
     }
 
     fn search(
@@ -73,9 +73,9 @@ impl Accelerator for Gpu {
         options: &SearchOptions<'_>,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
         let cancellation = Cancellation::claim();
-        search::is_for_gpu(self.options().least_pairs, corpus, queries, options.wanted)?;
+        search::check_shape(self.options().least_pairs, corpus, queries, options.wanted)?;
         let level = level()?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             gpu.first_use().search.pass(|| first_use::search(gpu, level))?;
             search::search(gpu, level, corpus, queries, options, &cancellation)
         })
@@ -87,11 +87,11 @@ impl Accelerator for Gpu {
         dim: u32,
         options: &KMeansCodesOptions,
     ) -> Result<KMeansCodes, Fallback> {
-        // What is refused is for the CPU to refuse.
+        // Invalid input is for the CPU to report.
         let points = CodePoints::new(codes, dim, options).map_err(|_| Fallback::NoVersion)?;
-        kmeans::is_for_gpu(self.options().least_pairs, points.rows(), options.k)?;
+        kmeans::check_shape(self.options().least_pairs, points.rows(), options.k)?;
         let level = level()?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             gpu.first_use().kmeans.pass(|| first_use::kmeans_codes(gpu, level))?;
             kmeans::kmeans_codes(gpu, level, points, dim, options)
         })
@@ -99,9 +99,14 @@ impl Accelerator for Gpu {
 
     fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
         let cancellation = Cancellation::claim();
-        nearest::is_for_gpu(self.options().least_pairs, rows.rows(), options.k.min(rows.rows()), rows.dim())?;
+        nearest::check_shape(
+            self.options().least_pairs,
+            rows.rows(),
+            options.k.min(rows.rows()),
+            rows.dim(),
+        )?;
         let level = level()?;
-        let trained = self.answer(|gpu| {
+        let trained = self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
             kmeans::dense::kmeans(gpu, level, rows, options, cancellation)
         })?;
@@ -113,7 +118,7 @@ impl Accelerator for Gpu {
         let cancellation = Cancellation::claim();
         self.accepts_task(&Task::Quantize(book, rows))?;
         let level = level()?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
             quantize::quantize(gpu, level, book, rows, &cancellation)
         })
@@ -127,7 +132,7 @@ impl Accelerator for Gpu {
     ) -> Result<Vec<Option<Neighbor>>, Fallback> {
         self.accepts_task(&Task::QuantizeDeltas(book, deltas))?;
         let level = level()?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
             quantize::quantize_deltas(gpu, level, book, deltas, metric)
         })
@@ -135,7 +140,7 @@ impl Accelerator for Gpu {
 
     fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
         self.accepts_task(&Task::Int8Quantize(rows))?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             gpu.first_use().int8.pass(|| first_use::int8(gpu))?;
             int8::quantize(gpu, rows, mode)
         })
@@ -147,8 +152,8 @@ impl Accelerator for Gpu {
         similarity: Similarity,
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
-        sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
-        self.answer(|gpu| {
+        sparse_join::check_shape(self.options().least_pairs, pairs, similarity, at_least)?;
+        self.guarded(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
             all_pairs::all_pairs(gpu, pairs, similarity, at_least)
         })
@@ -161,13 +166,14 @@ impl Accelerator for Gpu {
         at_least: Decimal,
         skip_empty_rows: bool,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
+        sparse_join::check_shape(self.options().least_pairs, pairs, similarity, at_least)?;
         let cancellation = Cancellation::claim();
-        let mut join = self.answer(|gpu| {
+        let mut join = self.guarded(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
-            sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
+            sparse_join::DeviceSparseJoin::new(self, pairs, similarity, at_least, skip_empty_rows)
         })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&cancellation)).transpose())))
+        let next_chunk = move || self.guarded(|_| join.next_chunk(&cancellation)).transpose();
+        Ok(Box::new(std::iter::from_fn(next_chunk)))
     }
 
     fn dense_join<'a>(
@@ -179,24 +185,25 @@ impl Accelerator for Gpu {
         let cancellation = Cancellation::claim();
         self.accepts_task(&Task::DenseJoin(pairs))?;
         let level = level()?;
-        let mut join = self.answer(|gpu| {
+        let mut join = self.guarded(|gpu| {
             gpu.first_use().dense_pairs.pass(|| first_use::dense_pairs(gpu, level))?;
-            dense_join::Join::new(self, level, pairs.for_metric(metric), metric, threshold)
+            dense_join::DeviceDenseJoin::new(self, level, pairs.for_metric(metric), metric, threshold)
         })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk(&cancellation)).transpose())))
+        let next_chunk = move || self.guarded(|_| join.next_chunk(&cancellation)).transpose();
+        Ok(Box::new(std::iter::from_fn(next_chunk)))
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
         let searches = check_regions::for_gpu(checks)?;
         level()?;
-        self.answer(|gpu| {
+        self.guarded(|gpu| {
             first_use::pair_lists(gpu, Similarity::Cosine)?;
             check_regions::candidates(gpu, &searches, checks.len())
         })
     }
 }
 
-/// What the CPU decides with; a machine without vector units has none.
+/// The SIMD level for the host's share of the work. A machine without vector units has none.
 fn level() -> Result<Level, Fallback> {
     host_level().ok_or(Fallback::NoVersion)
 }

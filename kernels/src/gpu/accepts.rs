@@ -4,19 +4,19 @@ use super::{conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, 
 use crate::accelerator::{Request, Task};
 use crate::run::Fallback;
 
-/// Whether there is a version for these inputs, of at least so many pairs.
+/// Checks that the device supports these inputs, and that they have at least `least_pairs` pairs.
 pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fallback> {
     match *request {
         Request::ConflictMatrices(inputs, _) => conflict_matrix::for_gpu(least_pairs, inputs).map(drop),
         Request::CosineConflicts(rows, _) => cosine_classes::for_gpu(least_pairs, rows).map(drop),
         Request::Search(corpus, queries, options) => {
-            search::is_for_gpu(least_pairs, corpus, queries, options.wanted)
+            search::check_shape(least_pairs, corpus, queries, options.wanted)
         }
         Request::KMeansCodes(codes, dim, options) => {
-            kmeans::is_for_gpu(least_pairs, codes.len() / (dim as usize).max(1), options.k)
+            kmeans::check_shape(least_pairs, codes.len() / (dim as usize).max(1), options.k)
         }
         Request::AllPairs(pairs, similarity, at_least) => {
-            sparse_join::is_for_gpu(least_pairs, pairs, similarity, at_least)
+            sparse_join::check_shape(least_pairs, pairs, similarity, at_least)
         }
     }
 }
@@ -24,24 +24,26 @@ pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fal
 /// The same for a task.
 pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fallback> {
     match *task {
-        Task::Int8Quantize(rows) => int8::is_for_gpu(least_pairs, rows),
+        Task::Int8Quantize(rows) => int8::check_shape(least_pairs, rows),
         // Dimensions that differ are for the CPU to report.
         Task::Quantize(book, rows) if book.dim() != rows.dim() => Err(Fallback::NoVersion),
         Task::QuantizeDeltas(book, deltas) if book.dim() != deltas.dim() => Err(Fallback::NoVersion),
-        Task::Quantize(book, rows) => nearest::is_for_gpu(least_pairs, rows.rows(), book.len(), rows.dim()),
+        Task::Quantize(book, rows) => nearest::check_shape(least_pairs, rows.rows(), book.len(), rows.dim()),
         // No minimum: a block has one delta, and a node that is told to use the GPU computes its code there.
         Task::QuantizeDeltas(book, deltas) => {
-            nearest::is_for_gpu(0, deltas.rows(), book.len(), deltas.dim() as usize)
+            nearest::check_shape(0, deltas.rows(), book.len(), deltas.dim() as usize)
         }
-        Task::KMeans { rows, dim, k, .. } => nearest::is_for_gpu(least_pairs, rows, k.min(rows), dim),
+        Task::KMeans { rows, dim, k, .. } => nearest::check_shape(least_pairs, rows, k.min(rows), dim),
         Task::SparseJoin(pairs, similarity, at_least) => {
-            sparse_join::is_for_gpu(least_pairs, &pairs, similarity, at_least)
+            sparse_join::check_shape(least_pairs, &pairs, similarity, at_least)
         }
-        Task::DenseJoin(pairs) => dense_join::is_for_gpu(least_pairs, pairs),
+        Task::DenseJoin(pairs) => dense_join::check_shape(least_pairs, pairs),
         Task::CheckRegions { checks, .. } if checks.iter().any(|(_, region)| region.codebook().is_some()) => {
             Ok(())
         }
         Task::CheckRegions { .. } => Err(Fallback::NoVersion),
-        Task::ConflictWindow { pairs, dim, .. } => conflict_matrix::worth_it(least_pairs, pairs as u64, dim),
+        Task::ConflictWindow { pairs, dim, .. } => {
+            conflict_matrix::check_shape(least_pairs, pairs as u64, dim)
+        }
     }
 }

@@ -24,10 +24,12 @@ pub struct Adapter {
 
 /// The tier of the features of an adapter.
 fn tier(features: wgpu::Features) -> u8 {
-    match features {
-        all if all.contains(wgpu::Features::SUBGROUP | wgpu::Features::SHADER_F16) => 2,
-        some if some.contains(wgpu::Features::SUBGROUP) => 1,
-        _ => 0,
+    if features.contains(wgpu::Features::SUBGROUP | wgpu::Features::SHADER_F16) {
+        2
+    } else if features.contains(wgpu::Features::SUBGROUP) {
+        1
+    } else {
+        0
     }
 }
 
@@ -82,7 +84,8 @@ impl fmt::Display for Adapter {
 /// # Errors
 /// [`OpenError::NoAdapter`] with wgpu's reason.
 pub fn adapters() -> Result<Vec<Adapter>, OpenError> {
-    Ok(found(&instance())?.into_iter().map(|(described, _)| described).collect())
+    let found = found(&instance())?;
+    Ok(found.into_iter().map(|(described, _)| described).collect())
 }
 
 /// The process that first loaded the drivers, or 0.
@@ -90,7 +93,8 @@ static LOADED_BY: AtomicU32 = AtomicU32::new(0);
 
 /// Whether this process was forked from one that had loaded the drivers. Their threads are then gone.
 pub(super) fn are_drivers_inherited() -> bool {
-    ![0, process::id()].contains(&LOADED_BY.load(Relaxed))
+    let loaded_by = LOADED_BY.load(Relaxed);
+    loaded_by != 0 && loaded_by != process::id()
 }
 
 /// Without the validation layers of the graphics interface: wgpu has checks of its own.
@@ -113,15 +117,20 @@ pub(super) fn found(instance: &wgpu::Instance) -> Result<Vec<(Adapter, wgpu::Ada
             Err(error) => return Err(OpenError::NoAdapter { reason: error.to_string() }),
         }
     }
+
     // A stable sort: among equals the order of the drivers stays.
     found.sort_by_key(|adapter| AdapterKind::of(adapter.get_info().device_type));
-    let described = |(number, adapter): (usize, wgpu::Adapter)| {
-        let info = adapter.get_info();
-        let driver = format!("{} {}", info.driver, info.driver_info).trim().to_owned();
-        let kind = AdapterKind::of(info.device_type);
-        let interface = info.backend.to_string();
-        let tier = tier(adapter.features());
-        (Adapter { number, name: info.name, kind, driver, interface, tier }, adapter)
-    };
-    Ok(found.into_iter().enumerate().map(described).collect())
+    Ok(found.into_iter().enumerate().map(|(number, adapter)| (describe(number, &adapter), adapter)).collect())
+}
+
+fn describe(number: usize, adapter: &wgpu::Adapter) -> Adapter {
+    let info = adapter.get_info();
+    Adapter {
+        number,
+        name: info.name,
+        kind: AdapterKind::of(info.device_type),
+        driver: format!("{} {}", info.driver, info.driver_info).trim().to_owned(),
+        interface: info.backend.to_string(),
+        tier: tier(adapter.features()),
+    }
 }

@@ -11,12 +11,12 @@ use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
-use super::regions::{self, Proposal, Region};
+use super::regions::{self, FilterRegion, Proposal};
 use super::resident_rows::{ResidentRows, Strip};
 use crate::accelerator::host::Phase;
 use crate::types::Decimal;
 
-/// Which pairs are asked for.
+/// The rows and thresholds of one comparison.
 pub(super) struct PairQuery<'a> {
     pub(super) left: CodedRows<'a>,
     /// The left rows again in a triangle, where only pairs i < j count.
@@ -28,51 +28,59 @@ pub(super) struct PairQuery<'a> {
     pub(super) structural: Option<Decimal>,
 }
 
-/// For each question the pairs that may be other than orthogonal, ascending: all that are, and few others. Pairs
+impl PairQuery<'_> {
+    /// The structural threshold in ten-thousandths, or 0 if there is none.
+    pub(super) fn structural_threshold(&self) -> u32 {
+        self.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs())
+    }
+}
+
+/// For each query the pairs that may be other than orthogonal, ascending: all that are, and few others. Pairs
 /// with a zero row are left out. As long as it is not too much for one, all of it is one submission.
 ///
 /// With a and b the norms of two rows of codes, a pair that is not orthogonal has |dot| ≥ t·a·b. The kernel leaves a
 /// pair out only if |dot| · 2¹³ < ⌊t·a·2⁷⌋ · ⌊b·2⁶⌋ ≤ t·a·b · 2¹³, so it never leaves out one that is not. The index
 /// of shared positions is compared exactly: shared / union < s ⟺ shared · (10⁴ + s) < s · (left + right), s in 10⁻⁴.
-pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<Vec<(u32, u32)>>, Fault> {
-    let uploads =
-        questions.iter().map(|question| Upload::new(gpu, question)).collect::<Result<Vec<_>, _>>()?;
-    let mut answers: Vec<_> = uploads.iter().map(Proposals::to).collect();
+pub(super) fn candidates(gpu: &Gpu, queries: &[PairQuery<'_>]) -> Result<Vec<Vec<(u32, u32)>>, Fault> {
+    let uploads = queries.iter().map(|query| Upload::new(gpu, query)).collect::<Result<Vec<_>, _>>()?;
+    let mut answers: Vec<_> = uploads.iter().map(Proposals::new).collect();
     let mut regions: Vec<_> =
-        (0..).zip(&uploads).flat_map(|(number, upload)| Region::all(number, upload)).collect();
+        (0..).zip(&uploads).flat_map(|(number, upload)| FilterRegion::all(number, upload)).collect();
+
     // The CPU computes its checksums during the first submission.
     let checksums = OnceCell::new();
-    let expected = || {
-        checksums
-            .get_or_init(|| Phase::Checksums.run(|| uploads.iter().map(Upload::expected).collect::<Vec<_>>()))
-    };
+    let compute_checksums = || uploads.iter().map(Upload::expected).collect::<Vec<_>>();
+    let expected = || checksums.get_or_init(|| Phase::Checksums.run(compute_checksums));
+
     while !regions.is_empty() {
-        let portion = regions.split_off(regions.len() - regions::at_once(gpu, &uploads, &regions));
-        let proposals = regions::ask(gpu, &uploads, &portion, || _ = expected())?;
-        for (region, proposal) in portion.into_iter().zip(proposals) {
+        let count = regions::batch_len(gpu, &uploads, &regions);
+        let batch = regions.split_off(regions.len() - count);
+        let proposals = regions::submit(gpu, &uploads, &batch, || _ = expected())?;
+        for (region, proposal) in batch.into_iter().zip(proposals) {
             match proposal {
-                Some(proposal) => answers[region.question].add(&region, proposal),
+                Some(proposal) => answers[region.query].add(&region, proposal),
                 None => regions.extend(region.halves()),
             }
         }
     }
+
     answers.into_iter().zip(expected()).map(|(answer, expected)| answer.checked(expected)).collect()
 }
 
-/// What has been proposed to a question so far.
+/// What the device has returned for one query so far.
 struct Proposals {
     pairs: Vec<(u32, u32)>,
     checksums: Vec<[u32; 2]>,
 }
 
 impl Proposals {
-    fn to(upload: &Upload<'_>) -> Self {
-        Self { pairs: Vec::new(), checksums: vec![[0; 2]; upload.question.left.rows()] }
+    fn new(upload: &Upload<'_>) -> Self {
+        Self { pairs: Vec::new(), checksums: vec![[0; 2]; upload.query.left.rows()] }
     }
 
-    fn add(&mut self, region: &Region, (pairs, of_rows): Proposal) {
-        self.pairs.extend(pairs);
-        for (sums, &[a, b, _]) in self.checksums[region.left.clone()].iter_mut().zip(&of_rows) {
+    fn add(&mut self, region: &FilterRegion, proposal: Proposal) {
+        self.pairs.extend(proposal.pairs);
+        for (sums, &[a, b, _]) in self.checksums[region.left.clone()].iter_mut().zip(&proposal.tallies) {
             *sums = [sums[0].wrapping_add(a), sums[1].wrapping_add(b)];
         }
     }
@@ -91,22 +99,27 @@ impl Proposals {
     }
 }
 
-/// A row as the kernel decides by it, weights left out.
-pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &PairQuery<'_>) -> Row {
+/// The terms of a row in the kernel's test, without its checksum weights.
+pub(super) fn filter_terms(rows: CodedRows<'_>, row: usize, query: &PairQuery<'_>) -> Row {
     let squared = rows.squared_norm(row);
     if squared == 0 {
         // A zero row is orthogonal to all: 0 < 2³²−1 times anything but 0, and 0 < 1.
         return Row { reach: u32::MAX, root: root(0), positions: 1, weights: [0; 2] };
     }
-    let t = u128::from(question.orthogonal.ten_thousandths().unsigned_abs());
+
+    let t = u128::from(query.orthogonal.ten_thousandths().unsigned_abs());
+    let squared_reach = ((u128::from(squared) * t * t) << 14) / (10_000 * 10_000);
     // The squared norm is below 2^43, so reach and root are below 2^29 and 2^28.
-    #[expect(clippy::cast_possible_truncation, reason = "below 2^29 and 2^28")]
-    let (reach, root) = ((((u128::from(squared) * t * t) << 14) / 100_000_000).isqrt() as u32, root(squared));
+    #[expect(clippy::cast_possible_truncation, reason = "below 2^29")]
+    let reach = squared_reach.isqrt() as u32;
+
     // At most 10⁴ · 2¹³. Without a threshold no pair reaches 0 shared positions out of 2.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2¹³ positions")]
-    let positions =
-        question.structural.map_or(1, |s| s.ten_thousandths().unsigned_abs() * rows.positions(row) as u32);
-    Row { reach, root, positions, weights: [0; 2] }
+    let positions = match query.structural {
+        Some(s) => s.ten_thousandths().unsigned_abs() * rows.positions(row) as u32,
+        None => 1,
+    };
+    Row { reach, root: root(squared), positions, weights: [0; 2] }
 }
 
 /// [`Row::root`] of a row with this squared norm.
@@ -116,78 +129,74 @@ pub(super) const fn root(squared: u64) -> u32 {
 
 /// The kernel's test of a pair. Whatever the sums are, as long as |dot| < 2⁵¹, nothing overflows.
 #[inline(always)]
-pub(super) fn is_orthogonal(
-    (dot, shared): (i64, u32),
-    left: &Row,
-    right: &Row,
-    structural_factor: u32,
-) -> bool {
+pub(super) fn is_orthogonal(dot: i64, shared: u32, left: &Row, right: &Row, structural_factor: u32) -> bool {
     let is_wide = dot.unsigned_abs() << 13 < u64::from(left.reach) * u64::from(right.root);
-    is_wide & (u64::from(shared) * u64::from(structural_factor) < u64::from(left.positions + right.positions))
+    let shares_few =
+        u64::from(shared) * u64::from(structural_factor) < u64::from(left.positions + right.positions);
+    is_wide & shares_few
 }
 
 /// What the kernel multiplies shared positions by.
-pub(super) fn structural_factor(question: &PairQuery<'_>) -> u32 {
-    10_000 + question.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs())
+pub(super) fn structural_factor(query: &PairQuery<'_>) -> u32 {
+    10_000 + query.structural_threshold()
 }
 
-/// What is on the device for one question.
+/// What is on the device for one query.
 pub(super) struct Upload<'a> {
     pub(super) gpu: &'a Gpu,
-    pub(super) question: &'a PairQuery<'a>,
+    pub(super) query: &'a PairQuery<'a>,
     pub(super) mix: Mix,
     pub(super) pipeline: wgpu::ComputePipeline,
-    pub(super) left: Side,
+    pub(super) left: UploadedSide,
     /// `None` in a triangle.
-    right: Option<Side>,
+    right: Option<UploadedSide>,
 }
 
-/// Rows, and what decides by them, strip by strip.
-pub(super) struct Side {
+/// Rows on the device, and for each strip the table of their [`filter_terms`].
+pub(super) struct UploadedSide {
     pub(super) rows: Arc<ResidentRows>,
     pub(super) tables: Vec<Lease>,
 }
 
 impl<'a> Upload<'a> {
-    fn new(gpu: &'a Gpu, question: &'a PairQuery<'a>) -> Result<Self, Fault> {
+    fn new(gpu: &'a Gpu, query: &'a PairQuery<'a>) -> Result<Self, Fault> {
         let mut mix = draw_mix();
-        if question.structural.is_none() {
-            mix[2] = 0;
+        if query.structural.is_none() {
+            mix.shared = 0;
         }
-        let right = (!question.triangle).then(|| Side::new(gpu, question.right, question)).transpose()?;
+
+        let right = if query.triangle { None } else { Some(UploadedSide::new(gpu, query.right, query)?) };
         let pipeline = gpu.pipelines().get(gpu, &COALESCED, LIST)?;
-        Ok(Self { gpu, question, mix, pipeline, left: Side::new(gpu, question.left, question)?, right })
+        let left = UploadedSide::new(gpu, query.left, query)?;
+        Ok(Self { gpu, query, mix, pipeline, left, right })
     }
 
-    pub(super) fn right(&self) -> &Side {
+    pub(super) fn right(&self) -> &UploadedSide {
         self.right.as_ref().unwrap_or(&self.left)
     }
 
-    /// How rows lie, as far as this question reads them.
+    /// The layout of the rows, without the presence bits if this query does not read them.
     pub(super) fn layout(&self) -> Layout {
-        let layout = Layout::of(self.question.left);
-        Layout {
-            bit_chunks: if self.question.structural.is_some() { layout.bit_chunks } else { 0 },
-            ..layout
-        }
+        let layout = Layout::of(self.query.left);
+        Layout { bit_chunks: if self.query.structural.is_some() { layout.bit_chunks } else { 0 }, ..layout }
     }
 
     /// The checksums of all left rows.
     fn expected(&self) -> Vec<[u32; 2]> {
-        let PairQuery { left, right, triangle, .. } = *self.question;
+        let PairQuery { left, right, triangle, .. } = *self.query;
         if triangle {
-            of_triangle(left, &self.left.rows.columns, self.mix)
+            of_triangle(left, &self.left.rows.weights, self.mix)
         } else {
             of_rectangle(left, self.right().rows.sums(right), self.mix)
         }
     }
 }
 
-impl Side {
-    fn new(gpu: &Gpu, rows: CodedRows<'_>, question: &PairQuery<'_>) -> Result<Self, Fault> {
+impl UploadedSide {
+    fn new(gpu: &Gpu, rows: CodedRows<'_>, query: &PairQuery<'_>) -> Result<Self, Fault> {
         let resident = ResidentRows::of(gpu, rows)?;
         let table = |strip: &Strip| {
-            let row = |row: usize| Row { weights: resident.columns[row], ..decisive(rows, row, question) };
+            let row = |row: usize| Row { weights: resident.weights[row], ..filter_terms(rows, row, query) };
             let table: Vec<_> = strip.rows.clone().map(row).collect();
             gpu.memory().upload(gpu, bytemuck::cast_slice(&table), wgpu::BufferUsages::STORAGE)
         };

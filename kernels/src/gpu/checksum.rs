@@ -24,17 +24,25 @@ use tensor_shaders::conflict_matrix::SIDE;
 
 use super::coded_rows::{CodedRows, Component};
 
-/// μ, λ and σ; σ is 0 where shared positions are not counted.
-pub(super) type Mix = [u32; 3];
-
-/// μ, λ and σ that a device cannot have met before.
-pub(super) fn draw_mix() -> Mix {
-    let mut draws = draws();
-    std::array::from_fn(|_| draws.next_u32())
+/// The factors with which the partial sums of a pair enter w.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Mix {
+    /// μ.
+    pub(super) middle: u32,
+    /// λ.
+    pub(super) low: u32,
+    /// σ, which is 0 where shared positions are not counted.
+    pub(super) shared: u32,
 }
 
-/// Two such weights for each of so many rows.
-pub(super) fn draw_columns(rows: usize) -> Vec<[u32; 2]> {
+/// Factors that a device cannot predict.
+pub(super) fn draw_mix() -> Mix {
+    let mut draws = draws();
+    Mix { middle: draws.next_u32(), low: draws.next_u32(), shared: draws.next_u32() }
+}
+
+/// Two unpredictable weights for each row.
+pub(super) fn draw_weights(rows: usize) -> Vec<[u32; 2]> {
     let mut draws = draws();
     (0..rows).map(|_| [draws.next_u32(), draws.next_u32()]).collect()
 }
@@ -49,19 +57,20 @@ pub(super) fn draws() -> ChaCha8Rng {
 }
 
 /// The checksums of left rows that have met all of the right rows.
-pub(super) fn of_rectangle(left: CodedRows<'_>, right: &Sums, mix: Mix) -> Vec<[u32; 2]> {
+pub(super) fn of_rectangle(left: CodedRows<'_>, right: &DigitSums, mix: Mix) -> Vec<[u32; 2]> {
     (0..left.rows()).into_par_iter().map(|row| right.checksum(left, row, mix)).collect()
 }
 
 /// The checksums of rows of which each has met the columns from its own block of [`SIDE`] on.
-pub(super) fn of_triangle(rows: CodedRows<'_>, columns: &[[u32; 2]], mix: Mix) -> Vec<[u32; 2]> {
-    let mut sums = Sums::of_parts(rows, columns);
-    // Of each part and all behind it.
+pub(super) fn of_triangle(rows: CodedRows<'_>, weights: &[[u32; 2]], mix: Mix) -> Vec<[u32; 2]> {
+    let mut sums = DigitSums::of_parts(rows, weights);
+    // Suffix sums: each part then includes all later ones.
     for part in (1..sums.len()).rev() {
         let (before, behind) = sums.split_at_mut(part);
         before[part - 1].add_all(&behind[0]);
     }
-    let nothing = Sums::new(rows.dim());
+
+    let nothing = DigitSums::new(rows.dim());
     let mut checksums = vec![[0; 2]; rows.rows()];
     checksums.par_chunks_mut(PART).enumerate().for_each(|(part, checksums)| {
         let mut sums = sums.get(part + 1).unwrap_or(&nothing).clone();
@@ -69,7 +78,7 @@ pub(super) fn of_triangle(rows: CodedRows<'_>, columns: &[[u32; 2]], mix: Mix) -
         for (row, checksum) in part_of(part, rows.rows()).zip(checksums).rev() {
             while met > row / SIDE * SIDE {
                 met -= 1;
-                sums.add(rows, met, columns);
+                sums.add(rows, met, weights);
             }
             *checksum = sums.checksum(rows, row, mix);
         }
@@ -87,42 +96,46 @@ fn part_of(part: usize, rows: usize) -> Range<usize> {
 
 /// Weighted sums of right rows, position by position.
 #[derive(Debug, Clone)]
-pub(super) struct Sums(Vec<Sum>);
+pub(super) struct DigitSums(Vec<DigitSum>);
 
 /// For each of the two weights.
 #[derive(Debug, Clone, Copy, Default)]
-struct Sum {
+struct DigitSum {
     high: [u32; 2],
     low: [u32; 2],
     present: [u32; 2],
 }
 
-impl Sums {
+impl DigitSums {
     fn new(dim: usize) -> Self {
-        Self(vec![Sum::default(); dim])
+        Self(vec![DigitSum::default(); dim])
     }
 
     /// Of all rows.
-    pub(super) fn of(right: CodedRows<'_>, columns: &[[u32; 2]]) -> Self {
+    pub(super) fn of(right: CodedRows<'_>, weights: &[[u32; 2]]) -> Self {
         let mut sums = Self::new(right.dim());
-        Self::of_parts(right, columns).iter().for_each(|part| sums.add_all(part));
+        for part in &Self::of_parts(right, weights) {
+            sums.add_all(part);
+        }
         sums
     }
 
     /// Of each part of the rows.
-    fn of_parts(right: CodedRows<'_>, columns: &[[u32; 2]]) -> Vec<Self> {
+    fn of_parts(right: CodedRows<'_>, weights: &[[u32; 2]]) -> Vec<Self> {
         let of_part = |part| {
             let mut sums = Self::new(right.dim());
-            part_of(part, right.rows()).for_each(|column| sums.add(right, column, columns));
+            for column in part_of(part, right.rows()) {
+                sums.add(right, column, weights);
+            }
             sums
         };
         (0..right.rows().div_ceil(PART)).into_par_iter().map(of_part).collect()
     }
 
-    fn add(&mut self, right: CodedRows<'_>, column: usize, columns: &[[u32; 2]]) {
+    fn add(&mut self, right: CodedRows<'_>, column: usize, weights: &[[u32; 2]]) {
         for Component { position, high, low } in right.components(column) {
             let sum = &mut self.0[position];
-            for (k, weight) in columns[column].into_iter().enumerate() {
+            for (k, weight) in weights[column].into_iter().enumerate() {
                 sum.high[k] = sum.high[k].wrapping_add(weight.wrapping_mul(wrapped(high)));
                 sum.low[k] = sum.low[k].wrapping_add(weight.wrapping_mul(wrapped(low)));
                 sum.present[k] = sum.present[k].wrapping_add(weight);
@@ -140,8 +153,8 @@ impl Sums {
         }
     }
 
-    /// What a left row's pairs with all that was added weigh.
-    fn checksum(&self, left: CodedRows<'_>, row: usize, [middle, lowest, shared]: Mix) -> [u32; 2] {
+    /// The checksums of a left row's pairs with all rows that were added.
+    fn checksum(&self, left: CodedRows<'_>, row: usize, mix: Mix) -> [u32; 2] {
         let mut checksum = [0u32; 2];
         for Component { position, high, low } in left.components(row) {
             let h = wrapped(high);
@@ -151,9 +164,9 @@ impl Sums {
                 let mixed = h.wrapping_mul(sum.low[k]).wrapping_add(l.wrapping_mul(sum.high[k]));
                 let parts = h
                     .wrapping_mul(sum.high[k])
-                    .wrapping_add(middle.wrapping_mul(mixed))
-                    .wrapping_add(lowest.wrapping_mul(l.wrapping_mul(sum.low[k])))
-                    .wrapping_add(shared.wrapping_mul(sum.present[k]));
+                    .wrapping_add(mix.middle.wrapping_mul(mixed))
+                    .wrapping_add(mix.low.wrapping_mul(l.wrapping_mul(sum.low[k])))
+                    .wrapping_add(mix.shared.wrapping_mul(sum.present[k]));
                 *checksum = checksum.wrapping_add(parts);
             }
         }
@@ -177,7 +190,7 @@ mod tests {
         left: CodedRows<'_>,
         right: CodedRows<'_>,
         triangle: bool,
-        columns: &[[u32; 2]],
+        weights: &[[u32; 2]],
         mix: Mix,
     ) -> Vec<[u32; 2]> {
         let checksum = |i: usize| {
@@ -196,12 +209,12 @@ mod tests {
                         parts[3] += 1;
                     }
                 }
-                let factors = [1, mix[0], mix[1], mix[2]];
+                let factors = [1, mix.middle, mix.low, mix.shared];
                 let mixed = parts
                     .iter()
                     .zip(factors)
                     .fold(0u32, |sum, (&part, factor)| sum.wrapping_add((part as u32).wrapping_mul(factor)));
-                std::array::from_fn(|k| sums[k].wrapping_add(columns[j][k].wrapping_mul(mixed)))
+                std::array::from_fn(|k| sums[k].wrapping_add(weights[j][k].wrapping_mul(mixed)))
             })
         };
         (0..left.rows()).map(checksum).collect()
@@ -225,11 +238,11 @@ mod tests {
         ) {
             let (left, right) = (deltas(&rows), deltas(&others));
             let (left, right) = (CodedRows::Deltas(&left), CodedRows::Deltas(&right));
-            let (columns, mix) = (draw_columns(rows.len().max(others.len())), draw_mix());
+            let (weights, mix) = (draw_weights(rows.len().max(others.len())), draw_mix());
             prop_assert_eq!(
-                of_rectangle(left, &Sums::of(right, &columns), mix), summed(left, right, false, &columns, mix)
+                of_rectangle(left, &DigitSums::of(right, &weights), mix), summed(left, right, false, &weights, mix)
             );
-            prop_assert_eq!(of_triangle(left, &columns, mix), summed(left, left, true, &columns, mix));
+            prop_assert_eq!(of_triangle(left, &weights, mix), summed(left, left, true, &weights, mix));
         }
     }
 
@@ -237,10 +250,10 @@ mod tests {
     fn rows_of_more_than_one_part() {
         let codes: Vec<i8> = (0..2 * PART + 40).map(|row| ((row * 37 % 255) as u8).cast_signed()).collect();
         let rows = CodedRows::Bytes(ByteView::new(&codes, codes.len(), 1).unwrap());
-        let columns = draw_columns(codes.len());
+        let weights = draw_weights(codes.len());
         let mix = draw_mix();
-        let sums = Sums::of(rows, &columns);
-        assert_eq!(of_rectangle(rows, &sums, mix), summed(rows, rows, false, &columns, mix));
-        assert_eq!(of_triangle(rows, &columns, mix), summed(rows, rows, true, &columns, mix));
+        let sums = DigitSums::of(rows, &weights);
+        assert_eq!(of_rectangle(rows, &sums, mix), summed(rows, rows, false, &weights, mix));
+        assert_eq!(of_triangle(rows, &weights, mix), summed(rows, rows, true, &weights, mix));
     }
 }

@@ -59,6 +59,7 @@ impl<'a> CodedRows<'a> {
 
     /// Components of a row that are not zero, ascending by position.
     pub(super) fn components(self, row: usize) -> impl Iterator<Item = Component> + 'a {
+        // One half of the chain is empty. That gives both kinds of row the same iterator type.
         let (deltas, bytes) = match self {
             Self::Deltas(rows) => (Some(rows.row(row)), None),
             Self::Bytes(rows) => (None, Some(rows.row(row))),
@@ -119,22 +120,29 @@ impl Layout {
         (self.code_chunks * self.planes * self.planes + self.bit_chunks).max(1) as u64
     }
 
-    /// What a job says of the layout.
+    /// A uniform with only the fields of the layout set.
     pub(super) fn job(self) -> Job {
-        let [row_chunks, planes, code_chunks, bit_chunks] =
-            [self.row_chunks(), self.planes, self.code_chunks, self.bit_chunks].map(|count| count as u32);
-        Job { row_chunks, planes, code_chunks, bit_chunks, ..Job::default() }
+        Job {
+            row_chunks: self.row_chunks() as u32,
+            planes: self.planes as u32,
+            code_chunks: self.code_chunks as u32,
+            bit_chunks: self.bit_chunks as u32,
+            ..Job::default()
+        }
     }
 
-    /// Some rows as they lie on the device, filled up to whole groups of interleaved rows.
+    /// Some rows in the device's layout, padded to whole groups of interleaved rows.
     pub(super) fn pack(self, rows: CodedRows<'_>, range: Range<usize>) -> Vec<u8> {
         let mut packed = vec![0; range.len().next_multiple_of(INTERLEAVED) * self.row_bytes()];
         let groups = packed.par_chunks_mut((INTERLEAVED * self.row_bytes()).max(1)).enumerate();
         groups.for_each_with(vec![[0; CHUNK]; self.row_chunks()], |chunks, (group, bytes)| {
             let out = bytes.as_chunks_mut::<CHUNK>().0.as_chunks_mut::<INTERLEAVED>().0;
-            for (slot, row) in (range.start + group * INTERLEAVED..range.end).take(INTERLEAVED).enumerate() {
+            let first = range.start + group * INTERLEAVED;
+            for (slot, row) in (first..range.end).take(INTERLEAVED).enumerate() {
                 self.write(rows, row, chunks.as_flattened_mut());
-                out.iter_mut().zip(&*chunks).for_each(|(out, chunk)| out[slot] = *chunk);
+                for (out, chunk) in out.iter_mut().zip(&*chunks) {
+                    out[slot] = *chunk;
+                }
             }
         });
         packed
@@ -146,14 +154,17 @@ impl Layout {
         let (positions, codes) = match rows {
             CodedRows::Deltas(rows) => rows.row(row),
             CodedRows::Bytes(rows) => {
-                return bytes[..rows.dim()].copy_from_slice(bytemuck::cast_slice(rows.row(row)));
+                bytes[..rows.dim()].copy_from_slice(bytemuck::cast_slice(rows.row(row)));
+                return;
             }
         };
+
         let (highs, rest) = bytes.split_at_mut(self.code_chunks * CHUNK);
         let (lows, bits) = rest.split_at_mut(highs.len());
         for (&position, &code) in positions.iter().zip(codes) {
             let Component { position, high, low } = Component::of_code(position, code);
-            (highs[position], lows[position]) = (high.cast_unsigned(), low.cast_unsigned());
+            highs[position] = high.cast_unsigned();
+            lows[position] = low.cast_unsigned();
             bits[position / 8] |= 1 << (position % 8);
         }
     }

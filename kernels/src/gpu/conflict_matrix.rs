@@ -7,7 +7,7 @@
 //! at or above orthogonal in magnitude.) Both are what the filter asks. Pairs with a zero delta are
 //! decided by their keys, which the device does not know.
 //!
-//! What is asked at once, as of the deltas of a block among themselves and beside earlier ones, is one submission.
+//! The comparisons of one call share a submission: those of a block's deltas among themselves and with earlier ones, say.
 
 use rayon::prelude::*;
 use tensor_shaders::conflict_matrix::MOST_DIMENSIONS;
@@ -22,7 +22,7 @@ use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, with_zer
 use crate::run::Fallback;
 use crate::types::{ConflictList, DeltaBatch, Thresholds};
 
-/// The comparisons, if the device is to be asked at all.
+/// The comparisons, if the device supports them and they have enough pairs.
 ///
 /// Wide sparse batches stay on the CPU: the device multiplies every position, also those where both rows are zero.
 pub(super) fn for_gpu<'a, 'b>(
@@ -35,12 +35,15 @@ pub(super) fn for_gpu<'a, 'b>(
         AnyComparison::Sparse(_) => Err(Fallback::NoVersion),
     };
     let jobs = inputs.iter().map(job).collect::<Result<Vec<_>, _>>()?;
+
     let pairs = jobs.iter().map(|job| job.pairs()).sum();
     let dim = jobs.iter().map(|job| job.left.dim() as usize).max().unwrap_or(0);
-    worth_it(least_pairs, pairs, dim).map(|()| jobs)
+    check_shape(least_pairs, pairs, dim)?;
+    Ok(jobs)
 }
 
-pub(super) fn worth_it(least_pairs: u64, pairs: u64, dim: usize) -> Result<(), Fallback> {
+/// Checks that the rows fit the kernel, and that there are enough pairs.
+pub(super) fn check_shape(least_pairs: u64, pairs: u64, dim: usize) -> Result<(), Fallback> {
     if dim > MOST_DIMENSIONS {
         return Err(Fallback::TooWide);
     }
@@ -54,22 +57,25 @@ pub(super) fn conflict_matrices(
     thresholds: &Thresholds,
     is_verified: bool,
 ) -> Result<Vec<ConflictList>, Fault> {
-    let questions: Vec<_> = jobs.iter().map(|job| question(job, thresholds)).collect();
+    let queries: Vec<_> = jobs.iter().map(|job| pair_query(job, thresholds)).collect();
     let candidates =
-        if is_verified { verified::candidates(gpu, &questions)? } else { candidates(gpu, &questions)? };
-    Ok(jobs.iter().zip(candidates).map(|(job, candidates)| judged(job, &candidates, thresholds)).collect())
+        if is_verified { verified::candidates(gpu, &queries)? } else { candidates(gpu, &queries)? };
+    Ok(jobs.iter().zip(candidates).map(|(job, candidates)| classify(job, &candidates, thresholds)).collect())
 }
 
-fn judged(
+/// Classifies the candidates exactly, and adds the pairs with a zero delta.
+fn classify(
     job: &Comparison<'_, DeltaBatch>,
     candidates: &[(u32, u32)],
     thresholds: &Thresholds,
 ) -> ConflictList {
+    // Few candidates need fewer norms than there are rows.
     let classifier = if 2 * candidates.len() < job.left.rows() + job.right.rows() {
         ExactClassifier::without_norms(job, thresholds)
     } else {
         ExactClassifier::new(job, thresholds)
     };
+
     let pairs = candidates
         .par_iter()
         .map(|&(i, j)| (i as usize, j as usize))
@@ -79,7 +85,7 @@ fn judged(
     job.list(with_zero_rows(job, pairs))
 }
 
-pub(super) fn question<'a>(job: &Comparison<'a, DeltaBatch>, thresholds: &Thresholds) -> PairQuery<'a> {
+pub(super) fn pair_query<'a>(job: &Comparison<'a, DeltaBatch>, thresholds: &Thresholds) -> PairQuery<'a> {
     PairQuery {
         left: CodedRows::Deltas(job.left),
         right: CodedRows::Deltas(job.right),

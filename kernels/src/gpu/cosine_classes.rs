@@ -4,14 +4,14 @@ use rayon::prelude::*;
 
 use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
-use super::conflict_matrix::worth_it;
+use super::conflict_matrix::check_shape;
 use super::device::Gpu;
 use super::fault::Fault;
 use crate::exact::Directions;
 use crate::run::Fallback;
 use crate::types::{ClassShape, ConflictList, CosineRows, Thresholds};
 
-/// The rows as codes, if the device is to be asked at all.
+/// The rows as codes, if the device supports them and they have enough pairs.
 pub(super) fn for_gpu(least_pairs: u64, rows: CosineRows<'_>) -> Result<CodedRows<'_>, Fallback> {
     let coded = match rows {
         CosineRows::Bytes(rows) => CodedRows::Bytes(rows),
@@ -20,7 +20,8 @@ pub(super) fn for_gpu(least_pairs: u64, rows: CosineRows<'_>) -> Result<CodedRow
         CosineRows::F32(_) => return Err(Fallback::NoVersion),
     };
     let n = rows.rows() as u64;
-    worth_it(least_pairs, n * n.saturating_sub(1) / 2, rows.dim()).map(|()| coded)
+    check_shape(least_pairs, n * n.saturating_sub(1) / 2, rows.dim())?;
+    Ok(coded)
 }
 
 /// The pairs that are not orthogonal.
@@ -30,15 +31,15 @@ pub(super) fn cosine_conflicts(
     rows: CosineRows<'_>,
     thresholds: &Thresholds,
 ) -> Result<ConflictList, Fault> {
-    let candidates = candidates(gpu, &[question(coded, thresholds)])?.concat();
-    let judge = Directions::new(rows);
+    let candidates = candidates(gpu, &[pair_query(coded, thresholds)])?.concat();
+    let directions = Directions::new(rows);
     let pairs = candidates
         .par_iter()
-        .filter_map(|&(left, right)| judge.pair(left as usize, right as usize, thresholds))
+        .filter_map(|&(left, right)| directions.pair(left as usize, right as usize, thresholds))
         .collect();
     Ok(ClassShape::new(rows.rows()).conflict_list(pairs))
 }
 
-pub(super) fn question<'a>(rows: CodedRows<'a>, thresholds: &Thresholds) -> PairQuery<'a> {
+pub(super) fn pair_query<'a>(rows: CodedRows<'a>, thresholds: &Thresholds) -> PairQuery<'a> {
     PairQuery { left: rows, right: rows, triangle: true, orthogonal: thresholds.orthogonal, structural: None }
 }

@@ -1,7 +1,7 @@
 //! Joins of dense rows. The device lists the pairs that may be within the threshold, and the CPU decides and scores them.
 //!
 //! # The bound
-//! As on the CPU, a [`Space`] centres the rows, so that a wanted pair has a·a′ ≥ need + need′ by every metric. A row is
+//! As on the CPU, a [`JoinSpace`] centres the rows, so that a wanted pair has a·a′ ≥ need + need′ by every metric. A row is
 //! coded as â = step · codes, where the step is a whole number of the join's units. With e ≥ ‖a − â‖ and n = ‖a‖ + e,
 //!
 //! a·a′ ≤ â·â′ + en′ + ne′ ≤ â·â′ + ρ + ρ′, where ρ = (e²/λ + λn²) / 2 for any λ > 0.
@@ -19,16 +19,18 @@ use super::tile_rows::TileRows;
 use crate::accelerator::host::Phase;
 use crate::coding::row_coder::{Extent, RowCoder};
 use crate::coding::sample;
-use crate::dense::join::{Scorer, Space};
+use crate::dense::join::{JoinSpace, Scorer};
 use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};
 
-const MOST_DIMENSIONS: usize = 1 << 14;
+const MAX_DIMENSIONS: usize = 1 << 14;
 /// The greatest length of a row in steps. Rounding each component adds at most √dim / 2.
-const MOST_STEPS: f64 = (MOST_NORM as usize - MOST_DIMENSIONS.isqrt()) as f64;
+const MAX_STEPS: f64 = (MOST_NORM as usize - MAX_DIMENSIONS.isqrt()) as f64;
 /// λ: the bound is tightest where this is e/n.
 const BALANCE: f64 = 1.0 / 128.0;
+/// The factor on ρ that covers the f64 arithmetic.
+const SLACK: f64 = 1.001;
 /// Rows of each side from which the unit is taken, and how many of them may be outliers.
 const SAMPLE: usize = 256;
 const OUTLIERS: usize = 2;
@@ -38,21 +40,24 @@ const SAMPLE_SCALE: f64 = 63.0;
 const TASK_PAIRS: usize = 1 << 10;
 
 /// Whether the device supports a join, and it has enough pairs.
-pub(super) fn is_for_gpu(least_pairs: u64, pairs: DensePairs<'_>) -> Result<(), Fallback> {
-    match pairs.left.dim() {
-        dim if dim == 0 || pairs.count() < least_pairs.max(1) => Err(Fallback::TooFew),
-        dim if dim > MOST_DIMENSIONS => Err(Fallback::TooWide),
-        _ => Ok(()),
+pub(super) fn check_shape(least_pairs: u64, pairs: DensePairs<'_>) -> Result<(), Fallback> {
+    let dim = pairs.left.dim();
+    if dim == 0 || pairs.count() < least_pairs.max(1) {
+        return Err(Fallback::TooFew);
     }
+    if dim > MAX_DIMENSIONS {
+        return Err(Fallback::TooWide);
+    }
+    Ok(())
 }
 
 /// A join whose rows are coded.
-pub(super) struct Join<'a> {
+pub(super) struct DeviceDenseJoin<'a> {
     lists: PairLists<'a>,
     scorer: Scorer<'a>,
 }
 
-impl<'a> Join<'a> {
+impl<'a> DeviceDenseJoin<'a> {
     pub(super) fn new(
         gpu: &'a Gpu,
         level: Level,
@@ -60,7 +65,7 @@ impl<'a> Join<'a> {
         metric: Metric,
         threshold: Threshold,
     ) -> Result<Self, Fault> {
-        let coding = Phase::Coding.run(|| Coding::new(level, pairs, metric, threshold));
+        let coding = Phase::Coding.run(|| JoinCoding::new(level, pairs, metric, threshold));
         let upload = |rows: SearchRows<'a>| {
             strips(gpu, rows.rows(), TileRows::words_of_bytes(rows.dim()), |range| {
                 let code = |coder: &mut RowCoder<'a>, row, codes: &mut [i8]| {
@@ -70,9 +75,11 @@ impl<'a> Join<'a> {
                 TileRows::coded(level, range.len(), rows.dim(), 1, code).0
             })
         };
+
         // The right rows are read again and again, so they have the first claim on the device's memory.
-        let right = (!pairs.triangle).then(|| upload(pairs.right)).transpose()?;
-        let lists = PairLists::new(gpu, Rule::Dense, upload(pairs.left)?, right);
+        let right = if pairs.triangle { None } else { Some(upload(pairs.right)?) };
+        let left = upload(pairs.left)?;
+        let lists = PairLists::new(gpu, Rule::Dense, left, right);
         Ok(Self { lists, scorer: Scorer::new(level, pairs, metric, threshold) })
     }
 
@@ -82,25 +89,27 @@ impl<'a> Join<'a> {
         cancellation: &Cancellation,
     ) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
         let Some(Chunk { end, pairs }) = self.lists.next_chunk(cancellation)? else { return Ok(None) };
+
         let of_row = |pairs: &[(u32, u32)]| (pairs[0].0 as usize, pairs.iter().map(|pair| pair.1).collect());
         let score = |pairs: &[(u32, u32)]| {
             self.scorer.pairs_among(pairs.chunk_by(|a, b| a.0 == b.0).map(of_row), cancellation)
         };
-        Ok(Some((end, pairs.par_chunks(TASK_PAIRS).map(score).collect::<Vec<_>>().concat())))
+        let scored: Vec<_> = pairs.par_chunks(TASK_PAIRS).map(score).collect();
+        Ok(Some((end, scored.concat())))
     }
 }
 
 /// What the rows of both sides share.
-struct Coding {
-    space: Space<'static>,
+struct JoinCoding {
+    space: JoinSpace<'static>,
     unit: f64,
 }
 
-impl Coding {
-    fn new(level: Level, pairs: DensePairs<'_>, metric: Metric, threshold: Threshold) -> Self {
-        let space = Space::new(level, pairs.right, metric, threshold, Cancellation::NONE);
+impl JoinCoding {
+    fn new<'a>(level: Level, pairs: DensePairs<'a>, metric: Metric, threshold: Threshold) -> Self {
+        let space = JoinSpace::new(level, pairs.right, metric, threshold, Cancellation::NONE);
         let mut coder = RowCoder::new(level, pairs.right.dim());
-        let [left, right] = [pairs.left, pairs.right].map(|rows| {
+        let mut greatest_step = |rows: SearchRows<'a>| {
             let step = |index| {
                 coder.load(rows, sample::nth(rows.rows(), index));
                 space.centre_loaded(&mut coder);
@@ -108,10 +117,13 @@ impl Coding {
             };
             let mut steps: Vec<f64> = (0..SAMPLE.min(rows.rows())).map(step).collect();
             let outliers = steps.len() * OUTLIERS / SAMPLE;
-            *steps.select_nth_unstable_by(outliers, |a, b| b.total_cmp(a)).1
-        });
-        let step = left.max(right);
-        Self { space, unit: if step > 0.0 { step / SAMPLE_SCALE } else { 1.0 } }
+            let (_, step, _) = steps.select_nth_unstable_by(outliers, |a, b| b.total_cmp(a));
+            *step
+        };
+
+        let step = greatest_step(pairs.left).max(greatest_step(pairs.right));
+        let unit = if step > 0.0 { step / SAMPLE_SCALE } else { 1.0 };
+        Self { space, unit }
     }
 
     /// Writes the codes of the loaded row, and returns its value.
@@ -122,9 +134,11 @@ impl Coding {
             codes.fill(0);
             return ALWAYS_LISTED;
         };
+
         let error = coder.round(f64::from(scale) * self.unit, codes);
-        let doubt = 1.001 * (error * error / BALANCE + BALANCE * (extent.length + error).powi(2)) / 2.0;
-        let need = ((need - doubt) / (self.unit * self.unit * f64::from(NEED_UNIT))).floor() - 1.0;
+        let rho = SLACK * (error * error / BALANCE + BALANCE * (extent.length + error).powi(2)) / 2.0;
+        let need_unit = self.unit * self.unit * f64::from(NEED_UNIT);
+        let need = ((need - rho) / need_unit).floor() - 1.0;
         if need >= f64::from(-MOST_NEED) {
             row_value(scale, (need as i32).min(MOST_NEED))
         } else {
@@ -134,7 +148,7 @@ impl Coding {
 }
 
 fn least_step(extent: Extent) -> f64 {
-    extent.step().max(extent.length / MOST_STEPS)
+    extent.step().max(extent.length / MAX_STEPS)
 }
 
 #[cfg(test)]
@@ -153,7 +167,7 @@ mod tests {
             (0..rows * dim).map(|at| 100.0 + ((at * at) as f64).sin() as f32).collect();
         values[0] = 1e30;
         let pairs = DensePairs::of(DenseView::new(&values, rows, dim).unwrap());
-        let join = || Join::new(&gpu, level, pairs, Metric::L2, "5.5".parse().unwrap()).unwrap();
+        let join = || DeviceDenseJoin::new(&gpu, level, pairs, Metric::L2, "5.5".parse().unwrap()).unwrap();
         let listed = join().lists.next_chunk(Cancellation::NONE).unwrap().unwrap().pairs.len();
         let found = join().next_chunk(Cancellation::NONE).unwrap().unwrap().1.len();
         assert!(found > 50 && listed < 2 * found + rows, "{listed} listed, {found} found");

@@ -1,4 +1,4 @@
-//! An open device: its limits, its options, and its first fault, which disables it.
+//! An open device: its limits, and its first fault, which disables it.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,11 +11,18 @@ use tensor_shaders::{MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES};
 use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
 use super::memory::Memory;
+use super::options::Options;
 use super::passed::FirstUse;
 use super::pipelines::Pipelines;
+use super::rate::PRODUCT_BYTES;
 use super::{known_answers, rate};
 use crate::accelerator::host::Phase;
 use crate::run::Fallback;
+
+/// The largest buffer of codes: small enough for every adapter, and for the workgroups of one dimension.
+const MAX_PART_BYTES: u64 = 128 << 20;
+/// This many transient buffers of the greatest size would fill the memory limit.
+const TRANSIENT_BUFFERS: u64 = 16;
 
 /// A GPU that has passed its self-tests. Share one among all threads.
 pub struct Gpu {
@@ -32,49 +39,6 @@ pub struct Gpu {
     first_use: FirstUse,
     /// Products of 16 bytes a second, as measured on opening; 0 until then.
     rate: f64,
-}
-
-/// Resource limits and the fault callback of a device.
-#[derive(Clone)]
-pub struct Options {
-    /// Bytes of device memory that all buffers together may take. Default: 2 GiB.
-    pub memory_bytes: u64,
-    /// Maximum bytes of rows in one buffer; larger batches are split. Default: the adapter's limit, often only 128 MiB.
-    pub buffer_bytes: u64,
-    /// How long one submission may take. Default: 10 s.
-    pub timeout: Duration,
-    /// Fewer pairs than these are left to the CPU. Default: 1,024, those of one workgroup.
-    pub least_pairs: u64,
-    /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²².
-    pub list_entries: usize,
-    /// Maximum 16-byte products in one submission. Default: what the device does in 30 ms at the rate measured when it
-    /// is opened, from 2²⁵ to 2³⁴. That is far below the timeout at which an operating system resets a device.
-    pub work: Option<u64>,
-    /// Called once, with a one-line message, when a fault disables the device.
-    pub on_fault: Option<Arc<OnFault>>,
-    /// Modifies what is read from the device, so that tests can inject wrong results.
-    #[doc(hidden)]
-    pub tamper: Option<Arc<Tamper>>,
-}
-
-/// Hears of a fault.
-type OnFault = dyn Fn(&str) + Send + Sync;
-/// Changes the words of each reading of a submission.
-type Tamper = dyn Fn(&mut Vec<Vec<u32>>) + Send + Sync;
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            memory_bytes: 2 << 30,
-            buffer_bytes: u64::MAX,
-            timeout: Duration::from_secs(10),
-            least_pairs: 1 << 10,
-            list_entries: 1 << 22,
-            work: None,
-            on_fault: None,
-            tamper: None,
-        }
-    }
 }
 
 /// Why a device could not be opened.
@@ -151,6 +115,7 @@ impl Gpu {
             return Err(OpenError::NoSuchAdapter { number, adapters });
         }
         let (described, adapter) = found.swap_remove(number);
+
         let descriptor = wgpu::DeviceDescriptor {
             required_limits: required_limits(&adapter.limits()),
             // Otherwise wgpu takes memory in blocks of up to 256 MiB, which no limit of ours counts.
@@ -159,6 +124,7 @@ impl Gpu {
         };
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
+
         let gpu = Self::new(described, device, queue, options);
         match known_answers::check(&gpu).and_then(|()| rate::measure(&gpu)) {
             Ok(rate) => Ok(Self { rate, ..gpu }),
@@ -168,28 +134,27 @@ impl Gpu {
 
     fn new(adapter: Adapter, device: wgpu::Device, queue: wgpu::Queue, options: Options) -> Self {
         let lost = Arc::new(AtomicBool::new(false));
-        let uncaptured = Arc::new(Mutex::new(None));
         let flag = Arc::clone(&lost);
         device.set_device_lost_callback(move |_, _| flag.store(true, Ordering::Release));
+
         // Without a handler wgpu panics.
+        let uncaptured = Arc::new(Mutex::new(None));
         let message = Arc::clone(&uncaptured);
         device.on_uncaptured_error(Arc::new(move |error: wgpu::Error| {
             message.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| error.to_string());
         }));
-        let memory = Memory::new(options.memory_bytes);
-        let pipelines = Pipelines::default();
-        let fault = OnceLock::new();
+
         Self {
             adapter,
             device,
             queue,
             timeout: Mutex::new(options.timeout),
+            memory: Memory::new(options.memory_bytes),
             options,
-            memory,
-            pipelines,
+            pipelines: Pipelines::default(),
             lost,
             uncaptured,
-            fault,
+            fault: OnceLock::new(),
             first_use: FirstUse::default(),
             rate: 0.0,
         }
@@ -228,7 +193,7 @@ impl Gpu {
     /// Multiply-adds of bytes per second, as measured roughly on opening. Submissions are sized by it.
     #[must_use]
     pub const fn rate(&self) -> f64 {
-        16.0 * self.rate
+        PRODUCT_BYTES as f64 * self.rate
     }
 
     /// Makes the next requests for a buffer fail as if the driver had no memory, for tests.
@@ -287,21 +252,18 @@ impl Gpu {
     }
 
     /// Bytes of rows that one buffer may hold.
-    pub(super) fn most_bytes(&self) -> u64 {
+    pub(super) fn max_buffer_bytes(&self) -> u64 {
         self.bindable_bytes().min(self.options.buffer_bytes)
     }
 
-    /// Bytes of codes in one of the parts that are kept: few enough for every adapter, and for the workgroups of one
-    /// dimension.
+    /// Bytes of codes in one of the parts that stay on the device.
     pub(super) fn part_bytes(&self) -> usize {
-        const MOST: u64 = 128 << 20;
-        // At most 2^27.
-        self.most_bytes().min(MOST) as usize
+        self.max_buffer_bytes().min(MAX_PART_BYTES) as usize
     }
 
     /// Bytes of a buffer that is needed only for a submission. Several of them fit beside all that may be kept.
-    pub(super) fn passing_bytes(&self) -> usize {
-        usize::try_from(self.memory_bytes() / 16).unwrap_or(usize::MAX).min(self.part_bytes())
+    pub(super) fn transient_bytes(&self) -> usize {
+        usize::try_from(self.memory_bytes() / TRANSIENT_BUFFERS).unwrap_or(usize::MAX).min(self.part_bytes())
     }
 
     /// Products of 16 bytes that one submission may make.
@@ -310,12 +272,13 @@ impl Gpu {
     }
 
     /// Tiles of rows of so many bytes that may meet `others` such rows in one submission.
-    pub(super) fn most_tiles(&self, others: usize, row_bytes: usize) -> usize {
-        let tile = (SIDE as u64).saturating_mul(others as u64).saturating_mul(row_bytes.div_ceil(16) as u64);
-        usize::try_from(self.work() / tile.max(1)).unwrap_or(usize::MAX)
+    pub(super) fn max_tiles(&self, others: usize, row_bytes: usize) -> usize {
+        let pair_work = row_bytes.div_ceil(PRODUCT_BYTES) as u64;
+        let tile_work = (SIDE as u64).saturating_mul(others as u64).saturating_mul(pair_work);
+        usize::try_from(self.work() / tile_work.max(1)).unwrap_or(usize::MAX)
     }
 
-    /// Does something with the device and turns what wgpu objects to into a fault.
+    /// Runs `work` with the device, and turns any error of wgpu into a fault.
     pub(super) fn checked<T>(&self, work: impl FnOnce(&wgpu::Device) -> T) -> Result<T, Fault> {
         Phase::Driver.run(|| self.in_error_scopes(work))
     }
@@ -326,10 +289,11 @@ impl Gpu {
         let internal = scope(wgpu::ErrorFilter::Internal);
         let validation = scope(wgpu::ErrorFilter::Validation);
         let value = work(&self.device);
+
         // The last pushed is the first to be popped.
         let errors = [validation.pop(), internal.pop(), memory.pop()].map(pollster::block_on);
         match errors.into_iter().flatten().next() {
-            None => self.still_there().map(|()| value),
+            None => self.check_alive().map(|()| value),
             Some(wgpu::Error::OutOfMemory { source }) => Err(Fault::OutOfMemory(source.to_string())),
             Some(error) => Err(Fault::Refused(error.to_string())),
         }
@@ -340,8 +304,8 @@ impl Gpu {
         self.checked(|_| work(&self.queue))
     }
 
-    /// A device that is gone may not say so but by its flag.
-    pub(super) fn still_there(&self) -> Result<(), Fault> {
+    /// Reports what only wgpu's callbacks have seen: a lost device, or an error outside all scopes.
+    pub(super) fn check_alive(&self) -> Result<(), Fault> {
         if self.lost.load(Ordering::Acquire) {
             return Err(Fault::Lost(self.adapter.name.clone()));
         }
@@ -351,48 +315,42 @@ impl Gpu {
         }
     }
 
-    /// An answer of the device, unless it is out of use; the first final fault takes it out.
-    pub(super) fn answer<T>(&self, compute: impl FnOnce(&Self) -> Result<T, Fault>) -> Result<T, Fallback> {
+    /// Runs an operation unless the device is disabled. A fault becomes the reason to fall back to the CPU.
+    pub(super) fn guarded<T>(&self, compute: impl FnOnce(&Self) -> Result<T, Fault>) -> Result<T, Fallback> {
         if self.memory.is_inherited() {
             return Err(Fallback::Absent);
         }
         if self.fault.get().is_some() {
             return Err(Fallback::Quarantined);
         }
+
         compute(self).map_err(|fault| {
             let reason = fault.fallback();
-            // Other programs share the device's memory, so one shortage is no reason to give it up.
-            let has_recovered = matches!(fault, Fault::OutOfMemory(_)) && self.memory.shrink();
-            if fault.is_final() && !has_recovered {
-                let line = format!("{}: {fault}; the CPU computes from now on", self.adapter);
-                if self.fault.set(fault).is_ok()
-                    && let Some(on_fault) = &self.options.on_fault
-                {
-                    on_fault(&line);
-                }
-            }
+            self.handle_fault(fault);
             reason
         })
+    }
+
+    /// Disables the device and reports that once, unless it can recover from the fault.
+    fn handle_fault(&self, fault: Fault) {
+        // Other programs share the device's memory, so one shortage is no reason to give it up.
+        let has_recovered = matches!(fault, Fault::OutOfMemory(_)) && self.memory.shrink();
+        if has_recovered || !fault.is_final() {
+            return;
+        }
+
+        let line = format!("{}: {fault}; the CPU computes from now on", self.adapter);
+        if self.fault.set(fault).is_ok()
+            && let Some(on_fault) = &self.options.on_fault
+        {
+            on_fault(&line);
+        }
     }
 }
 
 impl fmt::Debug for Gpu {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Gpu({})", self.adapter)
-    }
-}
-
-impl fmt::Debug for Options {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { memory_bytes, buffer_bytes, timeout, least_pairs, list_entries, work, .. } = self;
-        f.debug_struct("Options")
-            .field("memory_bytes", memory_bytes)
-            .field("buffer_bytes", buffer_bytes)
-            .field("timeout", timeout)
-            .field("least_pairs", least_pairs)
-            .field("list_entries", list_entries)
-            .field("work", work)
-            .finish_non_exhaustive()
     }
 }
 

@@ -38,7 +38,7 @@ impl Fault {
         !matches!(self, Self::OverCap { .. })
     }
 
-    /// The same, as callers are told.
+    /// The reason that callers are given for computing on the CPU.
     pub(super) const fn fallback(&self) -> Fallback {
         match self {
             Self::Timeout(_) => Fallback::Timeout,

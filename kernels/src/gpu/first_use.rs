@@ -1,6 +1,6 @@
 //! Known-answer tests that run on an operation's first use, so that opening a device stays fast.
 //!
-//! As in `known_answers.rs`: the kernels of production, the extreme codes in every place, rows that fill no tile.
+//! Like [`known_answers`](super::known_answers), they run the production kernels on extreme codes and partial tiles.
 
 use super::device::Gpu;
 use super::fault::Fault;
@@ -29,32 +29,35 @@ pub(super) fn pair_lists(gpu: &Gpu, similarity: Similarity) -> Result<(), Fault>
 pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let codes = codes(rows, dim, -128);
-        let view = SearchRows::Bytes(ByteView::new(&codes, rows, dim).map_err(refused)?);
+        let bytes = SearchRows::Bytes(ByteView::new(&codes, rows, dim).map_err(refused)?);
         let floats: Vec<f32> = codes.iter().map(|&code| f32::from(code) + 300.0).collect();
         let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
+
+        if !searches_agree(gpu, level, bytes)? {
+            return Ok(false);
+        }
         // The largest shape is there for its sums, which only bytes reach.
-        for view in [view, floats].into_iter().take(if dim < 1_000 { 2 } else { 1 }) {
-            let few = view.gather(0..rows.min(5));
-            for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-                let corpus = Corpus::unpacked(view);
-                for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
-                    let options = SearchOptions::new(metric, wanted);
-                    // Few queries have a scan of their own.
-                    for queries in [view, view.view_of(&few).into()] {
-                        let found =
-                            search::search(gpu, level, &corpus, queries, &options, Cancellation::NONE)?;
-                        if found
-                            != dense::reference::search::search(
-                                view,
-                                queries,
-                                (&options).into(),
-                                Cancellation::NONE,
-                            )
-                            .0
-                        {
-                            return Ok(false);
-                        }
-                    }
+        if dim < 1_000 && !searches_agree(gpu, level, floats)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether searching rows for themselves gives the reference's answer, by every metric and kind of limit.
+fn searches_agree(gpu: &Gpu, level: Level, view: SearchRows<'_>) -> Result<bool, Fault> {
+    let few = view.gather(0..view.rows().min(5));
+    for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+        let corpus = Corpus::unpacked(view);
+        for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
+            let options = SearchOptions::new(metric, wanted);
+            // Few queries have a scan of their own.
+            for queries in [view, view.view_of(&few).into()] {
+                let found = search::search(gpu, level, &corpus, queries, &options, Cancellation::NONE)?;
+                let (expected, _) =
+                    dense::reference::search::search(view, queries, (&options).into(), Cancellation::NONE);
+                if found != expected {
+                    return Ok(false);
                 }
             }
         }
@@ -70,8 +73,11 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let k = rows * 2 / 3;
         let options = KMeansCodesOptions { k, max_iterations: 2, seed: 1, exponent: 0, epoch: 0 };
         let points = CodePoints::new(&codes, dim, &options).map_err(refused)?;
+
         let found = kmeans::kmeans_codes(gpu, level, points, dim, &options)?;
-        if found != crate::kmeans::reference::codes::kmeans_codes(&codes, dim, &options).map_err(refused)? {
+        let expected =
+            crate::kmeans::reference::codes::kmeans_codes(&codes, dim, &options).map_err(refused)?;
+        if found != expected {
             return Ok(false);
         }
     }
@@ -82,14 +88,15 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
 pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     for (rows, entries, dim) in [(3, 2, 1), (65, 70, 19), (5, 4, 1_100)] {
         let values: Vec<f32> = codes(rows + entries, dim, -127).into_iter().map(f32::from).collect();
-        let (book, asked) = values.split_at(entries * dim);
+        let (book, queries) = values.split_at(entries * dim);
         // Rows both longer and shorter than the entries.
-        let asked: Vec<f32> = (0..).zip(asked).map(|(at, x)| x * [0.3, 1.0, 2.5][at / dim % 3]).collect();
-        let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
+        let queries: Vec<f32> = (0..).zip(queries).map(|(at, x)| x * [0.3, 1.0, 2.5][at / dim % 3]).collect();
+        let queries = DenseView::new(&queries, rows, dim).map_err(refused)?;
+
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
-            let found = quantize::quantize(gpu, level, &book, asked, Cancellation::NONE)?;
-            if found != crate::kmeans::reference::quantize::quantize(&book, asked, Cancellation::NONE) {
+            let found = quantize::quantize(gpu, level, &book, queries, Cancellation::NONE)?;
+            if found != crate::kmeans::reference::quantize::quantize(&book, queries, Cancellation::NONE) {
                 return Ok(false);
             }
         }
@@ -109,6 +116,7 @@ pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
     };
     let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
     let view = DenseView::new(&values, rows, dim).map_err(refused)?;
+
     for mode in [Int8Mode::Symmetric, Int8Mode::MinMax] {
         let mut expected = Int8Rows::zeroed_like(mode, rows, dim);
         convert::reference::int8::quantize(view, &mut expected);
@@ -133,17 +141,10 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         }
         let values = vec![1.0; indices.len()];
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
+
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
-            let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
-            if found
-                != sparse::reference::all_pairs::all_pairs(
-                    &pairs,
-                    Similarity::Jaccard,
-                    at_least,
-                    Cancellation::NONE,
-                )
-            {
+            if !pairs_agree(gpu, &pairs, Similarity::Jaccard, at_least)? {
                 return Ok(false);
             }
         }
@@ -164,21 +165,26 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
             indptr.push(indices.len());
         }
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
+
         for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
-            let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
-            if found
-                != sparse::reference::all_pairs::all_pairs(
-                    &Pairs::of(&batch),
-                    Similarity::Cosine,
-                    at_least,
-                    Cancellation::NONE,
-                )
-            {
+            if !pairs_agree(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)? {
                 return Ok(false);
             }
         }
     }
     Ok(true)
+}
+
+/// Whether the device and the reference find the same pairs of sparse rows.
+fn pairs_agree(
+    gpu: &Gpu,
+    pairs: &Pairs<'_>,
+    similarity: Similarity,
+    at_least: Decimal,
+) -> Result<bool, Fault> {
+    let found = all_pairs::all_pairs(gpu, pairs, similarity, at_least)?;
+    let expected = sparse::reference::all_pairs::all_pairs(pairs, similarity, at_least, Cancellation::NONE);
+    Ok(found == expected)
 }
 
 /// Joins rows of several lengths by every metric.
@@ -187,16 +193,17 @@ pub(super) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let value = |(at, code): (usize, i8)| f32::from(code) * [1e-3, 4e-4, 2e-3][at / dim % 3];
         let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
         let pairs = DensePairs::of(DenseView::new(&values, rows, dim).map_err(refused)?);
+
         for (metric, threshold) in [(Metric::Dot, -100), (Metric::Cosine, 2_000), (Metric::L2, 8_000)] {
             let threshold = Decimal::from_ten_thousandths(threshold).into();
-            let mut join = dense_join::Join::new(gpu, level, pairs, metric, threshold)?;
+            let mut join = dense_join::DeviceDenseJoin::new(gpu, level, pairs, metric, threshold)?;
             let mut found = Vec::new();
             while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
                 found.extend(chunk);
             }
-            if found
-                != dense::reference::join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE)
-            {
+            let expected =
+                dense::reference::join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE);
+            if found != expected {
                 return Ok(false);
             }
         }
@@ -204,7 +211,7 @@ pub(super) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     Ok(true)
 }
 
-/// None for inputs that are right by construction.
+/// The inputs here are valid by construction, so this only spares a panic.
 fn refused(error: KernelError) -> Fault {
     Fault::Refused(error.to_string())
 }

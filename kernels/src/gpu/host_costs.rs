@@ -10,7 +10,7 @@ use tensor_shaders::tile::SIDE;
 use super::coded_rows::CodedRows;
 use super::level::host_level;
 use super::tile_rows::TileRows;
-use super::verifier::{Answer, Verifier};
+use super::verifier::{RowOutcome, Verifier};
 use crate::accelerator::host::HostCosts;
 use crate::platform::isa::Level;
 use crate::types::{ByteView, DenseView};
@@ -22,12 +22,17 @@ const TRIES: usize = 5;
 
 /// The costs beside a device that may use so much memory.
 pub(super) fn host_costs(memory_bytes: u64) -> HostCosts {
-    static MEASURED: LazyLock<[f64; 2]> =
-        LazyLock::new(|| [host_level().map_or(0.0, coding), verifying().unwrap_or(0.0)]);
-    let [coding_s, verifying_s] = *MEASURED;
-    HostCosts { coding_s, verifying_s, resident_values: memory_bytes as f64 / 2.0 }
+    static MEASURED: LazyLock<HostCosts> = LazyLock::new(|| HostCosts {
+        coding_s: host_level().map_or(0.0, coding),
+        verifying_s: verifying().unwrap_or(0.0),
+        ..HostCosts::default()
+    });
+    // A component takes one byte, and half of the memory may be kept.
+    HostCosts { resident_values: memory_bytes as f64 / 2.0, ..*MEASURED }
 }
 
+/// Seconds to code one component.
+///
 /// A single tile is coded on the calling thread, so it waits for no other while they may be waiting for the result.
 fn coding(level: Level) -> f64 {
     let values: Vec<f32> = (0..SIDE * DIM).map(|at| (at % 251) as f32 - 125.0).collect();
@@ -43,14 +48,16 @@ fn coding(level: Level) -> f64 {
     least_seconds(code) / values.len() as f64
 }
 
+/// Seconds to verify one pair.
 fn verifying() -> Option<f64> {
-    let verifier = Verifier::new(CodedRows::Bytes(ByteView::new(&[127; PAIRS], PAIRS, 1).ok()?));
+    let right = ByteView::new(&[127; PAIRS], PAIRS, 1).ok()?;
+    let verifier = Verifier::new(CodedRows::Bytes(right));
     let sums = vec![[0; 2]; PAIRS];
     let left = Row { reach: 1 << 20, positions: 1, ..Row::default() };
     let verify = || {
-        let mut answer = Answer::default();
-        verifier.take(&left, 0, 0, black_box(&sums), &mut answer);
-        answer
+        let mut outcome = RowOutcome::default();
+        verifier.take(&left, 0, 0, black_box(&sums), &mut outcome);
+        outcome
     };
     Some(least_seconds(verify) / PAIRS as f64)
 }

@@ -15,35 +15,45 @@ use wgpu::BufferUsages;
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::submit::Dispatch;
+use super::submit::{Dispatch, Readback};
 use crate::accelerator::host::Phase;
 use crate::convert::reference::int8::extremes;
 use crate::run::Fallback;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
 
 /// Groups of four values in one submission: 16 MiB. A row must fit.
-const MOST_FOURS: usize = 1 << 20;
+const MAX_FOURS: usize = 1 << 20;
+/// In a row's unit, its scale lies in [2²², 2²³).
+const SCALE_EXPONENT: i32 = 22;
+/// The multiplier is 2⁵³ / S.
+const MULTIPLIER_EXPONENT: i32 = 53;
+/// The exponent bias of an f32 whose significand is read as an integer.
+const INTEGER_BIAS: i32 = 127 + 23;
 
-/// Whether there is a version for these rows, of at least so many values.
-pub(super) fn is_for_gpu(least_values: u64, rows: DenseView<'_>) -> Result<(), Fallback> {
-    match rows.dim() {
-        dim if dim > 4 * MOST_FOURS => Err(Fallback::TooWide),
-        dim if ((rows.rows() * dim) as u64) < least_values.max(1) => Err(Fallback::TooFew),
-        _ => Ok(()),
+/// Checks that a row fits a submission, and that there are at least `least_values` values.
+pub(super) fn check_shape(least_values: u64, rows: DenseView<'_>) -> Result<(), Fallback> {
+    if rows.dim() > 4 * MAX_FOURS {
+        return Err(Fallback::TooWide);
     }
+    let values = (rows.rows() * rows.dim()) as u64;
+    if values < least_values.max(1) {
+        return Err(Fallback::TooFew);
+    }
+    Ok(())
 }
 
-/// The codes and scale of each row: the answer of every backend.
+/// The codes and scale of each row: the same answer as on the CPU.
 pub(super) fn quantize(gpu: &Gpu, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fault> {
     let dim = rows.dim();
-    let most_fours = (gpu.part_bytes() as u64 / 16).min(gpu.work()).min(MOST_FOURS as u64) as usize;
-    let part_rows = (most_fours / dim.div_ceil(4)).max(1);
+    let by_memory = (gpu.part_bytes() / size_of::<[f32; 4]>()) as u64;
+    let max_fours = by_memory.min(gpu.work()).min(MAX_FOURS as u64) as usize;
+    let part_rows = (max_fours / dim.div_ceil(4)).max(1);
+
     let mut out = Int8Rows::zeroed_like(mode, rows.rows(), dim);
     let (codes, scales) = out.parts_mut();
-    for (part, (codes, scales)) in
-        codes.chunks_mut(part_rows * dim).zip(scales.chunks_mut(part_rows)).enumerate()
-    {
-        let part = Phase::Coding.run(|| Part::pack(rows, part * part_rows, mode, scales));
+    let parts = codes.chunks_mut(part_rows * dim).zip(scales.chunks_mut(part_rows));
+    for (part, (codes, scales)) in parts.enumerate() {
+        let part = Phase::Coding.run(|| PackedPart::pack(rows, part * part_rows, mode, scales));
         let (words, doubts) = part.round(gpu)?;
         if !Phase::Checksums.run(|| part.decide(scales, &words, &doubts, codes)) {
             return Err(Fault::Mismatch("an int8 code"));
@@ -53,7 +63,7 @@ pub(super) fn quantize(gpu: &Gpu, rows: DenseView<'_>, mode: Int8Mode) -> Result
 }
 
 /// The rows of one submission, each padded to whole fours.
-struct Part {
+struct PackedPart {
     mode: Int8Mode,
     dim: usize,
     job: Job,
@@ -61,11 +71,11 @@ struct Part {
     terms: Vec<Terms>,
 }
 
-impl Part {
+impl PackedPart {
     /// Packs a row for each of `scales`, from row `first` on, and writes its scale.
     fn pack(rows: DenseView<'_>, first: usize, mode: Int8Mode, scales: &mut [Int8Scale]) -> Self {
         let dim = rows.dim();
-        let row_fours = rows.dim().div_ceil(4);
+        let row_fours = dim.div_ceil(4);
         let mut values = vec![[0; 4]; scales.len() * row_fours];
         let packed = values.par_chunks_mut(row_fours).zip(scales).enumerate().map(|(at, (fours, scale))| {
             let row = rows.row(first + at);
@@ -75,33 +85,37 @@ impl Part {
             terms(mode, *scale)
         });
         let terms = packed.collect();
-        // Both counts are at most MOST_FOURS.
+
+        // Both counts are at most MAX_FOURS.
         let job = Job { row_fours: row_fours as u32, fours: values.len() as u32 };
         Self { mode, dim, job, values, terms }
     }
 
     /// The device's codes, a word for each four, and a bit for each four that is in doubt.
     fn round(&self, gpu: &Gpu) -> Result<(Vec<u32>, Vec<u32>), Fault> {
+        let fours = self.values.len();
+        let blocks = fours.div_ceil(BLOCK);
+        let doubt_words = blocks * BLOCK / 32;
+
         let memory = gpu.memory();
         let storage = BufferUsages::STORAGE;
-        let fours = self.values.len();
-        let blocks = self.values.len().div_ceil(BLOCK);
-        let doubt_words = blocks * BLOCK / 32;
         let job = memory.upload(gpu, bytemuck::bytes_of(&self.job), BufferUsages::UNIFORM)?;
         let values = memory.upload(gpu, bytemuck::cast_slice(&self.values), storage)?;
         let terms = memory.upload(gpu, bytemuck::cast_slice(&self.terms), storage)?;
         let output = |words: usize| memory.lease(gpu, 4 * words as u64, storage | BufferUsages::COPY_SRC);
         let codes = output(fours)?;
         let doubts = output(doubt_words)?;
+
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, &SHADER, ENCODE)?,
             bindings: &[&job, &values, &terms, &codes, &doubts],
             workgroups: (blocks as u32, 1),
             cleared: &[],
         };
-        let readings = gpu.submit(&[dispatch], &[(&codes, 0, fours), (&doubts, 0, doubt_words)])?;
-        match <[_; 2]>::try_from(readings) {
-            Ok([words, doubts]) if (words.len(), doubts.len()) == (fours, doubt_words) => Ok((words, doubts)),
+        let reads = [Readback::prefix(&codes, fours), Readback::prefix(&doubts, doubt_words)];
+        let readbacks = gpu.submit(&[dispatch], &reads)?;
+        match <[_; 2]>::try_from(readbacks) {
+            Ok([words, doubts]) if words.len() == fours && doubts.len() == doubt_words => Ok((words, doubts)),
             _ => Err(Fault::Mismatch("a truncated readback")),
         }
     }
@@ -125,12 +139,13 @@ impl Part {
 fn terms(mode: Int8Mode, Int8Scale { scale, offset }: Int8Scale) -> Terms {
     // Without a scale all values equal the offset, so any step gives their position.
     let step = if scale > 0.0 { scale } else { 1.0 };
-    let exponent = libm::ilogbf(step) - 22;
-    let unit = exponent + 150;
+    let exponent = libm::ilogbf(step) - SCALE_EXPONENT;
+    let unit = exponent + INTEGER_BIAS;
     let origin = match mode {
         // −128 steps.
         Int8Mode::Symmetric => fixed(-step, unit - 7),
         Int8Mode::MinMax => fixed(offset, unit),
     };
-    Terms { unit, origin, multiplier: (libm::ldexp(1.0, 53 + exponent) / f64::from(step)).round() as u32 }
+    let multiplier = libm::ldexp(1.0, MULTIPLIER_EXPONENT + exponent) / f64::from(step);
+    Terms { unit, origin, multiplier: multiplier.round() as u32 }
 }

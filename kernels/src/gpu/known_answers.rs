@@ -1,9 +1,9 @@
 //! Known-answer tests. A device that fails one is never used.
 //!
-//! Asked with the very kernels and tiles of production, at dimensions and numbers of rows that fill no chunk and no
+//! They run the production kernels and tiles, at dimensions and numbers of rows that fill no chunk and no
 //! workgroup, with the extreme digits in every place, and with sums above 2²⁴, where f32 stops counting.
 
-use super::candidates::{PairQuery, candidates, decisive, is_orthogonal, structural_factor};
+use super::candidates::{PairQuery, candidates, filter_terms, is_orthogonal, structural_factor};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
@@ -14,11 +14,12 @@ use crate::types::{ByteView, DeltaBatch, DeltaVector, KernelError, MIN_EXPONENT,
 /// Rows and dimensions. 1,100 · 127² and 1,100 · 128² are above 2²⁴.
 const SHAPES: [(usize, u32); 5] = [(2, 1), (31, 17), (33, 16), (65, 130), (34, 1_100)];
 
-/// Asks everything once.
+/// Runs all tests of the conflict filter.
 pub(super) fn check(gpu: &Gpu) -> Result<(), Fault> {
     let thresholds = Thresholds::default();
     // What is made here is canonical, so nothing is refused.
     let refused = |error: KernelError| Fault::Refused(error.to_string());
+
     let mut batches = vec![on_the_thresholds().map_err(refused)?];
     for (rows, dim) in SHAPES {
         for sparse in [false, true] {
@@ -26,12 +27,13 @@ pub(super) fn check(gpu: &Gpu) -> Result<(), Fault> {
         }
         let bytes: Vec<i8> = codes(rows, dim as usize).map(|code| (code >> 8) as i8).collect();
         let view = ByteView::new(&bytes, rows, dim as usize).map_err(refused)?;
-        agree(gpu, &cosine_classes::question(CodedRows::Bytes(view), &thresholds))?;
+        agree(gpu, &cosine_classes::pair_query(CodedRows::Bytes(view), &thresholds))?;
     }
+
     for batch in &batches {
         for triangle in [true, false] {
             let job = Comparison { left: batch, right: batch, triangle, keys: None };
-            agree(gpu, &conflict_matrix::question(&job, &thresholds))?;
+            agree(gpu, &conflict_matrix::pair_query(&job, &thresholds))?;
         }
     }
     Ok(())
@@ -58,26 +60,24 @@ fn on_the_thresholds() -> Result<DeltaBatch, KernelError> {
     DeltaBatch::pack(4, vectors.into_iter().collect::<Result<Vec<_>, _>>()?.iter())
 }
 
-/// Holds the device's candidates to those of plain loops over the same integers.
-fn agree(gpu: &Gpu, question: &PairQuery<'_>) -> Result<(), Fault> {
+/// Compares the device's candidates with those of plain loops over the same integers.
+fn agree(gpu: &Gpu, query: &PairQuery<'_>) -> Result<(), Fault> {
     let mut expected = Vec::new();
-    for i in 0..question.left.rows() {
-        let first = if question.triangle { i + 1 } else { 0 };
-        for j in first..question.right.rows() {
-            if !surely_orthogonal(question, i, j) {
+    for i in 0..query.left.rows() {
+        let first = if query.triangle { i + 1 } else { 0 };
+        for j in first..query.right.rows() {
+            if !surely_orthogonal(query, i, j) {
                 expected.push((i as u32, j as u32));
             }
         }
     }
-    if candidates(gpu, std::slice::from_ref(question))? == [expected] {
-        Ok(())
-    } else {
-        Err(Fault::Mismatch("a known answer"))
-    }
+
+    let found = candidates(gpu, std::slice::from_ref(query))?;
+    if found == [expected] { Ok(()) } else { Err(Fault::Mismatch("a known answer")) }
 }
 
-/// What the kernel asks of a pair, in wide integers.
-fn surely_orthogonal(question: &PairQuery<'_>, i: usize, j: usize) -> bool {
+/// The kernel's test of a pair, in wide integers.
+fn surely_orthogonal(query: &PairQuery<'_>, i: usize, j: usize) -> bool {
     let dense = |rows: CodedRows<'_>, row| {
         let mut dense = vec![0i64; rows.dim()];
         for component in rows.components(row) {
@@ -85,14 +85,15 @@ fn surely_orthogonal(question: &PairQuery<'_>, i: usize, j: usize) -> bool {
         }
         dense
     };
-    let left = dense(question.left, i);
-    let right = dense(question.right, j);
+    let left = dense(query.left, i);
+    let right = dense(query.right, j);
     let dot: i64 = left.iter().zip(&right).map(|(x, y)| x * y).sum();
     let shared = left.iter().zip(&right).filter(|&(&x, &y)| x != 0 && y != 0).count() as u32;
-    let l = decisive(question.left, i, question);
-    let r = decisive(question.right, j, question);
-    let shared = if question.structural.is_some() { shared } else { 0 };
-    is_orthogonal((dot, shared), &l, &r, structural_factor(question))
+
+    let left_terms = filter_terms(query.left, i, query);
+    let right_terms = filter_terms(query.right, j, query);
+    let shared = if query.structural.is_some() { shared } else { 0 };
+    is_orthogonal(dot, shared, &left_terms, &right_terms, structural_factor(query))
 }
 
 /// Codes in −32,768..=32,639 of which the first rows are the extremes and the others are scattered.

@@ -5,8 +5,9 @@ use std::sync::OnceLock;
 
 use super::accepts::{accepts, accepts_task};
 use super::adapters::{AdapterKind, adapters, are_drivers_inherited};
-use super::device::{Gpu, OpenError, Options};
+use super::device::{Gpu, OpenError};
 use super::host_costs::host_costs;
+use super::options::Options;
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::conflict::check_regions::{Point, Region};
@@ -48,6 +49,7 @@ impl LazyGpu {
                 reason: "the process was forked after it had loaded the drivers".to_owned(),
             });
         }
+
         let adapters = adapters()?;
         let may_be_used = self.allow_software || adapters.iter().any(|one| one.kind != AdapterKind::Software);
         // The most promising comes first.
@@ -59,7 +61,10 @@ impl LazyGpu {
     }
 
     fn gpu(&self) -> Result<&Gpu, Fallback> {
-        self.gpu.get().and_then(|gpu| gpu.as_ref().ok()).ok_or(Fallback::Absent)
+        match self.gpu.get() {
+            Some(Ok(gpu)) => Ok(gpu),
+            Some(Err(_)) | None => Err(Fallback::Absent),
+        }
     }
 }
 

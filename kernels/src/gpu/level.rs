@@ -8,7 +8,12 @@ use crate::platform::isa::Level;
 /// The SIMD level that the environment forces, or else the best one. A machine without vector units has none.
 pub(super) fn host_level() -> Option<Level> {
     static LEVEL: LazyLock<Option<Level>> = LazyLock::new(|| {
-        CpuLevel::from_env().ok().flatten().and_then(Level::open).or_else(|| Level::open(CpuLevel::best()))
+        if let Ok(Some(forced)) = CpuLevel::from_env()
+            && let Some(level) = Level::open(forced)
+        {
+            return Some(level);
+        }
+        Level::open(CpuLevel::best())
     });
     *LEVEL
 }

@@ -9,13 +9,13 @@ use super::fault::Fault;
 use crate::accelerator::host::Phase;
 
 /// The least size of a buffer; sizes are powers of two, so that few of them serve all.
-const LEAST_BYTES: u64 = 256;
-/// Bytes that are sent off at once: until then the driver holds them a second time.
-const MANY_BYTES: usize = 512 << 10;
+const MIN_BYTES: u64 = 256;
+/// A write of this many bytes is submitted immediately, because until then the driver holds a copy of them.
+const FLUSH_BYTES: usize = 512 << 10;
 /// The limit is not lowered below this when the driver runs out of memory.
-const LEAST_LIMIT: u64 = 64 << 20;
+const MIN_LIMIT: u64 = 64 << 20;
 
-/// Buffers that nobody uses at the moment, and how many bytes all buffers take.
+/// The idle buffers of a device, and the count of the bytes in all its buffers.
 #[derive(Debug)]
 pub(super) struct Memory(Arc<Pool>);
 
@@ -23,13 +23,13 @@ pub(super) struct Memory(Arc<Pool>);
 struct Pool {
     /// The process that opened the device.
     process: u32,
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
 }
 
 impl Pool {
     /// The state, for giving something back. A forked child must not touch its parent's device, nor a lock that another
     /// thread may have held at the fork. There the pool is leaked instead, so that its buffers are never destroyed.
-    fn lock_or_leak(self: &Arc<Self>) -> Option<MutexGuard<'_, State>> {
+    fn lock_or_leak(self: &Arc<Self>) -> Option<MutexGuard<'_, PoolState>> {
         if self.process == process::id() {
             return Some(lock(self));
         }
@@ -39,7 +39,7 @@ impl Pool {
 }
 
 #[derive(Debug)]
-struct State {
+struct PoolState {
     free: Vec<wgpu::Buffer>,
     bytes: u64,
     allowed: u64,
@@ -51,11 +51,30 @@ struct State {
     failures: usize,
 }
 
-impl State {
-    /// What nobody uses makes room.
+impl PoolState {
+    /// Releases the idle buffers.
     fn free_unused(&mut self) {
         self.bytes -= self.free.iter().map(wgpu::Buffer::size).sum::<u64>();
         self.free.clear();
+    }
+
+    /// Takes an idle buffer of this size and usage, if there is one.
+    fn take_free(&mut self, size: u64, usage: wgpu::BufferUsages) -> Option<wgpu::Buffer> {
+        let at = self.free.iter().position(|free| free.size() == size && free.usage() == usage)?;
+        Some(self.free.swap_remove(at))
+    }
+
+    /// Counts a new buffer against the limit. Releases the idle ones if it would not fit beside them.
+    fn charge(&mut self, size: u64) -> Result<(), Fault> {
+        if self.bytes.saturating_add(size) > self.allowed {
+            self.free_unused();
+        }
+        let wanted = self.bytes.saturating_add(size);
+        if wanted > self.allowed {
+            return Err(Fault::OverCap { wanted, allowed: self.allowed });
+        }
+        self.bytes = wanted;
+        Ok(())
     }
 }
 
@@ -63,19 +82,20 @@ impl State {
 #[derive(Debug)]
 pub(super) struct Lease {
     buffer: wgpu::Buffer,
-    state: Arc<Pool>,
+    pool: Arc<Pool>,
 }
 
 /// A share of the memory, in bytes, for buffers that outlive an operation.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct Reservation {
     bytes: u64,
-    state: Arc<Pool>,
+    pool: Arc<Pool>,
 }
 
 impl Memory {
     pub(super) fn new(allowed: u64) -> Self {
-        let state = State { free: Vec::new(), bytes: 0, allowed, kept: 0, has_shrunk: false, failures: 0 };
+        let state =
+            PoolState { free: Vec::new(), bytes: 0, allowed, kept: 0, has_shrunk: false, failures: 0 };
         Self(Arc::new(Pool { process: process::id(), state: Mutex::new(state) }))
     }
 
@@ -84,12 +104,12 @@ impl Memory {
         self.0.process != process::id()
     }
 
-    /// Leave to keep buffers of so many bytes. All that is kept takes half of what is allowed at most, so that the
-    /// other half is there to work with.
+    /// Reserves bytes for buffers that stay on the device. Reservations take at most half of the limit, which leaves the
+    /// other half to work with.
     ///
     /// # Errors
     /// [`Fault::OverCap`].
-    pub(super) fn keep(&self, bytes: u64) -> Result<Kept, Fault> {
+    pub(super) fn reserve(&self, bytes: u64) -> Result<Reservation, Fault> {
         let mut state = lock(&self.0);
         let wanted = state.kept.saturating_add(bytes);
         let allowed = state.allowed / 2;
@@ -97,7 +117,7 @@ impl Memory {
             return Err(Fault::OverCap { wanted, allowed });
         }
         state.kept = wanted;
-        Ok(Kept { bytes, state: Arc::clone(&self.0) })
+        Ok(Reservation { bytes, pool: Arc::clone(&self.0) })
     }
 
     /// Bytes of all buffers that are kept.
@@ -105,7 +125,7 @@ impl Memory {
         lock(&self.0).kept
     }
 
-    /// Allows another number of bytes from now on.
+    /// Changes the limit, and releases the idle buffers.
     pub(super) fn set_allowed(&self, bytes: u64) {
         let mut state = lock(&self.0);
         state.allowed = bytes;
@@ -119,7 +139,7 @@ impl Memory {
         if mem::replace(&mut state.has_shrunk, true) {
             return false;
         }
-        state.allowed = state.allowed.min(state.bytes.max(LEAST_LIMIT));
+        state.allowed = state.allowed.min(state.bytes.max(MIN_LIMIT));
         state.free_unused();
         true
     }
@@ -134,12 +154,12 @@ impl Memory {
         lock(&self.0).failures = requests;
     }
 
-    /// Whether what is kept is kept on this device.
-    pub(super) fn keeps(&self, kept: &Kept) -> bool {
-        Arc::ptr_eq(&self.0, &kept.state)
+    /// Whether a reservation is this device's.
+    pub(super) fn keeps(&self, kept: &Reservation) -> bool {
+        Arc::ptr_eq(&self.0, &kept.pool)
     }
 
-    /// A buffer of at least so many bytes, whose contents are what they are.
+    /// A buffer of at least `bytes` bytes, with arbitrary contents.
     pub(super) fn lease(&self, gpu: &Gpu, bytes: u64, usage: wgpu::BufferUsages) -> Result<Lease, Fault> {
         let size = buffer_size(bytes);
         {
@@ -148,23 +168,15 @@ impl Memory {
                 state.failures = left;
                 return Err(Fault::OutOfMemory("injected".to_owned()));
             }
-            if let Some(at) = state.free.iter().position(|free| free.size() == size && free.usage() == usage)
-            {
-                let buffer = state.free.swap_remove(at);
-                return Ok(Lease { buffer, state: Arc::clone(&self.0) });
+            if let Some(buffer) = state.take_free(size, usage) {
+                return Ok(Lease { buffer, pool: Arc::clone(&self.0) });
             }
-            if state.bytes.saturating_add(size) > state.allowed {
-                state.free_unused();
-            }
-            let wanted = state.bytes.saturating_add(size);
-            if wanted > state.allowed {
-                return Err(Fault::OverCap { wanted, allowed: state.allowed });
-            }
-            state.bytes = wanted;
+            state.charge(size)?;
         }
+
         let descriptor = wgpu::BufferDescriptor { label: None, size, usage, mapped_at_creation: false };
         match gpu.checked(|device| device.create_buffer(&descriptor)) {
-            Ok(buffer) => Ok(Lease { buffer, state: Arc::clone(&self.0) }),
+            Ok(buffer) => Ok(Lease { buffer, pool: Arc::clone(&self.0) }),
             Err(fault) => {
                 lock(&self.0).bytes -= size;
                 Err(fault)
@@ -173,8 +185,8 @@ impl Memory {
     }
 
     /// Whether a buffer is this device's.
-    pub(super) fn lent(&self, lease: &Lease) -> bool {
-        Arc::ptr_eq(&self.0, &lease.state)
+    pub(super) fn owns(&self, lease: &Lease) -> bool {
+        Arc::ptr_eq(&self.0, &lease.pool)
     }
 
     /// A buffer with these words in it, read by kernels.
@@ -189,12 +201,13 @@ impl Lease {
     /// Copies bytes into the buffer, from the byte `at` on.
     pub(super) fn write(&self, gpu: &Gpu, at: usize, bytes: &[u8]) -> Result<(), Fault> {
         gpu.checked_queue(|queue| {
-            let size = wgpu::BufferSize::new(bytes.len() as u64);
             // If wgpu gives no staging memory, it reports an error.
-            if let Some(mut staging) = size.and_then(|size| queue.write_buffer_with(self, at as u64, size)) {
+            if let Some(size) = wgpu::BufferSize::new(bytes.len() as u64)
+                && let Some(mut staging) = queue.write_buffer_with(self, at as u64, size)
+            {
                 Phase::Copying.run(|| staging.copy_from_slice(bytes));
             }
-            if bytes.len() >= MANY_BYTES {
+            if bytes.len() >= FLUSH_BYTES {
                 queue.submit([]);
             }
         })
@@ -211,26 +224,26 @@ impl Deref for Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        match self.state.lock_or_leak() {
+        match self.pool.lock_or_leak() {
             Some(mut state) => state.free.push(self.buffer.clone()),
             None => mem::forget(self.buffer.clone()),
         }
     }
 }
 
-impl Drop for Kept {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        if let Some(mut state) = self.state.lock_or_leak() {
+        if let Some(mut state) = self.pool.lock_or_leak() {
             state.kept -= self.bytes;
         }
     }
 }
 
-/// Bytes of the buffer that is lent where so many are asked for.
+/// The size of the buffer that serves a request for `bytes` bytes.
 pub(super) const fn buffer_size(bytes: u64) -> u64 {
-    if bytes < LEAST_BYTES { LEAST_BYTES } else { bytes.next_power_of_two() }
+    if bytes < MIN_BYTES { MIN_BYTES } else { bytes.next_power_of_two() }
 }
 
-fn lock(pool: &Pool) -> MutexGuard<'_, State> {
+fn lock(pool: &Pool) -> MutexGuard<'_, PoolState> {
     pool.state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -32,22 +32,37 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! | file | what it holds |
+//! # The stages of a call
+//!
+//! Each operation enters through `accelerator` and has a module of its own name.
+//!
+//! 1. **Accept.** `accepts` decides from the shape alone whether the device supports the call.
+//! 2. **Self-test.** `first_use` compares the shader with its kernel's `reference`, once for each device (`passed`).
+//!    The conflict filter has passed `known_answers` on opening.
+//! 3. **Code.** The host turns the rows into bytes or bits, and bounds what rounding loses.
+//! 4. **Filter.** The device computes in integers, and lists all that the bound cannot rule out. Meanwhile the host
+//!    computes the checksums to expect.
+//! 5. **Refine.** The host checks the lists, and decides each candidate exactly.
+//!
+//! | operations | coding | filter | checks |
+//! |---|---|---|---|
+//! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `regions` | `checksum` |
+//! | `conflict_matrix`, verified | the same | `verified` | `verifier` |
+//! | `dense_join`, `sparse_join`, `all_pairs`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
+//! | `search` | `search::coded` | `search::scan` | `tile_rows` |
+//! | `quantize`, `kmeans::dense` | `nearest::coded` | `nearest` | `tile_rows`, a `secret` sample |
+//! | `kmeans` on codes | `tile_rows` | none | the same |
+//! | `int8` | none | none | every code is recomputed |
+//!
+//! # The device
+//!
+//! | modules | what they hold |
 //! |---|---|
-//! | `adapters.rs` | which adapters there are |
-//! | `device.rs`, `passed.rs`, `lazy.rs` | an open device with its limits, faults and passed tests; opening on demand |
-//! | `accelerator.rs` | the entry point of each operation |
-//! | `accepts.rs`, `link.rs`, `rate.rs` | supported requests; latency and bandwidth; the size of a submission |
-//! | `level.rs`, `host_costs.rs` | the host's instruction set, and the time of its loops |
-//! | `memory.rs`, `staged.rs`, `pipelines.rs`, `submit.rs` | buffers, rows that may not fit, compiled kernels, submissions |
-//! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
-//! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
-//! | `verified.rs`, `verifier.rs` | the same pairs from sums that the CPU checks and compares, for the ledger's verdicts |
-//! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
-//! | `pair_lists.rs`, `unit_rows.rs` | lists of the pairs above a threshold; directions as rows of bytes |
-//! | `dense_join.rs`, `sparse_join.rs`, `check_regions.rs` | the operations on those lists |
-//! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
-//! | `int8.rs`, `quantize.rs`, `nearest.rs` | int8 codes; codebook lookup, and the filter that it shares with f32 k-means |
+//! | `adapters`, `options`, `lazy` | finding, configuring and opening a device |
+//! | `device`, `fault` | an open device, its limits, and what disables it |
+//! | `memory`, `staged`, `pipelines`, `submit` | buffers, rows that may not fit, compiled kernels, submissions |
+//! | `link`, `rate` | its measured latency, bandwidth and speed |
+//! | `level`, `host_costs` | the host's instruction set, and the time of its loops |
 
 mod accelerator;
 mod accepts;
@@ -72,6 +87,7 @@ mod level;
 mod link;
 mod memory;
 mod nearest;
+mod options;
 mod pair_lists;
 mod passed;
 mod pipelines;
@@ -80,6 +96,7 @@ mod rate;
 mod regions;
 mod resident_rows;
 mod search;
+mod secret;
 mod sparse_join;
 mod staged;
 mod submit;
@@ -91,6 +108,7 @@ mod verified;
 mod verifier;
 
 pub use adapters::{Adapter, AdapterKind, adapters};
-pub use device::{Gpu, OpenError, Options};
+pub use device::{Gpu, OpenError};
 pub use fault::Fault;
 pub use lazy::{ALLOW_SOFTWARE_ENV, LazyGpu};
+pub use options::Options;

@@ -14,7 +14,7 @@ use wgpu::BufferUsages;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::staged::Staged;
-use super::submit::Dispatch;
+use super::submit::{Dispatch, Readback};
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::accelerator::host::Phase;
 use crate::types::{Cancellation, Decimal};
@@ -22,13 +22,13 @@ use crate::types::{Cancellation, Decimal};
 /// Most tiles of a strip.
 const STRIP_TILES: usize = 64;
 /// Pairs that a list has room for, no fewer than a tile has. With its head, the list fits a buffer of 512 KiB.
-const ROOM: usize = (1 << 16) - FOUND_HEAD;
-const _: () = assert!(ROOM >= SIDE * SIDE);
+const LIST_CAPACITY: usize = (1 << 16) - FOUND_HEAD;
+const _: () = assert!(LIST_CAPACITY >= SIDE * SIDE);
 /// A chunk with more pairs than these is split, down to one tile of left rows.
 const CHUNK_PAIRS: usize = 1 << 22;
 
 /// Some consecutive rows in the device's layout.
-pub(super) struct Strip {
+pub(super) struct TileStrip {
     first: usize,
     rows: TileRows,
     sums: WeightedSums,
@@ -42,29 +42,31 @@ pub(super) fn strips(
     rows: usize,
     words: usize,
     pack: impl Fn(Range<usize>) -> TileRows,
-) -> Result<Vec<Strip>, Fault> {
+) -> Result<Vec<TileStrip>, Fault> {
     // As many tiles on each side as one submission may have products for.
-    let fits = |&tiles: &usize| tiles <= gpu.most_tiles(tiles * SIDE, WORD_BYTES * words);
-    let by_memory = gpu.passing_bytes() / (SIDE * WORD_BYTES * words);
+    let fits = |&tiles: &usize| tiles <= gpu.max_tiles(tiles * SIDE, WORD_BYTES * words);
+    let by_memory = gpu.transient_bytes() / (SIDE * WORD_BYTES * words);
     let most = (1..=STRIP_TILES.min(by_memory)).rev().find(fits).unwrap_or(1) * SIDE;
+
     let strip = |first: usize| {
         let rows = pack(first..rows.min(first + most));
         let words = Staged::new(gpu, bytemuck::cast_slice(&rows.fours))?;
         let infos = Staged::new(gpu, bytemuck::cast_slice(&rows.infos))?;
-        Ok(Strip { first, sums: rows.sums(), rows, words, infos })
+        Ok(TileStrip { first, sums: rows.sums(), rows, words, infos })
     };
     (0..rows).step_by(most).map(strip).collect()
 }
 
-impl Strip {
+impl TileStrip {
     fn tiles(&self) -> Range<usize> {
         0..self.rows.tiles()
     }
 
     fn sums_of(&self, tiles: &Range<usize>) -> Cow<'_, WeightedSums> {
-        match *tiles == self.tiles() {
-            true => Cow::Borrowed(&self.sums),
-            false => Cow::Owned(self.rows.sums_of(tiles.clone())),
+        if *tiles == self.tiles() {
+            Cow::Borrowed(&self.sums)
+        } else {
+            Cow::Owned(self.rows.sums_of(tiles.clone()))
         }
     }
 }
@@ -92,16 +94,16 @@ pub(super) enum Rule {
 pub(super) struct PairLists<'a> {
     gpu: &'a Gpu,
     rule: Rule,
-    left: Vec<Strip>,
+    left: Vec<TileStrip>,
     /// `None` for the pairs i < j of the left rows.
-    right: Option<Vec<Strip>>,
+    right: Option<Vec<TileStrip>>,
     /// The left strips and their tiles that are still to be compared, the next one last.
     pending: Vec<(usize, Range<usize>)>,
 }
 
 impl<'a> PairLists<'a> {
-    pub(super) fn new(gpu: &'a Gpu, rule: Rule, left: Vec<Strip>, right: Option<Vec<Strip>>) -> Self {
-        let pending = left.iter().map(Strip::tiles).enumerate().rev().collect();
+    pub(super) fn new(gpu: &'a Gpu, rule: Rule, left: Vec<TileStrip>, right: Option<Vec<TileStrip>>) -> Self {
+        let pending = left.iter().map(TileStrip::tiles).enumerate().rev().collect();
         Self { gpu, rule, left, right, pending }
     }
 
@@ -112,11 +114,12 @@ impl<'a> PairLists<'a> {
                 self.pending.extend(halves(&tiles).into_iter().rev().map(|tiles| (strip, tiles)));
                 continue;
             };
+
             pairs.par_sort_unstable();
             if !pairs.is_sorted_by(|a, b| a < b) {
                 return Err(Fault::Mismatch("a pair listed twice"));
             }
-            let Strip { first, rows, .. } = &self.left[strip];
+            let TileStrip { first, rows, .. } = &self.left[strip];
             return Ok(Some(Chunk { end: first + rows.rows().min(tiles.end * SIDE), pairs }));
         }
         Ok(None)
@@ -132,8 +135,11 @@ impl<'a> PairLists<'a> {
         let left = &self.left[strip];
         let mut found = Vec::new();
         for right in self.right.as_deref().unwrap_or(&self.left[strip..]) {
-            let mut regions = vec![Region { left: tiles.clone(), right: right.tiles() }];
-            while let Some(region) = regions.pop().filter(|_| !cancellation.is_cancelled()) {
+            let mut regions = vec![TileRegion { left: tiles.clone(), right: right.tiles() }];
+            while let Some(region) = regions.pop() {
+                if cancellation.is_cancelled() {
+                    break;
+                }
                 match self.list(left, right, &region)? {
                     Some(listed) => found.extend(listed),
                     None => regions.extend(region.halves()),
@@ -147,7 +153,12 @@ impl<'a> PairLists<'a> {
     }
 
     /// The pairs of one region, or `None` if there are more than a list has room for.
-    fn list(&self, left: &Strip, right: &Strip, region: &Region) -> Result<Option<Vec<(u32, u32)>>, Fault> {
+    fn list(
+        &self,
+        left: &TileStrip,
+        right: &TileStrip,
+        region: &TileRegion,
+    ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
         let gpu = self.gpu;
         let is_triangle = std::ptr::eq(left, right);
         let (shader, at_least) = match self.rule {
@@ -166,15 +177,19 @@ impl<'a> PairLists<'a> {
             is_triangle: u32::from(is_triangle),
             first_left: region.left.start as u32,
             first_right: region.right.start as u32,
-            capacity: ROOM as u32,
+            capacity: LIST_CAPACITY as u32,
         };
-        let words = FOUND_HEAD + 2 * ROOM;
+
+        let words = FOUND_HEAD + 2 * LIST_CAPACITY;
         let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let found = gpu.memory().lease(gpu, (WORD_BYTES * words) as u64, usage)?;
         let job = gpu.memory().upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
-        let [left_words, right_words, left_infos, right_infos] =
-            [&left.words, &right.words, &left.infos, &right.infos].map(|staged| staged.buffer(gpu));
+        let left_words = left.words.buffer(gpu);
+        let right_words = right.words.buffer(gpu);
+        let left_infos = left.infos.buffer(gpu);
+        let right_infos = right.infos.buffer(gpu);
         let rows = [left_words?, right_words?, left_infos?, right_infos?];
+
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, shader, PAIRS)?,
             bindings: &[&job, &rows[0], &rows[1], &rows[2], &rows[3], &found],
@@ -182,30 +197,33 @@ impl<'a> PairLists<'a> {
             cleared: &[(&found, words)],
         };
         let checksums = || left.sums_of(&region.left).checksums(&right.sums_of(&region.right));
-        let read = |readings: &[&[u32]], checksums| self.checked(left, right, region, readings[0], checksums);
-        gpu.submit_and_read(&[(dispatch, 0)], &[(&found, 0, words)], || Phase::Checksums.run(checksums), read)
+        let read =
+            |readbacks: &[&[u32]], checksums| self.checked(left, right, region, readbacks[0], checksums);
+        let reads = [Readback::prefix(&found, words)];
+        gpu.submit_and_read(&[(dispatch, 0)], &reads, || Phase::Checksums.run(checksums), read)
     }
 
-    /// What [`list`](Self::list) makes of the device's words, given the checksums of the products.
+    /// Validates and decodes the device's words for [`list`](Self::list), given the checksums of the products.
     fn checked(
         &self,
-        left: &Strip,
-        right: &Strip,
-        region: &Region,
+        left: &TileStrip,
+        right: &TileStrip,
+        region: &TileRegion,
         found: &[u32],
         mut checksums: [u32; 2],
     ) -> Result<Option<Vec<(u32, u32)>>, Fault> {
         let (head, room) = found.split_at(FOUND_HEAD);
-        let is_triangle = std::ptr::eq(left, right);
         let count = head[2] as usize;
         if count > region.left.len() * region.right.len() * SIDE * SIDE {
             return Err(Fault::Mismatch("more pairs than exist"));
         }
-        // Rows count from 1, so 0 marks a place that was not written.
         let Some((listed, rest)) = room.as_chunks::<2>().0.split_at_checked(count) else { return Ok(None) };
+        // Rows count from 1, so 0 marks a place that was not written.
         if rest.first().is_some_and(|&pair| pair != [0, 0]) {
             return Err(Fault::Mismatch("more pairs written than counted"));
         }
+
+        let is_triangle = std::ptr::eq(left, right);
         let place = |pair: &[u32; 2]| {
             let [i, j] = pair.map(|row| row.wrapping_sub(1) as usize);
             let is_inside = region.left.contains(&(i / SIDE)) && region.right.contains(&(j / SIDE));
@@ -214,6 +232,8 @@ impl<'a> PairLists<'a> {
         };
         let pairs: Option<Vec<_>> = listed.iter().map(place).collect();
         let pairs = pairs.ok_or(Fault::Mismatch("a pair out of range"))?;
+
+        // In a join of bytes, each listed pair also adds the product of its weights.
         if !matches!(self.rule, Rule::Jaccard(_)) {
             for &(i, j) in &pairs {
                 let weights = left.rows.infos[i].weights.into_iter().zip(right.rows.infos[j].weights);
@@ -230,17 +250,18 @@ impl<'a> PairLists<'a> {
 }
 
 /// Tiles of two strips.
-struct Region {
+struct TileRegion {
     left: Range<usize>,
     right: Range<usize>,
 }
 
-impl Region {
+impl TileRegion {
     /// Both halves of the longer side. One tile's pairs always fit a list, so there are two.
     fn halves(self) -> [Self; 2] {
-        match self.left.len() > self.right.len() {
-            true => halves(&self.left).map(|left| Self { left, right: self.right.clone() }),
-            false => halves(&self.right).map(|right| Self { left: self.left.clone(), right }),
+        if self.left.len() > self.right.len() {
+            halves(&self.left).map(|left| Self { left, right: self.right.clone() })
+        } else {
+            halves(&self.right).map(|right| Self { left: self.left.clone(), right })
         }
     }
 }

@@ -7,26 +7,29 @@ use super::fault::Fault;
 /// Which operations have passed.
 #[derive(Debug, Default)]
 pub(super) struct FirstUse {
-    pub(super) search: Once,
-    pub(super) kmeans: Once,
-    pub(super) nearest: Once,
-    pub(super) int8: Once,
-    pub(super) jaccard_pairs: Once,
-    pub(super) cosine_pairs: Once,
-    pub(super) dense_pairs: Once,
+    pub(super) search: SelfTest,
+    pub(super) kmeans: SelfTest,
+    pub(super) nearest: SelfTest,
+    pub(super) int8: SelfTest,
+    pub(super) jaccard_pairs: SelfTest,
+    pub(super) cosine_pairs: SelfTest,
+    pub(super) dense_pairs: SelfTest,
 }
 
 /// Whether one operation has passed.
 #[derive(Debug, Default)]
-pub(super) struct Once(AtomicBool);
+pub(super) struct SelfTest(AtomicBool);
 
-impl Once {
-    /// Makes the test unless it has been passed before.
+impl SelfTest {
+    /// Runs the test unless it has passed before.
     pub(super) fn pass(&self, test: impl FnOnce() -> Result<bool, Fault>) -> Result<(), Fault> {
-        if !self.0.load(Acquire) {
-            test()?.then_some(()).ok_or(Fault::Mismatch("a known answer"))?;
-            self.0.store(true, Release);
+        if self.0.load(Acquire) {
+            return Ok(());
         }
+        if !test()? {
+            return Err(Fault::Mismatch("a known answer"));
+        }
+        self.0.store(true, Release);
         Ok(())
     }
 }

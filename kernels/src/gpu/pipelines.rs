@@ -15,7 +15,7 @@ type Compiled = Arc<OnceLock<Result<wgpu::ComputePipeline, Fault>>>;
 pub(super) struct Pipelines(Mutex<BTreeMap<(&'static str, &'static str), Compiled>>);
 
 impl Pipelines {
-    /// The compiled kernel. Compiling holds up only those who want the same one.
+    /// The compiled kernel. Compiling blocks only the threads that need the same one.
     pub(super) fn get(
         &self,
         gpu: &Gpu,
@@ -33,14 +33,17 @@ impl Pipelines {
 fn compile(gpu: &Gpu, shader: &Shader, entry: Entry) -> Result<wgpu::ComputePipeline, Fault> {
     gpu.checked(|device| {
         let module = module(device, shader);
+
         // All of the shader's buffers, also those that this entry point leaves alone.
-        let entries: Vec<_> = (0..).zip(shader.bindings).map(layout_entry).collect();
+        let entries: Vec<_> =
+            (0..).zip(shader.bindings).map(|(binding, declared)| layout_entry(binding, declared)).collect();
         let bindings = wgpu::BindGroupLayoutDescriptor { label: None, entries: &entries };
         let bindings = device.create_bind_group_layout(&bindings);
         let layout = device.create_pipeline_layout(&wgpu::PipelineLayoutDescriptor {
             bind_group_layouts: &[Some(&bindings)],
             ..Default::default()
         });
+
         device.create_compute_pipeline(&wgpu::ComputePipelineDescriptor {
             label: Some(entry.name),
             layout: Some(&layout),
@@ -73,7 +76,7 @@ fn module(device: &wgpu::Device, shader: &Shader) -> wgpu::ShaderModule {
     }
 }
 
-fn layout_entry((binding, declared): (u32, &Binding)) -> wgpu::BindGroupLayoutEntry {
+fn layout_entry(binding: u32, declared: &Binding) -> wgpu::BindGroupLayoutEntry {
     let ty = match declared.access {
         Access::Uniform => wgpu::BufferBindingType::Uniform,
         Access::Read => wgpu::BufferBindingType::Storage { read_only: true },

@@ -11,46 +11,57 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
 use super::resident_rows::STRIP_ROWS;
-use super::submit::{Dispatch, Reading};
+use super::submit::{Dispatch, Readback};
 
 /// Pairs of a workgroup: a list with room for them never overflows for good.
-const LEAST_ENTRIES: usize = SIDE * SIDE;
-/// Entries that are read together with the tallies; more need a second reading.
-const FIRST_READING: usize = 1 << 16;
+const MIN_ENTRIES: usize = SIDE * SIDE;
+/// The greatest capacity of a list.
+const MAX_ENTRIES: u64 = 1 << 30;
+/// An entry has its right row in this many low bits, and its left row above them.
+const ROW_BITS: u32 = 15;
+const ROW_MASK: u32 = (1 << ROW_BITS) - 1;
+/// Entries that are read together with the tallies; more need a second readback.
+const FIRST_READBACK: usize = 1 << 16;
 /// Most regions of a submission, so that their lists are not too much memory.
-const MOST_REGIONS: usize = 64;
+const MAX_REGIONS: usize = 64;
 
 /// Two checksums of a left row, and how many of its pairs are listed.
 type RowTallies = [u32; TALLIES];
-/// The pairs of a region and the tallies of its rows.
-pub(super) type Proposal = (Vec<(u32, u32)>, Vec<RowTallies>);
+
+/// The pairs of a region and the tallies of its left rows.
+pub(super) struct Proposal {
+    pub(super) pairs: Vec<(u32, u32)>,
+    pub(super) tallies: Vec<RowTallies>,
+}
 
 /// Left and right rows, counted in their whole batches.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Region {
-    /// The number of its question.
-    pub(super) question: usize,
-    strips: (usize, usize),
+pub(super) struct FilterRegion {
+    /// The number of its query.
+    pub(super) query: usize,
+    left_strip: usize,
+    right_strip: usize,
     pub(super) left: Range<usize>,
     right: Range<usize>,
 }
 
-impl Region {
-    /// All regions of a question, none of more work than one submission may make.
-    pub(super) fn all(question: usize, upload: &Upload<'_>) -> Vec<Self> {
-        let side =
-            usize::try_from((upload.gpu.work() / upload.layout().products()).isqrt()).unwrap_or(usize::MAX);
+impl FilterRegion {
+    /// All regions of a query, none of more work than one submission may make.
+    pub(super) fn all(query: usize, upload: &Upload<'_>) -> Vec<Self> {
+        let max_pairs = upload.gpu.work() / upload.layout().products();
+        let side = usize::try_from(max_pairs.isqrt()).unwrap_or(usize::MAX);
         let side = (side / SIDE * SIDE).clamp(SIDE, STRIP_ROWS);
+
         let mut regions = Vec::new();
-        for (l, left) in upload.left.rows.strips.iter().enumerate() {
-            for (r, right) in upload.right().rows.strips.iter().enumerate() {
+        for (left_strip, left) in upload.left.rows.strips.iter().enumerate() {
+            for (right_strip, right) in upload.right().rows.strips.iter().enumerate() {
                 for i in left.rows.clone().step_by(side) {
                     for j in right.rows.clone().step_by(side) {
                         // Strips and regions of both sides begin at the same rows: below the diagonal is no pair i < j.
-                        if !upload.question.triangle || i <= j {
+                        if !upload.query.triangle || i <= j {
                             let left = i..(i + side).min(left.rows.end);
                             let right = j..(j + side).min(right.rows.end);
-                            regions.push(Self { question, strips: (l, r), left, right });
+                            regions.push(Self { query, left_strip, right_strip, left, right });
                         }
                     }
                 }
@@ -77,58 +88,62 @@ impl Region {
 }
 
 /// How many regions, from the last on, are one submission's work; at least one.
-pub(super) fn at_once(gpu: &Gpu, uploads: &[Upload<'_>], regions: &[Region]) -> usize {
+pub(super) fn batch_len(gpu: &Gpu, uploads: &[Upload<'_>], regions: &[FilterRegion]) -> usize {
     let mut work = 0;
-    let fits = |region: &&Region| {
-        work +=
-            (region.left.len() * region.right.len()) as u64 * uploads[region.question].layout().products();
-        work <= gpu.work()
-    };
-    regions.iter().rev().take(MOST_REGIONS).take_while(fits).count().max(1)
+    let mut count = 0;
+    for region in regions.iter().rev().take(MAX_REGIONS) {
+        let pairs = (region.left.len() * region.right.len()) as u64;
+        work += pairs * uploads[region.query].layout().products();
+        if work > gpu.work() {
+            break;
+        }
+        count += 1;
+    }
+    count.max(1)
 }
 
 /// The pairs of each region and the tallies of its rows, or `None` where its list has no room for the pairs.
 /// `meanwhile` runs while the device works.
-pub(super) fn ask(
+pub(super) fn submit(
     gpu: &Gpu,
     uploads: &[Upload<'_>],
-    regions: &[Region],
+    regions: &[FilterRegion],
     meanwhile: impl FnOnce(),
 ) -> Result<Vec<Option<Proposal>>, Fault> {
-    let asked = regions
+    let buffers = regions
         .iter()
-        .map(|region| RegionBuffers::new(&uploads[region.question], region))
+        .map(|region| RegionBuffers::new(&uploads[region.query], region))
         .collect::<Result<Vec<_>, _>>()?;
-    let bindings: Vec<_> = asked.iter().map(RegionBuffers::bindings).collect();
-    let cleared: Vec<_> = asked.iter().map(RegionBuffers::outputs).collect();
-    let buffers = bindings.iter().zip(&cleared);
-    let dispatches: Vec<_> = asked
-        .iter()
-        .zip(buffers)
-        .map(|(asked, (bindings, cleared))| Dispatch {
-            pipeline: &asked.upload.pipeline,
-            bindings,
-            workgroups: asked.workgroups(),
-            cleared,
-        })
-        .collect();
-    let reads: Vec<_> = asked.iter().flat_map(RegionBuffers::reads).collect();
-    let (readings, ()) = gpu.submit_while(&dispatches, &reads, meanwhile)?;
-    if readings.len() != reads.len() {
+    let bindings: Vec<_> = buffers.iter().map(RegionBuffers::bindings).collect();
+    let cleared: Vec<_> = buffers.iter().map(RegionBuffers::outputs).collect();
+    let dispatch = |at: usize| Dispatch {
+        pipeline: &buffers[at].upload.pipeline,
+        bindings: &bindings[at],
+        workgroups: buffers[at].workgroups(),
+        cleared: &cleared[at],
+    };
+    let dispatches: Vec<_> = (0..buffers.len()).map(dispatch).collect();
+
+    let reads: Vec<_> = buffers.iter().flat_map(RegionBuffers::reads).collect();
+    let (readbacks, ()) = gpu.submit_while(&dispatches, &reads, meanwhile)?;
+    if readbacks.len() != reads.len() {
         return Err(Fault::Mismatch("a missing readback"));
     }
-    let mut readings = readings.into_iter();
-    let each = asked.iter().map(|asked| {
-        let [tallies, entries] = [readings.next(), readings.next()].map(Option::unwrap_or_default);
-        asked.proposal(&tallies, entries)
-    });
-    each.collect()
+
+    let mut readbacks = readbacks.into_iter();
+    let mut proposals = Vec::with_capacity(buffers.len());
+    for region in &buffers {
+        let tallies = readbacks.next().unwrap_or_default();
+        let entries = readbacks.next().unwrap_or_default();
+        proposals.push(region.proposal(&tallies, entries)?);
+    }
+    Ok(proposals)
 }
 
 /// A region with the buffers of its own.
 struct RegionBuffers<'t> {
     upload: &'t Upload<'t>,
-    region: &'t Region,
+    region: &'t FilterRegion,
     job: Lease,
     list: Lease,
     /// Entries that the list has room for.
@@ -139,14 +154,14 @@ struct RegionBuffers<'t> {
 }
 
 impl<'t> RegionBuffers<'t> {
-    fn new(upload: &'t Upload<'t>, region: &'t Region) -> Result<Self, Fault> {
+    fn new(upload: &'t Upload<'t>, region: &'t FilterRegion) -> Result<Self, Fault> {
         let gpu = upload.gpu;
-        let memory = upload.gpu.memory();
-        // At most 2^30 entries.
-        let bindable = (gpu.bindable_bytes() / 4).min(1 << 30) as usize;
+        let bindable = (gpu.bindable_bytes() / 4).min(MAX_ENTRIES) as usize;
         let pairs = region.left.len() * region.right.len();
-        let capacity = gpu.options().list_entries.max(LEAST_ENTRIES).min(pairs).min(bindable);
+        let capacity = gpu.options().list_entries.max(MIN_ENTRIES).min(pairs).min(bindable);
         let words = HEADER + TALLIES * region.left.len();
+
+        let memory = gpu.memory();
         let output = BufferUsages::STORAGE | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let job = job(upload, region, capacity);
         Ok(Self {
@@ -163,9 +178,16 @@ impl<'t> RegionBuffers<'t> {
     fn bindings(&self) -> [&wgpu::Buffer; 7] {
         let left = &self.upload.left;
         let right = self.upload.right();
-        let (l, r) = self.region.strips;
-        let codes = (&left.rows.strips[l].codes, &right.rows.strips[r].codes);
-        [&self.job, codes.0, codes.1, &left.tables[l], &right.tables[r], &self.list, &self.tallies]
+        let FilterRegion { left_strip, right_strip, .. } = *self.region;
+        [
+            &self.job,
+            &left.rows.strips[left_strip].codes,
+            &right.rows.strips[right_strip].codes,
+            &left.tables[left_strip],
+            &right.tables[right_strip],
+            &self.list,
+            &self.tallies,
+        ]
     }
 
     fn outputs(&self) -> [(&wgpu::Buffer, usize); 2] {
@@ -176,20 +198,24 @@ impl<'t> RegionBuffers<'t> {
         (groups(&self.region.right), groups(&self.region.left))
     }
 
-    fn reads(&self) -> [Reading<'_>; 2] {
-        [(&self.tallies, 0, self.words), (&self.list, 0, self.capacity.min(FIRST_READING))]
+    fn reads(&self) -> [Readback<'_>; 2] {
+        [
+            Readback::prefix(&self.tallies, self.words),
+            Readback::prefix(&self.list, self.capacity.min(FIRST_READBACK)),
+        ]
     }
 
     /// The pairs of the region and the tallies of its rows, or `None` where the list has no room for the pairs.
     fn proposal(&self, tallies: &[u32], mut entries: Vec<u32>) -> Result<Option<Proposal>, Fault> {
-        let (Some(&[found, done]), true) = (tallies.first_chunk::<HEADER>(), tallies.len() == self.words)
-        else {
-            return Err(Fault::Mismatch("a truncated readback"));
+        let [found, done] = match tallies.first_chunk::<HEADER>() {
+            Some(&header) if tallies.len() == self.words => header,
+            _ => return Err(Fault::Mismatch("a truncated readback")),
         };
-        let workgroups = self.workgroups();
-        if u64::from(done) != u64::from(workgroups.0) * u64::from(workgroups.1) {
+        let (across, down) = self.workgroups();
+        if u64::from(done) != u64::from(across) * u64::from(down) {
             return Err(Fault::Mismatch("unfinished workgroups"));
         }
+
         let rows = tallies[HEADER..].as_chunks::<TALLIES>().0.to_vec();
         let entries_of_rows: u64 = rows.iter().map(|&[.., entries]| u64::from(entries)).sum();
         let found = found as usize;
@@ -200,14 +226,17 @@ impl<'t> RegionBuffers<'t> {
         if found > self.capacity {
             return Ok(None);
         }
-        if found > FIRST_READING {
-            let rest = self.upload.gpu.submit(&[], &[(&self.list, FIRST_READING, found - FIRST_READING)])?;
+
+        if found > FIRST_READBACK {
+            let read = Readback { buffer: &self.list, first: FIRST_READBACK, words: found - FIRST_READBACK };
+            let rest = self.upload.gpu.submit(&[], &[read])?;
             entries.extend(rest.into_iter().flatten());
         }
         let Some(entries) = entries.get(..found) else {
             return Err(Fault::Mismatch("a truncated readback"));
         };
-        Ok(Some((self.pairs(entries, &rows)?, rows)))
+        let pairs = self.pairs(entries, &rows)?;
+        Ok(Some(Proposal { pairs, tallies: rows }))
     }
 
     /// The listed pairs, if each row has as many as were counted.
@@ -215,39 +244,37 @@ impl<'t> RegionBuffers<'t> {
         let region = self.region;
         let mut counted: Vec<u32> = rows.iter().map(|&[.., entries]| entries).collect();
         let pair = |&entry: &u32| {
-            let (i, j) = ((entry & !WRITTEN) >> 15, entry & 0x7FFF);
-            let place = (region.left.start + i as usize, region.right.start + j as usize);
-            let count = counted.get_mut(i as usize).filter(|count| **count > 0);
-            let sound = entry & WRITTEN != 0
-                && place.1 < region.right.end
-                && (!self.upload.question.triangle || place.0 < place.1);
-            match count {
-                Some(count) if sound => *count -= 1,
+            let row = ((entry & !WRITTEN) >> ROW_BITS) as usize;
+            let i = region.left.start + row;
+            let j = region.right.start + (entry & ROW_MASK) as usize;
+            let is_valid =
+                entry & WRITTEN != 0 && j < region.right.end && (!self.upload.query.triangle || i < j);
+            match counted.get_mut(row) {
+                Some(count) if *count > 0 && is_valid => *count -= 1,
                 _ => return Err(Fault::Mismatch("an entry of the list")),
             }
-            Ok((word(place.0), word(place.1)))
+            Ok((word(i), word(j)))
         };
         entries.iter().map(pair).collect()
     }
 }
 
-fn job(upload: &Upload<'_>, region: &Region, capacity: usize) -> Job {
-    let left = &upload.left.rows.strips[region.strips.0];
-    let right = &upload.right().rows.strips[region.strips.1];
-    let [mix_middle, mix_low, mix_shared] = upload.mix;
+fn job(upload: &Upload<'_>, region: &FilterRegion, capacity: usize) -> Job {
+    let left = &upload.left.rows.strips[region.left_strip];
+    let right = &upload.right().rows.strips[region.right_strip];
     Job {
         left_first: word(region.left.start - left.rows.start),
         left_rows: word(region.left.len()),
         right_first: word(region.right.start - right.rows.start),
         right_rows: word(region.right.len()),
         bit_chunks: word(upload.layout().bit_chunks),
-        triangle: u32::from(upload.question.triangle && region.strips.0 == region.strips.1),
-        structural_factor: structural_factor(upload.question),
+        triangle: u32::from(upload.query.triangle && region.left_strip == region.right_strip),
+        structural_factor: structural_factor(upload.query),
         capacity: word(capacity),
-        mix_middle,
-        mix_low,
-        mix_shared,
-        ..Layout::of(upload.question.left).job()
+        mix_middle: upload.mix.middle,
+        mix_low: upload.mix.low,
+        mix_shared: upload.mix.shared,
+        ..Layout::of(upload.query.left).job()
     }
 }
 

@@ -8,11 +8,11 @@ use std::sync::{Arc, OnceLock};
 use tensor_shaders::conflict_matrix::{MOST_ROWS, SIDE};
 use wgpu::BufferUsages;
 
-use super::checksum::{Sums, draw_columns};
+use super::checksum::{DigitSums, draw_weights};
 use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
 use super::fault::Fault;
-use super::memory::{Kept, Lease};
+use super::memory::{Lease, Reservation};
 use super::verifier::Verifier;
 use crate::accelerator::host::Phase;
 
@@ -25,11 +25,11 @@ const _: () = assert!(STRIP_ROWS <= MOST_ROWS && STRIP_ROWS.is_multiple_of(SIDE)
 pub(super) struct ResidentRows {
     pub(super) strips: Vec<Strip>,
     /// Two weights for each row.
-    pub(super) columns: Vec<[u32; 2]>,
-    sums: OnceLock<Sums>,
+    pub(super) weights: Vec<[u32; 2]>,
+    sums: OnceLock<DigitSums>,
     verifier: OnceLock<Verifier>,
     /// Their share of the memory that batches may keep.
-    kept: Option<Kept>,
+    kept: Option<Reservation>,
 }
 
 /// Some consecutive rows, in one buffer.
@@ -45,20 +45,30 @@ impl ResidentRows {
         let CodedRows::Deltas(batch) = rows else { return Self::upload(gpu, rows).map(Arc::new) };
         let slot = || batch.residence().lock();
         let is_here = |resident: &Self| resident.kept.as_ref().is_some_and(|kept| gpu.memory().keeps(kept));
-        let resident = slot().clone().and_then(|resident| resident.downcast().ok());
-        if let Some(resident) = resident.filter(|resident| is_here(resident)) {
+        let cached = slot().clone();
+        if let Some(cached) = cached
+            && let Ok(resident) = cached.downcast::<Self>()
+            && is_here(&resident)
+        {
             return Ok(resident);
         }
-        // Not under the lock: a thread that waits for others of its pool may be given a question about the same batch.
+
+        // Not under the lock: a thread that waits for others of its pool may be given a query about the same batch.
         let resident = Arc::new(Self::upload(gpu, rows)?);
-        *slot() = resident.kept.is_some().then(|| Arc::clone(&resident) as Arc<dyn Any + Send + Sync>);
+        *slot() = if resident.kept.is_some() {
+            Some(Arc::clone(&resident) as Arc<dyn Any + Send + Sync>)
+        } else {
+            None
+        };
         Ok(resident)
     }
 
     fn upload(gpu: &Gpu, rows: CodedRows<'_>) -> Result<Self, Fault> {
         let layout = Layout::of(rows);
-        let fitting = usize::try_from(gpu.most_bytes()).unwrap_or(usize::MAX) / layout.row_bytes().max(1);
+        let fitting =
+            usize::try_from(gpu.max_buffer_bytes()).unwrap_or(usize::MAX) / layout.row_bytes().max(1);
         let strip_rows = (fitting / SIDE * SIDE).clamp(SIDE, STRIP_ROWS);
+
         let strip = |first: usize| {
             let rows_of_strip = first..(first + strip_rows).min(rows.rows());
             let codes = Phase::Coding.run(|| layout.pack(rows, rows_of_strip.clone()));
@@ -66,11 +76,12 @@ impl ResidentRows {
             Ok(Strip { rows: rows_of_strip, codes })
         };
         let strips = (0..rows.rows()).step_by(strip_rows).map(strip).collect::<Result<Vec<_>, _>>()?;
+
         // Where there is no room, they are sent again another time.
-        let kept = gpu.memory().keep(strips.iter().map(|strip| strip.codes.size()).sum()).ok();
+        let kept = gpu.memory().reserve(strips.iter().map(|strip| strip.codes.size()).sum()).ok();
         Ok(Self {
             strips,
-            columns: draw_columns(rows.rows()),
+            weights: draw_weights(rows.rows()),
             sums: OnceLock::new(),
             verifier: OnceLock::new(),
             kept,
@@ -83,14 +94,12 @@ impl ResidentRows {
     }
 
     /// The weighted sums of these rows.
-    pub(super) fn sums(&self, rows: CodedRows<'_>) -> &Sums {
-        match self.sums.get() {
-            Some(sums) => sums,
-            None => {
-                // As in `of`, not while others would have to wait.
-                let sums = Sums::of(rows, &self.columns);
-                self.sums.get_or_init(|| sums)
-            }
+    pub(super) fn sums(&self, rows: CodedRows<'_>) -> &DigitSums {
+        if let Some(sums) = self.sums.get() {
+            return sums;
         }
+        // Computed outside the cell's lock, for the same reason as in `of`.
+        let sums = DigitSums::of(rows, &self.weights);
+        self.sums.get_or_init(|| sums)
     }
 }

@@ -10,16 +10,16 @@ use tensor_shaders::sparse_join::MOST_COLUMNS;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::level::host_level;
-use super::pair_lists::{Chunk, PairLists, Rule, Strip, strips};
+use super::pair_lists::{Chunk, PairLists, Rule, TileStrip, strips};
 use super::tile_rows::TileRows;
-use super::unit_rows::{self, LEAST_COSINE};
+use super::unit_rows::{self, MIN_COSINE};
 use crate::accelerator::{FOLDED_COLUMNS, is_folded};
 use crate::run::Fallback;
 use crate::sparse::reference::join::scored;
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// Whether the device supports a join, and it has enough pairs.
-pub(super) fn is_for_gpu(
+pub(super) fn check_shape(
     least_pairs: u64,
     pairs: &Pairs<'_>,
     similarity: Similarity,
@@ -27,8 +27,9 @@ pub(super) fn is_for_gpu(
 ) -> Result<(), Fallback> {
     let dim = pairs.left().dim() as usize;
     let by_cosine = similarity == Similarity::Cosine;
-    let least = if by_cosine { LEAST_COSINE.ten_thousandths() } else { 1 };
-    if !(least..=10_000).contains(&at_least.ten_thousandths()) || by_cosine && host_level().is_none() {
+    let least = if by_cosine { MIN_COSINE.ten_thousandths() } else { 1 };
+    let can_filter = (least..=10_000).contains(&at_least.ten_thousandths());
+    if !can_filter || (by_cosine && host_level().is_none()) {
         Err(Fallback::NoVersion)
     } else if dim > MOST_COLUMNS && !(by_cosine && is_folded(pairs)) {
         Err(Fallback::TooWide)
@@ -40,14 +41,14 @@ pub(super) fn is_for_gpu(
 }
 
 /// A join whose rows are on the device.
-pub(super) struct Join<'a> {
+pub(super) struct DeviceSparseJoin<'a> {
     lists: PairLists<'a>,
     pairs: Pairs<'a>,
     similarity: Similarity,
     at_least: Decimal,
 }
 
-impl<'a> Join<'a> {
+impl<'a> DeviceSparseJoin<'a> {
     pub(super) fn new(
         gpu: &'a Gpu,
         pairs: &Pairs<'a>,
@@ -60,7 +61,8 @@ impl<'a> Join<'a> {
             Similarity::Jaccard => upload_positions(gpu, batch, skip_empty_rows),
         };
         let left = upload(pairs.left())?;
-        let right = (!pairs.is_triangle()).then(|| upload(pairs.right())).transpose()?;
+        let right = if pairs.is_triangle() { None } else { Some(upload(pairs.right())?) };
+
         let rule = if similarity == Similarity::Cosine { Rule::Cosine } else { Rule::Jaccard(at_least) };
         let lists = PairLists::new(gpu, rule, left, right);
         Ok(Self { lists, pairs: *pairs, similarity, at_least })
@@ -74,6 +76,7 @@ impl<'a> Join<'a> {
         let Some(Chunk { end, pairs: listed }) = self.lists.next_chunk(cancellation)? else {
             return Ok(None);
         };
+
         let Self { pairs, similarity, at_least, .. } = *self;
         let decide = |&(i, j): &(u32, u32)| scored(&pairs, i as usize, j as usize, similarity, at_least);
         let found: Vec<_> = listed.par_iter().filter_map(decide).collect();
@@ -84,13 +87,19 @@ impl<'a> Join<'a> {
     }
 }
 
-fn upload_positions(gpu: &Gpu, batch: &SparseBatch<'_>, skip_empty_rows: bool) -> Result<Vec<Strip>, Fault> {
+fn upload_positions(
+    gpu: &Gpu,
+    batch: &SparseBatch<'_>,
+    skip_empty_rows: bool,
+) -> Result<Vec<TileStrip>, Fault> {
     let dim = batch.dim() as usize;
     strips(gpu, batch.rows(), TileRows::words_of_bits(dim), |rows| {
         let mut packed = TileRows::bits(rows.len(), dim, |row| batch.row(rows.start + row).0);
         if skip_empty_rows {
             // An empty row then counts as having one position, which it shares with no other.
-            packed.infos.iter_mut().for_each(|info| info.value = info.value.max(1));
+            for info in &mut packed.infos {
+                info.value = info.value.max(1);
+            }
         }
         packed
     })
@@ -101,16 +110,22 @@ fn upload_directions(
     batch: &SparseBatch<'_>,
     is_folded: bool,
     at_least: Decimal,
-) -> Result<Vec<Strip>, Fault> {
+) -> Result<Vec<TileStrip>, Fault> {
     let columns = if is_folded { FOLDED_COLUMNS } else { batch.dim() as usize };
     unit_rows::upload(gpu, batch.rows(), columns, |row, vector| {
         let (positions, values) = batch.row(row);
         let entries = positions.iter().zip(values).map(|(&at, &value)| (at, f64::from(value)));
         if is_folded {
-            entries.for_each(|(at, value)| vector[bucket(at)] += value * value);
-            vector.iter_mut().for_each(|square| *square = square.sqrt());
+            for (at, value) in entries {
+                vector[bucket(at)] += value * value;
+            }
+            for square in vector {
+                *square = square.sqrt();
+            }
         } else {
-            entries.for_each(|(at, value)| vector[at as usize] = value);
+            for (at, value) in entries {
+                vector[at as usize] = value;
+            }
         }
         at_least
     })

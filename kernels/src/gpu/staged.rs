@@ -6,16 +6,16 @@ use wgpu::BufferUsages;
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::memory::{Kept, Lease, buffer_size};
+use super::memory::{Lease, Reservation, buffer_size};
 
 pub(super) enum Staged {
-    OnDevice { buffer: Arc<Lease>, _kept: Kept },
+    OnDevice { buffer: Arc<Lease>, _kept: Reservation },
     OnHost(Vec<u8>),
 }
 
 impl Staged {
     pub(super) fn new(gpu: &Gpu, bytes: &[u8]) -> Result<Self, Fault> {
-        Ok(match gpu.memory().keep(buffer_size(bytes.len() as u64)) {
+        Ok(match gpu.memory().reserve(buffer_size(bytes.len() as u64)) {
             Ok(kept) => Self::OnDevice { buffer: upload(gpu, bytes)?, _kept: kept },
             Err(_) => Self::OnHost(bytes.to_vec()),
         })

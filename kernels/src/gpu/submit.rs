@@ -16,29 +16,53 @@ pub(super) struct Dispatch<'a> {
     pub(super) pipeline: &'a wgpu::ComputePipeline,
     /// Buffers in the order of their binding numbers.
     pub(super) bindings: &'a [&'a wgpu::Buffer],
+    /// Along x and y.
     pub(super) workgroups: (u32, u32),
     /// Buffers that begin as zeros, up to so many words.
     pub(super) cleared: &'a [(&'a wgpu::Buffer, usize)],
 }
 
-/// Words to be read: a buffer, the first word, how many.
-pub(super) type Reading<'a> = (&'a wgpu::Buffer, usize, usize);
+/// Consecutive words of a buffer that are copied to the host.
+#[derive(Clone, Copy)]
+pub(super) struct Readback<'a> {
+    pub(super) buffer: &'a wgpu::Buffer,
+    pub(super) first: usize,
+    pub(super) words: usize,
+}
+
+impl<'a> Readback<'a> {
+    /// The first `words` words.
+    pub(super) const fn prefix(buffer: &'a wgpu::Buffer, words: usize) -> Self {
+        Self { buffer, first: 0, words }
+    }
+
+    /// The single word at `index`.
+    pub(super) const fn word(buffer: &'a wgpu::Buffer, index: usize) -> Self {
+        Self { buffer, first: index, words: 1 }
+    }
+}
+
+/// What the last submission of a call copies, and the buffer that the host then maps.
+struct Download<'a> {
+    reads: &'a [Readback<'a>],
+    staging: &'a Lease,
+}
 
 impl Gpu {
     /// Runs dispatches one after the other and gives what is read after them. Waits as long as the options allow.
     pub(super) fn submit(
         &self,
         dispatches: &[Dispatch<'_>],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
     ) -> Result<Vec<Vec<u32>>, Fault> {
-        self.submit_while(dispatches, reads, || ()).map(|(readings, ())| readings)
+        self.submit_while(dispatches, reads, || ()).map(|(readbacks, ())| readbacks)
     }
 
     /// As [`submit`](Self::submit), and runs `meanwhile` on the CPU while the device works.
     pub(super) fn submit_while<T>(
         &self,
         dispatches: &[Dispatch<'_>],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
         meanwhile: impl FnOnce() -> T,
     ) -> Result<(Vec<Vec<u32>>, T), Fault> {
         self.submit_batches(&[dispatches], reads, meanwhile, copied)
@@ -48,17 +72,17 @@ impl Gpu {
     pub(super) fn submit_steps<T>(
         &self,
         steps: &[(Dispatch<'_>, u64)],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
         meanwhile: impl FnOnce() -> T,
     ) -> Result<(Vec<Vec<u32>>, T), Fault> {
         self.submit_and_read(steps, reads, meanwhile, copied)
     }
 
-    /// The same without a copy: `read` gets each reading where the driver has mapped it, and what `meanwhile` returned.
+    /// The same without a copy: `read` gets each readback where the driver has mapped it, and what `meanwhile` returned.
     pub(super) fn submit_and_read<T, R>(
         &self,
         steps: &[(Dispatch<'_>, u64)],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
         meanwhile: impl FnOnce() -> T,
         read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
     ) -> Result<R, Fault> {
@@ -71,7 +95,8 @@ impl Gpu {
     /// Runs dispatches, reads nothing, and returns how long that took.
     pub(super) fn time(&self, dispatches: &[Dispatch<'_>]) -> Result<Duration, Fault> {
         let began = Instant::now();
-        self.wait(self.start(dispatches, None)?)?;
+        let submission = self.start(dispatches, None)?;
+        self.wait(submission)?;
         Ok(began.elapsed())
     }
 
@@ -80,23 +105,30 @@ impl Gpu {
     fn submit_batches<T, R>(
         &self,
         batches: &[&[Dispatch<'_>]],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
         meanwhile: impl FnOnce() -> T,
         read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
     ) -> Result<R, Fault> {
-        self.still_there()?;
-        let words: usize = reads.iter().map(|&(_, _, words)| words).sum();
+        self.check_alive()?;
+        let words: usize = reads.iter().map(|read| read.words).sum();
         let usage = wgpu::BufferUsages::MAP_READ | wgpu::BufferUsages::COPY_DST;
         let staging = self.memory().lease(self, bytes(words), usage)?;
-        let start =
-            |at: usize| self.start(batches[at], (at + 1 == batches.len()).then_some((reads, &staging)));
+
+        let start = |at: usize| {
+            let is_last = at + 1 == batches.len();
+            let download = if is_last { Some(Download { reads, staging: &staging }) } else { None };
+            self.start(batches[at], download)
+        };
         let mut in_flight = start(0)?;
         let value = meanwhile();
         for next in 1..batches.len() {
-            self.wait(std::mem::replace(&mut in_flight, start(next)?))?;
+            let queued = start(next)?;
+            self.wait(in_flight)?;
+            in_flight = queued;
         }
+
         let view = Phase::Driver.run(|| self.map(&staging, words, in_flight))?;
-        let result = Phase::Checksums.run(|| self.split(&view, reads, |readings| read(readings, value)));
+        let result = Phase::Checksums.run(|| self.split(&view, reads, |readbacks| read(readbacks, value)));
         Phase::Driver.run(|| {
             drop(view);
             staging.unmap();
@@ -104,40 +136,41 @@ impl Gpu {
         result
     }
 
-    /// Divides mapped bytes into the readings. Each one that reaches `read` has the length that was asked for.
+    /// Divides mapped bytes into the readbacks. Each one that reaches `read` has the length that was asked for.
     fn split<R>(
         &self,
         mapped: &[u8],
-        reads: &[Reading<'_>],
+        reads: &[Readback<'_>],
         read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
     ) -> Result<R, Fault> {
-        let lengths = || reads.iter().map(|&(.., words)| words);
+        let lengths = || reads.iter().map(|read| read.words);
         let mut rest: &[u32] = bytemuck::try_cast_slice(mapped).unwrap_or_default();
         let mut tampered: Vec<Vec<u32>>;
-        let mut readings: Vec<_> = lengths().map_while(|words| rest.split_off(..words)).collect();
+        let mut readbacks: Vec<_> = lengths().map_while(|words| rest.split_off(..words)).collect();
         if let Some(tamper) = &self.options().tamper {
-            tampered = readings.into_iter().map(<[u32]>::to_vec).collect();
+            tampered = readbacks.into_iter().map(<[u32]>::to_vec).collect();
             tamper(&mut tampered);
-            readings = tampered.iter().map(Vec::as_slice).collect();
+            readbacks = tampered.iter().map(Vec::as_slice).collect();
         }
-        let is_whole = readings.iter().map(|reading| reading.len()).eq(lengths());
-        if is_whole { read(&readings) } else { Err(Fault::Mismatch("a truncated readback")) }
+
+        let is_whole = readbacks.iter().map(|readback| readback.len()).eq(lengths());
+        if is_whole { read(&readbacks) } else { Err(Fault::Mismatch("a truncated readback")) }
     }
 
     /// Submits dispatches, and copies of what is to be read into a staging buffer.
     fn start(
         &self,
         dispatches: &[Dispatch<'_>],
-        copies: Option<(&[Reading<'_>], &Lease)>,
+        download: Option<Download<'_>>,
     ) -> Result<wgpu::SubmissionIndex, Fault> {
         self.checked(|device| {
             let mut encoder = device.create_command_encoder(&wgpu::CommandEncoderDescriptor::default());
             for dispatch in dispatches {
                 encode(device, &mut encoder, dispatch);
             }
-            if let Some((reads, staging)) = copies {
+            if let Some(Download { reads, staging }) = download {
                 let mut at = 0;
-                for &(buffer, first, words) in reads {
+                for &Readback { buffer, first, words } in reads {
                     encoder.copy_buffer_to_buffer(buffer, bytes(first), staging, at, bytes(words));
                     at += bytes(words);
                 }
@@ -155,12 +188,14 @@ impl Gpu {
                 self.checked(|device| panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait))))?;
             waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))
         };
+
         match poll(Some(submission))? {
             Ok(_) => Ok(()),
             Err(wgpu::PollError::Timeout) => Err(self.timed_out(timeout)),
             // A lost device drops submissions silently, and reports its loss only in a poll for those that it took.
             Err(error @ wgpu::PollError::WrongSubmissionIndex(..)) => {
-                poll(None).and(Err(Fault::Refused(error.to_string())))
+                let _status = poll(None)?;
+                Err(Fault::Refused(error.to_string()))
             }
         }
     }
@@ -181,13 +216,14 @@ impl Gpu {
                 let _ = done.send(result);
             });
         })?;
+
         self.wait(copied)?;
-        // Another thread's poll may be about to say so.
+        // Another thread's poll may still be about to run the callback.
         let rest = timeout.saturating_sub(began.elapsed());
         match mapped.recv_timeout(rest) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                self.still_there()?;
+                self.check_alive()?;
                 return Err(Fault::Refused(error.to_string()));
             }
             Err(_) => return Err(self.timed_out(timeout)),
@@ -196,8 +232,9 @@ impl Gpu {
     }
 }
 
-fn copied<T>(readings: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault> {
-    Ok((Phase::Copying.run(|| readings.iter().map(|reading| reading.to_vec()).collect()), value))
+fn copied<T>(readbacks: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault> {
+    let copies = Phase::Copying.run(|| readbacks.iter().map(|readback| readback.to_vec()).collect());
+    Ok((copies, value))
 }
 
 /// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.
@@ -210,7 +247,8 @@ fn batches(works: impl ExactSizeIterator<Item = u64>, most: u64) -> Vec<Range<us
         sum = sum.saturating_add(work);
         if sum > most && step > first {
             batches.push(first..step);
-            (first, sum) = (step, work);
+            first = step;
+            sum = work;
         }
     }
     batches.push(first..steps);
@@ -222,6 +260,7 @@ fn encode(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispatch: &
     for &(buffer, words) in *cleared {
         encoder.clear_buffer(buffer, 0, Some(bytes(words)));
     }
+
     let entries: Vec<_> = (0..)
         .zip(*bindings)
         .map(|(binding, buffer)| wgpu::BindGroupEntry { binding, resource: buffer.as_entire_binding() })
@@ -229,6 +268,7 @@ fn encode(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispatch: &
     let layout = &pipeline.get_bind_group_layout(0);
     let group =
         device.create_bind_group(&wgpu::BindGroupDescriptor { label: None, layout, entries: &entries });
+
     let mut pass = encoder.begin_compute_pass(&wgpu::ComputePassDescriptor::default());
     pass.set_pipeline(pipeline);
     pass.set_bind_group(0, &group, &[]);

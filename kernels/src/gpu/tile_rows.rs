@@ -15,13 +15,13 @@
 //!
 //! They cover the products, and what a kernel adds to them; not what is decided from them.
 
-use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use rayon::prelude::*;
 use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE};
 
 use super::level::host_level;
+use super::secret::Secret;
 use crate::accelerator::host::Phase;
 use crate::coding::row_coder::RowCoder;
 use crate::platform::bits::set_bits;
@@ -37,7 +37,7 @@ pub(super) struct TileRows {
     rows: usize,
     element: Element,
     pub(super) fours: Vec<[u32; FOUR]>,
-    /// One for every row, those that fill up included.
+    /// One for every row, padding included.
     pub(super) infos: Vec<Row>,
 }
 
@@ -96,7 +96,7 @@ impl WeightedSums {
         }
     }
 
-    /// The checksums of all pairs of one of the rows and this one, of signed bytes, which has no weights of its own.
+    /// The checksums of all pairs of one of the rows and this one, of int8 codes, which has no weights of its own.
     pub(super) fn checksums_with(&self, row: &[i8]) -> [u32; 2] {
         std::array::from_fn(|k| {
             let products = self.0[k].iter().zip(row);
@@ -132,7 +132,7 @@ pub(super) fn weighted(numbers: impl Iterator<Item = (u32, [u32; 2])>) -> [u32; 
 }
 
 impl TileRows {
-    /// Rows of `dim` signed bytes, filled up to a multiple of `multiple` tiles. `fill` writes a row, which is zero before, and
+    /// Rows of `dim` int8 codes, padded to a multiple of `multiple` tiles. `fill` writes a row, which is zero before, and
     /// returns its value.
     pub(super) fn bytes(
         rows: usize,
@@ -145,7 +145,7 @@ impl TileRows {
             words.fill(0);
             (fill(row, &mut bytemuck::cast_slice_mut(words)[..dim]), ())
         };
-        Self::pack((rows, words, Element::Byte), multiple, || (), fill).0
+        Self::pack(rows, words, Element::Byte, multiple, || (), fill).0
     }
 
     /// The same for rows that are rounded. `code` writes a row with its padding, and returns its value and what else the
@@ -161,7 +161,9 @@ impl TileRows {
             code(coder, row, bytemuck::cast_slice_mut(words))
         };
         Self::pack(
-            (rows, Self::words_of_bytes(dim), Element::Byte),
+            rows,
+            Self::words_of_bytes(dim),
+            Element::Byte,
             multiple,
             || RowCoder::new(level, dim),
             fill,
@@ -180,11 +182,14 @@ impl TileRows {
             // At most `dim`, which the callers keep to 2^16.
             ((positions.len() as u32).cast_signed(), ())
         };
-        Self::pack((rows, words, Element::Bit), 1, || (), row_words).0
+        Self::pack(rows, words, Element::Bit, 1, || (), row_words).0
     }
 
+    /// Lays out rows of `words` words, a tile to a task. `fill` writes one row, with the help of the task's `scratch`.
     fn pack<S, T: Clone + Default + Send>(
-        (rows, words, element): (usize, usize, Element),
+        rows: usize,
+        words: usize,
+        element: Element,
         multiple: usize,
         scratch: impl Fn() -> S + Sync,
         fill: impl Fn(&mut S, usize, &mut [u32]) -> (i32, T) + Sync,
@@ -196,16 +201,19 @@ impl TileRows {
             let mut known = vec![T::default(); rows];
             let mut infos: Vec<_> =
                 (0..padded).map(|row| Row { value: 0, weights: secret.weights(row) }).collect();
+
             let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos.par_chunks_mut(SIDE));
             tiles.zip(known.par_chunks_mut(SIDE)).enumerate().for_each_init(
                 || (scratch(), vec![0; FOUR * words]),
                 |(scratch, by_row), (tile, ((fours, infos), known))| {
                     for (four, known) in known.chunks_mut(FOUR).enumerate() {
+                        // Rows that pad the last group of four are zero.
                         by_row[known.len() * words..].fill(0);
-                        for ((slot, known), out) in
-                            (four * FOUR..).zip(known).zip(by_row.chunks_exact_mut(words))
-                        {
-                            (infos[slot].value, *known) = fill(scratch, tile * SIDE + slot, out);
+                        let slots = (four * FOUR..).zip(known);
+                        for ((slot, known), out) in slots.zip(by_row.chunks_exact_mut(words)) {
+                            let (value, extra) = fill(scratch, tile * SIDE + slot, out);
+                            infos[slot].value = value;
+                            *known = extra;
                         }
                         element.interleave(by_row, fours, four);
                     }
@@ -283,39 +291,6 @@ impl Element {
     }
 }
 
-/// Numbers that a device cannot have met before, made from the standard library's source of unpredictable ones. None of
-/// them reaches a result.
-pub(super) struct Secret(u64);
-
-impl Secret {
-    pub(super) fn new() -> Self {
-        Self(RandomState::new().hash_one(0u8))
-    }
-
-    /// Two odd numbers for a row: the halves of a SplitMix64 output.
-    pub(super) fn weights(&self, row: usize) -> [u32; 2] {
-        let mut z = self.0.wrapping_add((row as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^= z >> 31;
-        [(z >> 32) as u32 | 1, z as u32 | 1]
-    }
-
-    /// Rows of so many for the CPU to compute again: 16 that a device cannot foresee, or all if there are no more.
-    pub(super) fn sample(rows: usize) -> Vec<usize> {
-        const SAMPLE: usize = 16;
-        let secret = Self::new();
-        (0..rows.min(SAMPLE))
-            .map(|draw| if rows > SAMPLE { secret.row_of(rows, draw) } else { draw })
-            .collect()
-    }
-
-    /// A row of so many, for each number another one. Weights are odd: among an even number they would never name an even row.
-    pub(super) fn row_of(&self, rows: usize, number: usize) -> usize {
-        (self.weights(number)[0] >> 1) as usize % rows
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -371,13 +346,5 @@ mod tests {
             }
         }
         assert_eq!(packed.sums().checksums(&packed.sums()), expected);
-    }
-
-    #[test]
-    fn weights_are_odd_and_differ() {
-        let secret = Secret::new();
-        let weights: std::collections::BTreeSet<_> = (0..1000).map(|row| secret.weights(row)).collect();
-        assert_eq!(weights.len(), 1000);
-        assert!(weights.iter().flatten().all(|weight| weight % 2 == 1));
     }
 }

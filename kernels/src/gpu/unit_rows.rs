@@ -5,14 +5,14 @@ use tensor_shaders::sparse_join::{MOST_SCALE, row_value};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::level::host_level;
-use super::pair_lists::{Strip, strips};
+use super::pair_lists::{TileStrip, strips};
 use super::tile_rows::TileRows;
 use crate::coding::row_coder::{Extent, MAX_CODE, RowCoder};
 use crate::types::Decimal;
 
 /// The least threshold for which the filter is used. Rounding widens a threshold by up to about this much, so below it
 /// even orthogonal pairs are listed.
-pub(super) const LEAST_COSINE: Decimal = Decimal::from_ten_thousandths(500);
+pub(super) const MIN_COSINE: Decimal = Decimal::from_ten_thousandths(500);
 
 /// More than f64 arithmetic moves a scaled row: (n + 8) · 2⁻⁵³ · 2¹² for sums of n < 2³² terms.
 const FLOAT_ERROR: f64 = 0.01;
@@ -24,7 +24,7 @@ pub(super) fn upload(
     rows: usize,
     columns: usize,
     fill: impl Fn(usize, &mut [f64]) -> Decimal + Sync,
-) -> Result<Vec<Strip>, Fault> {
+) -> Result<Vec<TileStrip>, Fault> {
     // Callers offer the device no work without one.
     let level = host_level().ok_or_else(|| Fault::Refused("the CPU has no vector units".to_owned()))?;
     strips(gpu, rows, TileRows::words_of_bytes(columns), |rows| {
@@ -44,6 +44,7 @@ fn round(coder: &mut RowCoder<'_>, at_least: Decimal, codes: &mut [i8]) -> i32 {
         // It has no direction and reaches no threshold. This value leaves out nearly all of its pairs.
         return row_value(MOST_SCALE, 0, 10_000);
     }
+
     let scale = ((MAX_CODE * length / peak) as u32).min(MOST_SCALE);
     let step = length / f64::from(scale);
     let error = (coder.round(step, codes) / step + FLOAT_ERROR).ceil() as u32;

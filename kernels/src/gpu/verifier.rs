@@ -22,10 +22,13 @@ use crate::platform::prefetch::prefetch;
 const BLOCK: usize = 128;
 /// Prefetch distance, in bytes.
 const AHEAD: usize = 2_048;
+/// Bytes of a cache line, and the lines that the sums of a block take.
+const LINE_BYTES: usize = 64;
+const BLOCK_LINES: usize = BLOCK * size_of::<[u32; 2]>() / LINE_BYTES;
 
 /// What the sums of a left row have given so far.
 #[derive(Clone, Default)]
-pub(super) struct Answer {
+pub(super) struct RowOutcome {
     /// The right rows that may not be orthogonal to it, ascending.
     pub(super) partners: Vec<u32>,
     pub(super) weight: i128,
@@ -35,35 +38,45 @@ pub(super) struct Answer {
 #[derive(Debug)]
 pub(super) struct Verifier {
     weights: Vec<i64>,
-    /// By position: Σ r(j)·bₚ, and Σ r(j) of the rows that have it.
-    sums: Vec<(i128, i128)>,
+    sums: Vec<PositionSums>,
     /// [`Row::root`], and the number of positions.
     roots: Vec<u32>,
     positions: Vec<u32>,
+}
+
+/// The weighted sums of all right rows at one position p.
+#[derive(Debug, Clone, Copy, Default)]
+struct PositionSums {
+    /// Σ r(j)·bₚ.
+    codes: i128,
+    /// Σ r(j) of the rows that have the position.
+    present: i128,
 }
 
 impl Verifier {
     pub(super) fn new(right: CodedRows<'_>) -> Self {
         let mut draws = draws();
         let weights: Vec<_> = (0..right.rows()).map(|_| draws.next_u64().cast_signed()).collect();
-        let mut sums = vec![(0, 0); right.dim()];
+
+        let mut sums = vec![PositionSums::default(); right.dim()];
         for (row, &weight) in weights.iter().enumerate() {
             right.components(row).for_each(|component| {
                 // Fewer than 2³² terms below 2⁷⁹.
-                let (codes, present) = &mut sums[component.position];
+                let PositionSums { codes, present } = &mut sums[component.position];
                 *codes += i128::from(weight) * i128::from(component.code());
                 *present += i128::from(weight);
             });
         }
+
         let roots = (0..right.rows()).map(|row| root(right.squared_norm(row))).collect();
         let positions = (0..right.rows()).map(|row| right.positions(row) as u32).collect();
         Self { weights, sums, roots, positions }
     }
 
-    /// What the numbers of a left row with all right rows must weigh.
+    /// The weighted sum that the numbers of a left row with all right rows must have.
     pub(super) fn expected(&self, left: CodedRows<'_>, row: usize) -> i128 {
         left.components(row).fold(0, |sum: i128, component| {
-            let (codes, present) = self.sums[component.position];
+            let PositionSums { codes, present } = self.sums[component.position];
             sum.wrapping_add(codes.wrapping_mul((component.code() << SHARED_BITS).into()))
                 .wrapping_add(present)
         })
@@ -77,21 +90,24 @@ impl Verifier {
         structural: u32,
         first: usize,
         sums: &[[u32; 2]],
-        answer: &mut Answer,
+        outcome: &mut RowOutcome,
     ) {
         compiled_for(
             host_level(),
             #[inline(always)]
             || {
                 for (first, sums) in (first..).step_by(BLOCK).zip(sums.chunks(BLOCK)) {
-                    (0..BLOCK / 8).for_each(|line| prefetch(sums, AHEAD + 64 * line));
-                    answer.weight = answer.weight.wrapping_add(weigh(sums, &self.weights[first..]));
+                    for line in 0..BLOCK_LINES {
+                        prefetch(sums, AHEAD + LINE_BYTES * line);
+                    }
+                    outcome.weight = outcome.weight.wrapping_add(weigh(sums, &self.weights[first..]));
+
                     let roots = &self.roots[first..][..sums.len()];
                     let positions = &self.positions[first..][..sums.len()];
                     if !all_clearly_pass(sums, *left, roots, positions, structural) {
                         let others = (0..sums.len())
                             .filter(|&at| !passes(sums[at], left, roots[at], positions[at], structural));
-                        answer.partners.extend(others.map(|at| (first + at) as u32));
+                        outcome.partners.extend(others.map(|at| (first + at) as u32));
                     }
                 }
             },
@@ -135,12 +151,9 @@ fn all_clearly_pass(sums: &[[u32; 2]], left: Row, roots: &[u32], positions: &[u3
 fn passes(words: [u32; 2], left: &Row, root: u32, positions: u32, structural: u32) -> bool {
     let number = number(words);
     let right = Row { root, positions: structural * positions, ..Row::default() };
-    is_orthogonal(
-        (number >> SHARED_BITS, number as u32 % (1 << SHARED_BITS)),
-        left,
-        &right,
-        10_000 + structural,
-    )
+    let dot = number >> SHARED_BITS;
+    let shared = number as u32 % (1 << SHARED_BITS);
+    is_orthogonal(dot, shared, left, &right, 10_000 + structural)
 }
 
 #[cfg(test)]

@@ -14,13 +14,17 @@ pub(super) const MAX_STEP: f32 = (1_u64 << 40) as f32;
 pub(super) const MIN_STEP: f32 = 1.0 / MAX_STEP;
 /// Adding it to a small number leaves the nearest integer in the low bits.
 const ROUNDER: f32 = 12_582_912.0;
+/// The exponent of an f32. Alone, it is the next lower power of two.
+const EXPONENT_BITS: u32 = 0x7F80_0000;
+/// The bits of an f32 below its eight most significant ones.
+const LOW_BITS: u32 = 0xFFFF;
 
 /// The blocks of a code.
 pub(super) const fn blocks(dim: usize) -> usize {
     dim.div_ceil(BLOCK)
 }
 
-pub(super) struct Coder {
+pub(super) struct NodeCoder {
     pub(super) metric: Metric,
     pub(super) centre: Vec<f32>,
     /// A power of two that brings typical components near 1.
@@ -31,7 +35,7 @@ pub(super) struct Coder {
 
 /// What the bytes of a code stand for.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub(super) struct Terms {
+pub(super) struct CodeTerms {
     /// The value of a byte of 1.
     pub(super) step: f32,
     /// The squared length of the vector.
@@ -40,13 +44,14 @@ pub(super) struct Terms {
     pub(super) sum: i32,
 }
 
-impl Terms {
+impl CodeTerms {
     #[inline(always)]
     pub(super) fn of(bytes: &[ByteBlock], step: f32) -> Self {
         let mut sum = 0;
         let mut square = 0;
         for &byte in bytes.as_flattened() {
-            (sum, square) = (sum + i32::from(byte), square + i32::from(byte) * i32::from(byte));
+            sum += i32::from(byte);
+            square += i32::from(byte) * i32::from(byte);
         }
         Self { step, square: step * step * square as f32, sum }
     }
@@ -56,21 +61,21 @@ impl Terms {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Code<'a> {
     pub(super) bytes: &'a [ByteBlock],
-    pub(super) terms: Terms,
+    pub(super) terms: CodeTerms,
 }
 
 /// The output of the coder, with its scratch memory.
 #[derive(Default)]
-pub(super) struct Coded {
+pub(super) struct CodeBuffer {
     bytes: Vec<ByteBlock>,
-    terms: Terms,
+    terms: CodeTerms,
     values: [Vec<f32>; 2],
 }
 
-impl Coded {
+impl CodeBuffer {
     pub(super) fn new(dim: usize) -> Self {
         let values = [(); 2].map(|()| vec![0.0; blocks(dim) * BLOCK]);
-        Self { bytes: vec![[0; BLOCK]; blocks(dim)], terms: Terms::default(), values }
+        Self { bytes: vec![[0; BLOCK]; blocks(dim)], terms: CodeTerms::default(), values }
     }
 
     pub(super) fn code(&self) -> Code<'_> {
@@ -78,7 +83,7 @@ impl Coded {
     }
 }
 
-impl Coder {
+impl NodeCoder {
     pub(super) fn new(metric: Metric, centre: Vec<f32>, scale: f32) -> Self {
         let factors =
             (0..centre.len() as u64).map(|column| if mix(column) & 1 == 0 { scale } else { -scale });
@@ -87,19 +92,22 @@ impl Coder {
 
     /// Takes medians of a sample, so that a few huge values spoil nothing.
     pub(super) fn fit(metric: Metric, dim: usize, sample: &[&[f32]]) -> Self {
-        let sample: Vec<_> = sample.iter().filter_map(|&row| Some((row, normaliser(metric, row)?))).collect();
+        let sample: Vec<_> =
+            sample.iter().filter_map(|&row| normaliser(metric, row).map(|factor| (row, factor))).collect();
         let value = |&(row, factor): &(&[f32], f64), column: usize| (f64::from(row[column]) * factor) as f32;
         let centre: Vec<f32> =
             (0..dim).map(|column| median(sample.iter().map(|row| value(row, column)).collect())).collect();
+
         let size =
             |row| (0..dim).map(|column| (value(row, column) - centre[column]).abs()).fold(0.0, f32::max);
         let typical = median(sample.iter().map(size).filter(|&size| size > 0.0).collect()).clamp(1e-37, 1e37);
-        Self::new(metric, centre, f32::from_bits(typical.recip().to_bits() & 0x7F80_0000))
+        let scale = f32::from_bits(typical.recip().to_bits() & EXPONENT_BITS);
+        Self::new(metric, centre, scale)
     }
 
     /// Returns whether the vector has a code. One of zeros has none for the cosine, nor has one that is some 10¹² times
     /// larger than usual.
-    pub(super) fn encode(&self, level: Option<Level>, vector: &[f32], out: &mut Coded) -> bool {
+    pub(super) fn encode(&self, level: Option<Level>, vector: &[f32], out: &mut CodeBuffer) -> bool {
         compiled_for(
             level,
             #[inline(always)]
@@ -113,23 +121,26 @@ impl Coder {
                     *value = ((f64::from(x) * normaliser) as f32 - centre) * factor;
                 }
                 padding.fill(0.0);
+
                 for _ in 0..BLOCK.ilog2() / 2 {
                     butterflies(values, other);
                     butterflies(other, values);
                 }
+
                 // As integers, magnitudes keep their order and a NaN is the greatest.
                 let greatest = values.iter().fold(0, |most, value| most.max(value.abs().to_bits()));
                 let least_step = f32::from_bits(greatest) / f32::from(MAX_BYTE);
                 if least_step.is_nan() || least_step > MAX_STEP {
                     return false;
                 }
+
                 // With a step of eight significant bits, rows that differ only by rounding mostly have one code.
-                let step = f32::from_bits((least_step.max(MIN_STEP).to_bits() + 0xFFFF) & !0xFFFF);
+                let step = f32::from_bits((least_step.max(MIN_STEP).to_bits() + LOW_BITS) & !LOW_BITS);
                 let per_step = step.recip();
                 for (byte, value) in out.bytes.as_flattened_mut().iter_mut().zip(&*values) {
                     *byte = (value * per_step + ROUNDER).to_bits() as i8;
                 }
-                out.terms = Terms::of(&out.bytes, step);
+                out.terms = CodeTerms::of(&out.bytes, step);
                 true
             },
         )
@@ -142,6 +153,7 @@ fn normaliser(metric: Metric, vector: &[f32]) -> Option<f64> {
     if metric == Metric::L2 {
         return Some(1.0);
     }
+
     let mut lanes = [0.0; 16];
     let (chunks, rest) = vector.as_chunks::<16>();
     for chunk in chunks {

@@ -1,6 +1,6 @@
 //! The quantised nodes, and squared distances to them: coarse ones from 4-bit codes, and finer ones from int8 codes.
 
-use super::coder::{Code, Terms};
+use super::coder::{Code, CodeTerms};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
@@ -9,17 +9,18 @@ use crate::simd::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibb
 use crate::simd::vectors::at_most;
 use crate::types::KernelError;
 
-/// Prefetch distance in a list of nodes.
-const AHEAD: usize = 12;
+/// Prefetch distances in a list of nodes, for their nibbles and for their bytes.
+const NIBBLE_CODES_AHEAD: usize = 12;
+const BYTE_CODES_AHEAD: usize = 8;
 /// The step of the best uniform quantiser with 16 levels for a normal distribution, in standard deviations.
 const NIBBLE_STEP: f32 = 0.335;
 
 /// A node and its squared distance from a query, which sort by the distance and then by the node. The lowest bit says
 /// whether a walk has followed the node's edges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) struct Key(u64);
+pub(super) struct NodeKey(u64);
 
-impl Key {
+impl NodeKey {
     pub(super) const LAST: Self = Self(u64::MAX);
 
     #[inline(always)]
@@ -50,11 +51,11 @@ impl Key {
     }
 }
 
-pub(super) struct Codes {
+pub(super) struct NodeCodes {
     /// Of one node.
     blocks: usize,
     pub(super) bytes: AlignedBuf<ByteBlock>,
-    pub(super) terms: Vec<Terms>,
+    pub(super) terms: Vec<CodeTerms>,
     nibbles: AlignedBuf<NibbleBlock>,
     /// The squared length, and the factor of the nibbles. Nibble c stands for 2c − 15 times that factor, which makes
     /// the node's product with itself come out right.
@@ -67,7 +68,7 @@ pub(super) fn allocate<T: bytemuck::Pod>(len: usize) -> Result<AlignedBuf<T>, Ke
     AlignedBuf::try_zeroed(len).ok_or(KernelError::OutOfMemory { what: "the graph", bytes })
 }
 
-impl Codes {
+impl NodeCodes {
     /// Derives all else from the bytes and the step of each node.
     pub(super) fn new(
         blocks: usize,
@@ -76,10 +77,11 @@ impl Codes {
     ) -> Result<Self, KernelError> {
         let mut nibbles = allocate(bytes.len())?;
         let mut nibble_terms = allocate(steps.len())?;
+
         let nodes =
             bytes.chunks(blocks).zip(steps).zip(nibbles.chunks_mut(blocks).zip(nibble_terms.iter_mut()));
         let derive = |((bytes, &step), (nibbles, nibble_terms)): ((_, _), (_, &mut [f32; 2]))| {
-            let terms = Terms::of(bytes, step);
+            let terms = CodeTerms::of(bytes, step);
             *nibble_terms = [terms.square, step * to_nibbles(bytes, nibbles)];
             terms
         };
@@ -96,7 +98,7 @@ impl Codes {
     }
 
     pub(super) const fn node_bytes(blocks: usize) -> usize {
-        blocks * (size_of::<ByteBlock>() + size_of::<NibbleBlock>()) + size_of::<(Terms, [f32; 2])>()
+        blocks * (size_of::<ByteBlock>() + size_of::<NibbleBlock>()) + size_of::<(CodeTerms, [f32; 2])>()
     }
 
     pub(super) fn get(&self, node: u32) -> Code<'_> {
@@ -113,10 +115,11 @@ impl Codes {
 
 /// Writes the nibbles, and returns their factor in steps of the bytes.
 fn to_nibbles(bytes: &[ByteBlock], nibbles: &mut [NibbleBlock]) -> f32 {
-    let square = Terms::of(bytes, 1.0).square;
+    let square = CodeTerms::of(bytes, 1.0).square;
     let deviation = (square / size_of_val(bytes) as f32).sqrt();
     // In units of 1/256, so that the products fit 16 bits.
     let per_step = (256.0 / (NIBBLE_STEP * deviation).max(1.0)) as i16;
+
     let mut product = 0;
     for (bytes, nibbles) in bytes.iter().zip(nibbles) {
         let mut levels = [0; 64];
@@ -136,7 +139,7 @@ fn to_nibbles(bytes: &[ByteBlock], nibbles: &mut [NibbleBlock]) -> f32 {
 pub(super) struct CodesView<'a> {
     blocks: usize,
     bytes: &'a [ByteBlock],
-    terms: &'a [Terms],
+    terms: &'a [CodeTerms],
     nibbles: &'a [NibbleBlock],
     nibble_terms: &'a [[f32; 2]],
 }
@@ -159,42 +162,45 @@ impl<'a> CodesView<'a> {
         level: Option<Level>,
         query: Code<'_>,
         nodes: &[u32],
-        limit: Key,
-        keys: &mut Vec<Key>,
+        limit: NodeKey,
+        keys: &mut Vec<NodeKey>,
     ) {
         let bytes = &query.bytes[..self.blocks];
         let row_bytes = self.blocks * size_of::<NibbleBlock>();
         let prefetch_terms = |node: u32| prefetch(self.nibble_terms, node as usize * size_of::<[f32; 2]>());
-        for &node in nodes.iter().take(AHEAD) {
+        for &node in nodes.iter().take(NIBBLE_CODES_AHEAD) {
             for line in 0..row_bytes.div_ceil(64) {
                 prefetch(self.nibbles, node as usize * row_bytes + 64 * line);
             }
             prefetch_terms(node);
         }
+
         keys.clear();
-        let Terms { step, square, sum } = query.terms;
+        let CodeTerms { step, square, sum } = query.terms;
         let mut distances = [[0.0; 4]; 16];
-        // As integers, negative estimates are below every limit, and `Key::LAST` is above every estimate.
+        // As integers, negative estimates are below every limit, and `NodeKey::LAST` is above every estimate.
         let most = limit.distance().to_bits().cast_signed() & i32::MAX;
         for (first, part) in (0..).step_by(64).zip(nodes.chunks(64)) {
             // No address depends on a product here, or else the loads of the next rows would wait for it.
             let mut near = 0_u64;
             for (at, out) in distances[..part.len().div_ceil(4)].iter_mut().enumerate() {
                 let own = four(nodes, first + 4 * at);
-                let upcoming = four(nodes, first + 4 * at + AHEAD);
+                let upcoming = four(nodes, first + 4 * at + NIBBLE_CODES_AHEAD);
                 let mut terms = [[0.0; 2]; 4];
                 for lane in 0..4 {
                     prefetch_terms(upcoming[lane]);
                     terms[lane] = self.nibble_terms[own[lane] as usize];
                 }
+
                 let dots = nibble_dots(level, bytes, self.nibbles, own, upcoming);
                 for ((out, [own_square, factor]), dot) in out.iter_mut().zip(terms).zip(dots) {
                     *out = square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32;
                 }
                 near |= u64::from(at_most(level, bytemuck::cast(*out), most)) << (4 * at);
             }
+
             near &= u64::MAX >> (64 - part.len());
-            keys.extend(counted_bits(near).map(|at| Key::new(distances.as_flattened()[at], part[at])));
+            keys.extend(counted_bits(near).map(|at| NodeKey::new(distances.as_flattened()[at], part[at])));
         }
     }
 
@@ -208,10 +214,9 @@ impl<'a> CodesView<'a> {
             self.bytes_of(nodes[3]),
         ];
         let mut distances = [0.0; 4];
-        for ((distance, node), dot) in
-            distances.iter_mut().zip(nodes).zip(biased_dots(level, query.bytes, rows))
-        {
-            let Terms { step, square, sum } = self.terms[node as usize];
+        let dots = biased_dots(level, query.bytes, rows);
+        for ((distance, node), dot) in distances.iter_mut().zip(nodes).zip(dots) {
+            let CodeTerms { step, square, sum } = self.terms[node as usize];
             let dot = dot - i32::from(MAX_BYTE) * sum;
             *distance = query.terms.square + square - 2.0 * query.terms.step * step * dot as f32;
         }
@@ -220,20 +225,21 @@ impl<'a> CodesView<'a> {
 
     /// Gives the keys the distances of their nodes by bytes.
     #[inline(always)]
-    pub(super) fn measure(self, level: Option<Level>, query: Code<'_>, keys: &mut [Key]) {
+    pub(super) fn measure(self, level: Option<Level>, query: Code<'_>, keys: &mut [NodeKey]) {
         let mut requested = 0;
         for first in (0..keys.len()).step_by(4) {
-            for key in keys.iter().take(first + 8).skip(requested) {
+            for key in keys.iter().take(first + BYTE_CODES_AHEAD).skip(requested) {
                 prefetch(&self.terms[key.node() as usize], 0);
                 for block in self.bytes_of(key.node()) {
                     prefetch(block, 0);
                 }
             }
-            requested = first + 8;
+            requested = first + BYTE_CODES_AHEAD;
+
             let [a, b, c, d] = four(keys, first);
             let distances = self.distances(level, query, [a.node(), b.node(), c.node(), d.node()]);
             for (key, distance) in keys[first..].iter_mut().zip(distances) {
-                *key = Key::new(distance, key.node());
+                *key = NodeKey::new(distance, key.node());
             }
         }
     }

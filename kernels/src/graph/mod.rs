@@ -1,16 +1,24 @@
 //! A proximity graph for approximate search that is the same on every machine.
 //!
-//! Rows get [codes](coder) of eight and of four bits, and rows with equal codes are one node. A search [walks](walk)
-//! the graph by the four-bit codes, and reranks its beam with the int8 codes. The caller scores what is left. The graph
-//! is [built](build) in the order of a hash, and its [recall] is measured for beams of several widths.
+//! # Building
+//! 1. The [`coder`] quantises each row. Rows with equal [`codes`], of eight and of four bits, are one node.
+//! 2. [`build`] links the nodes in the order of a hash, with the edges that [`prune`] chooses.
+//! 3. [`recall`] is measured against exact search for beams of several widths. It chooses the beam of later searches.
 //!
+//! # Searching
+//! 1. A beam search [walks](walk) the graph by the four-bit codes.
+//! 2. [`search`] reranks the beam by the int8 codes.
+//! 3. The caller gives the remaining rows their exact scores.
+//!
+//! # Determinism
 //! The codes define the answers, so all that is computed here is frozen with the file format. It consists of integer
 //! sums and of single IEEE operations in a fixed order, and ties go to the lower node. Nothing may be fused or
-//! reordered.
+//! reordered. [`stored`] has the arrays that a file holds.
 
 mod build;
 mod coder;
 mod codes;
+mod prune;
 mod recall;
 mod search;
 mod stored;
@@ -19,11 +27,11 @@ mod walk;
 use std::sync::Mutex;
 
 pub(crate) use self::build::{MAX_DIM, MAX_ROWS, building_bytes};
-use self::coder::{Coded, Coder};
-use self::codes::Codes;
+use self::coder::{CodeBuffer, NodeCoder};
+use self::codes::NodeCodes;
 pub(crate) use self::recall::{BeamRecall, KnownAnswer, widest_beam};
-pub(crate) use self::search::Wanted;
-pub(crate) use self::stored::{Counts, Stored};
+pub(crate) use self::search::BeamOptions;
+pub(crate) use self::stored::{GraphArrays, GraphCounts};
 use self::walk::Walker;
 use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
@@ -34,8 +42,8 @@ const DEGREE: usize = 32;
 
 /// The graph of some rows, which are its *members*. They are numbered in ascending order of id.
 pub(crate) struct Graph {
-    coder: Coder,
-    codes: Codes,
+    coder: NodeCoder,
+    codes: NodeCodes,
     /// [`DEGREE`] for each node. Unused ones lead to the node itself.
     edges: AlignedBuf<u32>,
     /// The id and the node of each member.
@@ -43,11 +51,17 @@ pub(crate) struct Graph {
     node_of: Vec<u32>,
     members: Clusters,
     /// Scratch memory of searches that have ended.
-    idle: Mutex<Vec<(Walker, Coded)>>,
+    idle: Mutex<Vec<(Walker, CodeBuffer)>>,
 }
 
 impl Graph {
-    fn new(coder: Coder, codes: Codes, edges: AlignedBuf<u32>, ids: Vec<u64>, node_of: Vec<u32>) -> Self {
+    fn new(
+        coder: NodeCoder,
+        codes: NodeCodes,
+        edges: AlignedBuf<u32>,
+        ids: Vec<u64>,
+        node_of: Vec<u32>,
+    ) -> Self {
         let members = Clusters::group(&node_of, codes.len());
         Self { coder, codes, edges, ids, node_of, members, idle: Mutex::default() }
     }
@@ -75,7 +89,7 @@ impl Graph {
 
     /// A test of whether the graph stands for a row: its id is a member's, and it has that member's code.
     pub(crate) fn covers(&self) -> impl FnMut(u64, &[f32]) -> bool {
-        let mut coded = Coded::new(self.dim());
+        let mut coded = CodeBuffer::new(self.dim());
         move |id, row| {
             self.node_of_id(id).is_some_and(|node| {
                 self.coder.encode(None, row, &mut coded) && coded.code() == self.codes.get(node)
@@ -85,7 +99,11 @@ impl Graph {
 
     /// Bytes in memory.
     pub(crate) fn bytes(&self) -> usize {
-        self.codes.bytes() + self.codes.len() * (4 * DEGREE + 8) + self.ids.len() * 16
+        /// The edges of a node, and where its members start.
+        const NODE_BYTES: usize = 4 * DEGREE + 8;
+        /// The id and the node of a member, and its entry among that node's members.
+        const MEMBER_BYTES: usize = 8 + 4 + 4;
+        self.codes.bytes() + self.codes.len() * NODE_BYTES + self.ids.len() * MEMBER_BYTES
     }
 }
 

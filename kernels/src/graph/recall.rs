@@ -3,8 +3,8 @@
 use rayon::prelude::*;
 
 use super::Graph;
-use super::codes::Key;
-use super::search::{Margins, Searcher, by_bytes, kth_distances};
+use super::codes::NodeKey;
+use super::search::{Margins, Searcher, kth_distances, measure_by_bytes};
 use crate::search::Context;
 use crate::types::KernelError;
 
@@ -52,6 +52,7 @@ impl BeamRecall {
         let last = (widest >= MIN_BEAM).then_some(widest);
         let beams: Vec<u32> =
             ladder.take_while(|&beam| beam < widest).chain(last).map(|beam| beam as u32).collect();
+
         let zeros = || vec![0; beams.len() * max_k];
         let count = |mut found: Vec<u32>, answer| {
             if !context.cancellation.is_cancelled() {
@@ -64,8 +65,12 @@ impl BeamRecall {
         context.cancellation.begin(answers.len() as u64);
         let mut found = answers.par_iter().fold(zeros, count).reduce(zeros, add);
         context.cancellation.check()?;
+
+        // A neighbour that is found for some k is found for every greater one.
         for counts in found.chunks_mut(max_k.max(1)) {
-            (1..counts.len()).for_each(|k| counts[k] += counts[k - 1]);
+            for k in 1..counts.len() {
+                counts[k] += counts[k - 1];
+            }
         }
         Ok(Self { queries: answers.len(), max_k, beams, found })
     }
@@ -74,23 +79,20 @@ impl BeamRecall {
     ///
     /// Recall rises ever more slowly with the width, so between two measured widths it is above their straight line.
     pub(crate) fn beam_for(&self, k: usize, share: f64) -> Option<(usize, f64)> {
-        let measured = |at: usize| {
-            (
-                f64::from(self.beams[at]),
-                f64::from(self.found[at * self.max_k + k - 1]) / (self.queries * k) as f64,
-            )
-        };
-        let at = (0..self.beams.len()).find(|&at| measured(at).1 >= share)?;
-        let (wide, high) = measured(at);
-        let (beam, share) = match at.checked_sub(1).map(measured) {
-            Some((narrow, low)) => {
-                let beam =
-                    (narrow + (wide - narrow) * (share - low) / (high - low)).ceil().max(k as f64).min(wide);
-                (beam, low + (high - low) * (beam - narrow) / (wide - narrow))
-            }
-            None => (wide, high),
-        };
-        Some((k.max(beam as usize), share))
+        let share_at = |at: usize| f64::from(self.found[at * self.max_k + k - 1]) / (self.queries * k) as f64;
+        let at = (0..self.beams.len()).find(|&at| share_at(at) >= share)?;
+        let wide = f64::from(self.beams[at]);
+        let high = share_at(at);
+        if at == 0 {
+            return Some((k.max(wide as usize), high));
+        }
+
+        let narrow = f64::from(self.beams[at - 1]);
+        let low = share_at(at - 1);
+        let interpolated = narrow + (wide - narrow) * (share - low) / (high - low);
+        let beam = interpolated.ceil().max(k as f64).min(wide);
+        let reached = low + (high - low) * (beam - narrow) / (wide - narrow);
+        Some((k.max(beam as usize), reached))
     }
 }
 
@@ -99,45 +101,55 @@ impl Searcher<'_> {
     /// node.
     fn count_found(&mut self, answer: &KnownAnswer<'_>, beams: &[u32], found: &mut [u32]) {
         let graph = self.graph;
-        let network = self.network;
+        let view = self.view;
         let max_k = answer.neighbours.len();
         let hidden: Vec<u32> = answer.copies.iter().filter_map(|&id| graph.node_of_id(id)).collect();
         // A query without a code is searched exactly, and so are rows without one.
-        let mut is_complete = !graph.coder.encode(network.level, answer.query, &mut self.coded);
+        let mut is_complete = !graph.coder.encode(view.level, answer.query, &mut self.coded);
+
         let query = self.coded.code();
-        let (ranks, nodes): (Vec<usize>, Vec<u32>) =
-            (0..max_k).filter_map(|rank| Some((rank, graph.node_of_id(answer.neighbours[rank])?))).unzip();
+        let (ranks, nodes): (Vec<usize>, Vec<u32>) = (0..max_k)
+            .filter_map(|rank| graph.node_of_id(answer.neighbours[rank]).map(|node| (rank, node)))
+            .unzip();
         let mut estimated = Vec::new();
-        network.codes.estimate(None, query, &nodes, Key::LAST, &mut estimated);
+        view.codes.estimate(None, query, &nodes, NodeKey::LAST, &mut estimated);
         let mut measured = estimated.clone();
-        by_bytes(network, query, &mut measured);
+        measure_by_bytes(view, query, &mut measured);
 
         let margins = Margins::of(query);
         let rows_of = |node| graph.members_of(node).len();
         for (&width, found) in beams.iter().zip(found.chunks_mut(max_k)) {
-            found.iter_mut().for_each(|count| *count += 1);
+            // Each neighbour counts as found at its own rank, until the walk shows otherwise.
+            for count in found.iter_mut() {
+                *count += 1;
+            }
             if is_complete {
                 continue;
             }
-            self.walker.walk(network, query, width as usize, &hidden);
+
+            self.walker.walk(view, query, width as usize, &hidden);
             let beam = &self.walker.beam;
             let of_nibbles =
                 Vec::from_iter(kth_distances(beam, &rows_of).take(max_k).map(|d| margins.of_nibbles(d)));
             // The nodes that are left for the greatest k include those of any other, so their cutoffs are no higher.
             let mut left =
                 beam[..beam.partition_point(|key| Some(&key.distance()) <= of_nibbles.last())].to_vec();
-            by_bytes(network, query, &mut left);
+            measure_by_bytes(view, query, &mut left);
             left.sort_unstable();
             let of_bytes =
                 Vec::from_iter(kth_distances(&left, &rows_of).take(max_k).map(|d| margins.of_bytes(d)));
+
             is_complete = true;
             for ((&rank, estimated), measured) in ranks.iter().zip(&estimated).zip(&measured) {
-                let below =
-                    |cutoffs: &[f32], key: &Key| cutoffs.partition_point(|&cutoff| cutoff < key.distance());
+                let below = |cutoffs: &[f32], key: &NodeKey| {
+                    cutoffs.partition_point(|&cutoff| cutoff < key.distance())
+                };
                 let is_in_beam = beam.binary_search(&estimated.expanded()).is_ok();
                 let least = rank.max(below(&of_nibbles, estimated)).max(below(&of_bytes, measured));
                 found[rank] -= 1;
-                found.get_mut(least).filter(|_| is_in_beam).into_iter().for_each(|count| *count += 1);
+                if is_in_beam && let Some(count) = found.get_mut(least) {
+                    *count += 1;
+                }
                 is_complete &= is_in_beam && least == rank;
             }
         }

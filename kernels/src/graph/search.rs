@@ -2,19 +2,27 @@
 
 use std::mem::take;
 
-use super::coder::{Code, Coded};
-use super::codes::Key;
-use super::walk::{Network, Walker};
+use super::coder::{Code, CodeBuffer};
+use super::codes::NodeKey;
+use super::walk::{GraphView, Walker};
 use super::{DEGREE, Graph};
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
 
 /// Walkers that are kept for later searches.
 const MAX_IDLE: usize = 64;
+/// A filtered beam is wide enough once it keeps this many eighths of the nodes that the recall needs.
+const ENOUGH_EIGHTHS: usize = 7;
+/// The margin of nibbles, in units of the query's length times a row's deviation.
+const NIBBLE_MARGIN: f32 = 0.8;
+/// The step of bytes, in deviations.
+const BYTE_STEP: f32 = 0.04;
+/// The margin of bytes, in units of that step times the distance.
+const BYTE_MARGIN: f32 = 3.0;
 
 /// The parameters of a graph search.
 #[derive(Clone, Copy)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct BeamOptions<'a> {
     pub(crate) k: usize,
     /// The beam that reaches the recall if all rows count.
     pub(crate) beam: usize,
@@ -28,27 +36,29 @@ pub(crate) struct Wanted<'a> {
 /// Searches for one query after the other.
 pub(crate) struct Searcher<'a> {
     pub(super) graph: &'a Graph,
-    pub(super) network: Network<'a>,
-    pub(super) coded: Coded,
+    pub(super) view: GraphView<'a>,
+    pub(super) coded: CodeBuffer,
     pub(super) walker: Walker,
     /// The nodes whose distance it has estimated.
-    pub(crate) met: usize,
+    pub(crate) visited: usize,
 }
 
 impl Graph {
     pub(crate) fn searcher(&self, level: Option<Level>) -> Searcher<'_> {
         // A forked process may have inherited the lock, so nobody waits for it.
         let idle = self.idle.try_lock().ok().and_then(|mut idle| idle.pop());
-        let (walker, coded) = idle.unwrap_or_else(|| (Walker::default(), Coded::new(self.dim())));
+        let (walker, coded) = idle.unwrap_or_else(|| (Walker::default(), CodeBuffer::new(self.dim())));
         let level = level.map(Level::narrowed);
-        let network = Network { level, codes: self.codes.view(), edges: &self.edges, stride: DEGREE };
-        Searcher { graph: self, network, coded, walker, met: 0 }
+        let view = GraphView { level, codes: self.codes.view(), edges: &self.edges, stride: DEGREE };
+        Searcher { graph: self, view, coded, walker, visited: 0 }
     }
 }
 
 impl Drop for Searcher<'_> {
     fn drop(&mut self) {
-        if let Some(mut idle) = self.graph.idle.try_lock().ok().filter(|idle| idle.len() < MAX_IDLE) {
+        if let Ok(mut idle) = self.graph.idle.try_lock()
+            && idle.len() < MAX_IDLE
+        {
             idle.push((take(&mut self.walker), take(&mut self.coded)));
         }
     }
@@ -57,46 +67,69 @@ impl Drop for Searcher<'_> {
 impl Searcher<'_> {
     /// Nodes with at least `k` rows, among which the nearest ones of the beam are. `None` if the query has no code, or
     /// too few rows near it count: it then needs an exact search.
-    pub(crate) fn nodes(&mut self, query: &[f32], wanted: &Wanted<'_>) -> Option<impl Iterator<Item = u32>> {
+    pub(crate) fn nodes(
+        &mut self,
+        query: &[f32],
+        options: &BeamOptions<'_>,
+    ) -> Option<impl Iterator<Item = u32>> {
         let graph = self.graph;
-        let network = self.network;
-        graph.coder.encode(network.level, query, &mut self.coded).then_some(())?;
+        let view = self.view;
+        if !graph.coder.encode(view.level, query, &mut self.coded) {
+            return None;
+        }
         let query = self.coded.code();
-        let mut width = wanted.first_beam;
+
+        // Walk with ever wider beams, until enough of their nodes count.
+        let mut width = options.first_beam;
         loop {
-            self.met += self.walker.walk(network, query, width, &[]);
-            let Some(counted) = wanted.counted else { break };
+            self.visited += self.walker.walk(view, query, width, &[]);
+            let Some(counted) = options.counted else { break };
             self.walker.beam.retain(|key| counted(key.node()) > 0);
-            if 8 * self.walker.beam.len() >= 7 * wanted.beam && self.walker.beam.len() >= wanted.k {
+            let kept = self.walker.beam.len();
+            if 8 * kept >= ENOUGH_EIGHTHS * options.beam && kept >= options.k {
                 break;
             }
-            width = Some(2 * width).filter(|&width| width <= wanted.widest_beam)?;
+            width *= 2;
+            if width > options.widest_beam {
+                return None;
+            }
         }
+
         // In a loop of their own, these loads wait for memory together.
-        self.walker.beam.iter().take(2 * wanted.k).for_each(|key| prefetch(graph.members_of(key.node()), 0));
-        let rows_of =
-            |node| wanted.counted.map_or_else(|| graph.members_of(node).len(), |counted| counted(node));
+        for key in self.walker.beam.iter().take(2 * options.k) {
+            prefetch(graph.members_of(key.node()), 0);
+        }
+        let rows_of = |node| match options.counted {
+            Some(counted) => counted(node),
+            None => graph.members_of(node).len(),
+        };
+
+        // Keep the nodes within a margin of the k-th row: first by their nibbles, then by their bytes.
         let beam = &mut self.walker.beam;
         let margins = Margins::of(query);
-        let cutoff = margins.of_nibbles(kth_distances(beam, &rows_of).nth(wanted.k - 1)?);
+        let kth = kth_distances(beam, &rows_of).nth(options.k - 1)?;
+        let cutoff = margins.of_nibbles(kth);
         beam.truncate(beam.partition_point(|key| key.distance() <= cutoff));
-        by_bytes(network, query, beam);
+
+        measure_by_bytes(view, query, beam);
         beam.sort_unstable();
-        let cutoff = margins.of_bytes(kth_distances(beam, &rows_of).nth(wanted.k - 1)?);
+        let kth = kth_distances(beam, &rows_of).nth(options.k - 1)?;
+        let cutoff = margins.of_bytes(kth);
         Some(beam.iter().take_while(move |key| key.distance() <= cutoff).map(|key| key.node()))
     }
 }
 
-pub(super) fn by_bytes(network: Network<'_>, query: Code<'_>, keys: &mut [Key]) {
+/// Replaces the distances of the keys by those of their int8 codes.
+pub(super) fn measure_by_bytes(view: GraphView<'_>, query: Code<'_>, keys: &mut [NodeKey]) {
     compiled_for(
-        network.level,
+        view.level,
         #[inline(always)]
-        || network.codes.measure(network.level, query, keys),
+        || view.codes.measure(view.level, query, keys),
     );
 }
 
 /// The distance of the first, the second and every further row of sorted nodes.
-pub(super) fn kth_distances(keys: &[Key], rows_of: &impl Fn(u32) -> usize) -> impl Iterator<Item = f32> {
+pub(super) fn kth_distances(keys: &[NodeKey], rows_of: &impl Fn(u32) -> usize) -> impl Iterator<Item = f32> {
     keys.iter().flat_map(|key| std::iter::repeat_n(key.distance(), rows_of(key.node())))
 }
 
@@ -121,12 +154,12 @@ impl Margins {
 
     /// The greatest estimate that counts beside this one. Nibbles are off by a tenth of the deviation.
     pub(super) fn of_nibbles(self, distance: f32) -> f32 {
-        distance + 0.8 * self.square.sqrt() * self.deviation(distance)
+        distance + NIBBLE_MARGIN * self.square.sqrt() * self.deviation(distance)
     }
 
     /// The same for bytes, whose step is about a 25th of the deviation.
     pub(super) fn of_bytes(self, distance: f32) -> f32 {
-        let step = 0.04 * self.deviation(distance);
-        distance + 3.0 * distance.sqrt() * step + self.components * step * step / 12.0
+        let step = BYTE_STEP * self.deviation(distance);
+        distance + BYTE_MARGIN * distance.sqrt() * step + self.components * step * step / 12.0
     }
 }

@@ -2,8 +2,8 @@
 
 use bytemuck::{Pod, Zeroable, cast_slice, cast_slice_mut};
 
-use super::coder::{Coder, MAX_STEP, MIN_STEP, blocks};
-use super::codes::{Codes, allocate};
+use super::coder::{MAX_STEP, MIN_STEP, NodeCoder, blocks};
+use super::codes::{NodeCodes, allocate};
 use super::{DEGREE, Graph, MAX_DIM, MAX_ROWS};
 use crate::platform::aligned::AlignedBuf;
 use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
@@ -12,22 +12,24 @@ use crate::types::{KernelError, Metric};
 /// The sizes of the arrays, and the coder's scale.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C)]
-pub(crate) struct Counts {
+pub(crate) struct GraphCounts {
     nodes: u32,
     members: u32,
     scale: f32,
 }
 
-impl Counts {
+impl GraphCounts {
     /// The bytes of all arrays.
     pub(crate) fn bytes(self, dim: usize) -> u64 {
         let node = (4 + blocks(dim) * size_of::<ByteBlock>() + 4 * DEGREE) as u64;
-        node.saturating_mul(self.nodes.into()).saturating_add(4 * dim as u64 + 12 * u64::from(self.members))
+        let centre = 4 * dim as u64;
+        let ids_and_nodes = (8 + 4) * u64::from(self.members);
+        node.saturating_mul(self.nodes.into()).saturating_add(centre + ids_and_nodes)
     }
 }
 
 /// Arrays that a reader fills.
-pub(crate) struct Stored {
+pub(crate) struct GraphArrays {
     scale: f32,
     centre: AlignedBuf<f32>,
     steps: AlignedBuf<f32>,
@@ -37,9 +39,9 @@ pub(crate) struct Stored {
     node_of: AlignedBuf<u32>,
 }
 
-impl Stored {
-    /// The caller has checked that its file has this many [bytes](Counts::bytes).
-    pub(crate) fn zeroed(counts: Counts, dim: usize) -> Result<Self, KernelError> {
+impl GraphArrays {
+    /// The caller has checked that its file has this many [bytes](GraphCounts::bytes).
+    pub(crate) fn zeroed(counts: GraphCounts, dim: usize) -> Result<Self, KernelError> {
         let nodes = counts.nodes as usize;
         let members = counts.members as usize;
         Ok(Self {
@@ -72,6 +74,7 @@ impl Stored {
             |numbers: &[u32]| numbers.iter().copied().max().is_none_or(|most| (most as usize) < nodes);
         let greatest_byte =
             self.bytes.as_flattened().iter().fold(0, |most, byte| byte.unsigned_abs().max(most));
+
         self.centre.len() <= MAX_DIM
             && nodes <= MAX_ROWS
             && self.scale.is_normal()
@@ -85,15 +88,19 @@ impl Stored {
 
     /// The arrays are [valid](Self::is_valid).
     pub(crate) fn into_graph(self, metric: Metric) -> Result<Graph, KernelError> {
-        let codes = Codes::new(blocks(self.centre.len()), self.bytes, &self.steps)?;
-        let coder = Coder::new(metric, self.centre.to_vec(), self.scale);
+        let codes = NodeCodes::new(blocks(self.centre.len()), self.bytes, &self.steps)?;
+        let coder = NodeCoder::new(metric, self.centre.to_vec(), self.scale);
         Ok(Graph::new(coder, codes, self.edges, self.ids.to_vec(), self.node_of.to_vec()))
     }
 }
 
 impl Graph {
-    pub(crate) fn counts(&self) -> Counts {
-        Counts { nodes: self.codes.len() as u32, members: self.ids.len() as u32, scale: self.coder.scale }
+    pub(crate) fn counts(&self) -> GraphCounts {
+        GraphCounts {
+            nodes: self.codes.len() as u32,
+            members: self.ids.len() as u32,
+            scale: self.coder.scale,
+        }
     }
 
     pub(crate) fn write_arrays<E>(&self, write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {

@@ -1,7 +1,7 @@
-//! Beam search: keeps the nearest nodes found so far, and expands them until all have been visited.
+//! Beam search: keeps the nearest nodes found so far, and expands them until none is left to expand.
 
 use super::coder::Code;
-use super::codes::{CodesView, Key};
+use super::codes::{CodesView, NodeKey};
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
 
@@ -9,12 +9,14 @@ use crate::platform::prefetch::prefetch;
 const EXPANDED_AT_ONCE: usize = 4;
 /// The entry nodes are divided into this many groups, and the nearest of each starts the beam.
 const STARTS: usize = 8;
+/// The fewest entry nodes, in a graph that has so many.
+const MIN_ENTRIES: usize = 64;
 /// Up to this width, a key finds its place faster step by step than by bisection.
 const NARROW_BEAM: usize = 32;
 
 /// A graph, which may be unfinished.
 #[derive(Clone, Copy)]
-pub(super) struct Network<'a> {
+pub(super) struct GraphView<'a> {
     pub(super) level: Option<Level>,
     pub(super) codes: CodesView<'a>,
     /// `stride`, a multiple of 16, for each node that is linked.
@@ -26,83 +28,93 @@ pub(super) struct Network<'a> {
 #[derive(Default)]
 pub(super) struct Walker {
     /// The nearest nodes by their nibbles, in order.
-    pub(super) beam: Vec<Key>,
+    pub(super) beam: Vec<NodeKey>,
     /// The nodes whose edges were followed.
-    pub(super) trail: Vec<Key>,
-    /// A bit for each node that has been met. All are clear between walks.
+    pub(super) expanded: Vec<NodeKey>,
+    /// A bit for each node that has been visited. All are clear between walks.
     seen: Vec<u64>,
     /// Those nodes, and space for more.
-    met: Vec<u32>,
-    keys: Vec<Key>,
+    visited: Vec<u32>,
+    keys: Vec<NodeKey>,
 }
 
 impl Walker {
-    /// Walks with a beam of `width` nodes, as if the `hidden` ones were not there. Returns how many nodes it has met.
+    /// Walks with a beam of `width` nodes, as if the `hidden` ones were not there. Returns the count of visited nodes.
     pub(super) fn walk(
         &mut self,
-        network: Network<'_>,
+        view: GraphView<'_>,
         query: Code<'_>,
         width: usize,
         hidden: &[u32],
     ) -> usize {
         compiled_for(
-            network.level,
+            view.level,
             #[inline(always)]
             || {
-                let mut len = self.start(network, query, hidden);
+                let mut len = self.start(view, query, hidden);
                 let mut next = 0;
                 loop {
                     next = self.admit(width, next);
                     let before = len;
-                    let trailed = self.trail.len();
-                    next = self.choose(network, next);
-                    if self.trail.len() == trailed {
+                    let expanded_before = self.expanded.len();
+                    next = self.choose(view, next);
+                    if self.expanded.len() == expanded_before {
                         break;
                     }
-                    for at in trailed..self.trail.len() {
-                        len = self.expand(network, self.trail[at], len);
+
+                    for at in expanded_before..self.expanded.len() {
+                        len = self.expand(view, self.expanded[at], len);
                     }
-                    let limit = self.beam.get(width - 1).copied().unwrap_or(Key::LAST);
-                    network.codes.estimate(
-                        network.level,
-                        query,
-                        &self.met[before..len],
-                        limit,
-                        &mut self.keys,
-                    );
+                    let limit = self.beam.get(width - 1).copied().unwrap_or(NodeKey::LAST);
+                    view.codes.estimate(view.level, query, &self.visited[before..len], limit, &mut self.keys);
                 }
-                match &mut self.seen[..] {
-                    seen if seen.len() < 4 * len => seen.fill(0),
-                    seen => self.met[..len].iter().for_each(|&node| seen[node as usize / 64] = 0),
-                }
+
+                self.clear_seen(len);
                 len
             },
         )
     }
 
-    /// Puts the keys of the starting nodes in `keys`, and returns how many nodes count as met. The first nodes are the
+    /// Clears the bits of the `len` visited nodes: all words at once, unless few of them are in use.
+    #[inline(always)]
+    fn clear_seen(&mut self, len: usize) {
+        let seen = &mut self.seen[..];
+        if seen.len() < 4 * len {
+            seen.fill(0);
+        } else {
+            for &node in &self.visited[..len] {
+                seen[node as usize / 64] = 0;
+            }
+        }
+    }
+
+    /// Puts the keys of the starting nodes in `keys`, and returns how many count as visited. The first nodes are the
     /// entries: they are a random sample, and lie side by side.
     #[inline(always)]
-    fn start(&mut self, network: Network<'_>, query: Code<'_>, hidden: &[u32]) -> usize {
-        let nodes = network.edges.len() / network.stride;
-        let entries = (nodes.isqrt() / 2).max(64).min(nodes);
+    fn start(&mut self, view: GraphView<'_>, query: Code<'_>, hidden: &[u32]) -> usize {
+        let nodes = view.edges.len() / view.stride;
+        let entries = (nodes.isqrt() / 2).max(MIN_ENTRIES).min(nodes);
         self.beam.clear();
-        self.trail.clear();
+        self.expanded.clear();
         self.seen.resize(nodes.div_ceil(64), 0);
-        self.met.resize(self.met.len().max(entries + hidden.len()), 0);
-        (0..).zip(&mut self.met[..entries]).for_each(|(entry, node)| *node = entry);
-        network.codes.estimate(network.level, query, &self.met[..entries], Key::LAST, &mut self.keys);
+        self.visited.resize(self.visited.len().max(entries + hidden.len()), 0);
 
-        let mut starts = [Key::LAST; STARTS];
+        for (entry, node) in (0..).zip(&mut self.visited[..entries]) {
+            *node = entry;
+        }
+        view.codes.estimate(view.level, query, &self.visited[..entries], NodeKey::LAST, &mut self.keys);
+
+        let mut starts = [NodeKey::LAST; STARTS];
         for &key in self.keys.iter().filter(|key| hidden.is_empty() || !hidden.contains(&key.node())) {
             let start = &mut starts[key.node() as usize % STARTS];
             *start = key.min(*start);
         }
         self.keys.clear();
-        self.keys.extend(starts.into_iter().filter(|&key| key != Key::LAST));
+        self.keys.extend(starts.into_iter().filter(|&key| key != NodeKey::LAST));
+
         let nodes = self.keys.iter().map(|key| key.node()).chain(hidden.iter().copied());
-        for (node, met) in nodes.zip(&mut self.met) {
-            *met = node;
+        for (node, visited) in nodes.zip(&mut self.visited) {
+            *visited = node;
             self.seen[node as usize / 64] |= 1 << (node % 64);
         }
         self.keys.len() + hidden.len()
@@ -112,7 +124,7 @@ impl Walker {
     #[inline(always)]
     fn admit(&mut self, width: usize, mut next: usize) -> usize {
         let len = width.min(self.beam.len() + self.keys.len());
-        self.beam.resize(len, Key::LAST);
+        self.beam.resize(len, NodeKey::LAST);
         let beam = &mut self.beam[..];
         for &key in &self.keys {
             if key < beam[len - 1] {
@@ -133,36 +145,39 @@ impl Walker {
         next
     }
 
-    /// Adds the nearest nodes that are not expanded to the trail. None lies before `next`, whose new value is returned.
+    /// Adds the nearest nodes not yet in `expanded` to it. None lies before `next`, whose new value is returned.
     #[inline(always)]
-    fn choose(&mut self, network: Network<'_>, mut next: usize) -> usize {
-        let mut chosen = [Key::LAST; EXPANDED_AT_ONCE];
+    fn choose(&mut self, view: GraphView<'_>, mut next: usize) -> usize {
+        let mut chosen = [NodeKey::LAST; EXPANDED_AT_ONCE];
         let mut len = 0;
         while len < EXPANDED_AT_ONCE
             && let Some(key) = self.beam.get_mut(next)
         {
             chosen[len] = *key;
             len += usize::from(!key.is_expanded());
-            (*key, next) = (key.expanded(), next + 1);
+            *key = key.expanded();
+            next += 1;
         }
+
         for &key in &chosen[..len] {
-            for edge in (0..network.stride).step_by(16) {
-                prefetch(network.edges, 4 * (key.node() as usize * network.stride + edge));
+            for edge in (0..view.stride).step_by(16) {
+                prefetch(view.edges, 4 * (key.node() as usize * view.stride + edge));
             }
-            self.trail.push(key);
+            self.expanded.push(key);
         }
         next
     }
 
-    /// Adds the new neighbours of a node to the `len` that have been met, and returns the sum.
+    /// Adds the new neighbours of a node to the `len` that have been visited, and returns the sum.
     #[inline(always)]
-    fn expand(&mut self, network: Network<'_>, key: Key, mut len: usize) -> usize {
-        if self.met.len() < len + network.stride {
-            self.met.resize(2 * (len + network.stride), 0);
+    fn expand(&mut self, view: GraphView<'_>, key: NodeKey, mut len: usize) -> usize {
+        if self.visited.len() < len + view.stride {
+            self.visited.resize(2 * (len + view.stride), 0);
         }
-        let met = &mut self.met[..];
+        let visited = &mut self.visited[..];
         let seen = &mut self.seen[..];
-        let edges = &network.edges[key.node() as usize * network.stride..][..network.stride];
+        let edges = &view.edges[key.node() as usize * view.stride..][..view.stride];
+
         // All loads come first, so that none waits for a store. The only end that can repeat is the node itself.
         let mut known = 0_u64;
         for nodes in edges.as_chunks::<16>().0.iter().rev() {
@@ -170,12 +185,14 @@ impl Walker {
                 known = known << 1 | seen[node as usize / 64] >> (node % 64) & 1;
             }
         }
+
         let mut new = !known & ((1 << edges.len()) - 1);
         while new != 0 {
             let node = edges[new.trailing_zeros() as usize];
             seen[node as usize / 64] |= 1 << (node % 64);
-            met[len] = node;
-            (len, new) = (len + 1, new & (new - 1));
+            visited[len] = node;
+            len += 1;
+            new &= new - 1;
         }
         len
     }

@@ -7,6 +7,9 @@ use crate::api::Kernels;
 use crate::run::Run;
 use crate::types::{Answers, Filter, KernelError, Metric, Probing, Query, SearchRows};
 
+/// A training is stale once more than one row in this many has changed.
+const STALE_ONE_IN: usize = 5;
+
 /// The result of [`Index::search_approximate`].
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -75,37 +78,52 @@ impl Index {
         if query.metric != training.metric() {
             return Err(IndexError::OtherMetric { got: query.metric, trained: training.metric() });
         }
+
         let wanted = training.probing(query.k.unwrap_or(usize::MAX), recall)?;
         let masks = self.masks(query.filter);
-        let passing =
-            query.filter.map_or(self.len(), |_| masks.iter().flatten().map(|mask| mask.count()).sum());
+        let passing = match query.filter {
+            Some(_) => masks.iter().flatten().map(|mask| mask.count()).sum(),
+            None => self.len(),
+        };
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
+
+        // `None` where an exact search takes its place.
         let approximate = || match &training.structure {
             _ if wanted.is_exact => None,
             Structure::Lists(lists) => {
-                // If a share f of the rows passes, an exact search reads that share, and this one 1 / f times its usual
-                // share.
-                let [few, all, probed, count] =
-                    [passing, self.len(), wanted.lists, lists.len()].map(|count| count as u128);
-                let search = || self.search_lists(kernels, queries, query, &masks, (lists, wanted.lists));
-                (2 * few * few * count > probed * all * all).then(|| (search(), wanted))
+                if !self.is_probing_faster(passing, wanted.lists, lists.len()) {
+                    return None;
+                }
+                let run = self.search_lists(kernels, queries, query, &masks, lists, wanted.lists);
+                Some((run, wanted))
             }
             Structure::Graph(graph, _) => {
                 let search = GraphSearch::new(self, graph, &masks, passing);
-                let run = |beam| search.run(kernels, queries, query.spec(), (wanted.beam, beam));
-                search.widened(wanted.beam).map(|beam| (run(beam), Probing { beam, ..wanted }))
+                let beam = search.widened(wanted.beam)?;
+                let run = search.run(kernels, queries, query.spec(), wanted.beam, beam);
+                Some((run, Probing { beam, ..wanted }))
             }
         };
-        let (run, probing) = self
-            .guarded(|| Ok::<_, KernelError>(approximate()))?
-            .unwrap_or_else(|| (self.exact(kernels, queries, query.spec(), &masks), training.exact()));
+        let (run, probing) = match self.guarded(|| Ok::<_, KernelError>(approximate()))? {
+            Some(found) => found,
+            None => (self.exact(kernels, queries, query.spec(), &masks), training.exact()),
+        };
         Ok((run?, Probing { is_stale: self.is_stale(), ..probing }))
+    }
+
+    /// Whether to probe some of the lists, rather than search exactly all rows that pass the filter.
+    ///
+    /// If a share f of the rows passes, an exact search reads that share, and probing 1 / f times its usual share.
+    fn is_probing_faster(&self, passing: usize, probed: usize, lists: usize) -> bool {
+        let passing = passing as u128;
+        let all = self.len() as u128;
+        2 * passing * passing * lists as u128 > probed as u128 * all * all
     }
 
     /// [`Probing::is_stale`].
     pub(super) fn is_stale(&self) -> bool {
-        self.training().is_some_and(|training| training.changed_rows() > self.len() / 5)
+        self.training().is_some_and(|training| training.changed_rows() > self.len() / STALE_ONE_IN)
     }
 }

@@ -12,7 +12,7 @@ use crate::dense::bands::{Codes, Guard};
 use crate::types::{Bytes, MappedRows, check_dense};
 
 /// Rows that have not been read, with what verifies them. The first damage that is found is kept.
-pub(super) struct Checks {
+pub(super) struct LazyChecks {
     pub(super) rows: MappedRows,
     /// A checksum of each row; a file of version 1 has none.
     row_crcs: Option<Bytes>,
@@ -36,25 +36,48 @@ enum Damage {
 const NOT_FINITE: Damage = Damage::Rows("a row has a value that is not finite");
 const MISMATCH: Damage = Damage::Rows("the checksum of the rows does not match");
 
-impl Checks {
+impl LazyChecks {
     pub(super) fn new(
         path: &Path,
         rows: MappedRows,
-        (row_crcs, crc): (Option<Bytes>, u32),
+        row_crcs: Option<Bytes>,
+        crc: u32,
         blocks: &[u32],
     ) -> Self {
         // The bands leave single rows from all over the file.
         rows.advise_random(!blocks.is_empty());
         let blocks = blocks.iter().map(|&crc| (crc, AtomicBool::new(false))).collect();
         let verified = (0..rows.view().rows().div_ceil(64)).map(|_| AtomicU64::new(0)).collect();
-        let (all_rows, damage) = Default::default();
-        Self { rows, row_crcs, crc, path: path.to_owned(), blocks, verified, all_rows, damage }
+        Self {
+            rows,
+            row_crcs,
+            crc,
+            path: path.to_owned(),
+            blocks,
+            verified,
+            all_rows: OnceLock::new(),
+            damage: OnceLock::new(),
+        }
+    }
+
+    /// Verifies all rows and then all codes, up to the first damage, which [`result`](Self::result) reports.
+    pub(super) fn verify_all(&self, codes: Option<&Codes>) {
+        if !self.are_all_rows_sound() {
+            return;
+        }
+        let Some(codes) = codes else { return };
+        for block in 0..self.blocks.len() {
+            if !self.is_sound_block(codes, block) {
+                return;
+            }
+        }
     }
 
     fn is_verified(&self, row: usize) -> bool {
         self.verified[row / 64].load(Relaxed) >> (row % 64) & 1 == 1
     }
 
+    /// Returns `holds`, and records the damage if it is false.
     fn holds(&self, holds: bool, otherwise: Damage) -> bool {
         if !holds {
             self.damage.get_or_init(|| otherwise);
@@ -74,12 +97,12 @@ impl Checks {
     }
 }
 
-impl Guard for Checks {
+impl Guard for LazyChecks {
     fn are_all_rows_sound(&self) -> bool {
         let check = || {
             self.rows.advise_random(false);
             let view = self.rows.view();
-            let values = self.rows.view().contiguous().unwrap_or_default();
+            let values = view.contiguous().unwrap_or_default();
             match &self.row_crcs {
                 Some(crcs) => {
                     self.holds(crc32c(crcs) == self.crc, MISMATCH)

@@ -9,7 +9,7 @@ use bytemuck::{Pod, Zeroable, bytes_of, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
 use super::IndexError;
-use super::file::read_array;
+use super::file::{Header, read_array};
 use super::open_file::{MappedFiles, OpenFile};
 use crate::dense::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
 use crate::platform::aligned::AlignedBuf;
@@ -26,7 +26,7 @@ const WRITTEN_AT_ONCE: usize = 8 << 20;
 /// projection. Every version has the first four fields and the last one in the same places.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C)]
-struct Header {
+struct CodesHeader {
     magic: [u8; 8],
     version: u32,
     /// 0 if there are only members.
@@ -41,7 +41,7 @@ struct Header {
     header_crc: u32,
 }
 
-impl Header {
+impl CodesHeader {
     fn checksum(&self) -> u32 {
         crc32c(&bytes_of(self)[..std::mem::offset_of!(Self, header_crc)])
     }
@@ -60,11 +60,13 @@ pub(super) fn write(
     prepared: &Prepared,
     context: Context<'_>,
 ) -> io::Result<()> {
-    let mut header = Header { magic: MAGIC, version: VERSION, index, ..Header::zeroed() };
+    let mut header = CodesHeader { magic: MAGIC, version: VERSION, index, ..CodesHeader::zeroed() };
     let block_bytes = Codes::block_bytes(rows.dim());
     let members = &prepared.members;
+
+    // The blocks come first, since the tables and the header hold their checksums.
     let mut crcs = Vec::new();
-    let start = file.seek(SeekFrom::Start(size_of::<Header>() as u64))?;
+    let start = file.seek(SeekFrom::Start(size_of::<CodesHeader>() as u64))?;
     let blocks = Codes::blocks_for(members);
     let mut write_blocks = |blocks: &[u8]| {
         crcs.extend(blocks.chunks_exact(block_bytes).map(crc32c));
@@ -73,7 +75,9 @@ pub(super) fn write(
     let mut made = None;
     if let Some(codes) = prepared.codes.get() {
         write_blocks(&codes.blocks)?;
-    } else if let Some(level) = context.simd.filter(|_| prepared.suits_codes()) {
+    } else if let Some(level) = context.simd
+        && prepared.suits_codes()
+    {
         let store = |encoder: &Encoder<'_>| {
             let piece = WRITTEN_AT_ONCE.div_ceil(block_bytes);
             for first in (0..blocks).step_by(piece) {
@@ -87,24 +91,23 @@ pub(super) fn write(
         made = Some(prepared.encode(level, rows, None, store, context.cancellation)?);
         context.cancellation.check().map_err(io::Error::other)?;
     }
+
     let mut tables: Vec<&[u8]> =
         vec![cast_slice(&crcs), cast_slice(&members.sizes), cast_slice(&members.rows)];
-    if let Some(Codes { projection, profile, .. }) =
-        made.as_ref().or(prepared.codes.get()).filter(|_| !crcs.is_empty())
+    if let Some(Codes { projection, profile, .. }) = made.as_ref().or(prepared.codes.get())
+        && !crcs.is_empty()
     {
-        header = Header {
-            blocks: blocks as u32,
-            step: projection.step,
-            defect: projection.defect,
-            profile: *profile,
-            ..header
-        };
+        header.blocks = blocks as u32;
+        header.step = projection.step;
+        header.defect = projection.defect;
+        header.profile = *profile;
         tables.push(cast_slice(&projection.matrix.words));
     }
     for table in tables {
         header.tables_crc = crc32c_append(header.tables_crc, table);
         file.write_all(table)?;
     }
+
     header.header_crc = header.checksum();
     file.rewind()?;
     file.write_all(bytes_of(&header))
@@ -112,7 +115,7 @@ pub(super) fn write(
 
 /// Whether the codes file of an index is of an earlier version.
 pub(super) fn is_outdated(index_path: &Path) -> bool {
-    let header = File::open(path_of(index_path)).and_then(|file| read_array::<Header>(&file, 1));
+    let header = File::open(path_of(index_path)).and_then(|file| read_array::<CodesHeader>(&file, 1));
     header.is_ok_and(|header| header[0].magic == MAGIC && header[0].version < VERSION)
 }
 
@@ -120,14 +123,17 @@ pub(super) fn is_outdated(index_path: &Path) -> bool {
 /// is no such file, or it is of another index or version.
 pub(super) fn read(
     index_path: &Path,
-    (index, rows): ([u8; 64], usize),
+    index: &Header,
     centroids: &Arc<Centroids>,
-    (maps_from, mapped): (u64, &mut MappedFiles),
+    maps_from: u64,
+    mapped: &mut MappedFiles,
 ) -> Result<Option<(Prepared, Vec<u32>)>, IndexError> {
     let path = path_of(index_path);
     let read = File::open(&path).and_then(|file| {
         let mut file = OpenFile::new(file, &path, maps_from)?;
-        read_file(&mut file, (index, rows), centroids).inspect(|_| mapped.add(file))
+        let content = read_file(&mut file, index, centroids)?;
+        mapped.add(file);
+        Ok(content)
     });
     read.or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(None),
@@ -138,28 +144,27 @@ pub(super) fn read(
 
 fn read_file(
     opened: &mut OpenFile,
-    (index, rows): ([u8; 64], usize),
+    index: &Header,
     centroids: &Arc<Centroids>,
 ) -> io::Result<Option<(Prepared, Vec<u32>)>> {
     let require = |holds: bool| if holds { Ok(()) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) };
     let mut file = &opened.handle;
-    let header = read_array::<Header>(file, 1)?[0];
+    let header = read_array::<CodesHeader>(file, 1)?[0];
     require(header.magic == MAGIC && header.checksum() == header.header_crc)?;
-    if header.version != VERSION || header.index != index {
+    if header.version != VERSION || header.index != bytes_of(index) {
         return Ok(None);
     }
+
     let dim = centroids.book.dim();
     let lists = centroids.book.len();
     let blocks = header.blocks as usize;
     require(blocks == 0 || dim <= MAX_DIM && header.step.is_normal() && header.defect >= 0.0)?;
     let weights = if blocks == 0 { 0 } else { bands(dim) * BAND * dim.div_ceil(2) };
-    let start = size_of::<Header>() as u64;
+    let start = size_of::<CodesHeader>() as u64;
     let block_bytes = blocks as u64 * Codes::block_bytes(dim) as u64;
-    let lengths = [blocks, lists, rows, weights];
-    require(
-        file.metadata()?.len()
-            == start + block_bytes + lengths.iter().map(|&len| 4 * len as u64).sum::<u64>(),
-    )?;
+    let lengths = [blocks, lists, index.rows as usize, weights];
+    let table_bytes: u64 = lengths.iter().map(|&len| 4 * len as u64).sum();
+    require(file.metadata()?.len() == start + block_bytes + table_bytes)?;
 
     file.seek(SeekFrom::Start(start + block_bytes))?;
     let mut tables: [Vec<u32>; 4] = Default::default();
@@ -167,6 +172,7 @@ fn read_file(
         *table = read_array(file, len)?;
     }
     require(tables.iter().fold(0, |crc, table| crc32c_append(crc, cast_slice(table))) == header.tables_crc)?;
+
     let [crcs, sizes, members, weights] = tables;
     require(Members::are_valid(&sizes, &members))?;
     let members = Members::new(sizes, members);
@@ -176,8 +182,8 @@ fn read_file(
         let mut matrix = Matrix::zeroed(bands(dim) * BAND, dim);
         matrix.words.copy_from_slice(cast_slice(&weights));
         let projection = Arc::new(Projection { dim, matrix, step: header.step, defect: header.defect });
-        codes =
-            Codes { projection, profile: header.profile, blocks: opened.part(start, block_bytes)? }.into();
+        let blocks = opened.part(start, block_bytes)?;
+        codes = OnceLock::from(Codes { projection, profile: header.profile, blocks });
     }
     Ok(Some((Prepared { centroids: centroids.clone(), members, codes }, crcs)))
 }

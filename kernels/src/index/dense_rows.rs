@@ -3,11 +3,11 @@
 
 use std::sync::OnceLock;
 
-use super::checks::Checks;
-use super::segment::Rows;
+use super::checks::LazyChecks;
+use super::segment::SegmentRows;
 use crate::platform::aligned::AlignedBuf;
 use crate::search::corpus::Corpus;
-use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, Source, get_or_make};
+use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, SearchSource, get_or_make};
 use crate::types::{DenseView, MappedRows, Metric, SearchRows};
 
 enum Storage {
@@ -17,7 +17,7 @@ enum Storage {
     },
     Mapped(MappedRows),
     /// Rows that are checked as they are read, and never packed.
-    Unchecked(Box<Checks>),
+    Unchecked(Box<LazyChecks>),
 }
 
 impl Storage {
@@ -40,14 +40,14 @@ struct Derived<'a> {
 
 self_cell::self_cell!(
     /// Rows together with the corpus that borrows them.
-    pub(super) struct Dense {
+    pub(super) struct DenseSegmentRows {
         owner: Storage,
         #[covariant]
         dependent: Derived,
     }
 );
 
-impl Rows for Dense {
+impl SegmentRows for DenseSegmentRows {
     type Row<'a> = &'a [f32];
 
     fn copy<'a>(dim: usize, rows: impl ExactSizeIterator<Item = Self::Row<'a>>) -> Self {
@@ -67,7 +67,7 @@ impl Rows for Dense {
     }
 }
 
-impl Dense {
+impl DenseSegmentRows {
     fn of(storage: Storage) -> Self {
         Self::new(storage, |storage| {
             let keeps = !matches!(storage, Storage::Unchecked(_)) && storage.view().rows() >= MIN_KEPT_ROWS;
@@ -85,7 +85,7 @@ impl Dense {
     }
 
     /// The same for rows that nobody has read yet. After a search, the caller must ask `checks` for damage.
-    pub(super) fn unchecked(checks: Checks) -> Self {
+    pub(super) fn unchecked(checks: LazyChecks) -> Self {
         Self::of(Storage::Unchecked(Box::new(checks)))
     }
 
@@ -97,7 +97,7 @@ impl Dense {
         !matches!(self.borrow_owner(), Storage::Memory { .. })
     }
 
-    pub(super) fn checks(&self) -> Option<&Checks> {
+    pub(super) fn checks(&self) -> Option<&LazyChecks> {
         if let Storage::Unchecked(checks) = self.borrow_owner() { Some(checks) } else { None }
     }
 
@@ -112,8 +112,8 @@ impl Dense {
         &self.borrow_dependent().corpus
     }
 
-    pub(super) fn source<'a>(&'a self, preparation: Preparation<'a>) -> Source<'a> {
-        Source {
+    pub(super) fn source<'a>(&'a self, preparation: Preparation<'a>) -> SearchSource<'a> {
+        SearchSource {
             preparation: Some(preparation),
             guard: self.checks().map(|checks| checks as _),
             ..self.corpus().source()

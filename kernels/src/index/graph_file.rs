@@ -10,15 +10,15 @@ use crc32c::{crc32c, crc32c_append};
 use super::IndexError;
 use super::file::{Header, damaged, read_array};
 use super::training::{MAX_RANKS, Structure};
-use crate::graph::{BeamRecall, Counts, Graph, Stored};
+use crate::graph::{BeamRecall, Graph, GraphArrays, GraphCounts};
 
-const HEAD_BYTES: u64 = size_of::<Head>() as u64;
+const HEAD_BYTES: u64 = size_of::<GraphHeader>() as u64;
 
 /// It is followed by the beams, their counts, the uncovered rows and the arrays of the graph.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C)]
-pub(super) struct Head {
-    graph: Counts,
+pub(super) struct GraphHeader {
+    graph: GraphCounts,
     beams: u32,
     uncovered: u32,
     /// Of all that follows.
@@ -35,21 +35,30 @@ pub(super) fn write(
 ) -> io::Result<()> {
     let beams = recall.beams.len() as u32;
     let start = out.stream_position()?;
-    let mut head = Head { graph: graph.counts(), beams, uncovered: uncovered.len() as u32, ..Head::zeroed() };
+    let mut head = GraphHeader {
+        graph: graph.counts(),
+        beams,
+        uncovered: uncovered.len() as u32,
+        ..GraphHeader::zeroed()
+    };
     out.write_all(bytes_of(&head))?;
+
     let mut write = |bytes: &[u8]| {
         head.body_crc = crc32c_append(head.body_crc, bytes);
         out.write_all(bytes)
     };
-    [&recall.beams, &recall.found, uncovered].into_iter().try_for_each(|array| write(cast_slice(array)))?;
+    write(cast_slice(&recall.beams))?;
+    write(cast_slice(&recall.found))?;
+    write(cast_slice(uncovered))?;
     graph.write_arrays(write)?;
+
     head.head_crc = head.checksum();
     out.seek(SeekFrom::Start(start))?;
     out.write_all(bytes_of(&head))?;
     out.seek(SeekFrom::End(0)).map(drop)
 }
 
-impl Head {
+impl GraphHeader {
     fn checksum(&self) -> u32 {
         crc32c(&bytes_of(self)[..std::mem::offset_of!(Self, head_crc)])
     }
@@ -61,8 +70,9 @@ impl Head {
         if got < expected {
             return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
         }
-        let head =
-            file.seek(SeekFrom::Start(offset)).and_then(|_| read_array::<Self>(file, 1)).map_err(failed)?[0];
+
+        file.seek(SeekFrom::Start(offset)).map_err(failed)?;
+        let head = read_array::<Self>(file, 1).map_err(failed)?[0];
         if head.checksum() != head.head_crc {
             return Err(damaged(path, "the checksum of the graph's header does not match"));
         }
@@ -86,18 +96,21 @@ impl Head {
         path: &Path,
         header: &Header,
     ) -> Result<(Structure, Vec<u32>), IndexError> {
-        let [beams, uncovered, queries, max_k] =
-            [self.beams, self.uncovered, header.queries, header.max_k].map(|count| count as usize);
+        let queries = header.queries as usize;
+        let max_k = header.max_k as usize;
         let failed = |error| IndexError::opening(path, error);
-        let mut crc = 0;
         file.seek_relative(HEAD_BYTES.cast_signed()).map_err(failed)?;
-        let mut read = |len| {
-            read_array::<u32>(file, len)
-                .inspect(|array| crc = crc32c_append(crc, cast_slice(array)))
-                .map_err(failed)
+
+        let mut crc = 0;
+        let mut read = |len| -> Result<Vec<u32>, IndexError> {
+            let array = read_array(file, len).map_err(failed)?;
+            crc = crc32c_append(crc, cast_slice(&array));
+            Ok(array)
         };
-        let (beams, found, uncovered) = (read(beams)?, read(beams * max_k)?, read(uncovered)?);
-        let mut stored = Stored::zeroed(self.graph, header.dim as usize)?;
+        let beams = read(self.beams as usize)?;
+        let found = read(beams.len() * max_k)?;
+        let uncovered = read(self.uncovered as usize)?;
+        let mut stored = GraphArrays::zeroed(self.graph, header.dim as usize)?;
         for array in stored.arrays() {
             file.read_exact(array).map_err(failed)?;
             crc = crc32c_append(crc, array);
@@ -105,14 +118,18 @@ impl Head {
         if crc != self.body_crc {
             return Err(damaged(path, "the checksum of the graph does not match"));
         }
+
         let is_valid = stored.is_valid()
             && queries.saturating_mul(max_k) <= MAX_RANKS
             && (queries == 0) == (max_k == 0)
             && beams.is_sorted_by(|a, b| a < b)
             && uncovered.is_sorted_by(|a, b| a < b)
             && uncovered.last().is_none_or(|&row| row < header.rows);
-        let metric =
-            header.metric().filter(|_| is_valid).ok_or_else(|| damaged(path, "its graph is not valid"))?;
+        let metric = match header.metric() {
+            Some(metric) if is_valid => metric,
+            _ => return Err(damaged(path, "its graph is not valid")),
+        };
+
         let recall = BeamRecall { queries, max_k, beams, found };
         Ok((Structure::Graph(Box::new(stored.into_graph(metric)?), recall), uncovered))
     }

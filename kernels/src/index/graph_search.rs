@@ -4,17 +4,17 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use super::dense_rows::Dense;
+use super::dense_rows::DenseSegmentRows;
 use super::merge::Merge;
 use super::search::Masks;
 use super::segment::Segment;
 use super::{Hit, Index};
 use crate::api::Kernels;
-use crate::graph::{Graph, Wanted, widest_beam};
+use crate::graph::{BeamOptions, Graph, widest_beam};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::run::Run;
-use crate::search::{Job, Preparation, costs};
+use crate::search::{Preparation, SearchJob, costs};
 use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec, SearchStats};
 
 /// So many uncovered rows of a segment are simply scored. More are worth a search of their own.
@@ -36,7 +36,7 @@ pub(super) struct GraphSearch<'a> {
     members_are_rows: bool,
 }
 
-impl Segment<Dense> {
+impl Segment<DenseSegmentRows> {
     /// The rows that the graph does not cover, in ascending order. Removed ones may be among them.
     pub(super) fn uncovered(&self, graph: &Graph) -> &[u32] {
         self.rows.uncovered(|| {
@@ -51,7 +51,7 @@ impl Segment<Dense> {
 impl<'a> GraphSearch<'a> {
     /// The masks allow `passing` rows.
     pub(super) fn new(index: &'a Index, graph: &'a Graph, masks: &'a Masks<'a>, passing: usize) -> Self {
-        let allowed = |(segment, mask): (&Segment<Dense>, &Option<_>)| {
+        let allowed = |(segment, mask): (&Segment<DenseSegmentRows>, &Option<_>)| {
             let rows = segment.uncovered(graph).iter().copied();
             rows.filter(|&row| allows(mask.as_deref(), row as usize)).collect()
         };
@@ -66,49 +66,61 @@ impl<'a> GraphSearch<'a> {
     /// The beam that holds as many rows that may be returned as this one does without a filter or removals. `None` if
     /// an exact search is faster.
     pub(super) fn widened(&self, beam: usize) -> Option<usize> {
-        let widened = (self.covered > 0).then(|| (beam * self.graph.ids().len()).div_ceil(self.covered))?;
+        if self.covered == 0 {
+            return None;
+        }
+        let widened = (beam * self.graph.ids().len()).div_ceil(self.covered);
         (widened <= widest_beam(self.passing)).then_some(widened)
     }
 
-    /// The beams are the one of the calibration, and the [widened](Self::widened) one.
+    /// `beam` is the width that the calibration found, and `first_beam` the [widened](Self::widened) one.
     pub(super) fn run(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        (beam, first_beam): (usize, usize),
+        beam: usize,
+        first_beam: usize,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let queries = queries.for_metric(spec.metric);
         let start = Instant::now();
         let segments = &self.index.segments.list;
         let counted = |node| self.rows_of(node).count();
-        let wanted = Wanted {
+        let options = BeamOptions {
             k: spec.goal.k.unwrap_or(usize::MAX),
             beam,
             first_beam,
             widest_beam: widest_beam(self.passing),
             counted: (self.covered < self.graph.ids().len()).then_some(&counted),
         };
-        let Walked { mut nearest, unanswered, mut stats } = self.walk(kernels, queries, spec, &wanted)?;
+        let WalkResults { mut nearest, unanswered, mut stats } =
+            self.walk(kernels, queries, spec, &options)?;
 
-        let mask = |(segment, rows): (&'a Segment<Dense>, &Vec<u32>)| {
-            let mask = || RowMask::of(segment.stored_rows(), rows.iter().map(|&row| row as usize));
-            (rows.len() > FEW_UNCOVERED).then(|| (segment, mask()))
-        };
-        let masks = Vec::from_iter(segments.iter().zip(&self.uncovered).filter_map(mask));
+        // Where a segment has many uncovered rows, they are searched exactly.
+        let mut masks = Vec::new();
+        for (segment, rows) in segments.iter().zip(&self.uncovered) {
+            if rows.len() > FEW_UNCOVERED {
+                let mask = RowMask::of(segment.stored_rows(), rows.iter().map(|&row| row as usize));
+                masks.push((segment, mask));
+            }
+        }
         if !masks.is_empty() {
             let parts = Vec::from_iter(masks.iter().map(|(segment, mask)| (*segment, Some(mask))));
-            let answer = |rows: &Dense, job: Job<'_>| kernels.answer(rows.corpus(), &job);
-            let joined = self.index.search_parts(kernels, queries, spec, (nearest, &parts), &answer)?.value;
+            let answer = |rows: &DenseSegmentRows, job: SearchJob<'_>| kernels.answer(rows.corpus(), &job);
+            let joined = self.index.search_parts(kernels, queries, spec, nearest, &parts, &answer)?.value;
             nearest = joined.nearest;
             stats += joined.stats;
         }
+
         if !unanswered.is_empty() {
             let values = queries.gather(unanswered.iter().copied());
             let exact = self.index.exact(kernels, queries.view_of(&values).into(), spec, self.masks)?.value;
-            unanswered.into_iter().zip(exact.nearest).for_each(|(query, hits)| nearest[query] = hits);
+            for (query, hits) in unanswered.into_iter().zip(exact.nearest) {
+                nearest[query] = hits;
+            }
             stats += exact.stats;
         }
+
         // A scan of the other rows must not pass for the method of the search.
         stats.method = None;
         stats.pairs = queries.rows() as u64 * self.index.len() as u64;
@@ -121,37 +133,49 @@ impl<'a> GraphSearch<'a> {
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        wanted: &Wanted<'_>,
-    ) -> Result<Walked, KernelError> {
+        options: &BeamOptions<'_>,
+    ) -> Result<WalkResults, KernelError> {
         let context = kernels.context();
         let count = queries.rows();
         let task = |range: Range<usize>| {
             let mut searcher = self.graph.searcher(context.simd);
             let mut scratch = queries.scratch();
-            let mut walked = Walked::default();
-            let mut listed = Vec::from_iter(self.uncovered.iter().map(|_| Vec::with_capacity(wanted.beam)));
-            for at in range.take_while(|_| !context.cancellation.is_cancelled()) {
+            let mut walked = WalkResults::default();
+            let mut listed = Vec::from_iter(self.uncovered.iter().map(|_| Vec::with_capacity(options.beam)));
+            for at in range {
+                if context.cancellation.is_cancelled() {
+                    break;
+                }
                 let query = queries.row(at, &mut scratch);
-                match searcher.nodes(query, wanted) {
+                match searcher.nodes(query, options) {
                     Some(nodes) => self.list_rows(nodes, &mut listed),
                     None => walked.unanswered.push(at),
                 }
                 walked.nearest.push(self.rank(context.simd, query, spec, &listed));
-                walked.stats.scored += listed.iter_mut().map(|rows| rows.drain(..).len() as u64).sum::<u64>();
+                for rows in &mut listed {
+                    walked.stats.scored += rows.len() as u64;
+                    rows.clear();
+                }
                 context.cancellation.advance(1);
             }
-            walked.stats.candidates = searcher.met as u64 + walked.stats.scored;
+            walked.stats.candidates = searcher.visited as u64 + walked.stats.scored;
             walked
         };
+
         context.cancellation.begin(count as u64);
-        let walked = context.on_threads(costs::walking(count, wanted.first_beam, queries.dim()), |threads| {
-            if threads == 1 {
-                return task(0..count);
-            }
-            let ranges = (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
-            map_tasks(threads, ranges, task).into_iter().fold(Walked::default(), Walked::followed_by)
-        });
-        context.cancellation.finish().map(|()| walked)
+        let walked =
+            context.on_threads(costs::walking(count, options.first_beam, queries.dim()), |threads| {
+                if threads == 1 {
+                    return task(0..count);
+                }
+                let ranges =
+                    (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
+                map_tasks(threads, ranges, task)
+                    .into_iter()
+                    .fold(WalkResults::default(), WalkResults::followed_by)
+            });
+        context.cancellation.finish()?;
+        Ok(walked)
     }
 
     /// Lists by segment the rows of the nodes, and the uncovered ones where they are few.
@@ -180,15 +204,16 @@ impl<'a> GraphSearch<'a> {
     }
 
     /// The rows of a node that may be returned.
-    fn rows_of(&self, node: u32) -> impl Iterator<Item = Place> {
+    fn rows_of(&self, node: u32) -> impl Iterator<Item = RowPosition> {
         self.graph.members_of(node).iter().filter_map(|&member| {
             if self.members_are_rows {
                 return Some((0, member));
             }
+
             let id = self.graph.ids()[member as usize];
             let mut segments = self.index.segments.list.iter().enumerate();
-            let (at, row) =
-                segments.find_map(|(at, segment)| Some((at, segment.find_from(member as usize, id)?)))?;
+            let (at, row) = segments
+                .find_map(|(at, segment)| segment.find_from(member as usize, id).map(|row| (at, row)))?;
             let is_covered = self.uncovered[at].binary_search(&(row as u32)).is_err();
             (is_covered && allows(self.masks[at].as_deref(), row)).then_some((at, row as u32))
         })
@@ -196,18 +221,18 @@ impl<'a> GraphSearch<'a> {
 }
 
 /// A segment, and a row of it.
-type Place = (usize, u32);
+type RowPosition = (usize, u32);
 
 /// What the walks of some queries have found.
 #[derive(Default)]
-struct Walked {
+struct WalkResults {
     nearest: Vec<Vec<Hit>>,
     /// The queries that need an exact search.
     unanswered: Vec<usize>,
     stats: SearchStats,
 }
 
-impl Walked {
+impl WalkResults {
     fn followed_by(mut self, next: Self) -> Self {
         self.nearest.extend(next.nearest);
         self.unanswered.extend(next.unanswered);

@@ -3,13 +3,13 @@
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use super::lists::Lists;
+use super::lists::IvfLists;
 use super::search::Masks;
 use super::{Hit, Index};
 use crate::api::Kernels;
 use crate::dense::bands::Members;
 use crate::run::{Run, RunInfo};
-use crate::search::Job;
+use crate::search::SearchJob;
 use crate::search::ivf::NearestLists;
 use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 
@@ -17,14 +17,15 @@ use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 const LISTS_AT_ONCE: usize = 1 << 22;
 
 impl Index {
-    /// Probes at least this many of the lists for each query. The masks are those of its filter.
+    /// Probes at least `probed` of the lists for each query. The masks are those of its filter.
     pub(super) fn search_lists(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         query: &Query<'_>,
         masks: &Masks<'_>,
-        (training, probed): (&Lists, usize),
+        ivf: &IvfLists,
+        probed: usize,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let start = Instant::now();
         let metric = query.metric;
@@ -32,35 +33,34 @@ impl Index {
         if queries.rows() > 0 {
             self.prepare(kernels, metric)?;
         }
+
+        // A query takes further lists until they hold k rows, and with a filter as many as it would read without.
         let live = self.masks(None);
-        let ones = vec![1; training.len()];
-        let unfiltered = LazyLock::new(|| self.sizes(training, &live));
-        let filtered = LazyLock::new(|| self.sizes(training, masks));
+        let ones = vec![1; ivf.len()];
+        let unfiltered = LazyLock::new(|| self.list_sizes(ivf, &live));
+        let filtered = LazyLock::new(|| self.list_sizes(ivf, masks));
         let choose = |nearest: &NearestLists<'_>| {
             let lists = nearest(&ones, probed);
             let rows = |sizes: &[u32]| lists.iter().map(|&list| sizes[list as usize] as usize).sum::<usize>();
-            if query.filter.is_none() && self.hold(metric, &lists, &live, k) {
+            if query.filter.is_none() && self.lists_hold(metric, &lists, &live, k) {
                 return lists;
             }
-            let need = query.filter.map_or(k, |_| rows(&unfiltered).max(k));
+            let need = if query.filter.is_some() { rows(&unfiltered).max(k) } else { k };
             if rows(&filtered) >= need { lists } else { nearest(&filtered, need) }
         };
+
         let mut all = kernels.ran(Answers::exact(0, Vec::new()), start);
-        let batch = LISTS_AT_ONCE / training.len().max(self.dim()) + 1;
+        let batch = LISTS_AT_ONCE / ivf.len().max(self.dim()) + 1;
         for first in (0..queries.rows()).step_by(batch) {
             let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
-            let probes = training.centroids.probe(kernels.context(), queries.view_of(&values), &choose);
-            let run = self.search_segments(
-                kernels,
-                queries.view_of(&values).into(),
-                query.spec(),
-                masks,
-                &|rows, job| {
-                    // Only damaged rows are without lists.
-                    let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
-                    kernels.answer(rows.corpus(), &Job { within, ..job })
-                },
-            )?;
+            let vectors = queries.view_of(&values);
+            let probes = ivf.centroids.probe(kernels.context(), vectors, &choose);
+            let run = self.search_segments(kernels, vectors.into(), query.spec(), masks, &|rows, job| {
+                // Only damaged rows are without lists.
+                let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
+                kernels.answer(rows.corpus(), &SearchJob { within, ..job })
+            })?;
+
             all.value.nearest.extend(run.value.nearest);
             all.value.stats += run.value.stats;
             all.info = RunInfo { elapsed: start.elapsed(), ..run.info };
@@ -76,12 +76,13 @@ impl Index {
     ) -> impl Iterator<Item = (&'a Members, Option<&'a RowMask>)> {
         let segments = self.segments.list.iter().zip(masks);
         segments.filter_map(move |(segment, mask)| {
-            Some((&segment.rows.prepared(metric)?.members, mask.as_deref()))
+            let prepared = segment.rows.prepared(metric)?;
+            Some((&prepared.members, mask.as_deref()))
         })
     }
 
     /// Whether these lists hold `k` rows that the masks allow. The first list mostly does.
-    fn hold(&self, metric: Metric, lists: &[u32], masks: &Masks<'_>, k: usize) -> bool {
+    fn lists_hold(&self, metric: Metric, lists: &[u32], masks: &Masks<'_>, k: usize) -> bool {
         let mut rows = self.members(metric, masks).flat_map(|(members, mask)| {
             lists
                 .iter()
@@ -92,12 +93,18 @@ impl Index {
     }
 
     /// For each list, the number of its rows that the masks allow.
-    fn sizes(&self, training: &Lists, masks: &Masks<'_>) -> Vec<u32> {
-        let mut sizes = vec![0; training.len()];
-        for (members, mask) in self.members(training.centroids.book.metric(), masks) {
-            match mask.map(|mask| (mask.to_rows(), members.list_of_row())) {
-                Some((rows, lists)) => rows.iter().for_each(|&row| sizes[lists[row as usize] as usize] += 1),
-                None => sizes.iter_mut().zip(&members.sizes).for_each(|(size, more)| *size += more),
+    fn list_sizes(&self, ivf: &IvfLists, masks: &Masks<'_>) -> Vec<u32> {
+        let mut sizes = vec![0; ivf.len()];
+        for (members, mask) in self.members(ivf.centroids.book.metric(), masks) {
+            if let Some(mask) = mask {
+                let lists = members.list_of_row();
+                for row in mask.to_rows() {
+                    sizes[lists[row as usize] as usize] += 1;
+                }
+            } else {
+                for (size, more) in sizes.iter_mut().zip(&members.sizes) {
+                    *size += more;
+                }
             }
         }
         sizes

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 
-use super::calibration::{Calibration, Measured};
+use super::calibration::{Calibration, CalibrationQuery};
 use super::{Index, TrainOptions};
 use crate::api::Kernels;
 use crate::kmeans::KMeansFitOptions;
@@ -16,21 +16,30 @@ pub(super) const SAMPLE_PER_LIST: usize = 32;
 const ROUNDS: usize = 10;
 /// Queries whose lists are put in order at a time.
 const RANKED_AT_ONCE: usize = 64;
+/// The most independent measurements that the neighbours of one query count as, and their number if rows have copies.
+const MAX_TRIALS_PER_QUERY: usize = 3;
+const TRIALS_PER_QUERY_WITH_COPIES: f64 = 0.5;
 
 /// The IVF lists of a trained index, and their recall.
 #[derive(Debug)]
-pub(super) struct Lists {
+pub(super) struct IvfLists {
     pub(super) centroids: Arc<Centroids>,
     /// For each query and each of its `max_k` neighbours: how many lists are nearer to the query than the neighbour's.
     pub(super) ranks: Vec<u32>,
     pub(super) max_k: usize,
     /// [`Calibration::has_copies`].
     pub(super) has_copies: bool,
-    /// Caches the last `k`, and how many of the top `k` neighbours are found for each number of probed lists.
-    found: Mutex<(usize, Vec<u32>)>,
+    found: Mutex<RecallCache>,
 }
 
-impl Lists {
+/// [`IvfLists::found_in_lists`] for the latest `k`.
+#[derive(Debug, Default)]
+struct RecallCache {
+    k: usize,
+    found: Vec<u32>,
+}
+
+impl IvfLists {
     /// Every rank is below the number of centroids, and there are `max_k` for each query.
     pub(super) fn new(centroids: Arc<Centroids>, ranks: Vec<u32>, max_k: usize, has_copies: bool) -> Self {
         Self { centroids, ranks, max_k, has_copies, found: Mutex::default() }
@@ -41,21 +50,26 @@ impl Lists {
         kernels: &Kernels,
         index: &Index,
         options: &TrainOptions<'_>,
-        (count, sample): (usize, &[u64]),
+        count: usize,
+        sample: &[u64],
         calibration: Calibration<'_>,
     ) -> Result<Self, KernelError> {
         let Calibration { mut queries, max_k, has_copies } = calibration;
+
         // The centroids would lean toward a query whose copies they are trained on. Half of the rows must remain.
         let mut held_out = HashSet::<u64>::new();
         queries.retain(|query| {
             let copies =
                 if query.copies.len() > 1 || options.queries.is_some() { &query.copies[..] } else { &[] };
             let fits = copies.is_empty() || held_out.len() + copies.len() <= index.len() / 2;
-            held_out.extend(copies.iter().filter(|_| fits));
+            if fits {
+                held_out.extend(copies);
+            }
             fits
         });
         let sample = sample.iter().filter(|&id| !held_out.contains(id));
         let sample: Vec<&[f32]> = sample.filter_map(|&id| index.get(id)).collect();
+
         let TrainOptions { metric, seed, .. } = *options;
         let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(count) };
         let train = || {
@@ -78,7 +92,7 @@ impl Lists {
 
     /// How many independent measurements the `k` neighbours of one query count as. They tend to be missed together.
     pub(super) fn trials_per_query(&self, k: usize) -> f64 {
-        if self.has_copies { 0.5 } else { k.min(3) as f64 }
+        if self.has_copies { TRIALS_PER_QUERY_WITH_COPIES } else { k.min(MAX_TRIALS_PER_QUERY) as f64 }
     }
 
     /// The fewest lists that hold this share of `k` neighbours, and the share that they hold. `None` if they save no
@@ -87,34 +101,41 @@ impl Lists {
         let share_of = |found: u32| f64::from(found) / (self.queries() * k) as f64;
         // A forked process may have inherited the lock, so nobody waits for it.
         let mut shared = self.found.try_lock().ok();
-        let mut own = (0, Vec::new());
+        let mut own = RecallCache::default();
         let cached = shared.as_deref_mut().unwrap_or(&mut own);
-        if cached.0 != k {
-            *cached = (k, self.found_in_lists(k));
+        if cached.k != k {
+            *cached = RecallCache { k, found: self.found_in_lists(k) };
         }
-        let lists = cached.1.partition_point(|&found| share_of(found) < share) + 1;
+
+        let lists = cached.found.partition_point(|&found| share_of(found) < share) + 1;
         // Exact search rules out far rows quickly, so half of the lists take about as long as all.
-        (lists <= self.len() / 2).then(|| (lists, share_of(cached.1[lists - 1])))
+        if lists > self.len() / 2 {
+            return None;
+        }
+        Some((lists, share_of(cached.found[lists - 1])))
     }
 
     /// For 1, 2, … lists, how many of the `k` nearest neighbours of all queries they hold.
     fn found_in_lists(&self, k: usize) -> Vec<u32> {
         let mut found = vec![0; self.len()];
-        self.ranks
-            .chunks(self.max_k)
-            .flat_map(|ranks| &ranks[..k])
-            .for_each(|&rank| found[rank as usize] += 1);
-        (1..found.len()).for_each(|lists| found[lists] += found[lists - 1]);
+        for ranks in self.ranks.chunks(self.max_k) {
+            for &rank in &ranks[..k] {
+                found[rank as usize] += 1;
+            }
+        }
+        for lists in 1..found.len() {
+            found[lists] += found[lists - 1];
+        }
         found
     }
 }
 
-/// [`Lists::ranks`].
+/// [`IvfLists::ranks`].
 fn ranks(
     context: Context<'_>,
     index: &Index,
     centroids: &Centroids,
-    queries: &[Measured<'_>],
+    queries: &[CalibrationQuery<'_>],
 ) -> Result<Vec<u32>, KernelError> {
     let mut ids: Vec<u64> = queries.iter().flat_map(|query| &query.neighbours).copied().collect();
     ids.sort_unstable();
@@ -122,6 +143,7 @@ fn ranks(
     let copy = |at: usize, out: &mut Vec<f32>| out.extend_from_slice(index.get(ids[at]).unwrap_or_default());
     let lists = centroids.assign(context, ids.len(), copy)?;
     let list_of = |id: &u64| lists[ids.partition_point(|other| other < id)];
+
     let mut ranks = Vec::new();
     let mut rank_of = vec![0; centroids.book.len()];
     for queries in queries.chunks(RANKED_AT_ONCE) {
@@ -129,7 +151,9 @@ fn ranks(
         let values: Vec<f32> = queries.iter().flat_map(|query| query.vector).copied().collect();
         let vectors = DenseView::from_checked(&values, queries.len(), index.dim());
         for (query, order) in queries.iter().zip(centroids.nearest(context, vectors.into(), rank_of.len())) {
-            (0..).zip(order).for_each(|(rank, list)| rank_of[list as usize] = rank);
+            for (rank, list) in (0..).zip(order) {
+                rank_of[list as usize] = rank;
+            }
             ranks.extend(query.neighbours.iter().map(|id| rank_of[list_of(id) as usize]));
         }
     }

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::file::Reading;
+use super::open_file::MAP_ALL;
+use super::opening::OpenMode;
 use super::{Approximate, Hit, Index, IndexError, Training, codes_file};
 use crate::api::Kernels;
 use crate::dense::bands::Guard;
@@ -24,7 +25,7 @@ impl MappedIndex {
     /// # Errors
     /// As [`Index::open`], except that damage in rows and blocks is not detected yet.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self(Index::read(path.as_ref(), Reading::Mapped, 0)?.0))
+        Ok(Self(Index::read(path.as_ref(), OpenMode::Mapped, MAP_ALL)?.0))
     }
 
     /// Where the codes of an index file are: its path with `.codes` added.
@@ -92,11 +93,17 @@ impl MappedIndex {
     /// # Errors
     /// The row is damaged, or a file has been modified.
     pub fn entry(&self, position: usize) -> Result<Option<(u64, &[f32])>, IndexError> {
-        let Some(segment) = self.0.segments.list.first().filter(|_| position < self.len()) else {
+        if position >= self.len() {
             return Ok(None);
-        };
+        }
+        let Some(segment) = self.0.segments.list.first() else { return Ok(None) };
+
         self.0.guarded(|| {
-            Ok::<_, IndexError>(segment.rows.checks().map(|checks| checks.is_sound_row(position)))
+            if let Some(checks) = segment.rows.checks() {
+                // This records any damage, which is reported below.
+                checks.is_sound_row(position);
+            }
+            Ok::<_, IndexError>(())
         })?;
         self.unless_damaged(Ok(Some((segment.id(position), segment.rows.view().row(position)))))
     }
@@ -159,12 +166,11 @@ impl MappedIndex {
         if matches!(result, Err(IndexError::Input(KernelError::FileChanged { .. }))) {
             return result;
         }
-        self.0
-            .segments
-            .list
-            .iter()
-            .filter_map(|segment| segment.rows.checks())
-            .try_for_each(|checks| checks.result())?;
+        for segment in &self.0.segments.list {
+            if let Some(checks) = segment.rows.checks() {
+                checks.result()?;
+            }
+        }
         result
     }
 }

@@ -22,17 +22,17 @@ impl<'a> Merge<'a> {
 
     /// A score that every row reaches that can still join `hits`; `None` while the list has room.
     pub(super) fn limit(&self, hits: &[Hit]) -> Option<f64> {
-        let last = hits.last().filter(|_| Some(hits.len()) == self.spec.goal.k)?.score;
-        Some(if self.spec.metric == Metric::L2 {
-            last + self.error.of(last)
-        } else {
-            last - self.error.of(last)
-        })
+        if self.spec.goal.k != Some(hits.len()) {
+            return None;
+        }
+        let last = hits.last()?.score;
+        let error = self.error.of(last);
+        Some(if self.spec.metric == Metric::L2 { last + error } else { last - error })
     }
 
     /// The wanted ones of two lists that are in exact order.
     ///
-    /// Scores order the rows, except in stretches where each is within rounding of the next. Only such a stretch with
+    /// Scores order the rows, except in runs where each is within rounding of the next. Only such a run with
     /// rows of both lists is ranked again.
     pub(super) fn join(&self, left: &[Hit], right: &[Hit]) -> Vec<Hit> {
         let mut all = Vec::with_capacity(left.len() + right.len());
@@ -41,20 +41,23 @@ impl<'a> Merge<'a> {
             let is_left = j == right.len()
                 || i < left.len() && !self.spec.metric.is_nearer(right[j].score, left[i].score);
             all.push((if is_left { left[i] } else { right[j] }, is_left));
-            (i, j) = (i + usize::from(is_left), j + usize::from(!is_left));
+            i += usize::from(is_left);
+            j += usize::from(!is_left);
         }
+
         let k = self.spec.goal.k.unwrap_or(usize::MAX);
         let mut joined = Vec::with_capacity(all.len());
-        for stretch in all.chunk_by(|a, b| self.error.are_close(a.0.score, b.0.score)) {
+        for run in all.chunk_by(|a, b| self.error.are_close(a.0.score, b.0.score)) {
             if joined.len() >= k {
                 break;
             }
             let start = joined.len();
-            joined.extend(stretch.iter().map(|&(hit, _)| hit));
-            if stretch.iter().any(|&(_, is_left)| is_left != stretch[0].1) {
+            joined.extend(run.iter().map(|&(hit, _)| hit));
+            if run.iter().any(|&(_, is_left)| is_left != run[0].1) {
                 self.rank(&mut joined[start..]);
             }
         }
+
         joined.truncate(k);
         self.spec.metric.clamp_scores(joined.iter_mut().map(|hit| &mut hit.score));
         joined
@@ -66,6 +69,7 @@ impl<'a> Merge<'a> {
         let values = hits.iter().filter_map(|hit| self.index.get(hit.id)).collect::<Vec<_>>().concat();
         let rows = DenseView::from_checked(&values, hits.len(), self.query.len());
         let query = DenseView::from_checked(self.query, 1, self.query.len());
+
         let all = SearchSpec::new(self.spec.metric, None, None);
         let (ranked, _) =
             dense::reference::search::search(rows.into(), query.into(), all, Cancellation::NONE);

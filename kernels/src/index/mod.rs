@@ -1,7 +1,29 @@
 //! [`Index`] and [`SparseIndex`]: mutable sets of rows, keyed by id, with exact search and a file format.
 //! A dense index can also be trained for approximate search, and [`MappedIndex`] searches its files in place.
+//!
+//! # Rows
+//! An index holds its rows in immutable [`segments`], which it merges as it grows. A [`segment`] has
+//! [dense](dense_rows) or [`sparse`] rows in ascending order of id.
+//!
+//! # Exact search
+//! 1. [`search`] turns the filter into a mask for each segment, and searches the largest segment first. The method
+//!    is chosen for each segment by [`crate::search`].
+//! 2. [`merge`] joins the results. Where rounded scores cannot order rows of different segments, it ranks them again
+//!    with the [reference](crate::dense::reference), so the answer does not depend on how the rows are divided.
+//!
+//! # Approximate search
+//! 1. [`training`] builds IVF [`lists`] or a [graph](crate::graph), and measures their recall on the queries of a
+//!    [`calibration`].
+//! 2. [`approximate`] maps a target recall to [`list_search`], to [`graph_search`], or to an exact search where that is
+//!    as fast. The rows that these find get exact scores.
+//!
+//! # Files
+//! [`saving`] and [`opening`] follow the format of [`mod@file`] and [`graph_file`]; a [`codes_file`] holds what can be
+//! rebuilt. Files are replaced [atomically](atomic). Of a [`mapped`] file, [`checks`] verifies the parts that are read,
+//! and [`open_file`] notices a modification.
 
 mod approximate;
+mod atomic;
 mod calibration;
 mod checks;
 mod codes_file;
@@ -15,6 +37,8 @@ mod lists;
 mod mapped;
 mod merge;
 mod open_file;
+mod opening;
+mod saving;
 mod search;
 mod segment;
 mod segments;
@@ -24,7 +48,7 @@ mod tests;
 mod training;
 
 pub use self::approximate::Approximate;
-use self::dense_rows::Dense;
+use self::dense_rows::DenseSegmentRows;
 pub use self::error::IndexError;
 pub use self::mapped::MappedIndex;
 use self::open_file::MappedFiles;
@@ -61,7 +85,7 @@ use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 /// pays.
 #[derive(Debug)]
 pub struct Index {
-    segments: Segments<Dense>,
+    segments: Segments<DenseSegmentRows>,
     training: Option<Training>,
     attachment: Option<Bytes>,
     prepares_by_itself: bool,
@@ -97,7 +121,10 @@ impl Index {
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] >= pair[1]) {
             return Err(IndexError::UnorderedId { id: pair[1] });
         }
-        index.segments.list.extend((got > 0).then(|| Segment::new(ids, Dense::mapped(rows))));
+
+        if !ids.is_empty() {
+            index.segments.list.push(Segment::new(ids, DenseSegmentRows::mapped(rows)));
+        }
         Ok(index)
     }
 
@@ -173,9 +200,13 @@ impl Index {
     pub fn upsert(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
         self.check_files()?;
         let is_change = |&(&id, row): &(&u64, &[f32])| self.get(id) != Some(row);
-        let changes = self.training().map_or(0, |_| ids.iter().zip(rows.iter()).filter(is_change).count());
+        let changes =
+            if self.training.is_some() { ids.iter().zip(rows.iter()).filter(is_change).count() } else { 0 };
+
         self.segments.upsert(ids, rows.dim(), rows.iter())?;
-        self.training.iter_mut().for_each(|training| training.count_changes(changes));
+        if let Some(training) = &mut self.training {
+            training.count_changes(changes);
+        }
         Ok(self.finish_merge()?)
     }
 
@@ -187,7 +218,10 @@ impl Index {
             // The next call that can fail reports it.
             let _ = self.finish_merge();
         }
-        self.training.iter_mut().for_each(|training| training.count_changes(is_removed.into()));
+
+        if let Some(training) = &mut self.training {
+            training.count_changes(is_removed.into());
+        }
         is_removed
     }
 

@@ -11,7 +11,9 @@ use crate::platform::aligned::AlignedBuf;
 use crate::types::{Bytes, KernelError};
 
 /// [`Index::open`](super::Index::open) maps parts of this many bytes or more.
-pub(super) const LARGE: u64 = 256 << 20;
+pub(super) const MIN_MAPPED_BYTES: u64 = 256 << 20;
+/// The same limit for a caller that maps parts of any size.
+pub(super) const MAP_ALL: u64 = 0;
 /// The first bytes of both kinds of file hold the checksums of the index.
 const HEAD_BYTES: u64 = 128;
 
@@ -21,7 +23,7 @@ pub(super) struct OpenFile {
     pub(super) handle: File,
     path: PathBuf,
     maps_from: u64,
-    stamp: (u64, Option<SystemTime>),
+    stamp: FileStamp,
     /// Once a part is mapped, the first bytes as they are and as they were. They tell two indexes of one size and one
     /// time apart, as `cp -p` or a coarse clock can leave them.
     head: Option<(Bytes, Vec<u8>)>,
@@ -32,7 +34,7 @@ pub(super) struct OpenFile {
 impl OpenFile {
     /// Parts of fewer than `maps_from` bytes will be loaded.
     pub(super) fn new(handle: File, path: &Path, maps_from: u64) -> io::Result<Self> {
-        let stamp = stamp(&handle)?;
+        let stamp = FileStamp::of(&handle)?;
         let path = path.to_owned();
         Ok(Self { handle, path, maps_from, stamp, head: None, has_changed: AtomicBool::new(false) })
     }
@@ -45,6 +47,7 @@ impl OpenFile {
             self.handle.read_exact(&mut bytes)?;
             return Ok(Bytes::Memory(bytes));
         }
+
         if self.head.is_none() {
             let mut head = Vec::new();
             self.handle.rewind()?;
@@ -57,7 +60,7 @@ impl OpenFile {
     fn check(&self) -> Result<(), KernelError> {
         // The length comes first, because the head of an emptied file must not be touched.
         if !self.has_changed.load(Relaxed)
-            && stamp(&self.handle).is_ok_and(|now| now == self.stamp)
+            && FileStamp::of(&self.handle).is_ok_and(|now| now == self.stamp)
             && self.head.as_ref().is_none_or(|(now, then)| now[..] == then[..])
         {
             return Ok(());
@@ -67,8 +70,18 @@ impl OpenFile {
     }
 }
 
-fn stamp(file: &File) -> io::Result<(u64, Option<SystemTime>)> {
-    file.metadata().map(|metadata| (metadata.len(), metadata.modified().ok()))
+/// The metadata that a write to a file changes.
+#[derive(Debug, PartialEq, Eq)]
+struct FileStamp {
+    len: u64,
+    modified: Option<SystemTime>,
+}
+
+impl FileStamp {
+    fn of(file: &File) -> io::Result<Self> {
+        let metadata = file.metadata()?;
+        Ok(Self { len: metadata.len(), modified: metadata.modified().ok() })
+    }
 }
 
 /// The files of which an index has mapped a part.

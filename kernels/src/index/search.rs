@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use super::dense_rows::Dense;
+use super::dense_rows::DenseSegmentRows;
 use super::graph_search::FEW_UNCOVERED;
 use super::merge::Merge;
 use super::segment::Segment;
@@ -13,7 +13,7 @@ use crate::graph::Graph;
 use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
 use crate::search::corpus::Corpus;
-use crate::search::{Job, Preparation, Source, costs};
+use crate::search::{Preparation, SearchJob, SearchSource, costs};
 use crate::types::{
     Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,
     SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
@@ -23,10 +23,11 @@ use crate::types::{
 pub(super) type Masks<'a> = [Option<Cow<'a, RowMask>>];
 
 /// Runs the job of one segment.
-type RunJob<'a> = dyn Fn(&Dense, Job<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
+type RunJob<'a> =
+    dyn Fn(&DenseSegmentRows, SearchJob<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
 
 /// A segment, and the rows of it that are searched; `None` for all.
-pub(super) type Part<'a> = (&'a Segment<Dense>, Option<&'a RowMask>);
+pub(super) type MaskedSegment<'a> = (&'a Segment<DenseSegmentRows>, Option<&'a RowMask>);
 
 /// The nanoseconds of merging one result into those of other segments.
 const MERGING_NS: f64 = 20.0;
@@ -41,7 +42,7 @@ pub struct Hit {
     pub score: f64,
 }
 
-impl Segment<Dense> {
+impl Segment<DenseSegmentRows> {
     pub(super) fn hits(&self, nearest: Vec<Neighbor>) -> Vec<Hit> {
         nearest.into_iter().map(|near| Hit { id: self.id(near.row as usize), score: near.score }).collect()
     }
@@ -89,18 +90,12 @@ impl Index {
             Some(Filter::Mask(mask)) => mask.count(),
             None => usize::MAX,
         };
-        let scanning = |segment: &Segment<Dense>, allowed: usize| {
+        let scanning = |segment: &Segment<DenseSegmentRows>, allowed: usize| {
             let source = segment.rows.source(self.preparation(query.metric));
             source.expected_time(kernels.context(), vectors, query, allowed)
         };
-        // With a filter or stale rows, the walk may give way to an exact search.
-        let walk =
-            self.training().filter(|_| query.filter.is_none() && !self.is_stale()).and_then(|training| {
-                let probing =
-                    training.probing(query.k?, query.recall?).ok().filter(|probing| !probing.is_exact)?;
-                Some((training.as_graph()?, probing.beam))
-            });
-        let time = |segment: &Segment<Dense>| match walk {
+        let walk = self.expected_walk(query);
+        let time = |segment: &Segment<DenseSegmentRows>| match walk {
             None => scanning(segment, allowed),
             Some(_) if !segment.rows.knows_uncovered() => {
                 scanning(segment, allowed) + costs::coding_for_graph(segment.stored_rows(), self.dim())
@@ -110,8 +105,25 @@ impl Index {
                 rows => scanning(segment, rows),
             },
         };
+
         let walking = walk.map_or(0.0, |(_, beam)| costs::walking(vectors, beam, self.dim()));
         Duration::from_nanos((walking + self.segments.list.iter().map(time).sum::<f64>()) as u64)
+    }
+
+    /// The graph and the beam, if the query is expected to walk one.
+    fn expected_walk(&self, query: &Query<'_>) -> Option<(&Graph, usize)> {
+        let training = self.training()?;
+        // With a filter or stale rows, the walk may give way to an exact search.
+        if query.filter.is_some() || self.is_stale() {
+            return None;
+        }
+        let k = query.k?;
+        let recall = query.recall?;
+        let probing = training.probing(k, recall).ok()?;
+        if probing.is_exact {
+            return None;
+        }
+        training.as_graph().map(|graph| (graph, probing.beam))
     }
 
     /// The nearest rows for each query, nearest first, ties by the lower id.
@@ -158,9 +170,8 @@ impl Index {
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
         let masks = self.segments.list.iter().map(|segment| Some(Cow::Owned(segment.passing(&mut filter))));
-        Ok(self
-            .exact(kernels, queries.into(), spec, &masks.collect::<Vec<_>>())?
-            .map(|answers| answers.nearest))
+        let masks: Vec<_> = masks.collect();
+        Ok(self.exact(kernels, queries.into(), spec, &masks)?.map(|answers| answers.nearest))
     }
 
     /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be
@@ -207,7 +218,7 @@ impl Index {
     /// # Errors
     /// [`KernelError::Cancelled`].
     pub fn prepare(&self, kernels: &Kernels, metric: Metric) -> Result<(), KernelError> {
-        let prepare = |segment: &Segment<Dense>| {
+        let prepare = |segment: &Segment<DenseSegmentRows>| {
             segment.rows.source(self.preparation(metric)).prepare(kernels.context(), metric)
         };
         self.guarded(|| kernels.watched(|_| self.segments.list.iter().for_each(prepare)))
@@ -227,12 +238,14 @@ impl Index {
     }
 
     pub(super) fn preparation(&self, metric: Metric) -> Preparation<'_> {
-        let codes = self.segments.list.first().and_then(|segment| segment.rows.prepared(metric)?.codes.get());
+        let prepared = self.segments.list.first().and_then(|segment| segment.rows.prepared(metric));
+        let codes = prepared.and_then(|prepared| prepared.codes.get());
+        let lists = match self.training() {
+            Some(training) if training.metric() == metric => training.as_lists(),
+            _ => None,
+        };
         Preparation {
-            centroids: self
-                .training()
-                .filter(|training| training.metric() == metric)
-                .and_then(|training| Some(&training.as_lists()?.centroids)),
+            centroids: lists.map(|lists| &lists.centroids),
             projection: codes.map(|codes| &codes.projection),
             is_automatic: self.prepares_by_itself,
         }
@@ -257,10 +270,13 @@ impl Index {
         queries: DenseView<'_>,
         spec: SearchSpec<'_>,
     ) -> Result<Vec<Vec<Hit>>, KernelError> {
-        let run = |rows: &Dense, job: Job<'_>| {
+        let run = |rows: &DenseSegmentRows, job: SearchJob<'_>| {
             let corpus = Corpus::unpacked(rows.view());
             let preparation = Some(Preparation::default());
-            kernels.answer(&corpus, &Job { source: Source { preparation, ..corpus.source() }, ..job })
+            kernels.answer(
+                &corpus,
+                &SearchJob { source: SearchSource { preparation, ..corpus.source() }, ..job },
+            )
         };
         Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &run)?.value.nearest)
     }
@@ -289,7 +305,7 @@ impl Index {
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let parts = Vec::from_iter(self.segments.list.iter().zip(masks.iter().map(Option::as_deref)));
-        self.search_parts(kernels, queries, spec, (vec![Vec::new(); queries.rows()], &parts), run)
+        self.search_parts(kernels, queries, spec, vec![Vec::new(); queries.rows()], &parts, run)
     }
 
     /// Adds to the `known` results, which have no row of the parts. Each part is asked only for rows that can join
@@ -299,7 +315,8 @@ impl Index {
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        (mut known, parts): (Vec<Vec<Hit>>, &[Part<'_>]),
+        mut known: Vec<Vec<Hit>>,
+        parts: &[MaskedSegment<'_>],
         run: &RunJob<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let start = Instant::now();
@@ -307,20 +324,23 @@ impl Index {
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
+
         // The merge must rank by the same values as the segments do.
         let queries = queries.for_metric(spec.metric);
         let needs_merging = parts.len() > 1 || known.iter().any(|hits| !hits.is_empty());
         let values = if needs_merging { queries.gather(0..queries.rows()) } else { Vec::new() };
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
+
         let mut stats = SearchStats::default();
         let mut info = None;
         for &(segment, only) in parts {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
             let source = segment.rows.source(self.preparation(spec.metric));
-            let job = Job::new(context, source, queries, SearchSpec { only, limits, ..spec });
+            let job = SearchJob::new(context, source, queries, SearchSpec { only, limits, ..spec });
             let found = run(&segment.rows, job)?;
+
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
                 let found = segment.hits(found);
                 if known.is_empty() {
@@ -335,6 +355,7 @@ impl Index {
             info = info.or(Some(found.info));
         }
         context.cancellation.finish()?;
+
         stats.returned = known.iter().map(|hits| hits.len() as u64).sum();
         let own = kernels.ran(Answers { nearest: known, stats, probing: None }, start);
         Ok(Run { info: RunInfo { elapsed: own.info.elapsed, ..info.unwrap_or(own.info) }, ..own })

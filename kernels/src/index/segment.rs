@@ -6,7 +6,7 @@ use std::fmt;
 use crate::types::RowMask;
 
 /// The immutable rows of a segment: dense or sparse.
-pub(super) trait Rows: 'static {
+pub(super) trait SegmentRows: 'static {
     type Row<'a>: Copy;
 
     /// Copies valid rows of dimension `dim`.
@@ -27,7 +27,7 @@ pub(super) struct Segment<R> {
     live_rows: usize,
 }
 
-impl<R: Rows> Segment<R> {
+impl<R: SegmentRows> Segment<R> {
     /// Copies rows with distinct ids.
     pub(super) fn copy(dim: usize, mut entries: Vec<(u64, R::Row<'_>)>) -> Self {
         // The stable sort merges the sorted runs that segments are.
@@ -64,7 +64,8 @@ impl<R: Rows> Segment<R> {
     /// The live row with this id.
     pub(super) fn find(&self, id: u64) -> Option<usize> {
         // Ids are often consecutive, and a filter may have thousands.
-        let guess = id.checked_sub(*self.ids.first()?)? as usize;
+        let first = *self.ids.first()?;
+        let guess = id.checked_sub(first)? as usize;
         let row =
             if self.ids.get(guess) == Some(&id) { Some(guess) } else { self.ids.binary_search(&id).ok() };
         row.filter(|&row| self.live.allows(row))

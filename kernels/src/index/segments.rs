@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::IndexError;
-use super::segment::{Rows, Segment};
+use super::segment::{Segment, SegmentRows};
 use crate::types::KernelError;
 
 /// Maximum number of rows, of components in a row, and of values in sparse rows: the limits of the input types.
@@ -18,7 +18,7 @@ pub(super) struct Segments<R> {
     pub(super) list: Vec<Segment<R>>,
 }
 
-impl<R: Rows> Segments<R> {
+impl<R: SegmentRows> Segments<R> {
     pub(super) fn new(dim: usize) -> Result<Self, KernelError> {
         match dim {
             0 => Err(KernelError::ZeroDimension),
@@ -47,17 +47,27 @@ impl<R: Rows> Segments<R> {
     pub(super) fn ascending(&self) -> impl Iterator<Item = (u64, R::Row<'_>)> {
         let mut runs: Vec<_> = self.list.iter().map(|segment| segment.entries().peekable()).collect();
         std::iter::from_fn(move || {
-            let heads = runs.iter_mut().filter_map(|run| Some((run.peek()?.0, run)));
-            heads.min_by_key(|head| head.0)?.1.next()
+            let heads = runs.iter_mut().filter_map(|run| {
+                let &(id, _) = run.peek()?;
+                Some((id, run))
+            });
+            let (_, lowest) = heads.min_by_key(|&(id, _)| id)?;
+            lowest.next()
         })
     }
 
     pub(super) fn require_new(&self, ids: &[u64]) -> Result<(), IndexError> {
-        ids.iter().find(|&&id| self.contains(id)).map_or(Ok(()), |&id| Err(IndexError::IdExists { id }))
+        match ids.iter().find(|&&id| self.contains(id)) {
+            Some(&id) => Err(IndexError::IdExists { id }),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn require_known(&self, ids: &[u64]) -> Result<(), IndexError> {
-        ids.iter().find(|&&id| !self.contains(id)).map_or(Ok(()), |&id| Err(IndexError::NoSuchId { id }))
+        match ids.iter().find(|&&id| !self.contains(id)) {
+            Some(&id) => Err(IndexError::NoSuchId { id }),
+            None => Ok(()),
+        }
     }
 
     /// Adds or replaces rows of dimension `dim`. An error changes nothing.
@@ -76,6 +86,7 @@ impl<R: Rows> Segments<R> {
             return Ok(());
         }
         self.check_dim(dim)?;
+
         let mut entries: Vec<_> = ids.iter().copied().zip(rows).collect();
         entries.sort_unstable_by_key(|entry| entry.0);
         if let Some(pair) = entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
@@ -85,6 +96,7 @@ impl<R: Rows> Segments<R> {
         if total > LIMIT {
             return Err(KernelError::TooLarge { what: "rows", got: total, limit: LIMIT }.into());
         }
+
         for &id in ids {
             self.mark_removed(id);
         }
@@ -121,15 +133,17 @@ impl<R: Rows> Segments<R> {
             first -= 1;
             rows += self.list[first].live_rows();
         }
+
+        if rows == 0 {
+            self.list.truncate(first);
+            return;
+        }
+
         let kept = self.list[first..].iter().flat_map(Segment::entries);
-        let merged = (rows > 0).then(|| {
-            Segment::copy(
-                self.dim,
-                kept.chain(added.iter().map(|&(id, row)| (id, R::shorten(row)))).collect(),
-            )
-        });
+        let added = added.iter().map(|&(id, row)| (id, R::shorten(row)));
+        let merged = Segment::copy(self.dim, kept.chain(added).collect());
         self.list.truncate(first);
-        self.list.extend(merged);
+        self.list.push(merged);
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BinaryHeap;
 use std::fmt;
 
-use super::calibration::{Calibration, Measured};
-use super::lists::{Lists, SAMPLE_PER_LIST};
+use super::calibration::{Calibration, CalibrationQuery};
+use super::lists::{IvfLists, SAMPLE_PER_LIST};
 use super::{Index, IndexError};
 use crate::api::Kernels;
 use crate::backend::Engine;
@@ -80,6 +80,10 @@ impl TrainOptions<'_> {
     pub const fn graph_bytes(&self, rows: usize, dim: usize) -> usize {
         if matches!(self.method, TrainMethod::Graph) { graph::building_bytes(rows, dim) } else { 0 }
     }
+
+    fn calibration_queries(&self) -> usize {
+        self.queries.map_or(CALIBRATION_ROWS, |queries| queries.rows())
+    }
 }
 
 /// The lists or the graph of a trained index, and their recall.
@@ -91,7 +95,7 @@ pub struct Training {
 
 #[derive(Debug)]
 pub(super) enum Structure {
-    Lists(Lists),
+    Lists(IvfLists),
     Graph(Box<Graph>, BeamRecall),
 }
 
@@ -162,10 +166,12 @@ impl Training {
         if !(recall > 0.0 && recall <= 1.0) {
             return Err(IndexError::InvalidRecall { got: recall });
         }
+
         let exact = self.exact();
         if !(1..=self.max_k()).contains(&k) || recall == 1.0 {
             return Ok(exact);
         }
+
         // One standard error.
         let with_margin =
             |trials: f64| recall + (recall * (1.0 - recall) / (self.queries() as f64 * trials)).sqrt();
@@ -185,7 +191,7 @@ impl Training {
         Probing { lists: self.lists(), beam: 0, recall: 1.0, is_exact: true, is_stale: false }
     }
 
-    pub(super) const fn as_lists(&self) -> Option<&Lists> {
+    pub(super) const fn as_lists(&self) -> Option<&IvfLists> {
         if let Structure::Lists(lists) = &self.structure { Some(lists) } else { None }
     }
 
@@ -246,27 +252,27 @@ impl Index {
             TrainMethod::Graph => 0,
         };
         let sampled = lists.saturating_mul(SAMPLE_PER_LIST).min(self.len());
+
         // The steps follow each other, and allocate too many small parts to check each.
         let steps = [
             options.graph_bytes(self.len(), self.dim()),
             sampled.saturating_mul(self.dim() * size_of::<f32>()),
-            Calibration::working_bytes(
-                self,
-                options,
-                options.queries.map_or(CALIBRATION_ROWS, |rows| rows.rows()),
-            ),
+            Calibration::working_bytes(self, options, options.calibration_queries()),
         ];
         require_memory("training", steps.into_iter().fold(0, usize::max))?;
+
         // The first rows of the draw are the sample of the lists. They are nearer to the centroids than others.
         let drawn = self.draw(options.seed, sampled + CALIBRATION_ROWS);
-        let calibration =
-            Calibration::new(kernels, self, options, &drawn[drawn.len().saturating_sub(CALIBRATION_ROWS)..])?;
+        let query_ids = &drawn[drawn.len().saturating_sub(CALIBRATION_ROWS)..];
+        let calibration = Calibration::new(kernels, self, options, query_ids)?;
+
         let structure = match options.method {
-            TrainMethod::Lists => Structure::Lists(Lists::train(
+            TrainMethod::Lists => Structure::Lists(IvfLists::train(
                 kernels,
                 self,
                 options,
-                (lists, &drawn[..sampled]),
+                lists,
+                &drawn[..sampled],
                 calibration,
             )?),
             TrainMethod::Graph => self.build_graph(kernels, options, &calibration)?,
@@ -277,10 +283,15 @@ impl Index {
     /// The rest of [`train`](Self::train). The rows have not changed since [`training_for`](Self::training_for).
     #[doc(hidden)]
     pub fn adopt(&mut self, training: Training) {
-        let with_lists = [self.training.as_ref(), Some(&training)]
-            .map(|training| training.filter(|training| training.as_lists().is_some()).map(Training::metric));
+        // Prepared rows are sorted into lists, so both the old and the new lists outdate them.
+        let trainings = [self.training.as_ref(), Some(&training)].into_iter().flatten();
+        for lists in trainings.filter_map(Training::as_lists) {
+            for segment in &mut self.segments.list {
+                segment.rows.set_prepared(lists.centroids.book.metric(), None);
+            }
+        }
+
         for segment in &mut self.segments.list {
-            with_lists.into_iter().flatten().for_each(|metric| segment.rows.set_prepared(metric, None));
             let is_uncovered = |graph: &Graph, id| graph.ids().binary_search(&id).is_err();
             let uncovered =
                 training.as_graph().map(|graph| segment.passing(&mut |id| is_uncovered(graph, id)));
@@ -302,26 +313,30 @@ impl Index {
         calibration: &Calibration<'_>,
     ) -> Result<Structure, KernelError> {
         let rows = Vec::from_iter(self.segments.ascending());
-        let answers = Vec::from_iter(calibration.queries.iter().map(Measured::answer));
+        let answers = Vec::from_iter(calibration.queries.iter().map(CalibrationQuery::answer));
         let copies = answers.iter().flat_map(|answer| answer.copies).copied().collect();
+
         let build = |engine: &Engine, cancellation: &_| {
-            let graph = Graph::build(
-                engine.context(cancellation),
-                options.metric,
-                self.dim(),
-                &rows,
-                &copies,
-                options.seed,
-            )?;
-            let recall =
-                BeamRecall::measure(engine.context(cancellation), &graph, &answers, calibration.max_k)?;
+            let context = engine.context(cancellation);
+            let graph = Graph::build(context, options.metric, self.dim(), &rows, &copies, options.seed)?;
+            let recall = BeamRecall::measure(context, &graph, &answers, calibration.max_k)?;
             Ok(Structure::Graph(Box::new(graph), recall))
         };
         kernels.run_watched(build)?.value
     }
 
     fn check_training(&self, options: &TrainOptions<'_>) -> Result<(), IndexError> {
-        let queries = options.queries.map_or(CALIBRATION_ROWS, |queries| queries.rows());
+        if let Some(reason) = self.why_untrainable(options) {
+            return Err(IndexError::Untrainable { reason });
+        }
+        if let Some(queries) = options.queries {
+            self.segments.check_dim(queries.dim())?;
+        }
+        Ok(())
+    }
+
+    fn why_untrainable(&self, options: &TrainOptions<'_>) -> Option<&'static str> {
+        let queries = options.calibration_queries();
         let is_graph = options.method == TrainMethod::Graph;
         let reason = match options {
             _ if self.is_empty() => "it has no rows",
@@ -342,13 +357,9 @@ impl Index {
             _ if queries.saturating_mul(options.max_k.min(self.len())) > MAX_RANKS => {
                 "the calibration queries times max_k exceed 16,777,216; a thousand queries are enough"
             }
-            _ => {
-                return Ok(options
-                    .queries
-                    .map_or(Ok(()), |queries| self.segments.check_dim(queries.dim()))?);
-            }
+            _ => return None,
         };
-        Err(IndexError::Untrainable { reason })
+        Some(reason)
     }
 
     /// Up to `count` ids, in an order that depends only on them and the seed.

@@ -49,22 +49,26 @@ impl<'a> CodePoints<'a> {
     pub(crate) fn new(codes: &'a [i8], dim: u32, options: &KMeansCodesOptions) -> Result<Self, KernelError> {
         // The codebook states the limits of dimension and exponent: an empty one checks them.
         ConsensusCodebook::new(dim, options.exponent, Vec::new(), options.epoch)?;
+
         let dim = dim as usize;
         let rows = codes.len() / dim;
         if !codes.len().is_multiple_of(dim) {
-            let got = codes.len();
-            let expected = rows * dim;
-            return Err(KernelError::LengthMismatch { what: "codes", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "codes",
+                got: codes.len(),
+                expected: rows * dim,
+            });
         }
         if codes.contains(&i8::MIN) {
             return Err(KernelError::NotCanonical { what: "code out of range" });
         }
-        for (what, got, limit) in
-            [("rows", rows, u32::MAX as usize), ("codebook entries", options.k.min(rows), MAX_ENTRIES)]
-        {
-            if got > limit {
-                return Err(KernelError::TooLarge { what, got, limit });
-            }
+
+        if rows > u32::MAX as usize {
+            return Err(KernelError::TooLarge { what: "rows", got: rows, limit: u32::MAX as usize });
+        }
+        let entries = options.k.min(rows);
+        if entries > MAX_ENTRIES {
+            return Err(KernelError::TooLarge { what: "codebook entries", got: entries, limit: MAX_ENTRIES });
         }
         Ok(Self { codes, dim })
     }
@@ -91,6 +95,7 @@ impl<'a> CodePoints<'a> {
                 *sum += i64::from(code);
             }
         }
+
         #[expect(clippy::cast_possible_wrap, reason = "at most u32::MAX members")]
         let count = members.len() as i64;
         for (c, &sum) in centroid.iter_mut().zip(&*sums) {
@@ -119,14 +124,16 @@ pub(crate) fn squared_distance(x: &[i8], centroid: &[i8]) -> u32 {
 /// The nearest centroid, ties to the lowest.
 #[inline(always)]
 pub(crate) fn nearest(x: &[i8], centroids: &[i8]) -> u32 {
-    let mut best = (0, u32::MAX);
+    let mut best = 0;
+    let mut least = u32::MAX;
     for (id, centroid) in (0..).zip(centroids.chunks_exact(x.len())) {
         let distance = squared_distance(x, centroid);
-        if distance < best.1 {
-            best = (id, distance);
+        if distance < least {
+            best = id;
+            least = distance;
         }
     }
-    best.0
+    best
 }
 
 /// `sum / count` rounded half to even, for a mean of codes.

@@ -1,67 +1,23 @@
-//! k-means on f32 rows: options, result, and the code that the backends share.
+//! Dense f32 rows as all backends see them: their scale, their weights, and the definition of a mean.
 
 use rayon::prelude::*;
 
 use super::fit::weight_of;
+use super::normalize::{normalize, normalize_in_place, normalized_rows};
 use crate::exact::nearest::squared_distance;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::memory::is_available;
 use crate::simd::vectors::greatest_magnitude;
-use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows};
-
-/// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
-///
-/// ```
-/// use tensor_kernels::{DenseView, KMeansOptions, Kernels, Metric};
-/// let rows = [0.0, 1.0, 10.0, 11.0, 0.5, 10.5]; // six rows of one component
-/// let options = KMeansOptions { k: 2, metric: Metric::L2, ..KMeansOptions::default() };
-/// let run = Kernels::detect()?.kmeans(DenseView::new(&rows, 6, 1)?, &options)?;
-/// let id = |row: usize| run.value.assignments[row];
-/// assert!(id(0) == id(1) && id(1) == id(4) && id(4) != id(2));
-/// assert_eq!(run.value.codebook.centroid(id(2) as usize), Some(&[10.5][..]));
-/// # Ok::<(), tensor_kernels::KernelError>(())
-/// ```
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KMeansOptions {
-    /// Centroids wanted. Fewer are returned where fewer rows are distinct; 0 gives an empty codebook.
-    pub k: usize,
-    /// Maximum number of iterations. With 0 the initial centroids are returned.
-    pub max_iterations: usize,
-    /// Seed of every random draw: the same seed and rows give the same bytes.
-    pub seed: u64,
-    /// `L2`: plain k-means. `Cosine`: spherical k-means, on rows and centroids of norm 1. A zero row has no direction:
-    /// it moves no centroid and is equally near to all.
-    pub metric: Metric,
-}
-
-impl Default for KMeansOptions {
-    fn default() -> Self {
-        Self { k: 256, max_iterations: 100, seed: 42, metric: Metric::Cosine }
-    }
-}
-
-/// A trained codebook with its assignments and statistics.
-#[derive(Debug, Clone, PartialEq)]
-pub struct KMeans {
-    /// The centroids.
-    pub codebook: Codebook,
-    /// The exact nearest centroid of each row, ties to the lowest; empty if the codebook is empty. For `Cosine`, rows
-    /// and centroids are first normalised in f32. [`quantize`](crate::Kernels::quantize) uses the original rows, so it
-    /// may pick another centroid when two cosines nearly tie.
-    pub assignments: Vec<u32>,
-    /// Number of iterations run.
-    pub iterations: usize,
-    /// Σ ‖x − c‖² over all rows and their centroids, summed in f64 in ascending dimension, then row. For
-    /// `Cosine` x is the normalised row, and a row of zeros counts 1.
-    pub inertia: f64,
-    /// Whether the last iteration changed no assignment, repeated earlier centroids, or met the tolerance.
-    pub converged: bool,
-}
+use crate::types::{DenseView, KernelError, Metric, SearchRows};
 
 /// Where scaling takes the greatest component.
 const SCALED_EXPONENT: i32 = 40;
-/// Rows whose norms are summed side by side, since each sum waits for its last addition.
-const TOGETHER: usize = 4;
+/// The greatest exponent of the first factor of the scale. The second factor takes the rest.
+const MAX_FIRST_EXPONENT: i32 = 100;
+/// A pass over fewer values stays on one thread.
+const MIN_PARALLEL_VALUES: usize = 1 << 18;
+/// Values of one task in the search for the greatest magnitude.
+const VALUES_PER_TASK: usize = 1 << 16;
 
 /// The rows of one training run: as given for `L2`, normalised for `Cosine`.
 pub(crate) struct DensePoints<'a> {
@@ -93,7 +49,7 @@ impl<'a> DensePoints<'a> {
     /// As [`new`](Self::new) for `Cosine` or `L2`, but normalises finite `values` in place instead of copying them.
     pub(crate) fn in_place(values: &'a mut [f32], dim: usize, metric: Metric) -> Self {
         if metric == Metric::Cosine {
-            in_parts(values, dim, |_, rows| normalize_rows(rows, dim));
+            normalize_in_place(values, dim);
         }
         let view = DenseView::from_checked(values, values.len() / dim, dim);
         let factors = factors_of(view);
@@ -125,8 +81,10 @@ impl<'a> DensePoints<'a> {
 
     /// All rows, as [`row`](Self::row) gives them.
     pub(crate) fn view(&self) -> DenseView<'_> {
-        let normalized = self.normalized.as_ref();
-        normalized.map_or(self.view, |rows| DenseView::from_checked(rows, self.rows(), self.dim()))
+        match &self.normalized {
+            Some(rows) => DenseView::from_checked(rows, self.rows(), self.dim()),
+            None => self.view,
+        }
     }
 
     pub(crate) fn row(&self, row: usize) -> &[f32] {
@@ -172,7 +130,10 @@ impl<'a> DensePoints<'a> {
 
     /// The sum of the weights of some rows, in their order.
     pub(crate) fn mass(&self, rows: &[u32]) -> f64 {
-        self.weights.map_or(rows.len() as f64, |_| rows.iter().map(|&row| self.weight(row as usize)).sum())
+        if self.weights.is_none() {
+            return rows.len() as f64;
+        }
+        rows.iter().map(|&row| self.weight(row as usize)).sum()
     }
 
     /// The mean of the rows `members` (at least one) as a centroid: sums in f64 in ascending row, divided
@@ -238,58 +199,6 @@ fn round(metric: Metric, mean: &[f64], centroid: &mut [f32]) {
     }
 }
 
-/// A caller's centroids as training would hold them. For `Cosine` they are normalised, except those that already
-/// are: a second rounding would change the assignments of a trained codebook.
-///
-/// # Errors
-/// No centroids, or a zero centroid for `Cosine`.
-pub(crate) fn for_metric(centroids: DenseView<'_>, metric: Metric) -> Result<Vec<f32>, KernelError> {
-    let invalid = |reason| Err(KernelError::InvalidKMeansInput { name: "centroids", reason });
-    if centroids.rows() == 0 {
-        return invalid("there are none".into());
-    }
-    let mut values: Vec<f32> = centroids.iter().flatten().copied().collect();
-    for (id, centroid) in
-        values.chunks_exact_mut(centroids.dim()).enumerate().filter(|_| metric == Metric::Cosine)
-    {
-        let wide: Vec<f64> = centroid.iter().map(|&c| c.into()).collect();
-        let square: f64 = wide.iter().map(|c| c * c).sum();
-        if square == 0.0 {
-            return invalid(format!("centroid {id} is zero, so it has no cosine with any row"));
-        } else if (square - 1.0).abs() > 2.0 * f64::from(f32::EPSILON) {
-            normalize(&wide, centroid);
-        }
-    }
-    Ok(values)
-}
-
-/// For `Cosine`, trains on the rows that have a direction; the others belong to the first centroid, as ties do.
-pub(crate) fn on_directions<E: From<KernelError>>(
-    rows: DenseView<'_>,
-    metric: Metric,
-    train: impl FnOnce(DenseView<'_>) -> Result<KMeans, E>,
-) -> Result<KMeans, E> {
-    if metric != Metric::Cosine {
-        return train(rows);
-    }
-    let has_direction = |row: &&[f32]| row.iter().any(|&x| x != 0.0);
-    let count = rows.iter().filter(has_direction).count();
-    if count == rows.rows() || rows.dim() == 0 {
-        return train(rows);
-    }
-    require_memory("a copy of the rows", count * rows.dim() * size_of::<f32>())?;
-    let mut kept = Vec::with_capacity(count * rows.dim());
-    rows.iter().filter(has_direction).for_each(|row| kept.extend_from_slice(row));
-    let mut trained = train(DenseView::new(&kept, count, rows.dim())?)?;
-    if !trained.codebook.is_empty() {
-        let mut ids = trained.assignments.iter().copied();
-        let id_of = |row: &[f32]| if has_direction(&row) { ids.next() } else { Some(0) };
-        trained.assignments = rows.iter().filter_map(id_of).collect();
-        trained.inertia += (rows.rows() - count) as f64;
-    }
-    Ok(trained)
-}
-
 /// Refuses a call that would end the process for lack of memory.
 pub(crate) fn require_memory(what: &'static str, bytes: usize) -> Result<(), KernelError> {
     if is_available(bytes) { Ok(()) } else { Err(KernelError::OutOfMemory { what, bytes }) }
@@ -301,66 +210,16 @@ pub(crate) fn copy_rows(rows: SearchRows<'_>, kept: &[usize]) -> Result<Vec<f32>
     Ok(rows.gather(kept.iter().copied()))
 }
 
-/// Each row divided by its norm, if there is memory for them.
-fn normalized_rows(view: DenseView<'_>) -> Result<AlignedBuf<f32>, KernelError> {
-    let len = view.rows() * view.dim();
-    let dim = view.dim().max(1);
-    let refusal = KernelError::OutOfMemory { what: "the normalised rows", bytes: len * size_of::<f32>() };
-    let mut values = AlignedBuf::try_zeroed(len).ok_or(refusal)?;
-    in_parts(&mut values, dim, |first, rows| {
-        (first..).zip(rows.chunks_exact_mut(dim)).for_each(|(row, out)| out.copy_from_slice(view.row(row)));
-        normalize_rows(rows, dim);
-    });
-    Ok(values)
-}
-
-/// Calls `work` for every [`TOGETHER`] rows with the number of the first; in parallel if this is a pool's thread.
-fn in_parts(values: &mut [f32], dim: usize, work: impl Fn(usize, &mut [f32]) + Sync) {
-    let part = |(part, rows)| work(part * TOGETHER, rows);
-    if is_worth_threads(values.len()) {
-        values.par_chunks_mut(TOGETHER * dim).enumerate().for_each(part);
-    } else {
-        values.chunks_mut(TOGETHER * dim).enumerate().for_each(part);
-    }
-}
-
 /// Whether a pass over this many values is shared out. Outside a pool that would start rayon's global one.
-fn is_worth_threads(values: usize) -> bool {
-    values >= 1 << 18 && rayon::current_thread_index().is_some()
-}
-
-/// [`normalize`] for up to [`TOGETHER`] rows in place. Zero rows become positive zeros.
-fn normalize_rows(values: &mut [f32], dim: usize) {
-    let rows: [&[f32]; TOGETHER] =
-        std::array::from_fn(|row| &values[(row * dim).min(values.len() - dim)..][..dim]);
-    let mut squares = [0.0; TOGETHER];
-    for column in 0..dim {
-        for (sum, row) in squares.iter_mut().zip(rows) {
-            *sum += f64::from(row[column]) * f64::from(row[column]);
-        }
-    }
-    for (row, norm) in values.chunks_exact_mut(dim).zip(squares.map(f64::sqrt)) {
-        row.iter_mut().for_each(|x| *x = if norm > 0.0 { (f64::from(*x) / norm) as f32 } else { 0.0 });
-    }
-}
-
-/// `values / ‖values‖`, the norm in f64 in ascending order, the quotient rounded once to f32. The zero vector has no
-/// direction: it leaves `out` as it is.
-#[inline(always)]
-fn normalize(values: &[f64], out: &mut [f32]) {
-    let norm = values.iter().fold(0.0, |sum, x| sum + x * x).sqrt();
-    if norm > 0.0 {
-        for (out, x) in out.iter_mut().zip(values) {
-            *out = (x / norm) as f32;
-        }
-    }
+pub(super) fn is_worth_threads(values: usize) -> bool {
+    values >= MIN_PARALLEL_VALUES && rayon::current_thread_index().is_some()
 }
 
 /// [`factors_for`] all components of these rows.
 fn factors_of(rows: DenseView<'_>) -> [f32; 2] {
     let greatest = match rows.contiguous() {
         Some(all) if is_worth_threads(all.len()) => {
-            all.par_chunks(1 << 16).map(greatest_magnitude).reduce(|| 0.0, f32::max)
+            all.par_chunks(VALUES_PER_TASK).map(greatest_magnitude).reduce(|| 0.0, f32::max)
         }
         Some(all) => greatest_magnitude(all),
         None => rows.iter().map(greatest_magnitude).fold(0.0, f32::max),
@@ -374,7 +233,7 @@ pub(super) fn factors_for<'a>(components: impl Iterator<Item = &'a f32>) -> [f32
     // Magnitudes order as their bits do; integers compare faster.
     let greatest = f32::from_bits(components.fold(0, |greatest, x| greatest.max(x.abs().to_bits())));
     let exponent = if greatest > 0.0 { SCALED_EXPONENT - libm::ilogbf(greatest) } else { 0 };
-    let first = exponent.min(100);
+    let first = exponent.min(MAX_FIRST_EXPONENT);
     [libm::ldexpf(1.0, first), libm::ldexpf(1.0, exponent - first)]
 }
 

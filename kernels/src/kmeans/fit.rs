@@ -1,10 +1,15 @@
 //! Training on f32 rows, dense or sparse: the first centroids, the tolerance, and the best of several runs.
 
 use super::draws::Draws;
-use super::lloyd::{self, Clusters, Trained};
-use super::{FloatPoints, KMeans, KMeansFitOptions, KMeansInit, require_memory};
+use super::lloyd::{self, Trained};
+use super::{Clusters, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, require_memory};
 use crate::exact::nearest::squared_distance;
 use crate::types::{Codebook, KernelError};
+
+/// What training holds for each row on any backend: labels, moves and deviations.
+pub(super) const DRIVER_BYTES_PER_ROW: usize = 48;
+/// The same for each component of the centroids, of which there are up to four copies.
+const DRIVER_BYTES_PER_CENTROID_VALUE: usize = 4 * size_of::<f32>();
 
 /// Trains on `points`. The weights in `options` are theirs and positive; `given` holds the centroids of
 /// [`KMeansInit::Given`], prepared for the metric.
@@ -18,7 +23,8 @@ pub(crate) fn fit(
     given: &[f32],
 ) -> Result<KMeans, KernelError> {
     let is_given = matches!(options.init, KMeansInit::Given(_));
-    let (k, runs) = if is_given { (options.k, 1) } else { (options.k.min(points.rows()), options.runs) };
+    let k = if is_given { options.k } else { options.k.min(points.rows()) };
+    let runs = if is_given { 1 } else { options.runs };
     let mut best = KMeans {
         codebook: Codebook::new(options.metric, 0, dim, Vec::new())?,
         assignments: Vec::new(),
@@ -29,37 +35,36 @@ pub(crate) fn fit(
     if k == 0 || points.rows() == 0 {
         return Ok(best);
     }
-    // The driver holds labels, moves and deviations of the rows, and up to four copies of the centroids.
-    let own_bytes = points.rows().saturating_mul(48).saturating_add(k.saturating_mul(dim).saturating_mul(16));
-    require_memory("k-means", own_bytes.saturating_add(points.working_bytes(k)))?;
+    require_memory("k-means", training_bytes(points, dim, k))?;
+
     // A unit of progress is one centroid that is chosen or moved.
     let cancellation = points.cancellation();
     let units = (k as u64).saturating_mul((options.max_iterations as u64).saturating_add(1));
     cancellation.begin(units.saturating_mul(runs as u64));
-    let limit = (options.tolerance > 0.0).then(|| options.tolerance * variance(points, dim, options.weights));
+
+    let limit = if options.tolerance > 0.0 {
+        Some(options.tolerance * variance(points, dim, options.weights))
+    } else {
+        None
+    };
     let is_settled =
         |old: &[f32], new: &[f32]| limit.is_some_and(|limit| squared_distance(old, new) <= limit);
 
     let mut seeds = Draws::new(options.seed);
     for run in 0..runs {
         let seed = if run == 0 { options.seed } else { seeds.bits() };
-        let (first, assignments) = match options.init {
-            KMeansInit::Given(_) => (given.to_vec(), None),
-            KMeansInit::Random => {
-                (points.gather(&random_rows(points.rows(), options.weights, k, seed)), None)
-            }
-            // A sample is drawn before this is called, if one is of use.
-            KMeansInit::PlusPlus | KMeansInit::Sampled => {
-                let seeds = points.seeds(k, seed);
-                (points.gather(&seeds.rows), seeds.assignments)
-            }
-        };
+        let (first, assignments) = first_centroids(points, options, given, k, seed);
         let found = first.len() / dim;
         let mut trained =
             lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
         cancellation.check()?;
-        cancellation.advance((k as u64).saturating_mul((options.max_iterations - trained.iterations) as u64));
-        let inertia = total(&points.deviations(&trained.centroids, &trained.assignments), options.weights);
+        let skipped_iterations = options.max_iterations - trained.iterations;
+        cancellation.advance((k as u64).saturating_mul(skipped_iterations as u64));
+
+        let deviations = points.deviations(&trained.centroids, &trained.assignments);
+        let inertia = weighted_sum(&deviations, options.weights);
+        drop(deviations);
+
         if run == 0 || inertia < best.inertia {
             if trained.converged && !is_given && trained.sizes.contains(&0) {
                 drop_empty(&mut trained, dim);
@@ -72,8 +77,37 @@ pub(crate) fn fit(
     Ok(best)
 }
 
+/// The memory that the driver and the backend need for `k` centroids.
+fn training_bytes(points: &FloatPoints<'_>, dim: usize, k: usize) -> usize {
+    let row_bytes = points.rows().saturating_mul(DRIVER_BYTES_PER_ROW);
+    let centroid_bytes = k.saturating_mul(dim).saturating_mul(DRIVER_BYTES_PER_CENTROID_VALUE);
+    row_bytes.saturating_add(centroid_bytes).saturating_add(points.working_bytes(k))
+}
+
+/// The centroids that a run starts from, and the nearest one of each row if seeding has found that too.
+fn first_centroids(
+    points: &FloatPoints<'_>,
+    options: &KMeansFitOptions<'_>,
+    given: &[f32],
+    k: usize,
+    seed: u64,
+) -> (Vec<f32>, Option<Vec<u32>>) {
+    match options.init {
+        KMeansInit::Given(_) => (given.to_vec(), None),
+        KMeansInit::Random => {
+            let rows = random_rows(points.rows(), options.weights, k, seed);
+            (points.gather(&rows), None)
+        }
+        // A sample is drawn before this is called, if one is of use.
+        KMeansInit::PlusPlus | KMeansInit::Sampled => {
+            let seeds = points.seeds(k, seed);
+            (points.gather(&seeds.rows), seeds.assignments)
+        }
+    }
+}
+
 /// The weighted sum, in ascending row.
-fn total(values: &[f64], weights: Option<&[f32]>) -> f64 {
+fn weighted_sum(values: &[f64], weights: Option<&[f32]>) -> f64 {
     (0..values.len()).fold(0.0, |sum, row| sum + weight_of(weights, row) * values[row])
 }
 
@@ -85,12 +119,15 @@ pub(super) fn weight_of(weights: Option<&[f32]>, row: usize) -> f64 {
 
 /// The mean variance of the columns: the inertia of a single cluster, per component and unit of weight.
 fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f64 {
-    let together = vec![0; points.rows()];
+    let assignments = vec![0; points.rows()];
     let mut centre = vec![0.0; dim];
     points.update(&Clusters::single(points.rows()), &[true], &mut centre);
-    let mass =
-        weights.map_or(points.rows() as f64, |weights| weights.iter().map(|&weight| f64::from(weight)).sum());
-    total(&points.deviations(&centre, &together), weights) / (mass * dim as f64)
+
+    let mass = match weights {
+        Some(weights) => weights.iter().map(|&weight| f64::from(weight)).sum(),
+        None => points.rows() as f64,
+    };
+    weighted_sum(&points.deviations(&centre, &assignments), weights) / (mass * dim as f64)
 }
 
 /// Removes centroids without rows. After convergence, these are the ones for which no distinct row was left.
@@ -100,17 +137,22 @@ fn drop_empty(trained: &mut Trained<f32>, dim: usize) {
     let mut kept = 0;
     for id in (0..k).filter(|&id| trained.sizes[id] > 0) {
         trained.centroids.copy_within(id * dim..(id + 1) * dim, kept * dim);
-        (new_ids[id], kept) = (kept as u32, kept + 1);
+        new_ids[id] = kept as u32;
+        kept += 1;
     }
-    trained.assignments.iter_mut().for_each(|id| *id = new_ids[*id as usize]);
     trained.centroids.truncate(kept * dim);
+
+    for id in &mut trained.assignments {
+        *id = new_ids[*id as usize];
+    }
 }
 
 /// `k` ≤ `rows` rows without replacement: those with the least exponential variates (Efraimidis and Spirakis 2006).
 pub(crate) fn random_rows(rows: usize, weights: Option<&[f32]>, k: usize, seed: u64) -> Vec<usize> {
     let mut draws = Draws::new(seed);
-    let mut keys: Vec<(f64, usize)> =
-        (0..rows).map(|row| (-libm::log(1.0 - draws.unit()) / weight_of(weights, row), row)).collect();
+    let mut variate = |row: usize| -libm::log(1.0 - draws.unit()) / weight_of(weights, row);
+    let mut keys: Vec<(f64, usize)> = (0..rows).map(|row| (variate(row), row)).collect();
+
     let order = |a: &(f64, usize), b: &(f64, usize)| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1));
     if k < rows {
         keys.select_nth_unstable_by(k, order);

@@ -7,7 +7,7 @@ use rayon::prelude::*;
 use super::sparse::SparsePoints;
 use super::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, copy_rows,
-    fit, for_metric, nearest, random_rows, simd,
+    fit, for_metric, nearest, random_rows, require_memory, simd,
 };
 use crate::exact::nearest::quick_squared_distance;
 use crate::platform::cpu_level::CpuLevel;
@@ -45,6 +45,7 @@ impl<'a> KMeansJob<'a> {
         if rows.dim() == 0 {
             return Err(KernelError::ZeroDimension);
         }
+
         let centroids = match centroids {
             Some(given) if given.dim() != rows.dim() => {
                 return Err(KernelError::DimensionMismatch { got: rows.dim(), expected: given.dim() });
@@ -65,15 +66,20 @@ impl<'a> KMeansJob<'a> {
         let weight = |row: usize| options.weights.map_or(1.0, |weights| weights[row]);
         let is_zero = self.rows.without_direction(self.metric);
         let kept = self.training_rows(options, &is_zero)?;
+
         // Equal weights give the clusters of no weights.
-        let common = kept.first().map_or(1.0, |&row| weight(row));
-        let differ = kept.iter().any(|&row| weight(row).to_bits() != common.to_bits());
-        let weights: Option<Vec<f32>> = differ.then(|| kept.iter().map(|&row| weight(row)).collect());
+        let common_weight = kept.first().map_or(1.0, |&row| weight(row));
+        let weights_differ = kept.iter().any(|&row| weight(row).to_bits() != common_weight.to_bits());
+        let weights: Option<Vec<f32>> =
+            if weights_differ { Some(kept.iter().map(|&row| weight(row)).collect()) } else { None };
+
         let options = KMeansFitOptions { weights: weights.as_deref(), ..*options };
         let mut trained = train(&self, &kept, &options)?;
-        if !differ {
-            trained.inertia *= f64::from(common);
+        if !weights_differ {
+            trained.inertia *= f64::from(common_weight);
         }
+
+        // Rows that took no part still get a label, and a zero row is at distance 1 from its centroid.
         if kept.len() < all.len() && !trained.codebook.is_empty() {
             trained.inertia += all.filter(|&row| is_zero[row]).map(|row| f64::from(weight(row))).sum::<f64>();
             let centroids = trained.codebook.centroids().to_vec();
@@ -91,6 +97,7 @@ impl<'a> KMeansJob<'a> {
         let has_weight = |row: usize| options.weights.is_none_or(|weights| weights[row] > 0.0);
         let mut kept = Vec::with_capacity(self.rows.rows());
         kept.extend((0..self.rows.rows()).filter(|&row| has_weight(row) && !is_zero[row]));
+
         let got = options.k.min(kept.len()).saturating_mul(self.rows.dim());
         if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
             let what = "values in the centroids of sparse rows (k × dimension)";
@@ -109,11 +116,13 @@ impl<'a> KMeansJob<'a> {
         if size >= kept.len() {
             return Ok(None);
         }
+
         let weights: Option<Vec<f32>> =
             options.weights.map(|weights| kept.iter().map(|&row| weights[row]).collect());
         let drawn = random_rows(kept.len(), weights.as_deref(), size, options.seed);
         let mut sample: Vec<usize> = drawn.into_iter().map(|at| kept[at]).collect();
         sample.sort_unstable();
+
         let seeding = KMeansFitOptions {
             init: KMeansInit::PlusPlus,
             max_iterations: 0,
@@ -121,7 +130,9 @@ impl<'a> KMeansJob<'a> {
             weights: None,
             ..*options
         };
-        Ok(Some(self.train(&sample, &seeding)?.codebook).filter(|book| book.len() == options.k))
+        let book = self.train(&sample, &seeding)?.codebook;
+        // The sample may have fewer than `k` distinct rows.
+        if book.len() == options.k { Ok(Some(book)) } else { Ok(None) }
     }
 
     /// Clusters the rows `kept` on the CPU.
@@ -139,32 +150,37 @@ impl<'a> KMeansJob<'a> {
     pub(crate) fn labels(&self, book: &Codebook) -> Result<Vec<u32>, KernelError> {
         let mut labels = Vec::with_capacity(self.rows.rows());
         for batch in self.batches() {
-            labels.extend(match (self.rows, self.metric, Level::open(self.level)) {
-                // These rows need no preparation, so they are read only once.
-                (KMeansRows::Dense(SearchRows::F32(rows)), Metric::L2, Some(level)) => nearest::labels(
-                    level,
-                    Metric::L2,
-                    book.view(),
-                    rows.slice(batch.start, batch.len()),
-                    self.cancellation,
-                ),
-                _ => self.with_points(&Vec::from_iter(batch.clone()), None, |points| {
-                    Ok(points.assign(&self.centroids))
-                })?,
-            });
+            labels.extend(self.label_batch(book, batch.clone())?);
             self.cancellation.check()?;
             self.cancellation.advance(batch.len() as u64);
         }
-        self.zero_rows().for_each(|row| labels[row] = 0);
+
+        for row in self.zero_rows() {
+            labels[row] = 0;
+        }
         Ok(labels)
+    }
+
+    fn label_batch(&self, book: &Codebook, batch: Range<usize>) -> Result<Vec<u32>, KernelError> {
+        // These rows need no preparation, so they are read only once.
+        if let KMeansRows::Dense(SearchRows::F32(rows)) = self.rows
+            && self.metric == Metric::L2
+            && let Some(level) = Level::open(self.level)
+        {
+            let rows = rows.slice(batch.start, batch.len());
+            return Ok(nearest::labels(level, Metric::L2, book.view(), rows, self.cancellation));
+        }
+        self.with_points(&Vec::from_iter(batch), None, |points| Ok(points.assign(&self.centroids)))
     }
 
     /// The rows without a direction. They tie with all unit vectors, and the rounding of those must not decide.
     fn zero_rows(&self) -> impl Iterator<Item = usize> {
-        let is_zero = (self.metric == Metric::Cosine).then(|| self.rows.without_direction(self.metric));
-        is_zero.into_iter().flatten().enumerate().filter_map(|(row, is_zero)| is_zero.then_some(row))
+        let is_zero =
+            if self.metric == Metric::Cosine { self.rows.without_direction(self.metric) } else { Vec::new() };
+        is_zero.into_iter().enumerate().filter_map(|(row, is_zero)| is_zero.then_some(row))
     }
 
+    /// The nearest centroid of each row, and their squared distance.
     pub(crate) fn predict(&self) -> Result<KMeansPrediction, KernelError> {
         let mut found = KMeansPrediction { assignments: Vec::new(), squared_distances: Vec::new() };
         for batch in self.batches().map(Vec::from_iter) {
@@ -177,22 +193,28 @@ impl<'a> KMeansJob<'a> {
             })?;
             self.cancellation.advance(batch.len() as u64);
         }
+
         for row in self.zero_rows() {
-            (found.assignments[row], found.squared_distances[row]) = (0, 1.0);
+            found.assignments[row] = 0;
+            found.squared_distances[row] = 1.0;
         }
         Ok(found)
     }
 
+    /// Writes the distance of each row from each centroid, row-major.
     pub(crate) fn transform(&self, out: &mut [f64]) -> Result<(), KernelError> {
         let dim = self.rows.dim();
         let k = self.centroids.len() / dim;
         for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
             let mut fill = |square: &(dyn Fn(usize, usize) -> f64 + Sync)| {
-                out.par_chunks_mut(k).enumerate().filter(|_| !self.cancellation.is_cancelled()).for_each(
-                    |(row, out)| {
-                        out.iter_mut().enumerate().for_each(|(id, out)| *out = square(row, id).sqrt());
-                    },
-                );
+                out.par_chunks_mut(k).enumerate().for_each(|(row, out)| {
+                    if self.cancellation.is_cancelled() {
+                        return;
+                    }
+                    for (id, out) in out.iter_mut().enumerate() {
+                        *out = square(row, id).sqrt();
+                    }
+                });
             };
             match self.rows {
                 KMeansRows::Sparse(rows) => {
@@ -243,10 +265,45 @@ pub(crate) fn with_view<T, E: From<KernelError>>(
     kept: &[usize],
     work: impl FnOnce(DenseView<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
-    match (rows, kept) {
-        (SearchRows::F32(view), &[first, .., last]) if last - first + 1 == kept.len() => {
-            work(view.slice(first, kept.len()))
-        }
-        _ => work(rows.view_of(&copy_rows(rows, kept)?)),
+    // Consecutive f32 rows need no copy.
+    if let SearchRows::F32(view) = rows
+        && let &[first, .., last] = kept
+        && last - first + 1 == kept.len()
+    {
+        return work(view.slice(first, kept.len()));
     }
+    let values = copy_rows(rows, kept)?;
+    work(rows.view_of(&values))
+}
+
+/// For `Cosine`, trains on the rows that have a direction; the others belong to the first centroid, as ties do.
+pub(crate) fn on_directions<E: From<KernelError>>(
+    rows: DenseView<'_>,
+    metric: Metric,
+    train: impl FnOnce(DenseView<'_>) -> Result<KMeans, E>,
+) -> Result<KMeans, E> {
+    if metric != Metric::Cosine {
+        return train(rows);
+    }
+    let has_direction = |row: &&[f32]| row.iter().any(|&x| x != 0.0);
+    let count = rows.iter().filter(has_direction).count();
+    if count == rows.rows() || rows.dim() == 0 {
+        return train(rows);
+    }
+
+    require_memory("a copy of the rows", count * rows.dim() * size_of::<f32>())?;
+    let mut kept = Vec::with_capacity(count * rows.dim());
+    for row in rows.iter().filter(has_direction) {
+        kept.extend_from_slice(row);
+    }
+
+    let kept = DenseView::new(&kept, count, rows.dim())?;
+    let mut trained = train(kept)?;
+    if !trained.codebook.is_empty() {
+        let mut ids = trained.assignments.iter().copied();
+        let id_of = |row: &[f32]| if has_direction(&row) { ids.next() } else { Some(0) };
+        trained.assignments = rows.iter().filter_map(id_of).collect();
+        trained.inertia += (rows.rows() - count) as f64;
+    }
+    Ok(trained)
 }

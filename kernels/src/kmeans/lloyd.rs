@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use super::Points;
+use super::{Clusters, Points};
 
 /// What training found. `centroids` and `assignments` belong together: each row is assigned to the
 /// nearest of these very centroids.
@@ -19,14 +19,9 @@ pub(crate) struct Trained<V> {
 /// Clusters the rows into at most `k`. Empty where there are no rows or `k` is 0.
 pub(crate) fn train<P: Points>(points: &P, k: usize, max_iterations: usize, seed: u64) -> Trained<P::Value> {
     let seeds = points.seeds(k, seed);
-    iterate(
-        points,
-        points.gather(&seeds.rows),
-        seeds.assignments,
-        seeds.rows.len(),
-        max_iterations,
-        |_, _| false,
-    )
+    let centroids = points.gather(&seeds.rows);
+    let never_settled = |_: &[P::Value], _: &[P::Value]| false;
+    iterate(points, centroids, seeds.assignments, seeds.rows.len(), max_iterations, never_settled)
 }
 
 /// Iterates from `k` centroids, and from the nearest one of each row if that is known. It has converged when no row
@@ -45,26 +40,31 @@ pub(crate) fn iterate<P: Points + ?Sized>(
     if k == 0 {
         return trained;
     }
+
     trained.assignments = assignments.unwrap_or_else(|| points.assign(&trained.centroids));
     let cancellation = points.cancellation();
     let mut rounds = points.rounds(k);
     let mut sizes = sizes(&trained.assignments, k);
     let mut previous = Vec::new();
     let mut checkpoint = Vec::new();
+
     while !trained.converged && trained.iterations < max_iterations && !cancellation.is_cancelled() {
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
         let refills = fill_empty(&mut sizes, &mut trained.assignments, deviations);
+
         previous.clone_from(&trained.centroids);
         let moves = rounds.run(&previous, &mut trained.centroids, &mut trained.assignments, &refills);
         for moved in &moves {
             sizes[moved.from as usize] -= 1;
             sizes[moved.to as usize] += 1;
         }
+
         // Normalising rounds, so a centroid can miss its only row, lose it, and be refilled with it for ever. Centroids
         // determine the next iteration, so a repeat is such a cycle; Brent's checkpoints find those of any length.
         let repeats = trained.centroids == previous || trained.centroids == checkpoint;
         let settled = !sizes.contains(&0) && is_settled(&previous, &trained.centroids);
         trained.converged = moves.is_empty() || repeats || settled;
+
         trained.iterations += 1;
         if trained.iterations.is_power_of_two() {
             std::mem::swap(&mut checkpoint, &mut previous);
@@ -90,20 +90,20 @@ pub(crate) trait Rounds<V> {
 }
 
 /// Rounds that compare every row with every centroid.
-pub(crate) struct Plain<'a, P: ?Sized> {
+pub(crate) struct ExhaustiveRounds<'a, P: ?Sized> {
     points: &'a P,
     k: usize,
     /// The clusters whose means the centroids are.
     before: Option<Clusters>,
 }
 
-impl<'a, P: ?Sized> Plain<'a, P> {
+impl<'a, P: ?Sized> ExhaustiveRounds<'a, P> {
     pub(crate) const fn new(points: &'a P, k: usize) -> Self {
         Self { points, k, before: None }
     }
 }
 
-impl<P: Points + ?Sized> Rounds<P::Value> for Plain<'_, P> {
+impl<P: Points + ?Sized> Rounds<P::Value> for ExhaustiveRounds<'_, P> {
     fn run(
         &mut self,
         _: &[P::Value],
@@ -118,6 +118,7 @@ impl<P: Points + ?Sized> Rounds<P::Value> for Plain<'_, P> {
             (0..self.k).map(|id| !same(id) && !clusters.members(id).is_empty()).collect();
         self.points.update(&clusters, &changed, centroids);
         self.before = Some(clusters);
+
         let rows = (0..).zip(labels).zip(self.points.assign(centroids));
         let moves = rows.map(|((row, label), to)| Move { row, from: std::mem::replace(label, to), to });
         moves.filter(|moved| moved.from != moved.to).collect()
@@ -127,50 +128,10 @@ impl<P: Points + ?Sized> Rounds<P::Value> for Plain<'_, P> {
 /// The number of rows in each of `k` clusters.
 fn sizes(assignments: &[u32], k: usize) -> Vec<usize> {
     let mut sizes = vec![0; k];
-    assignments.iter().for_each(|&id| sizes[id as usize] += 1);
+    for &id in assignments {
+        sizes[id as usize] += 1;
+    }
     sizes
-}
-
-/// The rows of each cluster, ascending.
-pub(crate) struct Clusters {
-    offsets: Vec<usize>,
-    rows: Vec<u32>,
-}
-
-impl Clusters {
-    /// Sorts rows by cluster: `assignments[row]` is below `k`.
-    pub(crate) fn group(assignments: &[u32], k: usize) -> Self {
-        let mut offsets = vec![0; k + 1];
-        for &cluster in assignments {
-            offsets[cluster as usize + 1] += 1;
-        }
-        for cluster in 0..k {
-            offsets[cluster + 1] += offsets[cluster];
-        }
-        let mut next = offsets.clone();
-        let mut rows = vec![0; assignments.len()];
-        for (row, &cluster) in (0..).zip(assignments) {
-            let slot = &mut next[cluster as usize];
-            rows[*slot] = row;
-            *slot += 1;
-        }
-        Self { offsets, rows }
-    }
-
-    /// One cluster of all rows.
-    pub(super) fn single(rows: usize) -> Self {
-        Self { offsets: vec![0, rows], rows: (0..rows as u32).collect() }
-    }
-
-    /// Where each cluster starts and the last one ends, and the rows.
-    pub(crate) fn into_parts(self) -> (Vec<usize>, Vec<u32>) {
-        (self.offsets, self.rows)
-    }
-
-    /// The rows of cluster `id`, ascending.
-    pub(crate) fn members(&self, id: usize) -> &[u32] {
-        &self.rows[self.offsets[id]..self.offsets[id + 1]]
-    }
 }
 
 /// Gives each empty cluster, in ascending order, the row farthest from its own centroid (ties to the lowest
@@ -185,11 +146,13 @@ fn fill_empty<D: Copy + PartialOrd + Default>(
     if empty.is_empty() {
         return Vec::new();
     }
+
     let deviations = deviations(assignments);
     let mut farthest: Vec<usize> =
         (0..assignments.len()).filter(|&row| deviations[row] > D::default()).collect();
     // A stable sort: equal deviations stay in ascending row. Deviations are finite, so all compare.
     farthest.sort_by(|&a, &b| deviations[b].partial_cmp(&deviations[a]).unwrap_or(Ordering::Equal));
+
     let mut empty = empty.into_iter().peekable();
     let mut moves = Vec::new();
     for row in farthest {

@@ -1,9 +1,27 @@
-//! k-means: greedy k-means++ seeding and Lloyd's iteration, on f32 rows and on integer codes.
+//! k-means on dense rows, sparse rows and integer codes, and the search for the nearest entry of a codebook.
 //!
-//! One driver serves every kind of rows on every backend. A backend supplies the operations of [`Points`];
-//! whatever it does inside them, it returns the same bytes, so a seed gives the same codebook on every
-//! instruction-set level and number of threads.
+//! # Stages
+//! 1. [`job`] selects the rows that take part. [`dense`] or [`sparse`] prepares them for the metric.
+//! 2. [`mod@fit`] trains once for each run, and keeps the result with the least inertia. Integer codes have a single
+//!    run, which starts in [`codes`].
+//! 3. [`seeding`] or [`weighted_seeding`] chooses a run's first centroids by greedy k-means++, from the random numbers
+//!    of [`draws`].
+//! 4. [`lloyd`] moves centroids to their means and rows to their nearest centroids, until the run converges.
+//!
+//! With trained centroids, [`nearest`] labels rows and [`quantize`] also scores them. [`residual`] and [`stream`] build
+//! residual quantisation and online k-means on that.
+//!
+//! # Methods
+//! These stages see the rows only through [`Points`], which each backend implements. For dense rows, [`simd::points`]
+//! chooses the implementation by the CPU level, and [`nearest::costs`] chooses between filters in f32 and in int8.
+//!
+//! # Exactness
+//! The operations of [`Points`] are defined to the bit: the nearest centroid is that of the real numbers, with ties to
+//! the lowest, and every sum has a stated order. [`mod@reference`] has them as plain loops. The fast code skips work
+//! only where an error bound proves the same result, so a seed gives the same codebook on every CPU level and number of
+//! threads.
 
+mod clusters;
 mod codes;
 mod dense;
 pub(crate) mod draws;
@@ -13,6 +31,7 @@ mod fit_tests;
 mod job;
 mod lloyd;
 pub(crate) mod nearest;
+mod normalize;
 mod options;
 pub(crate) mod quantize;
 pub(crate) mod reference;
@@ -26,14 +45,15 @@ pub(crate) mod stream;
 mod tests;
 mod weighted_seeding;
 
+pub(crate) use clusters::Clusters;
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
-pub(crate) use dense::{DensePoints, copy_rows, for_metric, on_directions, require_memory};
-pub use dense::{KMeans, KMeansOptions};
+pub(crate) use dense::{DensePoints, copy_rows, require_memory};
 pub(crate) use fit::{fit, random_rows};
-pub(crate) use job::{KMeansJob, with_view};
-pub(crate) use lloyd::{Clusters, Move, Plain, Rounds};
-pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
+pub(crate) use job::{KMeansJob, on_directions, with_view};
+pub(crate) use lloyd::{ExhaustiveRounds, Move, Rounds};
+pub(crate) use normalize::for_metric;
+pub use options::{KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction, KMeansRows};
 pub(crate) use seeding::{
     BLOCK, SeedDistances, Seeds, TASK, Weight, draw_rows, potential, potentials, seed_rows, trials,
 };
@@ -72,7 +92,7 @@ pub(crate) trait Points {
 
     /// The rounds of one run with `k` centroids. By default each one calls `update` and `assign`.
     fn rounds(&self, k: usize) -> Box<dyn Rounds<Self::Value> + '_> {
-        Box::new(Plain::new(self, k))
+        Box::new(ExhaustiveRounds::new(self, k))
     }
 
     /// The nearest centroid of each row, exactly; ties to the lowest.

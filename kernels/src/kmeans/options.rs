@@ -1,7 +1,6 @@
-//! What [`Kernels::kmeans_fit`](crate::Kernels::kmeans_fit) and its companions take and return.
+//! The inputs, options and results of k-means on f32 rows.
 
-use super::KMeansOptions;
-use crate::types::{DenseView, HalfView, KernelError, Metric, SearchRows, SparseBatch};
+use crate::types::{Codebook, DenseView, HalfView, KernelError, Metric, SearchRows, SparseBatch};
 
 /// Rows to cluster. Views and batches convert with `into()`.
 #[derive(Debug, Clone, Copy)]
@@ -34,9 +33,11 @@ impl KMeansRows<'_> {
 
     /// For each row, whether the metric needs a direction and the row has none.
     pub(crate) fn without_direction(&self, metric: Metric) -> Vec<bool> {
+        if metric != Metric::Cosine {
+            return vec![false; self.rows()];
+        }
         let all = 0..self.rows();
         match self {
-            _ if metric != Metric::Cosine => vec![false; all.len()],
             Self::Dense(rows) => {
                 let mut scratch = rows.scratch();
                 all.map(|row| rows.row(row, &mut scratch).iter().all(|&x| x == 0.0)).collect()
@@ -151,6 +152,7 @@ impl KMeansFitOptions<'_> {
         {
             return invalid("centroids", format!("{} were given, but k is {}", centroids.rows(), self.k));
         }
+
         let Some(weights) = self.weights else { return Ok(()) };
         if weights.len() != rows {
             return Err(KernelError::LengthMismatch { what: "weights", got: weights.len(), expected: rows });
@@ -182,4 +184,53 @@ pub struct KMeansPrediction {
     pub assignments: Vec<u32>,
     /// ‖x − c‖² of each row and its centroid: the terms of [`KMeans::inertia`](crate::KMeans::inertia).
     pub squared_distances: Vec<f64>,
+}
+
+/// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
+///
+/// ```
+/// use tensor_kernels::{DenseView, KMeansOptions, Kernels, Metric};
+/// let rows = [0.0, 1.0, 10.0, 11.0, 0.5, 10.5]; // six rows of one component
+/// let options = KMeansOptions { k: 2, metric: Metric::L2, ..KMeansOptions::default() };
+/// let run = Kernels::detect()?.kmeans(DenseView::new(&rows, 6, 1)?, &options)?;
+/// let id = |row: usize| run.value.assignments[row];
+/// assert!(id(0) == id(1) && id(1) == id(4) && id(4) != id(2));
+/// assert_eq!(run.value.codebook.centroid(id(2) as usize), Some(&[10.5][..]));
+/// # Ok::<(), tensor_kernels::KernelError>(())
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KMeansOptions {
+    /// Centroids wanted. Fewer are returned where fewer rows are distinct; 0 gives an empty codebook.
+    pub k: usize,
+    /// Maximum number of iterations. With 0 the initial centroids are returned.
+    pub max_iterations: usize,
+    /// Seed of every random draw: the same seed and rows give the same bytes.
+    pub seed: u64,
+    /// `L2`: plain k-means. `Cosine`: spherical k-means, on rows and centroids of norm 1. A zero row has no direction:
+    /// it moves no centroid and is equally near to all.
+    pub metric: Metric,
+}
+
+impl Default for KMeansOptions {
+    fn default() -> Self {
+        Self { k: 256, max_iterations: 100, seed: 42, metric: Metric::Cosine }
+    }
+}
+
+/// A trained codebook with its assignments and statistics.
+#[derive(Debug, Clone, PartialEq)]
+pub struct KMeans {
+    /// The centroids.
+    pub codebook: Codebook,
+    /// The exact nearest centroid of each row, ties to the lowest; empty if the codebook is empty. For `Cosine`, rows
+    /// and centroids are first normalised in f32. [`quantize`](crate::Kernels::quantize) uses the original rows, so it
+    /// may pick another centroid when two cosines nearly tie.
+    pub assignments: Vec<u32>,
+    /// Number of iterations run.
+    pub iterations: usize,
+    /// Σ ‖x − c‖² over all rows and their centroids, summed in f64 in ascending dimension, then row. For
+    /// `Cosine` x is the normalised row, and a row of zeros counts 1.
+    pub inertia: f64,
+    /// Whether the last iteration changed no assignment, repeated earlier centroids, or met the tolerance.
+    pub converged: bool,
 }

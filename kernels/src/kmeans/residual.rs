@@ -69,6 +69,7 @@ pub(crate) fn hierarchical_codes(
     let stages = books.len();
     let mut residuals: Vec<f32> = rows.iter().flatten().copied().collect();
     let mut codes = vec![0; rows.rows() * stages];
+
     for (stage, book) in books.iter().enumerate() {
         if book.dim() != dim {
             return Err(KernelError::DimensionMismatch { got: book.dim(), expected: dim });
@@ -76,12 +77,15 @@ pub(crate) fn hierarchical_codes(
         if book.is_empty() {
             return Err(no_entry(0, 0));
         }
-        let nearest = quantize(book, DenseView::new(&residuals, rows.rows(), dim)?);
+
+        let inputs = DenseView::new(&residuals, rows.rows(), dim)?;
+        let nearest = quantize(book, inputs);
         // A dimension of 0 has no rows.
         for (row, (rest, found)) in residuals.chunks_exact_mut(dim.max(1)).zip(nearest).enumerate() {
             let Some(Neighbor { row: entry, .. }) = found else { return Err(no_entry(0, book.len())) };
             codes[row * stages + stage] = entry;
-            rest.copy_from_slice(&residual(book, entry as usize, rest)?);
+            let next = residual(book, entry as usize, rest)?;
+            rest.copy_from_slice(&next);
         }
     }
     Ok(HierarchicalCodes { stages, dim, codes, residuals })
@@ -116,6 +120,7 @@ pub fn entry_is_within(
     if entry >= book.len() {
         return Err(no_entry(entry, book.len()));
     }
+
     let row = DeltaRow { indices: delta.indices(), codes: delta.codes(), exponent: delta.exponent() };
     Ok(row.cosine_at_least(book, entry, threshold))
 }

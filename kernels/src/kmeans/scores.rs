@@ -23,7 +23,9 @@ impl LabelledRows<'_> {
             }
             Metric::L2 => {
                 self.squared_distances(level, out);
-                out.iter_mut().for_each(|square| *square = square.sqrt());
+                for square in out {
+                    *square = square.sqrt();
+                }
             }
         }
     }
@@ -51,22 +53,25 @@ impl LabelledRows<'_> {
                     let row = |lane: usize| (first + lane).min(labels.len() - 1);
                     let x = EightRows::new(dim, |lane| rows.row(row(lane)));
                     let c = EightRows::new(dim, |lane| centroids.row(labels[row(lane)] as usize));
+
                     let mut sums = [[0.0; 8]; T];
                     let next = rows.row(row(8));
                     for quad in 0..dim.div_ceil(4) {
+                        // Four columns of eight rows are two cache lines.
                         prefetch(next, 128 * quad);
                         prefetch(next, 128 * quad + 64);
                         for (x, c) in cpu.columns(&x, quad).iter().zip(&cpu.columns(&c, quad)) {
                             let x = x.to_array();
                             let c = c.to_array();
                             for lane in 0..8 {
-                                for (sums, term) in sums.iter_mut().zip(terms(x[lane].into(), c[lane].into()))
-                                {
+                                let terms = terms(x[lane].into(), c[lane].into());
+                                for (sums, term) in sums.iter_mut().zip(terms) {
                                     sums[lane] += term;
                                 }
                             }
                         }
                     }
+
                     // Seen as whole arrays, the sums are kept in vectors.
                     let sums = std::hint::black_box(sums);
                     for (lane, out) in out.iter_mut().enumerate() {

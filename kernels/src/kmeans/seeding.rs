@@ -108,16 +108,18 @@ pub(crate) fn seed_rows<P: SeedDistances>(points: &P, k: usize, seed: u64) -> Ve
     if k == 0 {
         return Vec::new();
     }
+
     let mut draws = Draws::new(seed);
-    let mut search = Search::new(points, trials(k));
+    let mut seeder = ExhaustiveSeeder::new(points, trials(k));
     // A row count is at most 2^32 and fits both types.
     let mut chosen = vec![draws.below(rows as u64) as usize];
-    search.choose_from(&chosen);
+    seeder.choose_from(&chosen);
+
     let cancellation = points.cancellation();
     while chosen.len() < k && !cancellation.is_cancelled() {
         cancellation.advance(1);
-        let Some(candidates) = draw_rows(&mut draws, &search.nearest, &search.sums, trials(k)) else { break };
-        let winner = search.choose_from(&candidates);
+        let Some(candidates) = draw_rows(&mut draws, &seeder.nearest, &seeder.sums, trials(k)) else { break };
+        let winner = seeder.choose_from(&candidates);
         chosen.push(candidates[winner]);
     }
     chosen
@@ -160,20 +162,20 @@ pub(crate) fn draw_rows<W: Weight>(
     sums: &[W::Sum],
     trials: usize,
 ) -> Option<Vec<usize>> {
-    let nothing = Default::default();
-    let last = sums.iter().rposition(|&sum| sum > nothing)?;
-    let mut total = nothing;
-    let through: Vec<_> = sums
-        .iter()
-        .map(|&sum| {
-            total = W::join(total, sum);
-            total
-        })
-        .collect();
+    let zero = W::Sum::default();
+    let last = sums.iter().rposition(|&sum| sum > zero)?;
+
+    let mut total = zero;
+    let mut prefix_sums = sums.to_vec();
+    for sum in &mut prefix_sums {
+        total = W::join(total, *sum);
+        *sum = total;
+    }
+
     let find = |drawn| {
         // Should rounding leave a draw at the end, it falls to the last row that has weight.
-        let task = through.partition_point(|&sum| sum <= drawn).min(last);
-        let mut sum = if task == 0 { nothing } else { through[task - 1] };
+        let task = prefix_sums.partition_point(|&sum| sum <= drawn).min(last);
+        let mut sum = if task == 0 { zero } else { prefix_sums[task - 1] };
         let mut found = task * TASK;
         for (row, &weight) in nearest.iter().enumerate().skip(task * TASK).take(TASK) {
             if weight > W::default() {
@@ -189,8 +191,8 @@ pub(crate) fn draw_rows<W: Weight>(
     Some((0..trials).map(|_| find(W::draw(draws, total))).collect())
 }
 
-/// The state of the search, reused from centroid to centroid.
-struct Search<'a, P: SeedDistances> {
+/// Tries each candidate on every row. Its buffers are reused from centroid to centroid.
+struct ExhaustiveSeeder<'a, P: SeedDistances> {
     points: &'a P,
     /// D² of each row; zero behind the last row, so that the padding is never drawn and adds nothing.
     nearest: Vec<P::Weight>,
@@ -201,7 +203,7 @@ struct Search<'a, P: SeedDistances> {
     potentials: Vec<<P::Weight as Weight>::Sum>,
 }
 
-impl<'a, P: SeedDistances> Search<'a, P> {
+impl<'a, P: SeedDistances> ExhaustiveSeeder<'a, P> {
     fn new(points: &'a P, trials: usize) -> Self {
         let rows = points.rows();
         let padded = rows.next_multiple_of(BLOCK);
@@ -233,9 +235,12 @@ impl<'a, P: SeedDistances> Search<'a, P> {
         for trial in 1..trials {
             let potential = total(trial);
             if potential < least {
-                (winner, least) = (trial, potential);
+                winner = trial;
+                least = potential;
             }
         }
+
+        // The winner's distances become part of D².
         for (sum, potentials) in self.sums.iter_mut().zip(potentials.chunks_exact(trials)) {
             *sum = potentials[winner];
         }

@@ -57,6 +57,7 @@ impl KMeansStream {
             StreamRate::Decay(decay) if (0.0..1.0).contains(&decay) => 1.0,
             StreamRate::Decay(got) => return Err(KernelError::BadFactor { got }),
         };
+
         let metric = codebook.metric();
         let len = codebook.len();
         let dim = codebook.dim();
@@ -95,35 +96,41 @@ impl KMeansStream {
         if nearest.is_empty() {
             return Ok(nearest);
         }
+
         let points = DensePoints::new(batch, self.codebook.metric())?;
         let clusters = Clusters::group(&nearest, self.codebook.len());
         let dim = self.codebook.dim();
         let mut centroids = self.codebook.centroids().to_vec();
         let mut sums = vec![0.0; dim];
+        // γ and α.
+        let (keep, learn) = match self.rate {
+            StreamRate::Mean => (1.0, 1.0),
+            StreamRate::Decay(decay) => (decay, 1.0 - decay),
+        };
+
         let slots = self.means.chunks_exact_mut(dim).zip(centroids.chunks_exact_mut(dim));
         for (id, (mean, centroid)) in slots.enumerate() {
             let members = clusters.members(id);
-            let (keep, learn) = match self.rate {
-                StreamRate::Mean => (1.0, 1.0),
-                StreamRate::Decay(decay) => (decay, 1.0 - decay),
-            };
             let has_direction = |&&row: &&u32| points.row(row as usize).iter().any(|&x| x != 0.0);
-            let moving = match self.codebook.metric() {
+            let contributing = match self.codebook.metric() {
                 Metric::Cosine => members.iter().filter(has_direction).count(),
                 _ => members.len(),
             };
-            let old = keep * self.weights[id];
-            self.weights[id] = old + learn * moving as f64;
+
+            let old_weight = keep * self.weights[id];
+            self.weights[id] = old_weight + learn * contributing as f64;
             self.counts[id] += members.len() as u64;
-            if moving == 0 {
+            if contributing == 0 {
                 continue;
             }
+
             points.sum(members, &mut sums);
             for (mean, sum) in mean.iter_mut().zip(&sums) {
-                *mean = (old * *mean + learn * sum) / self.weights[id];
+                *mean = (old_weight * *mean + learn * sum) / self.weights[id];
             }
             points.round(mean, centroid);
         }
+
         self.codebook = Codebook::new(self.codebook.metric(), self.codebook.len(), dim, centroids)?;
         Ok(nearest)
     }

@@ -77,7 +77,8 @@ impl CpuLevel {
     /// The level that runs when a caller asks for `isa`: the fastest level if `isa` is this machine's best, so that
     /// `Isa::best()` stays the best choice. `Isa::Scalar` is always the reference backend.
     pub(crate) fn serving(isa: Isa) -> Self {
-        Some(Self::best()).filter(|best| best.isa() == isa && isa != Isa::Scalar).unwrap_or(isa.into())
+        let best = Self::best();
+        if best.isa() == isa && isa != Isa::Scalar { best } else { isa.into() }
     }
 
     /// The nearest [`Isa`]: the greatest one whose instructions this level includes.

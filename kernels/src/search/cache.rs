@@ -54,20 +54,27 @@ impl Cache {
 
     /// Replaces what was prepared for a metric.
     pub(crate) fn set_prepared(&mut self, metric: Metric, prepared: Option<Prepared>) {
-        let prepared = prepared.map_or_else(OnceLock::new, |prepared| Box::new(prepared).into());
+        let prepared = match prepared {
+            Some(prepared) => OnceLock::from(Box::new(prepared)),
+            None => OnceLock::new(),
+        };
         self.slots[metric as usize] = Slot { prepared, ..Slot::default() };
     }
 
     pub(crate) fn bytes(&self) -> usize {
         let prepared =
             self.slots.iter().filter_map(|slot| slot.prepared.get()).map(|prepared| prepared.bytes());
-        self.packed().as_ref().map_or(0, |packed| packed.bytes())
-            + self.tree.get().map_or(0, Tree::bytes)
-            + prepared.sum::<usize>()
+        let packed = self.packed().as_ref().map_or(0, |packed| packed.bytes());
+        let tree = self.tree.get().map_or(0, Tree::bytes);
+        packed + tree + prepared.sum::<usize>()
     }
 }
 
 /// The content of a slot, which is made first if it is empty and `make` succeeds.
 pub(crate) fn get_or_make<T>(slot: &OnceLock<T>, make: impl FnOnce() -> Option<T>) -> Option<&T> {
-    slot.get().or_else(|| make().map(|made| slot.get_or_init(|| made)))
+    if let Some(kept) = slot.get() {
+        return Some(kept);
+    }
+    let made = make()?;
+    Some(slot.get_or_init(|| made))
 }

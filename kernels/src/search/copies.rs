@@ -7,6 +7,10 @@ use crate::types::{Cancellation, RowMask, SearchRows, SearchSpec};
 /// A group that has a hundredth of the rows is nearly always drawn three times.
 const SAMPLE_ROWS: usize = 512;
 const MIN_DRAWS: usize = 3;
+/// The sample has at most one row in this many.
+const MIN_ROWS_PER_DRAW: usize = 16;
+/// A mask is made only if it leaves out more than one row in this many.
+const MAX_ROWS_PER_COPY: usize = 512;
 
 /// The rows of each group, in ascending order.
 #[derive(Debug)]
@@ -15,42 +19,63 @@ pub(super) struct Copies(Vec<Vec<u32>>);
 impl Copies {
     /// Reads only a sample, unless that has such a group.
     pub(super) fn find(rows: SearchRows<'_>, cancellation: &Cancellation) -> Option<Self> {
-        let drawn = (0..SAMPLE_ROWS.min(rows.rows() / 16)).map(|index| sample::nth(rows.rows(), index));
-        let mut drawn: Vec<_> = drawn.map(|row| (hash(rows.stored(row)), row)).collect();
-        drawn.sort_unstable();
-        // The middle of a row tells it from most others, and is one cache line.
-        let middle =
-            |row| hash(rows.stored(row).chunks(64).nth(rows.stored(row).len() / 128).unwrap_or_default());
-        let groups = drawn
-            .chunk_by(|a, b| a.0 == b.0 && rows.are_identical(a.1, b.1))
-            .filter(|group| group.len() >= MIN_DRAWS);
-        let samples: Vec<_> = groups.map(|group| (middle(group[0].1), group[0].1)).collect();
-        let mut groups = vec![Vec::new(); samples.len()];
-        for row in (0..rows.rows()).take_while(|_| !samples.is_empty() && !cancellation.is_cancelled()) {
-            let own = middle(row);
-            if let Some(group) =
-                samples.iter().position(|&(middle, other)| middle == own && rows.are_identical(row, other))
-            {
+        let frequent: Vec<_> =
+            frequent_rows(rows).into_iter().map(|row| (hash_of_middle(rows, row), row)).collect();
+
+        let mut groups = vec![Vec::new(); frequent.len()];
+        for row in 0..rows.rows() {
+            if frequent.is_empty() || cancellation.is_cancelled() {
+                break;
+            }
+            let own = hash_of_middle(rows, row);
+            let group =
+                frequent.iter().position(|&(hash, other)| hash == own && rows.are_identical(row, other));
+            if let Some(group) = group {
                 groups[group].push(row as u32);
             }
         }
-        (!cancellation.is_cancelled()).then_some(Self(groups))
+
+        if cancellation.is_cancelled() {
+            return None;
+        }
+        Some(Self(groups))
     }
 
     /// The rows that the search allows, without the surplus copies; `None` if there are hardly any.
     pub(super) fn thinned(&self, rows: usize, spec: &SearchSpec<'_>) -> Option<RowMask> {
-        let k =
-            spec.goal.k.filter(|&k| self.0.iter().any(|group| group.len().saturating_sub(k) > rows / 512))?;
+        let k = spec.goal.k?;
+        let has_surplus = self.0.iter().any(|group| group.len().saturating_sub(k) > rows / MAX_ROWS_PER_COPY);
+        if !has_surplus {
+            return None;
+        }
+
         let mut mask = spec.only.cloned().unwrap_or_else(|| RowMask::from_fn(rows, |_| true));
         for group in &self.0 {
-            group
-                .iter()
-                .filter(|&&row| spec.allows(row as usize))
-                .skip(k)
-                .for_each(|&row| mask.forbid(row as usize));
+            let allowed = group.iter().filter(|&&row| spec.allows(row as usize));
+            for &row in allowed.skip(k) {
+                mask.forbid(row as usize);
+            }
         }
         Some(mask)
     }
+}
+
+/// One row of each group that a sample draws at least [`MIN_DRAWS`] times.
+fn frequent_rows(rows: SearchRows<'_>) -> Vec<usize> {
+    let draws = SAMPLE_ROWS.min(rows.rows() / MIN_ROWS_PER_DRAW);
+    let drawn = (0..draws).map(|index| sample::nth(rows.rows(), index));
+    let mut drawn: Vec<_> = drawn.map(|row| (hash(rows.stored(row)), row)).collect();
+    drawn.sort_unstable();
+
+    let groups = drawn.chunk_by(|a, b| a.0 == b.0 && rows.are_identical(a.1, b.1));
+    groups.filter(|group| group.len() >= MIN_DRAWS).map(|group| group[0].1).collect()
+}
+
+/// The middle of a row tells it from most others, and is one cache line.
+fn hash_of_middle(rows: SearchRows<'_>, row: usize) -> u32 {
+    let bytes = rows.stored(row);
+    let middle_line = bytes.chunks(64).nth(bytes.len() / 128);
+    hash(middle_line.unwrap_or_default())
 }
 
 /// It ignores the sign bits, so that zeros of both signs are alike.

@@ -4,9 +4,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::{Cache, Context, Job, Source, costs};
+use super::{Cache, Context, SearchJob, SearchSource, costs};
 use crate::dense::bands::{CodedCentroids, Located, MAX_DIM, Probe};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::kmeans::{self, DensePoints, KMeans, KMeansFitOptions, KMeansInit, fit, nearest, random_rows};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -75,12 +75,9 @@ impl Centroids {
     ) -> Vec<Vec<u32>> {
         let cache = Cache::default();
         let spec = SearchSpec::new(self.book.metric(), Some(count), None);
-        let job = Job::new(
-            Context { cancellation: Cancellation::NONE, ..context },
-            Source::new(self.book.view().into(), &cache),
-            queries,
-            spec,
-        );
+        let context = Context { cancellation: Cancellation::NONE, ..context };
+        let source = SearchSource::new(self.book.view().into(), &cache);
+        let job = SearchJob::new(context, source, queries, spec);
         job.run_unforced().nearest.iter().map(|found| found.iter().map(|near| near.row).collect()).collect()
     }
 
@@ -91,13 +88,11 @@ impl Centroids {
         queries: DenseView<'_>,
         choose: &(dyn Fn(&NearestLists<'_>) -> Vec<u32> + Sync),
     ) -> Vec<Probe> {
-        let Some(level) = context.simd.filter(|_| self.book.dim() <= MAX_DIM) else {
-            let probe = |order: Vec<u32>| Probe {
-                lists: choose(&|weights, need| prefix(order.iter().copied(), weights, need).collect()),
-                located: None,
-            };
-            return self.nearest(context, queries.into(), self.book.len()).into_iter().map(probe).collect();
+        let level = match context.simd {
+            Some(level) if self.book.dim() <= MAX_DIM => level,
+            _ => return self.probe_by_ranking(context, queries, choose),
         };
+
         let queries = Vec::from_iter(queries.iter());
         let task = |queries: &[&[f32]]| {
             let probe = |(query, located): (&&[f32], Located)| Probe {
@@ -106,12 +101,25 @@ impl Centroids {
             };
             Vec::from_iter(queries.iter().zip(self.coded().locate(level, queries)).map(probe))
         };
+
         let time = costs::locating(queries.len(), self.book.len(), self.book.dim());
-        context
-            .on_threads(time, |threads| map_tasks(threads, queries.chunks(TASK_QUERIES), task))
-            .into_iter()
-            .flatten()
-            .collect()
+        let probes =
+            context.on_threads(time, |threads| map_tasks(threads, queries.chunks(TASK_QUERIES), task));
+        probes.into_iter().flatten().collect()
+    }
+
+    /// [`probe`](Self::probe) without coded centroids: ranks all lists for each query.
+    fn probe_by_ranking(
+        &self,
+        context: Context<'_>,
+        queries: DenseView<'_>,
+        choose: &(dyn Fn(&NearestLists<'_>) -> Vec<u32> + Sync),
+    ) -> Vec<Probe> {
+        let probe = |order: Vec<u32>| Probe {
+            lists: choose(&|weights, need| prefix(order.iter().copied(), weights, need).collect()),
+            located: None,
+        };
+        self.nearest(context, queries.into(), self.book.len()).into_iter().map(probe).collect()
     }
 
     /// [`NearestLists`]. Only the set matters, so just the centroids whose estimates lie near its edge are ranked.
@@ -125,6 +133,8 @@ impl Centroids {
     ) -> Vec<u32> {
         let [low, high] = located.bracket(level, weights, need);
         let doubt = 2.0 * located.error;
+
+        // The lists that may be in the set, collected without a branch.
         let mut lists = vec![0; weights.len()];
         let mut len = 0;
         for (list, &estimate) in (0..).zip(&located.estimates) {
@@ -132,19 +142,16 @@ impl Centroids {
             len += usize::from(estimate >= low - doubt);
         }
         lists.truncate(len);
+
+        // Those beyond the edge are certain. The exact ranking chooses among the others.
         let edge: Vec<u32> =
             lists.extract_if(.., |list| located.estimates[*list as usize] < high + doubt).collect();
         let need = need - lists.iter().map(|&list| weights[list as usize] as usize).sum::<usize>();
         if edge.len() == 1 {
             lists.extend(edge);
         } else {
-            let search = Search::new(
-                level,
-                self.book.view().into(),
-                SearchSpec::new(self.book.metric(), None, None),
-                1,
-                Cancellation::NONE,
-            );
+            let spec = SearchSpec::new(self.book.metric(), None, None);
+            let search = DenseSearch::new(level, self.book.view().into(), spec, 1, Cancellation::NONE);
             lists.extend(prefix(search.rank(query, &edge).iter().map(|near| near.row), weights, need));
         }
         lists
@@ -171,6 +178,7 @@ impl Centroids {
         if len == 0 {
             return Codebook::new(options.metric, 1, dim, vec![1.0; dim]).map(Self::new);
         }
+
         let options = KMeansFitOptions { init: KMeansInit::Random, ..options };
         let trained = match context.offload {
             Some(offload) => offload.fit(&mut sample[..len], dim, &options),
@@ -203,21 +211,27 @@ impl Centroids {
         let mut lists = Vec::with_capacity(count);
         let mut values = Vec::new();
         let batch = ASSIGNED_VALUES.div_ceil(self.book.dim());
+
         context.cancellation.begin(count as u64);
         for first in (0..count).step_by(batch) {
             context.cancellation.check()?;
             values.clear();
-            (first..count.min(first + batch)).for_each(|row| rows(row, &mut values));
+            for row in first..count.min(first + batch) {
+                rows(row, &mut values);
+            }
             let view = SearchRows::from(self.book.view()).view_of(&values);
+
             let on_cpu = || match context.simd {
                 Some(level) => {
                     nearest::labels(level, self.book.metric(), self.book.view(), view, Cancellation::NONE)
                 }
                 None => self.nearest(context, view.into(), 1).concat(),
             };
-            lists.extend(
-                context.offload.map_or_else(on_cpu, |offload| offload.labels(&self.book, view, &on_cpu)),
-            );
+            let labels = match context.offload {
+                Some(offload) => offload.labels(&self.book, view, &on_cpu),
+                None => on_cpu(),
+            };
+            lists.extend(labels);
             context.cancellation.advance(view.rows() as u64);
         }
         Ok(lists)

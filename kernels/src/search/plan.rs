@@ -64,15 +64,22 @@ impl Plan {
 
     /// The plan with a given method, if that can answer such a search.
     pub(super) fn forced(shape: &Shape, method: SearchMethod) -> Result<Self, KernelError> {
-        lacks(shape, method)
-            .map_or_else(|| Ok(Self::of(shape, method)), |needs| Err(method.unavailable(needs)))
+        match lacks(shape, method) {
+            Some(needs) => Err(method.unavailable(needs)),
+            None => Ok(Self::of(shape, method)),
+        }
     }
 }
 
+/// The plan with the least expected time.
 pub(super) fn plan(shape: &Shape) -> Plan {
     let mut best = Plan::of(shape, Direct);
     let mut least = best.time;
-    for method in [Float, Int8, Bands, Tree].into_iter().filter(|&method| lacks(shape, method).is_none()) {
+    for method in [Float, Int8, Bands, Tree] {
+        if lacks(shape, method).is_some() {
+            continue;
+        }
+
         let plan = Plan::of(shape, method);
         let availability = shape.availability(method);
         let searching = plan.time - plan.building;
@@ -83,8 +90,10 @@ pub(super) fn plan(shape: &Shape) -> Plan {
             (_, Availability::ToKeep) => searching + (plan.building - shape.forgone).max(0.0),
             _ => plan.time,
         };
+
         if time < least {
-            (best, least) = (plan, time);
+            best = plan;
+            least = time;
         } else if availability == Availability::ToKeep {
             best.forgone = best.forgone.max(least - searching);
         }
@@ -95,7 +104,7 @@ pub(super) fn plan(shape: &Shape) -> Plan {
 /// What a method needs and the search does not have.
 fn lacks(shape: &Shape, method: SearchMethod) -> Option<&'static str> {
     let Shape { level, metric, dim, goal, .. } = *shape;
-    Some(match method {
+    let needs = match method {
         Float | Tree if level == CpuLevel::Scalar => "a level above scalar",
         Int8 | Bands if level <= CpuLevel::Portable => "a level above portable",
         Int8 if dim >= DIM_LIMIT => "fewer than 131,072 columns",
@@ -106,7 +115,8 @@ fn lacks(shape: &Shape, method: SearchMethod) -> Option<&'static str> {
             "an exact search with k or a threshold"
         }
         _ => return None,
-    })
+    };
+    Some(needs)
 }
 
 impl Shape {

@@ -8,12 +8,15 @@ use std::sync::{Arc, OnceLock};
 use super::cache::get_or_make;
 use super::ivf::Centroids;
 use super::plan::{Availability, Shape, plan};
-use super::{Context, Source, costs};
+use super::{Context, SearchSource, costs};
 use crate::dense::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
 use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::types::{Bytes, Cancellation, Metric, SearchMethod, SearchRows, SearchSpec};
+
+/// Packed rows are dropped if bands are faster even for a batch of this many queries.
+const LARGE_BATCH: usize = 256;
 
 /// How a segment of an index is prepared for one metric.
 #[derive(Clone, Copy, Default)]
@@ -42,8 +45,10 @@ impl Prepared {
             _ => out.extend(rows.gather(row..row + 1)),
         };
         let lists = centroids.assign(context, rows.rows(), copy).ok()?;
+
         let (starts, rows) = Clusters::group(&lists, centroids.book.len()).into_parts();
-        let members = Members::new(starts.windows(2).map(|ends| (ends[1] - ends[0]) as u32).collect(), rows);
+        let sizes = starts.windows(2).map(|ends| (ends[1] - ends[0]) as u32).collect();
+        let members = Members::new(sizes, rows);
         Some(Box::new(Self { centroids, members, codes: OnceLock::new() }))
     }
 
@@ -63,13 +68,16 @@ impl Prepared {
     ) -> Result<Codes, E> {
         let centroids = self.centroids.coded();
         let members = &self.members;
-        let projection = projection
-            .cloned()
-            .unwrap_or_else(|| Arc::new(Projection::fit(level, centroids, rows, cancellation)));
+        let projection = match projection {
+            Some(shared) => Arc::clone(shared),
+            None => Arc::new(Projection::fit(level, centroids, rows, cancellation)),
+        };
+
         cancellation.begin(rows.rows() as u64);
         let blocks = store(&Encoder { level, rows, centroids, members, projection: &projection })?;
         let codes = Codes { projection, profile: Profile::TYPICAL, blocks };
-        Ok(Codes { profile: Profile::measure(level, rows, self.banded(&codes), cancellation), ..codes })
+        let profile = Profile::measure(level, rows, self.banded(&codes), cancellation);
+        Ok(Codes { profile, ..codes })
     }
 
     pub(super) fn banded<'a>(&'a self, codes: &'a Codes) -> Banded<'a> {
@@ -83,33 +91,43 @@ impl Prepared {
     }
 }
 
-impl<'a> Source<'a> {
+impl<'a> SearchSource<'a> {
+    /// The centroids, if the rows belong to an index that was trained for the metric.
+    pub(super) fn trained_centroids(&self) -> Option<&'a Arc<Centroids>> {
+        self.preparation?.centroids
+    }
+
     /// Sorts the rows into the lists of a trained index. `None` if that is cancelled, or a row is damaged.
     pub(crate) fn sort(&self, context: Context<'_>, centroids: &Arc<Centroids>) -> Option<&'a Prepared> {
-        let sort = || context.in_pool(|_| Prepared::new(context, self.rows, centroids.clone()));
-        get_or_make(&self.cache.slot(centroids.book.metric()).prepared, || self.is_sound().then(sort)?)
-            .map(Box::as_ref)
+        let slot = self.cache.slot(centroids.book.metric());
+        let sort = || {
+            if !self.is_sound() {
+                return None;
+            }
+            context.in_pool(|_| Prepared::new(context, self.rows, centroids.clone()))
+        };
+        get_or_make(&slot.prepared, sort).map(Box::as_ref)
     }
 
     /// Does what is missing of the preparation of an index, as far as its searches can gain.
     pub(crate) fn prepare(&self, context: Context<'_>, metric: Metric) {
-        let centroids = self.preparation.and_then(|preparation| preparation.centroids);
-        let is_trained = centroids.is_some_and(|centroids| self.sort(context, centroids).is_some());
+        let is_trained = match self.trained_centroids() {
+            Some(centroids) => self.sort(context, centroids).is_some(),
+            None => false,
+        };
+        if context.simd.is_none() || !self.lacks_bands(metric) {
+            return;
+        }
+
         let guess = || *self.cache.slot(metric).guessed.get_or_init(|| Profile::guess(self.rows));
-        if context.simd.is_some()
-            && self.lacks_bands(metric)
-            && (is_trained || self.would_choose_bands(context, metric, guess(), 1))
-        {
+        if is_trained || self.would_choose_bands(context, metric, guess(), 1) {
             self.build_bands(context, metric, false);
         }
     }
 
     /// Whether bands may be built. Codes in memory would defeat the purpose of a file that is only mapped.
     pub(super) fn lacks_bands(&self, metric: Metric) -> bool {
-        let lists = self
-            .preparation
-            .and_then(|preparation| preparation.centroids)
-            .map(|centroids| centroids.book.len());
+        let lists = self.trained_centroids().map(|centroids| centroids.book.len());
         self.guard.is_none()
             && self.codes(metric).is_none()
             && self.cache.slot(metric).declined.get().is_none()
@@ -123,46 +141,61 @@ impl<'a> Source<'a> {
     /// Adds bands to the cache. Unless they are `forced` or the index is trained, they are dropped again if their trial
     /// shows that they do not even help a single query.
     pub(super) fn build_bands(&self, context: Context<'_>, metric: Metric, is_forced: bool) {
-        let slot = self.cache.slot(metric);
+        let codes = context.in_pool(|_| match self.trained_centroids() {
+            Some(centroids) => {
+                let sorted = self.sort(context, centroids)?;
+                get_or_make(&sorted.codes, || self.encode_in_memory(context, metric, sorted))
+            }
+            None => self.build_untrained_bands(context, metric, is_forced),
+        });
+
+        if let Some(codes) = codes {
+            if self.would_choose_bands(context, metric, codes.profile, LARGE_BATCH) {
+                // A search that still needs the packed rows packs them again.
+                *self.cache.packed() = None;
+            }
+        } else if !context.cancellation.is_cancelled() {
+            _ = self.cache.slot(metric).declined.set(());
+        }
+    }
+
+    /// Sorts the rows into rough lists and codes them. The cache gets both or neither.
+    fn build_untrained_bands(
+        &self,
+        context: Context<'_>,
+        metric: Metric,
+        is_forced: bool,
+    ) -> Option<&'a Codes> {
+        let rows = self.rows.for_metric(metric);
+        let centroids = Centroids::rough(context, rows, metric).ok()?;
+        let mut prepared = Prepared::new(context, rows, centroids)?;
+        let codes = self.encode_in_memory(context, metric, &prepared)?;
+        if !is_forced && !self.would_choose_bands(context, metric, codes.profile, 1) {
+            return None;
+        }
+
+        prepared.codes = codes.into();
+        self.cache.slot(metric).prepared.get_or_init(|| prepared).codes.get()
+    }
+
+    /// The codes of sorted rows. `None` without memory or SIMD, or if the call is cancelled.
+    fn encode_in_memory(&self, context: Context<'_>, metric: Metric, prepared: &Prepared) -> Option<Codes> {
         let rows = self.rows.for_metric(metric);
         let cancellation = context.cancellation;
-        let encode = |prepared: &Prepared| {
-            let mut blocks = AlignedBuf::try_zeroed(
-                Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim()),
-            )?;
-            let store = |encoder: &Encoder<'_>| {
-                encoder.encode(0, &mut blocks, cancellation);
-                cancellation.check().map(|()| Bytes::Memory(blocks))
-            };
-            let projection = self.preparation.and_then(|preparation| preparation.projection);
-            prepared
-                .encode(context.simd?, rows, projection, store, cancellation)
-                .ok()
-                .filter(|_| !cancellation.is_cancelled())
+        let bytes = Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim());
+        let mut blocks = AlignedBuf::try_zeroed(bytes)?;
+        let level = context.simd?;
+
+        let store = |encoder: &Encoder<'_>| {
+            encoder.encode(0, &mut blocks, cancellation);
+            cancellation.check().map(|()| Bytes::Memory(blocks))
         };
-        let codes =
-            context.in_pool(|_| match self.preparation.and_then(|preparation| preparation.centroids) {
-                Some(centroids) => self
-                    .sort(context, centroids)
-                    .and_then(|sorted| get_or_make(&sorted.codes, || encode(sorted))),
-                None => {
-                    let mut prepared =
-                        Prepared::new(context, rows, Centroids::rough(context, rows, metric).ok()?)?;
-                    let codes = encode(&prepared).filter(|codes| {
-                        is_forced || self.would_choose_bands(context, metric, codes.profile, 1)
-                    });
-                    prepared.codes = codes?.into();
-                    slot.prepared.get_or_init(|| prepared).codes.get()
-                }
-            });
-        match codes {
-            // A search that still needs the packed rows packs them again.
-            Some(codes) if self.would_choose_bands(context, metric, codes.profile, 256) => {
-                *self.cache.packed() = None
-            }
-            None if !cancellation.is_cancelled() => _ = slot.declined.set(()),
-            _ => {}
+        let projection = self.preparation.and_then(|preparation| preparation.projection);
+        let codes = prepared.encode(level, rows, projection, store, cancellation).ok()?;
+        if cancellation.is_cancelled() {
+            return None;
         }
+        Some(codes)
     }
 
     /// Whether such bands would be faster than packed rows, for the ten neighbours of this many queries.
@@ -173,7 +206,7 @@ impl<'a> Source<'a> {
         profile: Profile,
         queries: usize,
     ) -> bool {
-        let shape = self.shape(context, queries, &SearchSpec::new(metric, Some(10), None));
+        let shape = self.shape(context, queries, &SearchSpec::new(metric, Some(costs::TYPICAL_K), None));
         let shape = Shape { int8: Availability::Ready, bands: Availability::Ready, profile, ..shape };
         plan(&shape).method == SearchMethod::Bands
     }

@@ -1,17 +1,17 @@
 //! Carries out a dense search: builds what its plan needs, and calls the kernel of its method.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 
 use super::cache::get_or_make;
 use super::copies::Copies;
 use super::plan::Availability::Ready;
 use super::plan::{Plan, Shape, plan};
-use super::{Cache, Context, Source, costs};
+use super::{Cache, Context, SearchSource, costs};
 use crate::dense;
 use crate::dense::bands::{Banded, Members, Probe, Profile};
 use crate::dense::kd_tree;
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::dense::search::float::portable;
 use crate::dense::search::int8::{PackedRows, WithinLists};
 #[cfg(feature = "gpu")]
@@ -29,19 +29,19 @@ type Found = (Vec<Vec<Neighbor>>, SearchStats);
 
 /// One search. Its answers mean nothing if it is cancelled, or if the guard of its rows has found damage.
 #[derive(Clone, Copy)]
-pub(crate) struct Job<'a> {
+pub(crate) struct SearchJob<'a> {
     pub(crate) context: Context<'a>,
-    pub(crate) source: Source<'a>,
+    pub(crate) source: SearchSource<'a>,
     pub(crate) queries: SearchRows<'a>,
     pub(crate) spec: SearchSpec<'a>,
     /// For an approximate search: the rows of the IVF lists, and the lists of each query.
     pub(crate) within: Option<(&'a Members, &'a [Probe])>,
 }
 
-impl<'a> Job<'a> {
+impl<'a> SearchJob<'a> {
     pub(crate) fn new(
         context: Context<'a>,
-        source: Source<'a>,
+        source: SearchSource<'a>,
         queries: SearchRows<'a>,
         spec: SearchSpec<'a>,
     ) -> Self {
@@ -50,8 +50,8 @@ impl<'a> Job<'a> {
 
     fn shape(&self) -> Shape {
         let share = |(members, probes): (&Members, &[Probe])| {
-            probes.iter().map(|probe| probe.lists.len()).sum::<usize>() as f64
-                / (probes.len() * members.sizes.len()) as f64
+            let probed: usize = probes.iter().map(|probe| probe.lists.len()).sum();
+            probed as f64 / (probes.len() * members.sizes.len()) as f64
         };
         Shape {
             probed: self.within.map(share),
@@ -69,37 +69,40 @@ impl<'a> Job<'a> {
     pub(crate) fn run(&self) -> Result<Answers<Neighbor>, KernelError> {
         let Some(method) = self.spec.method else { return Ok(self.run_unforced()) };
         let shape = self.shape();
-        Ok(self.carry_out(&shape, Plan::forced(&shape, method)?))
+        let plan = Plan::forced(&shape, method)?;
+        Ok(self.execute(&shape, plan))
     }
 
     pub(crate) fn run_unforced(&self) -> Answers<Neighbor> {
         let shape = self.shape();
-        self.carry_out(&shape, plan(&shape))
+        self.execute(&shape, plan(&shape))
     }
 
     /// Searches unvalidated rows, if the plan is the f32 scan. That scan detects non-finite values in its sums, so the
     /// rows are read only once. `None` for another method or a non-finite value.
     pub(crate) fn run_unchecked(&self) -> Option<Vec<Vec<Neighbor>>> {
-        let shape = self.shape();
         let level = self.context.simd?;
-        let mut scratch = self.queries.scratch();
+        let shape = self.shape();
         let Plan { method, time, .. } = plan(&shape);
-        // A query of zeros needs no scan.
-        if method != Float
-            || is_trivial(&shape)
-            || self.queries.row(0, &mut scratch).iter().all(|&x| x == 0.0)
-        {
+        if method != Float || is_trivial(&shape) {
             return None;
         }
+
+        // A query of zeros needs no scan, so nothing would check the rows.
+        let mut scratch = self.queries.scratch();
+        if self.queries.row(0, &mut scratch).iter().all(|&x| x == 0.0) {
+            return None;
+        }
+
         self.context.on_threads(time, |threads| {
             let search = self.search(level, threads);
             let mut nearest = search.by_floats(self.queries);
             self.spec.metric.clamp_lists(&mut nearest);
-            (!search.met_non_finite()).then_some(nearest)
+            if search.met_non_finite() { None } else { Some(nearest) }
         })
     }
 
-    fn carry_out(&self, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
+    fn execute(&self, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
         let reads_all = plan.method != Bands || shape.bands != Ready;
         if is_trivial(shape)
             || self.context.cancellation.is_cancelled()
@@ -113,34 +116,31 @@ impl<'a> Job<'a> {
         if plan.forgone > 0.0 {
             self.source.cache.slot(shape.metric).forgone.fetch_add(plan.forgone as u64, Relaxed);
         }
+
         let needs_pool = match plan.method {
             Tree => shape.tree != Ready || shape.queries > kd_tree::TASK,
             method => method == Float && self.context.simd.is_none(),
         };
-        let (mut nearest, stats) =
-            self.context.on_threads(if needs_pool { f64::INFINITY } else { plan.time }, |threads| {
-                let thinned = self.without_copies(shape, plan);
-                Job { spec: SearchSpec { only: thinned.as_ref().or(self.spec.only), ..self.spec }, ..*self }
-                    .by(plan.method, threads)
-            });
+        let time = if needs_pool { f64::INFINITY } else { plan.time };
+        let (mut nearest, stats) = self.context.on_threads(time, |threads| {
+            let thinned = self.without_copies(shape, plan);
+            let spec = SearchSpec { only: thinned.as_ref().or(self.spec.only), ..self.spec };
+            SearchJob { spec, ..*self }.by(plan.method, threads)
+        });
         shape.metric.clamp_lists(&mut nearest);
-        let [f32_queries, tree_queries, prepared_queries] =
-            [Float, Tree, Bands].map(|method| if method == plan.method { shape.queries as u64 } else { 0 });
+
+        let queries_by = |method| if method == plan.method { shape.queries as u64 } else { 0 };
         let SearchStats { pairs, returned, .. } = SearchStats::of(shape.rows, &nearest);
-        let method = Some(plan.method);
-        Answers {
-            nearest,
-            stats: SearchStats {
-                method,
-                pairs,
-                returned,
-                f32_queries,
-                tree_queries,
-                prepared_queries,
-                ..stats
-            },
-            probing: None,
-        }
+        let stats = SearchStats {
+            method: Some(plan.method),
+            pairs,
+            returned,
+            f32_queries: queries_by(Float),
+            tree_queries: queries_by(Tree),
+            prepared_queries: queries_by(Bands),
+            ..stats
+        };
+        Answers { nearest, stats, probing: None }
     }
 
     /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the
@@ -153,101 +153,121 @@ impl<'a> Job<'a> {
             slot.guessed.get_or_init(|| Profile::guess(self.source.rows));
             return self.run_unforced();
         }
+
         // Other callers do not start the same work meanwhile, and a cancelled attempt is not repeated at once.
         slot.forgone.store(0, Relaxed);
         let own = Cache::default();
-        let source =
-            if self.source.preparation.is_some() { self.source } else { Source::new(self.source.rows, &own) };
+        let source = if self.source.preparation.is_some() {
+            self.source
+        } else {
+            SearchSource::new(self.source.rows, &own)
+        };
         source.build_bands(self.context, metric, is_forced);
-        let job = Job { source, ..*self };
+
+        let job = SearchJob { source, ..*self };
         let shape = job.shape();
-        job.carry_out(
-            &shape,
-            Plan::forced(&shape, Bands)
-                .ok()
-                .filter(|_| is_forced && shape.bands == Ready)
-                .unwrap_or_else(|| plan(&shape)),
-        )
+        let plan = match Plan::forced(&shape, Bands) {
+            Ok(forced) if is_forced && shape.bands == Ready => forced,
+            _ => plan(&shape),
+        };
+        job.execute(&shape, plan)
     }
 
     /// The mask of a scan without its surplus [`Copies`], where looking for them is repaid.
     fn without_copies(&self, shape: &Shape, plan: Plan) -> Option<RowMask> {
-        let Source { rows, cache, guard, .. } = self.source;
+        if plan.method == Tree || shape.level == CpuLevel::Scalar || shape.allowed < costs::MIN_KEPT_ROWS {
+            return None;
+        }
+
+        let SearchSource { rows, cache, guard, .. } = self.source;
         let is_repaid = cache.keeps || plan.time > costs::LONG_CALL && shape.queries > 1;
         let may_read = guard.is_none() || plan.method != Bands;
-        let pays =
-            plan.method != Tree && shape.level != CpuLevel::Scalar && shape.allowed >= costs::MIN_KEPT_ROWS;
-        let find = || (is_repaid && may_read).then(|| Copies::find(rows, self.context.cancellation))?;
-        pays.then(|| get_or_make(&cache.copies, find))??.thinned(shape.rows, &self.spec)
+        let copies = if is_repaid && may_read {
+            get_or_make(&cache.copies, || Copies::find(rows, self.context.cancellation))?
+        } else {
+            cache.copies.get()?
+        };
+        copies.thinned(shape.rows, &self.spec)
     }
 
+    /// Calls the kernel of a method.
     fn by(&self, method: SearchMethod, threads: usize) -> Found {
-        let Self {
-            context: Context { simd, cancellation, .. },
-            source: Source { rows, cache, guard, .. },
-            queries,
-            spec,
-            within,
-        } = *self;
-        let with = |level, kernel: &dyn Fn(&Search<'_>) -> Vec<Vec<Neighbor>>| {
+        let Self { context, source, queries, spec, within } = *self;
+        let with = |level, kernel: &dyn Fn(&DenseSearch<'_>) -> Vec<Vec<Neighbor>>| {
             let search = self.search(level, threads);
-            (kernel(&search), search.stats())
+            let nearest = kernel(&search);
+            (nearest, search.stats())
         };
-        match (method, simd, within) {
-            (Tree, ..) => {
-                let own = Default::default();
-                let slot = if spec.only.is_none() && cache.keeps { &cache.tree } else { &own };
-                let tree = get_or_make(slot, || kd_tree::Tree::new(rows, spec.only, cancellation));
-                tree.map(|tree| tree.search(simd, rows, queries, spec.goal, threads, cancellation))
-                    .unwrap_or_default()
+
+        match (method, context.simd, within) {
+            (Tree, ..) => self.by_tree(threads),
+            (Bands, Some(level), _) if let Some(banded) = self.banded() => {
+                let probes = within.map(|(_, probes)| probes);
+                with(level, &|search| search.by_bands(queries, banded, probes))
             }
-            (Bands, Some(level), _)
-                if let Some((prepared, codes)) =
-                    cache.prepared(spec.metric).zip(self.source.codes(spec.metric)) =>
-            {
-                with(level, &|search| {
-                    search.by_bands(
-                        queries,
-                        Banded { guard, ..prepared.banded(codes) },
-                        within.map(|within| within.1),
-                    )
-                })
-            }
-            (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => {
-                let packed = self.packed(level, threads);
-                let probed =
-                    Vec::from_iter(within.iter().flat_map(|within| within.1).map(|probe| &probe.lists[..]));
-                let within = within.map(|(members, _)| WithinLists {
-                    probed: &probed,
-                    list_of_row: members.list_of_row(),
-                    lists: members.sizes.len(),
-                });
-                let mut search = self.search(level, threads);
-                search.squares = packed.as_ref().map_or(&[], |packed| &packed.squares);
-                (search.by_int8(queries, packed.as_deref(), within), search.stats())
-            }
+            (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => self.by_int8(level, threads),
             (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
             (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),
-            (Direct, None, _) => dense::reference::search::search(rows, queries, spec, cancellation),
+            (Direct, None, _) => {
+                dense::reference::search::search(source.rows, queries, spec, context.cancellation)
+            }
             (_, Some(level), _) => with(level, &|search| search.by_floats(queries)),
-            (_, None, _) => portable::search(rows, queries, spec, cancellation),
+            (_, None, _) => portable::search(source.rows, queries, spec, context.cancellation),
         }
     }
 
-    fn search(&self, level: Level, threads: usize) -> Search<'a> {
+    fn by_tree(&self, threads: usize) -> Found {
+        let Context { simd, cancellation, .. } = self.context;
+        let SearchSource { rows, cache, .. } = self.source;
+
+        let for_this_call = OnceLock::new();
+        let slot = if self.spec.only.is_none() && cache.keeps { &cache.tree } else { &for_this_call };
+        match get_or_make(slot, || kd_tree::Tree::new(rows, self.spec.only, cancellation)) {
+            Some(tree) => tree.search(simd, rows, self.queries, self.spec.goal, threads, cancellation),
+            None => Found::default(),
+        }
+    }
+
+    fn by_int8(&self, level: Level, threads: usize) -> Found {
+        let packed = self.packed(level, threads);
+        let probes = self.within.iter().flat_map(|&(_, probes)| probes);
+        let probed = Vec::from_iter(probes.map(|probe| &probe.lists[..]));
+        let within = self.within.map(|(members, _)| WithinLists {
+            probed: &probed,
+            list_of_row: members.list_of_row(),
+            lists: members.sizes.len(),
+        });
+
+        let mut search = self.search(level, threads);
+        if let Some(packed) = &packed {
+            search.squares = &packed.squares;
+        }
+        let nearest = search.by_int8(self.queries, packed.as_deref(), within);
+        (nearest, search.stats())
+    }
+
+    /// The bands, if they have been built.
+    fn banded(&self) -> Option<Banded<'a>> {
+        let prepared = self.source.cache.prepared(self.spec.metric)?;
+        let codes = prepared.codes.get()?;
+        Some(Banded { guard: self.source.guard, ..prepared.banded(codes) })
+    }
+
+    fn search(&self, level: Level, threads: usize) -> DenseSearch<'a> {
         self.context.cancellation.begin(self.queries.rows() as u64 * self.source.rows.rows() as u64);
-        Search::new(level, self.source.rows, self.spec, threads, self.context.cancellation)
+        DenseSearch::new(level, self.source.rows, self.spec, threads, self.context.cancellation)
     }
 
     /// The packed rows, if they are to be kept.
     fn packed(&self, level: Level, threads: usize) -> Option<Arc<PackedRows>> {
-        let Source { rows, cache, .. } = self.source;
+        let SearchSource { rows, cache, .. } = self.source;
         let kept = cache.packed().clone();
-        kept.or_else(|| {
-            let packed =
-                cache.keeps.then(|| PackedRows::new(level, rows, threads, self.context.cancellation))??;
-            Some(cache.packed().get_or_insert(Arc::new(packed)).clone())
-        })
+        if kept.is_some() || !cache.keeps {
+            return kept;
+        }
+
+        let packed = PackedRows::new(level, rows, threads, self.context.cancellation)?;
+        Some(cache.packed().get_or_insert(Arc::new(packed)).clone())
     }
 
     /// Searches for each query by itself, with the rows of its lists as the filter.
@@ -258,6 +278,7 @@ impl<'a> Job<'a> {
             if mask.count() == 0 || self.context.cancellation.is_cancelled() {
                 return Found::default();
             }
+
             let values = self.queries.gather(query..query + 1);
             let context = Context { cancellation: Cancellation::NONE, ..self.context };
             let spec = SearchSpec {
@@ -265,15 +286,17 @@ impl<'a> Job<'a> {
                 limits: self.spec.limits.get(query..=query).unwrap_or_default(),
                 ..self.spec
             };
-            Job::new(context, self.source, self.queries.view_of(&values).into(), spec)
-                .by(method, threads.div_ceil(probes.len()))
+            let job = SearchJob::new(context, self.source, self.queries.view_of(&values).into(), spec);
+            job.by(method, threads.div_ceil(probes.len()))
         });
-        let mut all = Found::default();
+
+        let mut answers = Vec::new();
+        let mut total = SearchStats::default();
         for (mut nearest, stats) in found {
-            all.0.push(nearest.pop().unwrap_or_default());
-            all.1 += stats;
+            answers.push(nearest.pop().unwrap_or_default());
+            total += stats;
         }
-        all
+        (answers, total)
     }
 
     /// The answers, given for each query all rows that may be wanted.
@@ -281,7 +304,9 @@ impl<'a> Job<'a> {
     pub(crate) fn among(&self, level: Level, lists: &[Listed]) -> Vec<Vec<Neighbor>> {
         let packed = self.source.cache.packed().clone();
         let mut search = self.search(level, rayon::current_num_threads());
-        search.squares = packed.as_ref().map_or(&[], |packed| &packed.squares);
+        if let Some(packed) = &packed {
+            search.squares = &packed.squares;
+        }
         search.among(self.queries, lists)
     }
 }

@@ -9,7 +9,7 @@ use super::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use super::plan::{Shape, plan};
 use super::{Cache, Preparation, costs};
 use crate::dense::bands::{Guard, Profile};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::exact::Refiner;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
@@ -46,11 +46,8 @@ impl Context<'_> {
     /// thread.
     pub(crate) fn on_threads<T: Send>(self, time: f64, work: impl FnOnce(usize) -> T + Send) -> T {
         let is_alone = self.pool.is_some_and(|pool| pool.current_num_threads() == 1);
-        if time < if is_alone { costs::SHORT_CALL_ON_ONE_THREAD } else { costs::SHORT_CALL } {
-            work(1)
-        } else {
-            self.in_pool(work)
-        }
+        let short_call = if is_alone { costs::SHORT_CALL_ON_ONE_THREAD } else { costs::SHORT_CALL };
+        if time < short_call { work(1) } else { self.in_pool(work) }
     }
 
     pub(super) fn in_pool<T: Send>(self, work: impl FnOnce(usize) -> T + Send) -> T {
@@ -61,7 +58,7 @@ impl Context<'_> {
 
 /// The rows of a search, and what is known of them.
 #[derive(Clone, Copy)]
-pub(crate) struct Source<'a> {
+pub(crate) struct SearchSource<'a> {
     pub(crate) rows: SearchRows<'a>,
     pub(crate) cache: &'a Cache,
     /// For an index. Other rows are prepared only for one call.
@@ -70,7 +67,7 @@ pub(crate) struct Source<'a> {
     pub(crate) guard: Option<&'a dyn Guard>,
 }
 
-impl<'a> Source<'a> {
+impl<'a> SearchSource<'a> {
     pub(crate) const fn new(rows: SearchRows<'a>, cache: &'a Cache) -> Self {
         Self { rows, cache, preparation: None, guard: None }
     }
@@ -89,17 +86,21 @@ impl<'a> Source<'a> {
         rows: &[u32],
     ) -> Vec<Neighbor> {
         if let Some(guard) = self.guard {
-            rows.iter().for_each(|&row| guard.request_row(row as usize));
+            for &row in rows {
+                guard.request_row(row as usize);
+            }
             if !rows.iter().all(|&row| guard.is_sound_row(row as usize)) {
                 return Vec::new();
             }
         }
+
         let mut nearest = if let Some(level) = level {
-            Search::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE).rank(query, rows)
+            DenseSearch::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE).rank(query, rows)
         } else {
             let refiner = Refiner::new(spec.metric, self.rows, query);
             let mut scratch = self.rows.scratch();
-            refiner.nearest(rows.iter().map(|&row| refiner.candidate(row, &mut scratch)).collect(), spec.goal)
+            let candidates = rows.iter().map(|&row| refiner.candidate(row, &mut scratch)).collect();
+            refiner.nearest(candidates, spec.goal)
         };
         spec.metric.clamp_scores(nearest.iter_mut().map(|near| &mut near.score));
         nearest
@@ -116,7 +117,7 @@ impl<'a> Source<'a> {
         let shape =
             Shape { allowed: allowed.min(self.rows.rows()), ..self.shape(context, queries, &query.spec()) };
         let prepares = query.recall.is_some()
-            && self.preparation.is_some_and(|preparation| preparation.centroids.is_some())
+            && self.trained_centroids().is_some()
             && (self.cache.prepared(query.metric).is_none()
                 || context.simd.is_some() && self.lacks_bands(query.metric));
         plan(&shape).time + if prepares { costs::building(&shape, Bands) } else { 0.0 }
@@ -129,15 +130,23 @@ impl<'a> Source<'a> {
         let dim = self.rows.dim();
         let slot = cache.slot(metric);
         let codes = self.codes(metric);
+
         let keeps = cache.keeps;
         let missing = if keeps { ToKeep } else { ForCall };
         let kept = |is_ready: bool| if is_ready { Ready } else { missing };
         let bands = match self.preparation {
             _ if codes.is_some() => Ready,
             Some(Preparation { is_automatic: true, .. }) if self.lacks_bands(metric) => ToKeep,
-            None if self.lacks_bands(metric) && (keeps || rows * dim <= costs::MAX_PASSING_VALUES) => ForCall,
+            None if self.lacks_bands(metric) && (keeps || rows * dim <= costs::MAX_TEMPORARY_VALUES) => {
+                ForCall
+            }
             _ => Never,
         };
+        let profile = match codes {
+            Some(codes) => codes.profile,
+            None => slot.guessed.get().copied().unwrap_or(Profile::TYPICAL),
+        };
+
         Shape {
             level: context.level,
             metric,
@@ -152,10 +161,7 @@ impl<'a> Source<'a> {
             // A mask gets a tree of its own rows, so that no walk passes rows that it may not return.
             tree: if only.is_some() { ForCall } else { kept(cache.tree.get().is_some()) },
             bands,
-            profile: codes
-                .map(|codes| codes.profile)
-                .or(slot.guessed.get().copied())
-                .unwrap_or(Profile::TYPICAL),
+            profile,
             forgone: slot.forgone.load(Relaxed) as f64,
             is_unread: self.guard.is_some(),
         }

@@ -7,7 +7,7 @@ use num_bigint::{BigInt, Sign};
 use proptest::prelude::*;
 
 use super::corpus::Corpus;
-use super::{Context, Job};
+use super::{Context, SearchJob};
 use crate::dense;
 use crate::dense::search::float::portable;
 use crate::platform::isa::Level;
@@ -94,7 +94,7 @@ fn search(
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
 ) -> Option<Answers<Neighbor>> {
-    Job::new(Context::of(level), corpus.source(), queries, spec).run().ok()
+    SearchJob::new(Context::of(level), corpus.source(), queries, spec).run().ok()
 }
 
 fn reference(corpus: SearchRows<'_>, queries: SearchRows<'_>, spec: SearchSpec<'_>) -> Vec<Vec<Neighbor>> {

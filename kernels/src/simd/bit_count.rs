@@ -2,6 +2,10 @@
 
 use crate::platform::isa::Level;
 
+/// The most vectors whose counts can be added up in bytes: 31 · 8 < 256.
+#[cfg(target_arch = "x86_64")]
+const MAX_VECTORS: usize = 31;
+
 /// The first eight bytes, or as many as there are.
 #[inline(always)]
 pub(crate) fn word_of(bytes: &[u8]) -> u64 {
@@ -25,11 +29,13 @@ pub(crate) fn count<const XOR: bool>(a: &[u8], b: &[u8]) -> u32 {
     for (a, b) in a.as_chunks::<8>().0.iter().zip(b.as_chunks::<8>().0) {
         count += u64::from(combine(word_of(a), word_of(b)).count_ones());
     }
+
     if tail > 0 {
         // The last eight bytes, without those that are counted already.
         let start = a.len().saturating_sub(8);
         let last = combine(word_of(&a[start..]), word_of(&b[start..]));
-        count += u64::from((last >> (8 * (a.len() - tail - start))).count_ones());
+        let counted_bytes = a.len() - tail - start;
+        count += u64::from((last >> (8 * counted_bytes)).count_ones());
     }
     count as u32
 }
@@ -39,37 +45,39 @@ pub(crate) fn count<const XOR: bool>(a: &[u8], b: &[u8]) -> u32 {
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
 pub(crate) fn count_four<const XOR: bool>(level: Option<Level>, rows: &[u8], query: &[u8]) -> [u32; 4] {
     let row = |at: usize| &rows[at * query.len()..][..query.len()];
-    // A byte holds the counts of 31 vectors.
+
     #[cfg(target_arch = "x86_64")]
-    if let (Some(simd), (vectors, [])) = (level.map(Level::avx2), query.as_chunks::<32>())
-        && vectors.len() < 32
+    if let Some(simd) = level.map(Level::avx2)
+        && let (vectors, []) = query.as_chunks::<32>()
+        && vectors.len() <= MAX_VECTORS
     {
         use bytemuck::cast;
         // Looks up the count of each half byte (Muła, Kurz and Lemire, 2018).
-        let f = simd.avx2;
+        let avx2 = simd.avx2;
         let table = cast([[0_u8, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4]; 2]);
         let zero = cast([0_u8; 32]);
-        let low_halves = cast([15_u8; 32]);
+        let nibble_mask = cast([15_u8; 32]);
         let mut sums = [zero; 4];
         for (at, sum) in sums.iter_mut().enumerate() {
             for (&bits, &other) in row(at).as_chunks::<32>().0.iter().zip(vectors) {
-                let bits = if XOR { f._mm256_xor_si256(cast(bits), cast(other)) } else { cast(bits) };
-                for half in [bits, f._mm256_srli_epi16::<4>(bits)] {
-                    *sum = f._mm256_add_epi8(
-                        *sum,
-                        f._mm256_shuffle_epi8(table, f._mm256_and_si256(half, low_halves)),
-                    );
+                let bits = if XOR { avx2._mm256_xor_si256(cast(bits), cast(other)) } else { cast(bits) };
+                for half in [bits, avx2._mm256_srli_epi16::<4>(bits)] {
+                    let counts = avx2._mm256_shuffle_epi8(table, avx2._mm256_and_si256(half, nibble_mask));
+                    *sum = avx2._mm256_add_epi8(*sum, counts);
                 }
             }
-            *sum = f._mm256_sad_epu8(*sum, zero);
+            *sum = avx2._mm256_sad_epu8(*sum, zero);
         }
-        let packed = f._mm256_packus_epi32(
-            f._mm256_packus_epi32(sums[0], sums[1]),
-            f._mm256_packus_epi32(sums[2], sums[3]),
+
+        // Each row has four partial sums. Add them up for all rows at once.
+        let packed = avx2._mm256_packus_epi32(
+            avx2._mm256_packus_epi32(sums[0], sums[1]),
+            avx2._mm256_packus_epi32(sums[2], sums[3]),
         );
-        let [low, high] = cast::<_, [_; 2]>(f._mm256_madd_epi16(packed, cast([1_i16; 16])));
+        let [low, high] = cast::<_, [_; 2]>(avx2._mm256_madd_epi16(packed, cast([1_i16; 16])));
         return cast(simd.sse2._mm_add_epi32(low, high));
     }
+
     [
         count::<XOR>(row(0), query),
         count::<XOR>(row(1), query),
@@ -78,7 +86,8 @@ pub(crate) fn count_four<const XOR: bool>(level: Option<Level>, rows: &[u8], que
     ]
 }
 
-/// The same as [`set_bits`] with a known length, so that a vector is extended without a check for each item.
+/// The same as [`set_bits`](crate::platform::bits::set_bits) with a known length, so that a vector is extended without
+/// a check for each item.
 #[inline(always)]
 pub(crate) fn counted_bits(mut mask: u64) -> impl Iterator<Item = usize> {
     (0..mask.count_ones()).map(move |_| {

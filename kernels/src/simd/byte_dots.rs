@@ -1,7 +1,8 @@
 //! Dot products of one vector of int8 values with four scattered rows of bytes or nibbles: in AVX2, and as plain loops
 //! for every other level.
 //!
-//! Callers inline them into [`compiled_for`](crate::platform::isa::compiled_for). No sum saturates, so both versions are exact.
+//! Callers inline them into [`compiled_for`](crate::platform::isa::compiled_for). No sum saturates, so both versions
+//! are exact.
 
 #![cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
 
@@ -35,9 +36,10 @@ pub(crate) fn nibble_dots(
     let row = |at: usize| &matrix[rows[at] as usize * len..][..len];
     let rows = [row(0), row(1), row(2), row(3)];
     let prefetch = |row: u32, offset: usize| prefetch(matrix, row as usize * 32 * len + offset);
+
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let f = simd.avx2;
+        let avx2 = simd.avx2;
         let zero = simd.avx._mm256_setzero_si256();
         let mask = simd.avx._mm256_set1_epi8(15);
         let ones = simd.avx._mm256_set1_epi16(1);
@@ -47,37 +49,40 @@ pub(crate) fn nibble_dots(
             |sum: __m256i, nibbles: NibbleBlock, query: ByteBlock| {
                 let nibbles: __m256i = cast(nibbles);
                 let [low, high]: [__m256i; 2] = cast(query);
-                let shifted = f._mm256_srli_epi16::<4>(nibbles);
-                let low = f._mm256_maddubs_epi16(f._mm256_and_si256(nibbles, mask), low);
-                let high = f._mm256_maddubs_epi16(f._mm256_and_si256(shifted, mask), high);
-                f._mm256_add_epi16(sum, f._mm256_add_epi16(low, high))
+                let shifted = avx2._mm256_srli_epi16::<4>(nibbles);
+                let low = avx2._mm256_maddubs_epi16(avx2._mm256_and_si256(nibbles, mask), low);
+                let high = avx2._mm256_maddubs_epi16(avx2._mm256_and_si256(shifted, mask), high);
+                avx2._mm256_add_epi16(sum, avx2._mm256_add_epi16(low, high))
             }
         };
+
         // Two blocks are a cache line, and their sums are at most 8 × 15 × 90.
         for (line, query) in (0..len / 2).zip(query.as_chunks::<2>().0) {
             for ((sum, row), next) in sums.iter_mut().zip(rows).zip(upcoming) {
                 prefetch(next, 64 * line);
                 let [first, second] = row.as_chunks::<2>().0[line];
                 let halves = add(add(zero, first, query[0]), second, query[1]);
-                *sum = f._mm256_add_epi32(*sum, f._mm256_madd_epi16(halves, ones));
+                *sum = avx2._mm256_add_epi32(*sum, avx2._mm256_madd_epi16(halves, ones));
             }
         }
         if len % 2 == 1 {
             for ((sum, row), next) in sums.iter_mut().zip(rows).zip(upcoming) {
                 prefetch(next, 32 * (len - 1));
                 let halves = add(zero, row[len - 1], query[len - 1]);
-                *sum = f._mm256_add_epi32(*sum, f._mm256_madd_epi16(halves, ones));
+                *sum = avx2._mm256_add_epi32(*sum, avx2._mm256_madd_epi16(halves, ones));
             }
         }
         return sum_each(simd, sums);
     }
+
     let mut sums = [0; 4];
     for ((sum, row), next) in sums.iter_mut().zip(rows).zip(upcoming) {
         for (block, (nibbles, query)) in row.iter().zip(query).enumerate() {
             prefetch(next, 32 * block);
             for ((&nibbles, &low), &high) in nibbles.iter().zip(&query[..32]).zip(&query[32..]) {
-                let (low, high) = (i16::from(low), i16::from(high));
-                *sum += i32::from(i16::from(nibbles & 15) * low + i16::from(nibbles >> 4) * high);
+                let low_product = i16::from(nibbles & 15) * i16::from(low);
+                let high_product = i16::from(nibbles >> 4) * i16::from(high);
+                *sum += i32::from(low_product + high_product);
             }
         }
     }
@@ -89,24 +94,26 @@ pub(crate) fn nibble_dots(
 pub(crate) fn biased_dots(level: Option<Level>, query: &[ByteBlock], rows: [&[ByteBlock]; 4]) -> [i32; 4] {
     let len = query.len();
     let rows = [&rows[0][..len], &rows[1][..len], &rows[2][..len], &rows[3][..len]];
+
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let f = simd.avx2;
+        let avx2 = simd.avx2;
         let mut sums = [simd.avx._mm256_setzero_si256(); 4];
         let bias = simd.avx._mm256_set1_epi8(MAX_BYTE);
         let ones = simd.avx._mm256_set1_epi16(1);
         for (block, &query) in query.iter().enumerate() {
             let [low, high]: [__m256i; 2] = cast(query);
-            let query = [f._mm256_add_epi8(low, bias), f._mm256_add_epi8(high, bias)];
+            let query = [avx2._mm256_add_epi8(low, bias), avx2._mm256_add_epi8(high, bias)];
             for (sum, row) in sums.iter_mut().zip(rows) {
                 for (query, bytes) in query.into_iter().zip(cast::<_, [__m256i; 2]>(row[block])) {
-                    let pairs = f._mm256_maddubs_epi16(query, bytes);
-                    *sum = f._mm256_add_epi32(*sum, f._mm256_madd_epi16(pairs, ones));
+                    let pairs = avx2._mm256_maddubs_epi16(query, bytes);
+                    *sum = avx2._mm256_add_epi32(*sum, avx2._mm256_madd_epi16(pairs, ones));
                 }
             }
         }
         return sum_each(simd, sums);
     }
+
     let mut sums = [0; 4];
     for (sum, row) in sums.iter_mut().zip(rows) {
         for (&byte, &query) in row.as_flattened().iter().zip(query.as_flattened()) {
@@ -120,8 +127,8 @@ pub(crate) fn biased_dots(level: Option<Level>, query: &[ByteBlock], rows: [&[By
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 fn sum_each(simd: pulp::x86::V3, [a, b, c, d]: [__m256i; 4]) -> [i32; 4] {
-    let f = simd.avx2;
-    let halves = f._mm256_hadd_epi32(f._mm256_hadd_epi32(a, b), f._mm256_hadd_epi32(c, d));
+    let avx2 = simd.avx2;
+    let halves = avx2._mm256_hadd_epi32(avx2._mm256_hadd_epi32(a, b), avx2._mm256_hadd_epi32(c, d));
     let [low, high] = cast(halves);
     cast(simd.sse2._mm_add_epi32(low, high))
 }

@@ -5,6 +5,7 @@ use wide::i16x16;
 
 use crate::platform::isa::Level;
 
+/// Proof that these vectors can be used, and their operations.
 pub(crate) trait I16x16: Copy {
     /// Casts to and from `[i16; 16]`.
     type Vector: Pod;
@@ -110,12 +111,14 @@ impl I16x16 for pulp::x86::V3 {
         for vector in &mut vectors {
             *vector = self.avx2._mm256_cmpgt_epi16(*vector, limit);
         }
+
         // Packing with saturation keeps a lane from becoming zero, until each vector has two bytes in each half.
         for len in [4, 2, 1] {
             for at in 0..len {
                 vectors[at] = self.avx2._mm256_packs_epi16(vectors[2 * at], vectors[2 * at + 1]);
             }
         }
+
         let [low, high] = cast::<_, [_; 2]>(vectors[0]);
         let f = self.sse2;
         let is_zero = f._mm_cmpeq_epi16(f._mm_or_si128(low, high), f._mm_setzero_si128());

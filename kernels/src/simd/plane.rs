@@ -23,7 +23,7 @@ impl Plane {
     }
 }
 
-/// With AVX-512 the compiler fuses these into ternary logic.
+/// Bitwise operations on planes. With AVX-512 the compiler fuses these into ternary logic.
 pub(crate) trait Logic: Copy {
     fn and(self, a: Plane, b: Plane) -> Plane;
     fn or(self, a: Plane, b: Plane) -> Plane;

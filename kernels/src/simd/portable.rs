@@ -140,7 +140,7 @@ impl<T: Term> Group<'_, T> {
     #[inline(always)]
     pub(crate) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
         let other = others.vectors(0);
-        let rows = self.cut(other.len());
+        let rows = self.truncated(other.len());
         let mut own = [T::Sums::zeroed(); GROUP];
         let mut sums = [T::Sums::zeroed(); GROUP];
         for at in 0..other.len() {
@@ -177,7 +177,7 @@ impl<T: Term> Group<'_, T> {
     #[inline(always)]
     fn tile<const N: usize>(&self, others: [&[T::Values]; N]) -> [T::Sums; N] {
         let width = others[0].len();
-        let rows = self.cut(width);
+        let rows = self.truncated(width);
         let mut sums = [[T::Sums::zeroed(); GROUP]; N];
         for at in 0..width {
             for r in 0..GROUP {
@@ -191,7 +191,7 @@ impl<T: Term> Group<'_, T> {
 
     /// Lengths that the compiler knows to be equal spare the loops their bounds checks.
     #[inline(always)]
-    fn cut(&self, width: usize) -> [&[T::Values]; GROUP] {
+    fn truncated(&self, width: usize) -> [&[T::Values]; GROUP] {
         let [a, b, c, d] = self.0;
         [&a[..width], &b[..width], &c[..width], &d[..width]]
     }

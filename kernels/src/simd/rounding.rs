@@ -32,6 +32,7 @@ pub(crate) fn greatest_magnitude<S: Simd>(simd: S, values: &[f32], ahead: usize)
     let (vectors, tail) = S::as_simd_f32s(values);
     let mut greatest = [simd.abs_f32s(simd.partial_load_f32s(tail)); CHAINS];
     let (groups, rest) = vectors.as_chunks::<CHAINS>();
+
     for group in groups {
         for (greatest, x) in greatest.iter_mut().zip(group) {
             prefetch(x, ahead);
@@ -41,6 +42,7 @@ pub(crate) fn greatest_magnitude<S: Simd>(simd: S, values: &[f32], ahead: usize)
     for &x in rest {
         greatest[0] = simd.max_f32s(greatest[0], simd.abs_f32s(x));
     }
+
     let [a, b, c, d] = greatest;
     simd.reduce_max_f32s(simd.max_f32s(simd.max_f32s(a, b), simd.max_f32s(c, d)))
 }

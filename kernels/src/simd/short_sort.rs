@@ -7,6 +7,9 @@ use crate::types::Neighbor;
 /// The longest list worth counting, since the work grows with its square. Its positions fit a byte.
 pub(crate) const SHORT: usize = 256;
 
+/// Keys that [`count_lower`] ranks at once.
+const LANES: usize = 16;
+
 /// Scratch space that is reused from list to list.
 #[derive(Default)]
 pub(crate) struct ShortSort {
@@ -25,19 +28,22 @@ impl ShortSort {
         if list.len() < 2 {
             return;
         }
+
         self.keys.clear();
         self.keys.extend(list.iter().enumerate().map(|(at, near)| key(at, near)));
-        self.keys.extend([0; 15]);
+        // Padding, so that the last keys fill a chunk too.
+        self.keys.extend([0; LANES - 1]);
         self.unsorted.clear();
         self.unsorted.extend_from_slice(list);
+
         compiled_for(
             level,
             #[inline(always)]
             || {
-                for (keys, part) in self.keys.as_chunks().0.iter().zip(self.unsorted.chunks(16)) {
-                    let places = count_lower(level, &self.keys[..list.len()], keys);
-                    for (near, place) in part.iter().zip(places) {
-                        list[place as usize] = *near;
+                for (keys, part) in self.keys.as_chunks().0.iter().zip(self.unsorted.chunks(LANES)) {
+                    let ranks = count_lower(level, &self.keys[..list.len()], keys);
+                    for (near, rank) in part.iter().zip(ranks) {
+                        list[rank as usize] = *near;
                     }
                 }
             },

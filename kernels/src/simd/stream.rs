@@ -2,30 +2,30 @@
 //!
 //! A plain store first fetches the line that it overwrites. Streaming stores do not, which spares a third
 //! of the memory traffic of a copy. They pay only for whole lines that nobody reads soon, so results are
-//! computed into a stage that stays in the first-level cache, and large outputs are copied from there.
+//! computed into a buffer that stays in the first-level cache, and large outputs are copied from there.
 
 use bytemuck::Pod;
 
 /// Outputs of fewer bytes are stored plainly: their next reader finds them in a cache.
-const STREAM_FROM: usize = if cfg!(test) { 1 << 12 } else { 8 << 20 };
-/// Bytes of a stage that holds more than one row: little, so that loads and streaming stores take turns.
-const STAGE: usize = 1 << 10;
+const MIN_STREAMED_BYTES: usize = if cfg!(test) { 1 << 12 } else { 8 << 20 };
+/// Bytes of a buffer that holds more than one row: little, so that loads and streaming stores take turns.
+const BUFFER_BYTES: usize = 1 << 10;
 /// Bytes of a cache line.
 #[cfg(target_arch = "x86_64")]
 const LINE: usize = 64;
 
 /// Rows on their way to an output of `T`.
-pub(crate) struct Stage<T> {
+pub(crate) struct StagingBuffer<T> {
     /// Scratch space for a few rows. It is empty if the output is small enough to be written in place.
     scratch: Vec<T>,
     rows: usize,
 }
 
-impl<T: Pod> Stage<T> {
-    /// A stage for an output of `len` values in rows of `dim` ≥ 1.
+impl<T: Pod> StagingBuffer<T> {
+    /// A buffer for an output of `len` values in rows of `dim` ≥ 1.
     pub(crate) fn new(len: usize, dim: usize) -> Self {
-        let rows = (STAGE / size_of::<T>() / dim).max(1);
-        let streams = cfg!(target_arch = "x86_64") && len * size_of::<T>() >= STREAM_FROM;
+        let rows = (BUFFER_BYTES / size_of::<T>() / dim).max(1);
+        let streams = cfg!(target_arch = "x86_64") && len * size_of::<T>() >= MIN_STREAMED_BYTES;
         let scratch = if streams { vec![T::zeroed(); rows * dim] } else { Vec::new() };
         Self { scratch, rows }
     }
@@ -35,7 +35,7 @@ impl<T: Pod> Stage<T> {
         self.rows
     }
 
-    /// Where to put the values of `out`, at most [`rows`](Self::rows) rows: then [`send`](Self::send) them.
+    /// Where to put the values of `out`, at most [`rows`](Self::rows) rows: then [`flush`](Self::flush) them.
     #[inline(always)]
     pub(crate) fn scratch<'a>(&'a mut self, out: &'a mut [T]) -> &'a mut [T] {
         if self.scratch.is_empty() { out } else { &mut self.scratch[..out.len()] }
@@ -43,14 +43,14 @@ impl<T: Pod> Stage<T> {
 
     /// Moves what was put into the scratch space to `out`.
     #[inline(always)]
-    pub(crate) fn send(&self, out: &mut [T]) {
+    pub(crate) fn flush(&self, out: &mut [T]) {
         if !self.scratch.is_empty() {
             copy(bytemuck::cast_slice(&self.scratch[..out.len()]), bytemuck::cast_slice_mut(out));
         }
     }
 }
 
-impl<T> Drop for Stage<T> {
+impl<T> Drop for StagingBuffer<T> {
     fn drop(&mut self) {
         if !self.scratch.is_empty() {
             finish();
@@ -67,10 +67,13 @@ pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
     use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_stream_si128};
 
     assert_eq!(from.len(), to.len());
+
+    // Plain stores up to the first boundary of a cache line.
     let head = to.as_ptr().align_offset(LINE).min(to.len());
     let (from_head, from) = from.split_at(head);
     let (to_head, to) = to.split_at_mut(head);
     to_head.copy_from_slice(from_head);
+
     let (lines, from_tail) = from.as_chunks::<LINE>();
     let (out, to_tail) = to.as_chunks_mut::<LINE>();
     for (line, out) in lines.iter().zip(out) {

@@ -37,34 +37,37 @@ pub(crate) fn near_points<const D: usize>(
     for (points, column) in points.iter_mut().zip(&columns[..D]) {
         *points = &column[start..][..32];
     }
+
     let mut near = 0;
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = level.map(Level::avx2) {
-        let f = simd.avx;
-        let mut wanted = 0;
+        let avx = simd.avx;
         for (step, sums) in sums.as_chunks_mut::<4>().0.iter_mut().enumerate() {
-            let mut sum: __m256d = f._mm256_setzero_pd();
+            let mut sum: __m256d = avx._mm256_setzero_pd();
             for (axis, (points, &q)) in points.iter().zip(query).enumerate() {
-                let x = f._mm256_cvtps_pd(cast(points.as_chunks::<4>().0[step]));
-                let difference = f._mm256_sub_pd(f._mm256_set1_pd(q), x);
-                let square = f._mm256_mul_pd(difference, difference);
-                sum = if axis == 0 { square } else { f._mm256_add_pd(sum, square) };
+                let x = avx._mm256_cvtps_pd(cast(points.as_chunks::<4>().0[step]));
+                let difference = avx._mm256_sub_pd(avx._mm256_set1_pd(q), x);
+                let square = avx._mm256_mul_pd(difference, difference);
+                sum = if axis == 0 { square } else { avx._mm256_add_pd(sum, square) };
             }
             *sums = cast(sum);
-            let is_near = f._mm256_cmp_pd::<_CMP_LE_OQ>(sum, f._mm256_set1_pd(reach));
-            near |= f._mm256_movemask_pd(is_near).cast_unsigned() << (4 * step);
+            let is_near = avx._mm256_cmp_pd::<_CMP_LE_OQ>(sum, avx._mm256_set1_pd(reach));
+            near |= avx._mm256_movemask_pd(is_near).cast_unsigned() << (4 * step);
         }
         if first == 0 {
             return near;
         }
+
+        let mut wanted = 0;
         for (step, &rows) in rows.as_chunks::<8>().0.iter().enumerate() {
             let rows: __m256i = cast(rows);
-            let first = f._mm256_set1_epi32(first.cast_signed());
+            let first = avx._mm256_set1_epi32(first.cast_signed());
             let is_wanted = simd.avx2._mm256_cmpeq_epi32(simd.avx2._mm256_max_epu32(rows, first), rows);
-            wanted |= f._mm256_movemask_ps(cast(is_wanted)).cast_unsigned() << (8 * step);
+            wanted |= avx._mm256_movemask_ps(cast(is_wanted)).cast_unsigned() << (8 * step);
         }
         return near & wanted;
     }
+
     for (lane, (sum, &row)) in sums.iter_mut().zip(rows).enumerate() {
         let differences = points.iter().zip(query).map(|(points, q)| q - f64::from(points[lane]));
         *sum = differences.fold(0.0, |sum, difference| sum + difference * difference);
@@ -98,7 +101,9 @@ pub(crate) fn greatest_magnitude(values: &[f32]) -> f32 {
     let (blocks, rest) = values.as_chunks::<16>();
     let mut lanes = [0.0; 16];
     for block in blocks {
-        lanes.iter_mut().zip(block).for_each(|(lane, x)| *lane = greater(*lane, x));
+        for (lane, x) in lanes.iter_mut().zip(block) {
+            *lane = greater(*lane, x);
+        }
     }
     lanes.iter().chain(rest).fold(0.0, greater)
 }

@@ -1,6 +1,6 @@
-//! Pairs of sparse rows above a threshold: a whole [`Join`] in one list.
+//! Pairs of sparse rows above a threshold: a whole [`SparseJoin`] in one list.
 
-use super::join::Join;
+use super::join::SparseJoin;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
 
@@ -12,6 +12,7 @@ pub(crate) fn all_pairs(
     at_least: Decimal,
     cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
-    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, cancellation);
+    let options = SparseJoinOptions::new(similarity, at_least);
+    let join = SparseJoin::new(level, pairs, &options, at_least, cancellation);
     join.run(0..join.tasks())
 }

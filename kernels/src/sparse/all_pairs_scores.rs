@@ -13,7 +13,7 @@ use crate::simd::stream;
 use crate::types::{Cancellation, Pairs, Similarity, SparseBatch};
 
 /// From this many scores on they are written past the caches.
-const STREAMED: usize = 1 << 20;
+const MIN_STREAMED_SCORES: usize = 1 << 20;
 /// Counts up to this are exact in f32, and so is the rounding of their quotient.
 const EXACT_IN_F32: usize = 1 << 24;
 
@@ -26,12 +26,14 @@ pub(crate) fn all_pairs_scores(
     cancellation: &Cancellation,
 ) {
     let wants = match similarity {
-        Similarity::Cosine => Cosines::WANTS,
-        Similarity::Jaccard => Jaccards::WANTS,
+        Similarity::Cosine => CosineWriter::WANTS,
+        Similarity::Jaccard => JaccardWriter::WANTS,
     };
     let index = index(level, pairs, wants);
     let rows = pairs.left().rows();
-    let streams = scores.len() >= STREAMED;
+    let streams = scores.len() >= MIN_STREAMED_SCORES;
+
+    // Each task writes its own part of the scores.
     let mut rest = scores;
     #[expect(clippy::cast_possible_truncation, reason = "places of a slice")]
     let parts = |range: Range<usize>| {
@@ -40,27 +42,28 @@ pub(crate) fn all_pairs_scores(
         rest = after;
         part
     };
+
     match similarity {
         Similarity::Cosine => {
-            let start = |range: Range<usize>, scores| Cosines {
+            let start = |range: Range<usize>, scores| CosineWriter {
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, finish_task);
         }
         Similarity::Jaccard => {
             let lens = row_lens(pairs.right());
-            let start = |range: Range<usize>, scores| Jaccards {
+            let start = |range: Range<usize>, scores| JaccardWriter {
                 lens: &lens,
                 left: pairs.left(),
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, cancellation, parts, start, finish_task);
         }
     }
 }
 
-/// A consumer that has written everything leaves nothing.
-fn done<C>(_: C) -> Result<(), Infallible> {
+/// Completes a task's streaming stores. Its scores are in place, so it has no result.
+fn finish_task<C>(_: C) -> Result<(), Infallible> {
     stream::finish();
     Ok(())
 }
@@ -83,6 +86,7 @@ impl ScoreRows<'_> {
         #[expect(clippy::cast_possible_truncation, reason = "a place in a slice")]
         let at = row as usize + j - self.pairs.first_partner(i);
         let output = &mut self.scores[at..at + scores.len()];
+
         if self.streams {
             stream::copy(bytemuck::cast_slice(scores), bytemuck::cast_slice_mut(output));
         } else {
@@ -91,11 +95,11 @@ impl ScoreRows<'_> {
     }
 }
 
-struct Cosines<'a> {
+struct CosineWriter<'a> {
     output: ScoreRows<'a>,
 }
 
-impl Consumer for Cosines<'_> {
+impl Consumer for CosineWriter<'_> {
     const WANTS: Wants = Wants { dots: true, counts: false, every_pair: true };
 
     #[inline(always)]
@@ -107,13 +111,13 @@ impl Consumer for Cosines<'_> {
     }
 }
 
-struct Jaccards<'a> {
+struct JaccardWriter<'a> {
     lens: &'a [u32],
     left: &'a SparseBatch<'a>,
     output: ScoreRows<'a>,
 }
 
-impl Consumer for Jaccards<'_> {
+impl Consumer for JaccardWriter<'_> {
     const WANTS: Wants = Wants { dots: false, counts: true, every_pair: true };
 
     #[inline(always)]
@@ -121,12 +125,15 @@ impl Consumer for Jaccards<'_> {
         let len = self.left.row(i).0.len();
         let lens = &self.lens[first..first + counts.len()];
         let longest = len + lens.iter().fold(0, |most, &len| most.max(len)) as usize;
+
         if longest < EXACT_IN_F32 {
             #[expect(clippy::cast_precision_loss, reason = "below 2^24")]
             let len = len as f32;
             for (shared, &partner) in counts.iter_mut().zip(lens) {
                 #[expect(clippy::cast_possible_wrap, clippy::cast_precision_loss, reason = "below 2^24")]
-                let (both, partner) = (*shared as i32 as f32, partner as i32 as f32);
+                let both = *shared as i32 as f32;
+                #[expect(clippy::cast_possible_wrap, clippy::cast_precision_loss, reason = "below 2^24")]
+                let partner = partner as i32 as f32;
                 let union = len + partner - both;
                 *shared = if union == 0.0 { 1.0 } else { both / union }.to_bits();
             }
@@ -135,6 +142,7 @@ impl Consumer for Jaccards<'_> {
                 *shared = jaccard(len, partner, *shared).to_bits();
             }
         }
+
         // The counts have become the bits of their scores.
         self.output.put(i, first, bytemuck::cast_slice(counts));
     }

@@ -16,12 +16,19 @@ pub(crate) enum Columns {
 /// The number of a column that does not occur.
 pub(crate) const NOWHERE: u32 = u32::MAX;
 
+/// Columns are their own numbers up to a dimension of this many for each entry, plus [`DIRECT_BASE_DIM`].
+const DIRECT_DIM_PER_ENTRY: usize = 4;
+const DIRECT_BASE_DIM: usize = 1_024;
+/// Above this dimension, a vocabulary renumbers the columns if most of them are unused.
+const SMALL_DIM: usize = 1 << 15;
+
 impl Columns {
     /// Direct where the dimension is small beside the entries.
     pub(crate) fn new(dim: u32, indices: &[u32]) -> Self {
-        if dim as usize <= 4 * indices.len() + 1_024 {
+        if dim as usize <= DIRECT_DIM_PER_ENTRY * indices.len() + DIRECT_BASE_DIM {
             return Self::Direct(dim as usize);
         }
+
         let mut used = indices.to_vec();
         used.sort_unstable();
         used.dedup();
@@ -32,9 +39,12 @@ impl Columns {
         used.shrink_to_fit();
         let last = used.last().copied().unwrap_or(0);
         let shift = (last / used.len().max(1) as u32).max(1).ilog2();
+
         let keys = used.iter().map(|column| column >> shift);
         let mut directory = Buckets::of_keys((last >> shift) as usize + 1, keys.clone());
-        keys.for_each(|key| _ = directory.place(key));
+        for key in keys {
+            directory.place(key);
+        }
         Self::Ranked { used, directory, shift }
     }
 
@@ -52,7 +62,10 @@ impl Columns {
             Self::Ranked { used, .. } if used.last().is_none_or(|&last| column > last) => NOWHERE,
             Self::Ranked { used, directory, shift } => {
                 let near = directory.range(column >> shift);
-                used[near.clone()].binary_search(&column).map_or(NOWHERE, |at| (near.start + at) as u32)
+                match used[near.clone()].binary_search(&column) {
+                    Ok(at) => (near.start + at) as u32,
+                    Err(_) => NOWHERE,
+                }
             }
         }
     }
@@ -92,11 +105,12 @@ impl Vocabulary {
         if let Columns::Direct(dim) = columns {
             let counts = columns.counts(rows.indices());
             let used = (0..rows.dim()).filter(|&column| counts[column as usize] > 0);
-            if dim <= 1 << 15 || 2 * used.clone().count() >= dim {
+            if dim <= SMALL_DIM || 2 * used.clone().count() >= dim {
                 return Self { columns, entries: None, counts };
             }
             columns = Columns::ranked(used.collect());
         }
+
         let entries = columns.of(rows.indices()).into_owned();
         Self { counts: columns.counts(&entries), columns, entries: Some(entries) }
     }
@@ -115,7 +129,10 @@ impl Vocabulary {
     #[inline]
     pub(crate) fn find(&self, column: u32) -> Option<u32> {
         let number = self.columns.number(column);
-        self.counts.get(number as usize).is_some_and(|&count| count > 0).then_some(number)
+        match self.counts.get(number as usize) {
+            None | Some(0) => None,
+            Some(_) => Some(number),
+        }
     }
 
     /// The rows that have a column.

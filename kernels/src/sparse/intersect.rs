@@ -21,18 +21,18 @@ pub(super) struct Matches {
 impl Matches {
     #[inline(always)]
     fn start(&mut self, most: usize) {
-        // One more than can meet: `put` writes before it knows whether the last one counts.
+        // One more than can match: `put` writes before it knows whether the last one counts.
         if self.scratch.len() <= most {
             self.scratch.resize(most + 1, (0, 0));
         }
         self.len = 0;
     }
 
-    /// Adds a meeting point if `meets`; otherwise what it writes is overwritten by the next.
+    /// Adds a match if `is_match`; otherwise what it writes is overwritten by the next.
     #[inline(always)]
-    fn put(&mut self, point: (u32, u32), meets: bool) {
-        self.scratch[self.len] = point;
-        self.len += usize::from(meets);
+    fn put(&mut self, positions: (u32, u32), is_match: bool) {
+        self.scratch[self.len] = positions;
+        self.len += usize::from(is_match);
     }
 
     #[inline(always)]
@@ -55,7 +55,7 @@ impl PositionTable {
 
     /// Puts a list into an empty table.
     #[inline(always)]
-    pub(super) fn enter(&mut self, list: &[u32]) {
+    pub(super) fn insert(&mut self, list: &[u32]) {
         for (entry, &index) in (0..).zip(list) {
             self.entry_at[index as usize] = entry;
         }
@@ -63,15 +63,15 @@ impl PositionTable {
 
     /// Empties a table that holds `list`.
     #[inline(always)]
-    pub(super) fn leave(&mut self, list: &[u32]) {
+    pub(super) fn remove(&mut self, list: &[u32]) {
         for &index in list {
             self.entry_at[index as usize] = ABSENT;
         }
     }
 
-    /// Where the list in the table (first) and `list` (second) meet.
+    /// The matches of the list in the table (first) with `list` (second).
     #[inline(always)]
-    pub(super) fn meet<'m>(&self, list: &[u32], matches: &'m mut Matches) -> &'m [(u32, u32)] {
+    pub(super) fn intersect<'m>(&self, list: &[u32], matches: &'m mut Matches) -> &'m [(u32, u32)] {
         matches.start(list.len());
         for (entry, &index) in (0u32..).zip(list) {
             let first = self.entry_at[index as usize];
@@ -81,7 +81,7 @@ impl PositionTable {
     }
 }
 
-/// Where two lists meet, by windows of the longer.
+/// The matches of two lists, by windows of the longer.
 #[inline(always)]
 pub(super) fn by_windows<'m>(a: &[u32], b: &[u32], matches: &'m mut Matches) -> &'m [(u32, u32)] {
     matches.start(a.len().min(b.len()));
@@ -93,11 +93,12 @@ pub(super) fn by_windows<'m>(a: &[u32], b: &[u32], matches: &'m mut Matches) -> 
     matches.found()
 }
 
-/// Calls `meet(entry of short, entry of long)` wherever two ascending lists meet, ascending.
+/// Calls `on_match(entry of short, entry of long)` for each index that two ascending lists share, in order.
 #[inline(always)]
-pub(super) fn windows_of_longer(short: &[u32], long: &[u32], mut meet: impl FnMut(u32, u32)) {
+pub(super) fn windows_of_longer(short: &[u32], long: &[u32], mut on_match: impl FnMut(u32, u32)) {
     let (windows, tail) = long.as_chunks::<WINDOW>();
     let gallops = long.len() > short.len() * GALLOP_RATIO;
+
     let mut window = 0;
     let mut at = 0;
     for (entry, &index) in (0u32..).zip(short) {
@@ -109,9 +110,9 @@ pub(super) fn windows_of_longer(short: &[u32], long: &[u32], mut meet: impl FnMu
                 window += 1;
             }
         }
-        let found = if let Some(window_of) = windows.get(window) {
-            let equal =
-                (0..WINDOW).fold(0u32, |mask, lane| mask | u32::from(window_of[lane] == index) << lane);
+
+        let found = if let Some(lanes) = windows.get(window) {
+            let equal = (0..WINDOW).fold(0u32, |mask, lane| mask | u32::from(lanes[lane] == index) << lane);
             (equal != 0).then_some(window * WINDOW + equal.trailing_zeros() as usize)
         } else {
             while at < tail.len() && tail[at] < index {
@@ -121,7 +122,7 @@ pub(super) fn windows_of_longer(short: &[u32], long: &[u32], mut meet: impl FnMu
         };
         if let Some(found) = found {
             #[expect(clippy::cast_possible_truncation, reason = "a row has at most u32::MAX entries")]
-            meet(entry, found as u32);
+            on_match(entry, found as u32);
         }
     }
 }
@@ -135,6 +136,7 @@ fn gallop(end: usize, before: impl Fn(usize) -> bool) -> usize {
         low += step;
         step *= 2;
     }
+
     let mut high = (low + step).min(end);
     while low < high {
         let middle = low + (high - low) / 2;

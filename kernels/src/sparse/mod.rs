@@ -1,4 +1,26 @@
-//! Search, joins and scores of sparse rows and sets.
+//! Search, joins and scores of sparse rows, and of sets stored as sparse rows or packed bits.
+//!
+//! | operation | result | what chooses the method |
+//! |---|---|---|
+//! | [`search`] | the nearest rows of each query | `search::plan`, for each query |
+//! | [`join`], [`all_pairs`] | the pairs that reach a threshold | [`join::choice`] |
+//! | [`all_pairs_scores`] | the score of every pair | [`variant`] |
+//! | [`sets::packed`] | search and joins in packed bits | the numbers of queries and rows |
+//! | [`pair`], [`prepared_pair`] | the scores of given pairs | the dimension and the lengths: see [`intersect`] |
+//!
+//! # Stages of a search or a join
+//! 1. [`columns`] numbers and counts the columns that occur.
+//! 2. A cost model picks a method, whose index is then built.
+//! 3. The method proposes candidates. Besides their own filters, the operations share the all-pairs [`scan`] and the
+//!    bit planes of [`sets`].
+//! 4. [`crate::exact`] decides which candidates belong to the result.
+//!
+//! # Exactness
+//! Counts of shared columns are integers. A sum in f32 or in fixed point has a proved error bound, and discards only
+//! rows that miss by more than that. So the method changes the time, never the answer. The exception is the cosines of
+//! [`all_pairs_scores`], which are the f32 sums themselves.
+//!
+//! [`reference`](mod@reference) has the plain loops that joins, scores and packed bits are tested against.
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
@@ -12,6 +34,13 @@ pub(crate) mod scan;
 pub(crate) mod search;
 pub(crate) mod sets;
 pub(crate) mod variant;
+
+use crate::types::SparseBatch;
+
+/// The most entries in any row.
+fn max_row_len(rows: &SparseBatch<'_>) -> usize {
+    rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0)
+}
 
 /// The length of tasks of at most `most` items each, such that all threads get equally many.
 fn task_len(items: usize, most: usize) -> usize {

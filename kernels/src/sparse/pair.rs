@@ -1,4 +1,4 @@
-//! Scores of pairs of sparse rows; `intersect.rs` finds their shared positions.
+//! Scores of pairs of sparse rows; [`intersect`](super::intersect) finds their shared positions.
 
 use rayon::prelude::*;
 
@@ -22,19 +22,19 @@ pub(crate) fn sparse_pair(
     pairs: &[(u32, u32)],
     measure: Measure,
 ) -> Vec<f64> {
-    let task = |pairs: &[(u32, u32)]| level.dispatch(Score { left, right, pairs, measure });
+    let task = |pairs: &[(u32, u32)]| level.dispatch(ScorePairs { left, right, pairs, measure });
     pairs.par_chunks(PAIRS_PER_TASK).map(task).collect::<Vec<_>>().concat()
 }
 
 /// Scores the pairs of one task.
-struct Score<'a> {
+struct ScorePairs<'a> {
     left: &'a SparseBatch<'a>,
     right: &'a SparseBatch<'a>,
     pairs: &'a [(u32, u32)],
     measure: Measure,
 }
 
-impl pulp::WithSimd for Score<'_> {
+impl pulp::WithSimd for ScorePairs<'_> {
     type Output = Vec<f64>;
 
     #[inline(always)]
@@ -42,22 +42,25 @@ impl pulp::WithSimd for Score<'_> {
         let Self { left, right, pairs, measure } = self;
         let mut matches = Matches::default();
         let mut scores = Vec::with_capacity(pairs.len());
+
         if left.dim() as usize <= MAX_TABLE_DIM.min(pairs.len() * TABLE_DIM_PER_PAIR) {
             let mut table = PositionTable::new(left.dim());
             // Pairs of one row follow each other in a one-to-many call: the table then stays as it is.
             for pairs in pairs.chunk_by(|p, q| p.0 == q.0) {
                 let a = left.row(pairs[0].0 as usize);
-                table.enter(a.0);
+                table.insert(a.0);
                 for &(_, j) in pairs {
                     let b = right.row(j as usize);
-                    scores.push(score(measure, a, b, table.meet(b.0, &mut matches).iter().copied()));
+                    let shared = table.intersect(b.0, &mut matches);
+                    scores.push(score(measure, a, b, shared.iter().copied()));
                 }
-                table.leave(a.0);
+                table.remove(a.0);
             }
         } else {
             for &(i, j) in pairs {
                 let (a, b) = (left.row(i as usize), right.row(j as usize));
-                scores.push(score(measure, a, b, by_windows(a.0, b.0, &mut matches).iter().copied()));
+                let shared = by_windows(a.0, b.0, &mut matches);
+                scores.push(score(measure, a, b, shared.iter().copied()));
             }
         }
         scores

@@ -6,7 +6,7 @@ use rayon::prelude::*;
 
 use super::intersect::windows_of_longer;
 use crate::platform::isa::Level;
-use crate::types::sparse_score::Meeting;
+use crate::types::sparse_score::SharedSums;
 use crate::types::{GROUP, PairScores, PreparedSparse, scores};
 
 /// Pairs of one task. Fixed, so the work is cut the same for every number of threads.
@@ -14,7 +14,7 @@ const PAIRS_PER_TASK: usize = 1_024;
 
 /// The scores of a pair.
 pub(crate) fn prepared_pair(level: Level, a: &PreparedSparse, b: &PreparedSparse) -> PairScores {
-    level.dispatch(Score { a, b })
+    level.dispatch(ScoreOne { a, b })
 }
 
 /// The scores of one vector with each of many.
@@ -27,12 +27,12 @@ pub(crate) fn prepared_one_to_many(
     rows.par_chunks(PAIRS_PER_TASK).map(task).collect::<Vec<_>>().concat()
 }
 
-struct Score<'a> {
+struct ScoreOne<'a> {
     a: &'a PreparedSparse,
     b: &'a PreparedSparse,
 }
 
-impl WithSimd for Score<'_> {
+impl WithSimd for ScoreOne<'_> {
     type Output = PairScores;
 
     #[inline(always)]
@@ -64,33 +64,37 @@ fn score(a: &PreparedSparse, b: &PreparedSparse) -> PairScores {
     let (a_bits, a_before) = a.ranks();
     let (b_bits, b_before) = b.ranks();
     let (x, y) = (a.vector().values(), b.vector().values());
-    let mut meeting = Meeting::default();
+    let mut sums = SharedSums::default();
+
     if a_bits.len() == b_bits.len() && !a_bits.is_empty() {
         let groups = a_bits.iter().zip(a_before).zip(b_bits.iter().zip(b_before));
         for ((a_bits, a_before), (b_bits, b_before)) in groups {
-            let mut meets = 0u32;
+            let mut shared_words = 0u32;
             for word in 0..GROUP {
-                meets |= u32::from(a_bits[word] & b_bits[word] != 0) << word;
+                shared_words |= u32::from(a_bits[word] & b_bits[word] != 0) << word;
             }
-            while meets != 0 {
-                let word = meets.trailing_zeros() as usize % GROUP;
-                meets &= meets - 1;
+
+            while shared_words != 0 {
+                let word = shared_words.trailing_zeros() as usize % GROUP;
+                shared_words &= shared_words - 1;
                 let mut both = a_bits[word] & b_bits[word];
                 while both != 0 {
                     let below = (both & both.wrapping_neg()) - 1;
                     both &= both - 1;
                     let rank = |bits: u64, before: u32| (before + (bits & below).count_ones()) as usize;
-                    meeting.add(x[rank(a_bits[word], a_before[word])], y[rank(b_bits[word], b_before[word])]);
+                    sums.add(x[rank(a_bits[word], a_before[word])], y[rank(b_bits[word], b_before[word])]);
                 }
             }
         }
     } else {
-        let (i, j) = (a.vector().indices(), b.vector().indices());
-        if i.len() <= j.len() {
-            windows_of_longer(i, j, |i, j| meeting.add(x[i as usize], y[j as usize]));
+        // Without presence bits on both sides, intersect the index lists.
+        let a_indices = a.vector().indices();
+        let b_indices = b.vector().indices();
+        if a_indices.len() <= b_indices.len() {
+            windows_of_longer(a_indices, b_indices, |i, j| sums.add(x[i as usize], y[j as usize]));
         } else {
-            windows_of_longer(j, i, |j, i| meeting.add(x[i as usize], y[j as usize]));
+            windows_of_longer(b_indices, a_indices, |j, i| sums.add(x[i as usize], y[j as usize]));
         }
     }
-    scores(a, b, meeting)
+    scores(a, b, sums)
 }

@@ -8,7 +8,8 @@
 //!
 //! The constants are nanoseconds on one core of a busy Sapphire Rapids virtual machine. Those of lists and of the
 //! tile come from timings on 4,096 × 768 rows at 5 % and on 20,000 rows over zipf positions; the others are
-//! estimates. Only their ratios matter, and no answer depends on them.
+//! estimates. Only their ratios matter, and no answer depends on them. `tensor-bench sparse --threads 1` times such
+//! rows as `sparse-even` and `sparse-zipf`.
 
 use std::fmt;
 
@@ -19,7 +20,7 @@ const LIST_DOT_NS: f64 = 0.36;
 /// One entry of a list: a count raised by one.
 const LIST_COUNT_NS: f64 = 0.24;
 /// Finding one list and leaving it.
-const WALK_NS: f64 = 4.0;
+const LOOKUP_NS: f64 = 4.0;
 /// One vector of a tile's column multiplied and added.
 const TILE_NS: f64 = 0.7;
 /// One vector of mask words intersected and counted.
@@ -28,20 +29,25 @@ const MASK_NS: f64 = 0.5;
 const MASK_BY_TABLE_NS: f64 = 2.0;
 /// Clearing and reading one vector of accumulators.
 const SWEEP_NS: f64 = 1.5;
-/// One entry of a list where each partner met is noted and looked at by itself.
+/// One entry of a list where each touched row is recorded and then tested by itself.
 const TOUCH_NS: f64 = 4.0;
 /// Putting one entry of a row into the index.
 const INDEX_NS: f64 = 5.0;
 /// What any index costs.
 const SET_UP_NS: f64 = 1_000.0;
 
+/// Dimensions in a word of a mask.
+const MASK_BITS: usize = 64;
+/// A left row pays for the masks of at least this many right rows.
+const MIN_MASK_PARTNERS: f64 = 8.0;
+
 /// The most dimensions that are taken densely.
-const MOST_DENSE: usize = 4_096;
-/// Right rows of one block: their accumulators stay in the first cache.
+const MAX_DENSE: usize = 4_096;
+/// Right rows of one block: their accumulators stay in the first-level cache.
 const WIDEST_BLOCK: usize = 8_192;
 /// Right rows of a block whose dense dimensions are many.
 const NARROWEST_BLOCK: usize = 1_024;
-/// What the dense dimensions of a block may occupy: a small second cache.
+/// What the dense dimensions of a block may occupy: a small second-level cache.
 const BLOCK_BYTES: usize = 1 << 20;
 /// List starts that all blocks together may need for each entry of the batch.
 const STARTS_PER_ENTRY: usize = 8;
@@ -59,7 +65,7 @@ pub(crate) struct Wants {
 
 /// The shape of the problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub(crate) struct ScanShape {
     pub(crate) left_rows: usize,
     pub(crate) right_rows: usize,
     pub(crate) triangle: bool,
@@ -69,7 +75,7 @@ pub(crate) struct Shape {
 
 /// In how many rows of either batch a dimension occurs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Column {
+pub(crate) struct ColumnCounts {
     /// The dimension's number.
     pub(crate) number: u32,
     pub(crate) left: u32,
@@ -146,10 +152,10 @@ impl fmt::Display for Explanation {
         if self.dense_dimensions > 0 {
             let dense = self.dense_dimensions;
             let all = self.dimensions;
-            write!(f, "{dense} of {all} dimensions dense (in {:.1} % of rows or more); ", {
-                self.least_dense_share * 100.0
-            })?;
+            let percent = self.least_dense_share * 100.0;
+            write!(f, "{dense} of {all} dimensions dense (in {percent:.1} % of rows or more); ")?;
         }
+
         write!(f, "expected")?;
         for (variant, ns) in &self.expected_ns {
             write!(f, " {variant} {:.3} ms", ns / 1e6)?;
@@ -160,7 +166,7 @@ impl fmt::Display for Explanation {
 
 /// What the model decided.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Plan {
+pub(crate) struct ScanPlan {
     pub(crate) variant: Variant,
     /// Columns that are taken densely, most frequent first.
     pub(crate) dense: Vec<u32>,
@@ -168,14 +174,92 @@ pub(crate) struct Plan {
     pub(crate) block: usize,
 }
 
-/// Lanes of f32 and the cost of a vector of mask words per pair.
-fn machine(level: Level) -> (f64, f64) {
-    match level.isa() {
-        Isa::Scalar => (1.0, MASK_BY_TABLE_NS),
-        Isa::Neon => (4.0, MASK_NS / 2.0),
-        Isa::Avx2 => (8.0, MASK_BY_TABLE_NS / 4.0),
-        Isa::Avx512 => (16.0, MASK_BY_TABLE_NS / 8.0),
-        Isa::Avx512Vnni | Isa::Amx => (16.0, MASK_NS / 8.0),
+/// The costs of one problem at one level.
+struct ScanCosts {
+    wants: Wants,
+    triangle: bool,
+    left_rows: f64,
+    pairs: f64,
+    /// Blocks that an average left row visits.
+    blocks_per_row: f64,
+    /// Vectors of accumulators of an average left row.
+    vectors_per_row: f64,
+    /// One entry of a list, for all that is wanted.
+    posting_ns: f64,
+    /// One mask word of one pair.
+    mask_word_ns: f64,
+}
+
+impl ScanCosts {
+    fn new(level: Level, wants: Wants, shape: ScanShape) -> Self {
+        let (f32_lanes, mask_word_ns) = match level.isa() {
+            Isa::Scalar => (1.0, MASK_BY_TABLE_NS),
+            Isa::Neon => (4.0, MASK_NS / 2.0),
+            Isa::Avx2 => (8.0, MASK_BY_TABLE_NS / 4.0),
+            Isa::Avx512 => (16.0, MASK_BY_TABLE_NS / 8.0),
+            Isa::Avx512Vnni | Isa::Amx => (16.0, MASK_NS / 8.0),
+        };
+        let dot_ns = if wants.dots { LIST_DOT_NS } else { 0.0 };
+        let count_ns = if wants.counts { LIST_COUNT_NS } else { 0.0 };
+
+        let left = shape.left_rows as f64;
+        let right = shape.right_rows as f64;
+        let pairs = if shape.triangle { left * (left - 1.0).max(0.0) / 2.0 } else { left * right };
+        let partners = pairs / left.max(1.0);
+        Self {
+            wants,
+            triangle: shape.triangle,
+            left_rows: left,
+            pairs,
+            blocks_per_row: (partners / WIDEST_BLOCK as f64).max(1.0),
+            vectors_per_row: (partners / f32_lanes).max(1.0),
+            posting_ns: dot_ns + count_ns,
+            mask_word_ns,
+        }
+    }
+
+    /// The pairs that share a column.
+    fn products(&self, column: &ColumnCounts) -> f64 {
+        let left = f64::from(column.left);
+        let right = f64::from(column.right);
+        if self.triangle { left * (left - 1.0) / 2.0 } else { left * right }
+    }
+
+    /// A column as an inverted list.
+    fn list_ns(&self, column: &ColumnCounts) -> f64 {
+        self.products(column) * self.posting_ns + f64::from(column.left) * self.blocks_per_row * LOOKUP_NS
+    }
+
+    /// A column in the tile.
+    fn tile_ns(&self, column: &ColumnCounts) -> f64 {
+        if self.wants.dots { f64::from(column.left) * self.vectors_per_row * TILE_NS } else { 0.0 }
+    }
+
+    /// The masks of this many dense columns.
+    fn masks_ns(&self, dense: usize) -> f64 {
+        if !self.wants.counts {
+            return 0.0;
+        }
+        let pairs = self.pairs.max(self.left_rows * MIN_MASK_PARTNERS);
+        dense.div_ceil(MASK_BITS) as f64 * pairs * self.mask_word_ns
+    }
+
+    /// How many of the first columns are best stored densely, and the total cost then. With none it is `lists_ns`.
+    fn best_hybrid(&self, columns: &[ColumnCounts], lists_ns: f64) -> (usize, f64) {
+        let mut best_dense = 0;
+        let mut best_ns = lists_ns;
+        let mut rest_ns = lists_ns;
+        let mut tile_ns = 0.0;
+        for (dense, column) in (1..).zip(columns) {
+            rest_ns -= self.list_ns(column);
+            tile_ns += self.tile_ns(column);
+            let ns = rest_ns + tile_ns + self.masks_ns(dense);
+            if ns < best_ns {
+                best_dense = dense;
+                best_ns = ns;
+            }
+        }
+        (best_dense, best_ns)
     }
 }
 
@@ -183,102 +267,87 @@ fn machine(level: Level) -> (f64, f64) {
 pub(crate) fn choose(
     level: Level,
     wants: Wants,
-    shape: Shape,
-    mut columns: Vec<Column>,
-) -> (Plan, Explanation) {
-    let (lanes, mask_ns) = machine(level);
-    let left = shape.left_rows as f64;
-    let right = shape.right_rows as f64;
-    let pairs = if shape.triangle { left * (left - 1.0).max(0.0) / 2.0 } else { left * right };
-    let partners = pairs / left.max(1.0);
-    let blocks = (partners / WIDEST_BLOCK as f64).max(1.0);
-    let list_ns =
-        f64::from(u8::from(wants.dots)) * LIST_DOT_NS + f64::from(u8::from(wants.counts)) * LIST_COUNT_NS;
-    let meetings_of = |column: &Column| {
-        let left = f64::from(column.left);
-        let right = f64::from(column.right);
-        if shape.triangle { left * (left - 1.0) / 2.0 } else { left * right }
-    };
-    let by_list = |column: &Column| meetings_of(column) * list_ns + f64::from(column.left) * blocks * WALK_NS;
-    let vectors = (partners / lanes).max(1.0);
-    let in_tile = |column: &Column| {
-        if wants.dots { f64::from(column.left) * vectors * TILE_NS } else { 0.0 }
-    };
-    let masks = |dense: usize| {
-        if wants.counts { dense.div_ceil(64) as f64 * pairs.max(left * 8.0) * mask_ns } else { 0.0 }
-    };
-
-    let (meetings, walks) = columns.iter().fold((0.0, 0.0), |(meetings, walks), column| {
-        (meetings + meetings_of(column), walks + f64::from(column.left))
-    });
+    shape: ScanShape,
+    mut columns: Vec<ColumnCounts>,
+) -> (ScanPlan, Explanation) {
+    let costs = ScanCosts::new(level, wants, shape);
     let used = columns.len();
-    let index = SET_UP_NS + shape.entries as f64 * INDEX_NS;
-    let sweep = index + left * vectors * SWEEP_NS;
-    let lists = sweep + columns.iter().map(by_list).sum::<f64>();
-    let touched = index + meetings * TOUCH_NS + walks * WALK_NS;
-
-    // Most frequent first; ties by number, so that the choice is one of the input alone.
-    let order = |a: &Column, b: &Column| (b.right, a.number).cmp(&(a.right, b.number));
-    if columns.len() > MOST_DENSE {
-        columns.select_nth_unstable_by(MOST_DENSE, order);
-        columns.truncate(MOST_DENSE);
-    }
-    columns.sort_unstable_by(order);
-    let mut rest = lists;
-    let mut dense = 0;
-    let mut tile = 0.0;
-    let mut hybrid = lists;
-    for (taken, column) in columns.iter().enumerate() {
-        rest -= by_list(column);
-        tile += in_tile(column);
-        let cost = rest + tile + masks(taken + 1);
-        if cost < hybrid {
-            (hybrid, dense) = (cost, taken + 1);
-        }
+    let mut products = 0.0;
+    let mut lookups = 0.0;
+    for column in &columns {
+        products += costs.products(column);
+        lookups += f64::from(column.left);
     }
 
-    let starts = (shape.right_rows / WIDEST_BLOCK).saturating_mul(used);
-    let blocks_fit = starts <= shape.entries.saturating_mul(STARTS_PER_ENTRY);
+    // With every column in a list.
+    let index_ns = SET_UP_NS + shape.entries as f64 * INDEX_NS;
+    let sweep_ns = index_ns + costs.left_rows * costs.vectors_per_row * SWEEP_NS;
+    let lists_ns = sweep_ns + columns.iter().map(|column| costs.list_ns(column)).sum::<f64>();
+    let touched_ns = index_ns + products * TOUCH_NS + lookups * LOOKUP_NS;
+
+    // With the most frequent columns dense.
+    keep_most_frequent(&mut columns);
+    let (dense, hybrid_ns) = costs.best_hybrid(&columns, lists_ns);
     let by_blocks = match dense {
         0 => Variant::InvertedLists,
         _ if dense == used => Variant::DenseTile,
         _ => Variant::Hybrid,
     };
-    let mut expected = Vec::new();
+
+    // The variants that apply.
+    let starts = (shape.right_rows / WIDEST_BLOCK).saturating_mul(used);
+    let blocks_fit = starts <= shape.entries.saturating_mul(STARTS_PER_ENTRY);
+    let mut expected_ns = Vec::new();
     if !wants.every_pair {
-        expected.push((Variant::TouchedLists, touched));
+        expected_ns.push((Variant::TouchedLists, touched_ns));
     }
     if blocks_fit || wants.every_pair {
-        expected.push((Variant::InvertedLists, lists));
+        expected_ns.push((Variant::InvertedLists, lists_ns));
         if by_blocks != Variant::InvertedLists {
-            expected.push((by_blocks, hybrid));
+            expected_ns.push((by_blocks, hybrid_ns));
         }
     }
-    let least =
-        |least: (Variant, f64), &option: &(Variant, f64)| if option.1 < least.1 { option } else { least };
-    let variant = expected.iter().fold((by_blocks, f64::INFINITY), least).0;
-    if variant != by_blocks {
-        dense = 0;
-    }
-    let share = |column: &Column| f64::from(column.right) / right.max(1.0);
+
+    let variant = cheapest(&expected_ns).unwrap_or(by_blocks);
+    let dense = if variant == by_blocks { dense } else { 0 };
+    let plan = ScanPlan {
+        variant,
+        dense: columns[..dense].iter().map(|column| column.number).collect(),
+        block: if variant == Variant::TouchedLists { shape.right_rows } else { block_width(wants, dense) },
+    };
+
+    let share = |column: &ColumnCounts| f64::from(column.right) / (shape.right_rows as f64).max(1.0);
     let explanation = Explanation {
         variant,
         dimensions: used,
         dense_dimensions: dense,
         least_dense_share: columns[..dense].last().map_or(0.0, share),
-        meetings: meetings as u64,
-        pairs: pairs as u64,
-        expected_ns: expected,
+        meetings: products as u64,
+        pairs: costs.pairs as u64,
+        expected_ns,
     };
-    let block = if variant == Variant::TouchedLists { shape.right_rows } else { block_width(wants, dense) };
-    let dense = columns[..dense].iter().map(|column| column.number).collect();
-    (Plan { variant, dense, block }, explanation)
+    (plan, explanation)
+}
+
+/// Leaves up to [`MAX_DENSE`] columns, most frequent first. Ties go by number, so the input alone decides.
+fn keep_most_frequent(columns: &mut Vec<ColumnCounts>) {
+    let order = |a: &ColumnCounts, b: &ColumnCounts| (b.right, a.number).cmp(&(a.right, b.number));
+    if columns.len() > MAX_DENSE {
+        columns.select_nth_unstable_by(MAX_DENSE, order);
+        columns.truncate(MAX_DENSE);
+    }
+    columns.sort_unstable_by(order);
+}
+
+/// The variant with the least cost; the first among equals.
+fn cheapest(expected_ns: &[(Variant, f64)]) -> Option<Variant> {
+    expected_ns.iter().min_by(|a, b| a.1.total_cmp(&b.1)).map(|&(variant, _)| variant)
 }
 
 /// Right rows of one block, a power of two.
 fn block_width(wants: Wants, dense: usize) -> usize {
     let tile = if wants.dots { dense * size_of::<f32>() } else { 0 };
-    let masks = if wants.counts { dense.div_ceil(64) * size_of::<u64>() } else { 0 };
+    let masks = if wants.counts { dense.div_ceil(MASK_BITS) * size_of::<u64>() } else { 0 };
     let fits = BLOCK_BYTES / (tile + masks).max(1);
     (1 << fits.max(1).ilog2()).clamp(NARROWEST_BLOCK, WIDEST_BLOCK)
 }

@@ -9,7 +9,8 @@ impl<'a> TryFrom<ArrayView2<'a, f32>> for DenseView<'a> {
     type Error = KernelError;
 
     fn try_from(array: ArrayView2<'a, f32>) -> Result<Self, KernelError> {
-        Self::new(array.to_slice().ok_or(KernelError::NotRowMajor)?, array.nrows(), array.ncols())
+        let values = array.to_slice().ok_or(KernelError::NotRowMajor)?;
+        Self::new(values, array.nrows(), array.ncols())
     }
 }
 

@@ -81,9 +81,11 @@ impl<'a> BitView<'a> {
     /// A view without rows fits any width.
     pub(crate) fn check_width(&self, other: Self) -> Result<(), KernelError> {
         if self.rows > 0 && other.rows > 0 && self.width != other.width {
-            let got = other.width;
-            let expected = self.width;
-            return Err(KernelError::LengthMismatch { what: "the bytes of a packed row", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "the bytes of a packed row",
+                got: other.width,
+                expected: self.width,
+            });
         }
         Ok(())
     }

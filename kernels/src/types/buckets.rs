@@ -4,6 +4,9 @@ use std::ops::Range;
 
 use crate::platform::prefetch::prefetch;
 
+/// The stores that a [`Scatter`] delays.
+const PENDING_WRITES: usize = 64;
+
 /// Consecutive ranges, one for each key, of at most `u32::MAX` items in all.
 pub(crate) struct Buckets {
     /// Entry `key + 1` moves from the start of the key's range to its end while the items are placed.
@@ -25,7 +28,12 @@ impl Buckets {
     }
 
     fn accumulate(mut bounds: Vec<u32>) -> Self {
-        bounds.iter_mut().fold(0, |start, bound| start + std::mem::replace(bound, start));
+        let mut start = 0;
+        for bound in &mut bounds {
+            let len = *bound;
+            *bound = start;
+            start += len;
+        }
         Self { bounds }
     }
 
@@ -49,7 +57,7 @@ impl Buckets {
 /// line is prefetched. Dropping it writes the last ones.
 pub(crate) struct Scatter<'a, T: Copy> {
     items: &'a mut [T],
-    pending: [(usize, T); 64],
+    pending: [(usize, T); PENDING_WRITES],
     count: usize,
 }
 
@@ -63,7 +71,7 @@ impl<T: Copy> Scatter<'_, T> {
     #[inline(always)]
     pub(crate) fn put(&mut self, position: usize, item: T) {
         prefetch(&self.items[position], 0);
-        let oldest = std::mem::replace(&mut self.pending[self.count % 64], (position, item));
+        let oldest = std::mem::replace(&mut self.pending[self.count % PENDING_WRITES], (position, item));
         self.count += 1;
         self.write(oldest);
     }
@@ -78,6 +86,8 @@ impl<T: Copy> Scatter<'_, T> {
 
 impl<T: Copy> Drop for Scatter<'_, T> {
     fn drop(&mut self) {
-        self.pending.into_iter().for_each(|pending| self.write(pending));
+        for pending in self.pending {
+            self.write(pending);
+        }
     }
 }

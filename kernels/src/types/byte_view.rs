@@ -31,6 +31,7 @@ impl<'a> ByteView<'a> {
         if rows > 0 && dim == 0 {
             return Err(KernelError::ZeroDimension);
         }
+
         // Both factors are below 2³².
         let expected = rows.saturating_mul(dim);
         if codes.len() != expected {

@@ -15,7 +15,7 @@ pub(crate) const BLOCK: usize = 32;
 /// and the rows of a block begin at the column of its first row.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClassMatrix {
-    shape: Shape,
+    shape: ClassShape,
     rules: AlignedBuf<u8>,
 }
 
@@ -28,7 +28,7 @@ impl ClassMatrix {
     /// More than `u32::MAX` rows, or more pairs than memory can address.
     pub fn orthogonal(rows: usize) -> Result<Self, KernelError> {
         let limit = u32::MAX as usize;
-        let shape = Shape::new(rows.min(limit));
+        let shape = ClassShape::new(rows.min(limit));
         if rows > limit || shape.start(shape.blocks()) > isize::MAX.unsigned_abs() {
             return Err(KernelError::TooLarge { what: "rows", got: rows, limit });
         }
@@ -37,11 +37,11 @@ impl ClassMatrix {
 
     /// The same for rows that were counted before.
     pub(crate) fn of(rows: usize) -> Self {
-        let shape = Shape::new(rows);
+        let shape = ClassShape::new(rows);
         Self { shape, rules: AlignedBuf::zeroed(shape.start(shape.blocks())) }
     }
 
-    pub(crate) const fn shape(&self) -> Shape {
+    pub(crate) const fn shape(&self) -> ClassShape {
         self.shape
     }
 
@@ -68,14 +68,13 @@ impl ClassMatrix {
     /// Number of pairs of a class.
     #[must_use]
     pub fn count(&self, class: ConflictClass) -> u64 {
-        let of = |rule: u8| u64::from(rule != 0 && Rule::class_of(rule) == class);
-        // Bytes that are no pair hold 0.
-        let listed: u64 = match class {
-            ConflictClass::Orthogonal => self.rules.iter().map(|&rule| u64::from(rule != 0)).sum(),
-            _ => self.rules.iter().map(|&rule| of(rule)).sum(),
-        };
-        let rows = self.shape.rows as u64;
-        if class == ConflictClass::Orthogonal { rows * rows.saturating_sub(1) / 2 - listed } else { listed }
+        // Bytes that are no pair hold 0, as orthogonal pairs do.
+        if class == ConflictClass::Orthogonal {
+            let rows = self.shape.rows as u64;
+            let others: u64 = self.rules.iter().map(|&rule| u64::from(rule != 0)).sum();
+            return rows * rows.saturating_sub(1) / 2 - others;
+        }
+        self.rules.iter().map(|&rule| u64::from(rule != 0 && Rule::class_of(rule) == class)).sum()
     }
 
     /// The pairs that are not orthogonal.
@@ -94,11 +93,11 @@ impl ClassMatrix {
 
 /// Where the pairs of a batch lie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub(crate) struct ClassShape {
     rows: usize,
 }
 
-impl Shape {
+impl ClassShape {
     pub(crate) const fn new(rows: usize) -> Self {
         Self { rows }
     }
@@ -132,22 +131,18 @@ impl Shape {
     #[inline]
     fn for_each_pair(self, blocks: Range<usize>, mut rules: &[u8], mut visit: impl FnMut(ConflictPair)) {
         for block in blocks {
-            let own;
-            (own, rules) = rules.split_at(self.width(block) * BLOCK);
+            let (own, rest) = rules.split_at(self.width(block) * BLOCK);
+            rules = rest;
             for (i, row) in (block * BLOCK..).zip(own.chunks_exact(self.width(block))) {
                 for (other, run) in (block..).zip(row.as_chunks::<BLOCK>().0) {
                     let mut listed = non_zero(run);
                     while listed != 0 {
                         let at = listed.trailing_zeros() as usize;
                         listed &= listed - 1;
-                        #[expect(
-                            clippy::cast_possible_truncation,
-                            reason = "batches have at most u32::MAX rows"
-                        )]
-                        let (left, right) = (i as u32, (other * BLOCK + at) as u32);
+                        // Batches have at most `u32::MAX` rows.
                         visit(ConflictPair {
-                            left,
-                            right,
+                            left: i as u32,
+                            right: (other * BLOCK + at) as u32,
                             class: Rule::class_of(run[at]),
                             rule: Rule::new(run[at]),
                         });

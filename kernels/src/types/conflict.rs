@@ -178,8 +178,12 @@ impl ConflictCounts {
 
     pub(crate) fn plus(mut self, other: &Self) -> Self {
         self.compared += other.compared;
-        self.classes.iter_mut().zip(other.classes).for_each(|(sum, n)| *sum += n);
-        self.rules.iter_mut().zip(other.rules).for_each(|(sum, n)| *sum += n);
+        for (sum, count) in self.classes.iter_mut().zip(other.classes) {
+            *sum += count;
+        }
+        for (sum, count) in self.rules.iter_mut().zip(other.rules) {
+            *sum += count;
+        }
         self
     }
 

@@ -46,17 +46,18 @@ impl ConsensusCodebook {
             let expected = codes.len() / width * width;
             return Err(KernelError::LengthMismatch { what: "codes", got: codes.len(), expected });
         }
-        if codes.len() / width > MAX_ENTRIES {
-            let got = codes.len() / width;
-            let limit = MAX_ENTRIES;
-            return Err(KernelError::TooLarge { what: "codebook entries", got, limit });
+        let entries = codes.len() / width;
+        if entries > MAX_ENTRIES {
+            return Err(KernelError::TooLarge { what: "codebook entries", got: entries, limit: MAX_ENTRIES });
         }
+
         if codes.contains(&i8::MIN) {
             return Err(KernelError::NotCanonical { what: "code out of range" });
         }
         if !(MIN_EXPONENT..=MAX_EXPONENT).contains(&exponent) {
             return Err(KernelError::NotCanonical { what: "exponent out of range" });
         }
+
         let square = |code: &i8| u32::from(code.unsigned_abs()).pow(2);
         let squared_norms = codes.chunks_exact(width).map(|entry| entry.iter().map(square).sum()).collect();
         Ok(Self { dim, exponent, codes, squared_norms, epoch })

@@ -1,4 +1,4 @@
-//! Cancellation and progress: the caller holds a [`Control`], and the loops of a call read it through a [`Cancellation`].
+//! Cancellation and progress: the caller holds a [`Control`], and a call's loops read it through a [`Cancellation`].
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -156,10 +156,13 @@ impl Cancellation {
                 LENT.take();
             }
         }
-        self.0.is_some().then(|| {
+
+        if self.0.is_some() {
             LENT.set(self.clone());
-            Loan
-        })
+            Some(Loan)
+        } else {
+            None
+        }
     }
 
     /// The one that was [lent](Self::lend) to this call, or one that is never cancelled.

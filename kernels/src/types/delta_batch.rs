@@ -28,9 +28,10 @@ impl DeltaBatch {
         let mut batch = Self::empty(dim);
         for delta in deltas {
             if delta.dim() != dim {
-                let got = delta.dim() as usize;
-                let expected = dim as usize;
-                return Err(KernelError::DimensionMismatch { got, expected });
+                return Err(KernelError::DimensionMismatch {
+                    got: delta.dim() as usize,
+                    expected: dim as usize,
+                });
             }
             batch.push(delta);
         }

@@ -48,7 +48,7 @@ impl BandedDelta {
     #[inline(always)]
     pub(crate) fn new(delta: &DeltaVector) -> Self {
         let dim = delta.dim() as usize;
-        let bands = (delta.dim() as usize).div_ceil(BAND);
+        let bands = dim.div_ceil(BAND);
         let mut codes = vec![[0; BAND]; bands];
         let mut positions = vec![0; bands];
         if delta.nnz() == dim {
@@ -64,6 +64,7 @@ impl BandedDelta {
                 positions[band] |= 1 << column;
             }
         }
+
         let mut squares = vec![0; bands];
         for (square, band) in squares.iter_mut().zip(&codes) {
             *square = band.iter().map(|&code| u64::from(u32::from(code.unsigned_abs()).pow(2))).sum();
@@ -101,8 +102,14 @@ pub(crate) struct DeltaPanels {
 impl DeltaPanels {
     pub(crate) fn new(dim: u32) -> Self {
         let bands = vec![Vec::new(); (dim as usize).div_ceil(BAND)];
-        let (norms, summaries, positions) = Default::default();
-        Self { dim, bands, norms, summaries, positions, batch: OnceLock::new() }
+        Self {
+            dim,
+            bands,
+            norms: Vec::new(),
+            summaries: Vec::new(),
+            positions: Vec::new(),
+            batch: OnceLock::new(),
+        }
     }
 
     pub(crate) const fn dim(&self) -> u32 {
@@ -120,9 +127,12 @@ impl DeltaPanels {
         let delta = BandedDelta::new(delta);
         if lane == 0 {
             let empty = Panel { pairs: [[[0; 2]; LANES]; BAND / 2], tails: [0.0; LANES] };
-            self.bands.iter_mut().for_each(|band| band.push(empty));
+            for band in &mut self.bands {
+                band.push(empty);
+            }
             self.norms.push([UNREACHABLE; LANES]);
         }
+
         for ((band, codes), tail) in self.bands.iter_mut().zip(&delta.codes).zip(delta.tails()) {
             let panel = &mut band[number];
             for (lanes, &pair) in panel.pairs.iter_mut().zip(codes.as_chunks().0) {
@@ -130,6 +140,7 @@ impl DeltaPanels {
             }
             panel.tails[lane] = tail as f32;
         }
+
         if delta.summary.nnz > 0 {
             self.norms[number][lane] = (delta.summary.squared_norm as f64).sqrt() as f32;
         }
@@ -165,7 +176,9 @@ impl DeltaPanels {
     /// The rows from `first` on as a batch.
     pub(crate) fn to_batch(&self, first: usize) -> DeltaBatch {
         let mut batch = DeltaBatch::empty(self.dim);
-        (first..self.rows()).for_each(|row| batch.push(&self.delta(row)));
+        for row in first..self.rows() {
+            batch.push(&self.delta(row));
+        }
         batch
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{DeltaVector, KernelError, MIN_EXPONENT, SparseVec, check_indices};
 
 /// Dimensions up to which every component has an accumulator of its own; more would not stay in the fastest caches.
-const MOST_ACCUMULATORS: u32 = 4_096;
+const MAX_ACCUMULATORS: u32 = 4_096;
 
 /// The exact sum of deltas of one dimension: component `i` is `components[i] · 2^exponent`.
 ///
@@ -33,11 +33,13 @@ impl DeltaSum {
     /// # Errors
     /// A delta of another dimension, or more than 2^31 deltas.
     pub fn of(dim: u32, deltas: impl IntoIterator<Item: Borrow<DeltaVector>>) -> Result<Self, KernelError> {
-        let (indices, components) = if dim <= MOST_ACCUMULATORS {
+        let (indices, components) = if dim <= MAX_ACCUMULATORS {
             let mut sum = vec![0_i128; dim as usize];
             // Every index is below the dimension.
             Self::add_up(dim, deltas, |index, part| {
-                sum.get_mut(index as usize).into_iter().for_each(|component| *component += part);
+                if let Some(component) = sum.get_mut(index as usize) {
+                    *component += part;
+                }
             })?;
             (0..).zip(sum).filter(|(_, component)| *component != 0).unzip()
         } else {
@@ -54,21 +56,23 @@ impl DeltaSum {
         deltas: impl IntoIterator<Item: Borrow<DeltaVector>>,
         mut add: impl FnMut(u32, i128),
     ) -> Result<(), KernelError> {
-        const MOST_DELTAS: usize = 1 << 31;
+        const MAX_DELTAS: usize = 1 << 31;
         for (count, delta) in deltas.into_iter().enumerate() {
             let delta = delta.borrow();
             if delta.dim() != dim {
-                let got = delta.dim() as usize;
-                let expected = dim as usize;
-                return Err(KernelError::DimensionMismatch { got, expected });
+                return Err(KernelError::DimensionMismatch {
+                    got: delta.dim() as usize,
+                    expected: dim as usize,
+                });
             }
-            if count >= MOST_DELTAS {
+            if count >= MAX_DELTAS {
                 return Err(KernelError::TooLarge {
                     what: "deltas in a sum",
                     got: count + 1,
-                    limit: MOST_DELTAS,
+                    limit: MAX_DELTAS,
                 });
             }
+
             let shift = (i32::from(delta.exponent()) - i32::from(MIN_EXPONENT)).unsigned_abs();
             for (&index, &code) in delta.indices().iter().zip(delta.codes()) {
                 // |code · 2^shift| < 2^95 and at most 2^31 terms: below 2^126.
@@ -83,7 +87,10 @@ impl DeltaSum {
         let Some(shift) = components.iter().map(|component| component.trailing_zeros()).min() else {
             return Self::zero(dim);
         };
-        components.iter_mut().for_each(|component| *component >>= shift);
+        for component in &mut components {
+            *component >>= shift;
+        }
+
         // A component is below 2^126, so shift ≤ 126 and the exponent stays within i8.
         #[expect(clippy::cast_possible_truncation, reason = "-64 + 126 fits i8")]
         let exponent = (i32::from(MIN_EXPONENT) + shift.cast_signed()) as i8;
@@ -102,21 +109,26 @@ impl DeltaSum {
         components: Vec<i128>,
     ) -> Result<Self, KernelError> {
         if components.len() != indices.len() {
-            let got = components.len();
-            let expected = indices.len();
-            return Err(KernelError::LengthMismatch { what: "components", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "components",
+                got: components.len(),
+                expected: indices.len(),
+            });
         }
         check_indices(&indices, dim, 0)?;
+
         if components.contains(&0) {
             return Err(KernelError::NotCanonical { what: "zero component" });
         }
-        let canonical = match components.is_empty() {
-            true => exponent == MIN_EXPONENT,
-            false => exponent >= MIN_EXPONENT && components.iter().any(|component| component % 2 != 0),
+        let canonical = if components.is_empty() {
+            exponent == MIN_EXPONENT
+        } else {
+            exponent >= MIN_EXPONENT && components.iter().any(|component| component % 2 != 0)
         };
         if !canonical {
             return Err(KernelError::NotCanonical { what: "exponent not the greatest" });
         }
+
         // Read back on the 2^-64 grid every component must stay below 2^126, as a sum of deltas does.
         let shift = (i32::from(exponent) - i32::from(MIN_EXPONENT)).unsigned_abs();
         let fits = |component: &i128| component.unsigned_abs().leading_zeros() >= shift + 2;
@@ -163,7 +175,7 @@ impl DeltaSum {
     /// [`KernelError::MagnitudeOutOfRange`]. A sum of fewer than 2^96 deltas never causes it, but a decoded sum can.
     pub fn to_sparse(&self) -> Result<SparseVec, KernelError> {
         let scale = libm::ldexp(1.0, i32::from(self.exponent));
-        let mut dense = Vec::with_capacity(self.indices.len());
+        let mut entries = Vec::with_capacity(self.indices.len());
         for (position, (&index, &component)) in self.indices.iter().zip(&self.components).enumerate() {
             #[expect(
                 clippy::cast_possible_truncation,
@@ -175,10 +187,10 @@ impl DeltaSum {
                 return Err(KernelError::MagnitudeOutOfRange { position, got: value, limit: f32::MAX });
             }
             if value != 0.0 {
-                dense.push((index, value));
+                entries.push((index, value));
             }
         }
-        let (indices, values) = dense.into_iter().unzip();
+        let (indices, values) = entries.into_iter().unzip();
         Ok(SparseVec::from_checked(self.dim, indices, values))
     }
 }
@@ -226,16 +238,16 @@ mod tests {
             let forward = DeltaSum::of(5, &deltas).unwrap();
             prop_assert_eq!(&forward, &DeltaSum::of(5, deltas.iter().rev()).unwrap());
             // The same where not every component has an accumulator.
-            let dim = MOST_ACCUMULATORS + 5;
+            let dim = MAX_ACCUMULATORS + 5;
             let wide = |narrow: &DeltaVector| {
-                let indices = narrow.indices().iter().map(|index| index + MOST_ACCUMULATORS).collect();
+                let indices = narrow.indices().iter().map(|index| index + MAX_ACCUMULATORS).collect();
                 DeltaVector::from_canonical(dim, indices, narrow.codes().to_vec(), narrow.exponent()).unwrap()
             };
             let wide: Vec<_> = deltas.iter().map(wide).collect();
             let sum = DeltaSum::of(dim, &wide).unwrap();
             prop_assert_eq!(sum.components(), forward.components());
             prop_assert_eq!(sum.exponent(), forward.exponent());
-            let indices: Vec<_> = forward.indices().iter().map(|index| index + MOST_ACCUMULATORS).collect();
+            let indices: Vec<_> = forward.indices().iter().map(|index| index + MAX_ACCUMULATORS).collect();
             prop_assert_eq!(sum.indices(), indices);
             let again = DeltaSum::from_canonical(
                 5, forward.exponent(), forward.indices().to_vec(), forward.components().to_vec());

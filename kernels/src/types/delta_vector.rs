@@ -70,14 +70,17 @@ impl DeltaVector {
         exponent: i8,
     ) -> Result<Self, KernelError> {
         if codes.len() != indices.len() {
-            let got = codes.len();
-            let expected = indices.len();
-            return Err(KernelError::LengthMismatch { what: "codes", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "codes",
+                got: codes.len(),
+                expected: indices.len(),
+            });
         }
         if codes.len() > MAX_NNZ {
             return Err(KernelError::TooLarge { what: "delta components", got: codes.len(), limit: MAX_NNZ });
         }
         check_indices(&indices, dim, 0)?;
+
         if !(MIN_EXPONENT..=MAX_EXPONENT).contains(&exponent) {
             return Err(KernelError::NotCanonical { what: "exponent out of range" });
         }
@@ -111,6 +114,7 @@ impl DeltaVector {
         if x.nnz() > MAX_NNZ {
             return Err(KernelError::TooLarge { what: "delta components", got: x.nnz(), limit: MAX_NNZ });
         }
+
         let exponent = smallest_exponent(x.values(), 0)?;
         let scale = exact_power_of_two(-exponent);
         let codes = x.values().iter().map(|&value| round_code(value, scale)).collect();
@@ -196,6 +200,7 @@ fn exponent_of(greatest: f32) -> Option<i8> {
     if greatest == 0.0 {
         return Some(MIN_EXPONENT);
     }
+
     // greatest < 2^k, so it fits 2^15 · 2^(k − 15), short of rounding past the greatest code; half that scale is
     // too small.
     let (_, k) = libm::frexp(f64::from(greatest));

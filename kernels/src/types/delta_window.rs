@@ -10,6 +10,12 @@ use super::{DeltaBatch, DeltaVector, KernelError};
 /// Rows and stored codes at either of which a segment is full. Memory is released a segment at a time.
 const SEGMENT_ROWS: usize = 4_096;
 const SEGMENT_CODES: usize = 1 << 21;
+/// Bytes of a row's number.
+const NUMBER_BYTES: usize = 8;
+/// Bytes of a sparse row besides its entries: its number, row pointer and exponent.
+const SPARSE_ROW_BYTES: usize = NUMBER_BYTES + 8 + 1;
+/// Bytes of an index and its code.
+const SPARSE_ENTRY_BYTES: usize = 4 + 2;
 
 /// Deltas of one dimension, numbered in the order of their arrival, for
 /// [`Kernels::conflict_window`](crate::Kernels::conflict_window).
@@ -76,9 +82,10 @@ impl DeltaWindow {
     /// Another dimension.
     pub fn push(&mut self, delta: &DeltaVector) -> Result<(), KernelError> {
         self.check_dim(delta)?;
-        match self.is_dense(1, delta.nnz()) {
-            true => append(&mut self.dense, self.rows.end, delta),
-            false => append(&mut self.sparse, self.rows.end, delta),
+        if self.is_dense(1, delta.nnz()) {
+            append(&mut self.dense, self.rows.end, delta);
+        } else {
+            append(&mut self.sparse, self.rows.end, delta);
         }
         self.rows.end += 1;
         Ok(())
@@ -106,9 +113,11 @@ impl DeltaWindow {
     /// Bytes of memory that the rows take. A GPU adds a sparse copy of the dense rows that it has compared.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let dense = self.dense.iter().map(|segment| segment.rows.bytes() + 8 * segment.numbers.len());
-        let sparse =
-            self.sparse.iter().map(|segment| 6 * segment.rows.codes().len() + 17 * segment.numbers.len());
+        let dense =
+            self.dense.iter().map(|segment| segment.rows.bytes() + NUMBER_BYTES * segment.numbers.len());
+        let sparse = self.sparse.iter().map(|segment| {
+            SPARSE_ENTRY_BYTES * segment.rows.codes().len() + SPARSE_ROW_BYTES * segment.numbers.len()
+        });
         dense.chain(sparse).sum()
     }
 
@@ -125,12 +134,12 @@ impl DeltaWindow {
 
     /// The dense segments that have rows from `row` on.
     pub(crate) fn dense_from(&self, row: u64) -> Vec<&Segment<DeltaPanels>> {
-        from(&self.dense, row).collect()
+        segments_from(&self.dense, row).collect()
     }
 
     /// The sparse segments that have rows from `row` on.
     pub(crate) fn sparse_from(&self, row: u64) -> Vec<&Segment<DeltaBatch>> {
-        from(&self.sparse, row).collect()
+        segments_from(&self.sparse, row).collect()
     }
 }
 
@@ -144,13 +153,14 @@ fn append<R: Layout>(segments: &mut VecDeque<Segment<R>>, number: u64, delta: &D
     }
 }
 
-fn from<R>(segments: &VecDeque<Segment<R>>, row: u64) -> impl Iterator<Item = &Segment<R>> {
+fn segments_from<R>(segments: &VecDeque<Segment<R>>, row: u64) -> impl Iterator<Item = &Segment<R>> {
     segments.range(segments.partition_point(|segment| segment.ends_before(row))..)
 }
 
 fn find<R>(segments: &VecDeque<Segment<R>>, row: u64) -> Option<(&R, usize)> {
-    let segment = from(segments, row).next()?;
-    Some((&segment.rows, segment.numbers.binary_search(&row).ok()?))
+    let segment = segments_from(segments, row).next()?;
+    let position = segment.numbers.binary_search(&row).ok()?;
+    Some((&segment.rows, position))
 }
 
 impl<R> Segment<R> {
@@ -180,9 +190,10 @@ impl Layout for DeltaPanels {
     }
 
     fn batch(&self, first: usize) -> Cow<'_, DeltaBatch> {
-        match first == 0 && self.is_full() {
-            true => Cow::Borrowed(self.cached_batch()),
-            false => Cow::Owned(self.to_batch(first)),
+        if first == 0 && self.is_full() {
+            Cow::Borrowed(self.cached_batch())
+        } else {
+            Cow::Owned(self.to_batch(first))
         }
     }
 }

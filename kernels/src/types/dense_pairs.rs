@@ -44,8 +44,9 @@ impl<'a> DensePairs<'a> {
 
     /// The number of pairs whose left row is below this one.
     pub(crate) const fn before(&self, left: usize) -> u64 {
-        let (left, right) = (left as u64, self.right.rows() as u64);
-        left * right - if self.triangle { left * (left + 1) / 2 } else { 0 }
+        let left = left as u64;
+        let all = left * self.right.rows() as u64;
+        if self.triangle { all - left * (left + 1) / 2 } else { all }
     }
 
     /// The rows of both sides, or of one if they are the same.

@@ -34,6 +34,7 @@ impl<'a> DenseView<'a> {
         if data.len() < expected {
             return Err(KernelError::LengthMismatch { what: "data", got: data.len(), expected });
         }
+
         for row in 0..rows {
             let start = row * stride;
             check_finite(&data[start..start + dim]).map_err(|error| match error {
@@ -118,11 +119,9 @@ pub(super) fn checked_len(rows: usize, dim: usize, stride: usize) -> Result<usiz
     if dim == 0 {
         return Err(KernelError::ZeroDimension);
     }
-    (rows - 1).checked_mul(stride).and_then(|n| n.checked_add(dim)).ok_or(KernelError::TooLarge {
-        what: "rows × stride",
-        got: rows,
-        limit: usize::MAX / stride,
-    })
+
+    let len = (rows - 1).checked_mul(stride).and_then(|last_start| last_start.checked_add(dim));
+    len.ok_or(KernelError::TooLarge { what: "rows × stride", got: rows, limit: usize::MAX / stride })
 }
 
 #[cfg(test)]

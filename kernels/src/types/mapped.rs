@@ -78,8 +78,10 @@ impl MappedRows {
         if got < expected {
             return Err(MapError::TooShort { got, expected });
         }
+
         let map = map(file, offset, bytes)?;
-        check_dense(bytemuck::try_cast_slice(&map).map_err(|_| MapError::Misaligned { offset })?, rows, dim)?;
+        let values = bytemuck::try_cast_slice(&map).map_err(|_| MapError::Misaligned { offset })?;
+        check_dense(values, rows, dim)?;
         Ok(Self::unchecked(Bytes::Mapped(map), rows, dim))
     }
 
@@ -130,7 +132,8 @@ impl Bytes {
 
     /// Maps `len` bytes from `offset` on, which the file has.
     pub(crate) fn map(file: &File, offset: u64, len: u64) -> io::Result<Self> {
-        map(file, offset, len.try_into().map_err(io::Error::other)?).map(Self::Mapped)
+        let len = len.try_into().map_err(io::Error::other)?;
+        map(file, offset, len).map(Self::Mapped)
     }
 }
 

@@ -2,6 +2,18 @@
 //!
 //! Fields are private and constructors check everything once, so no kernel repeats a check and no
 //! kernel can be reached with data it would misread.
+//!
+//! | Subject | Main types |
+//! |---|---|
+//! | Dense rows | [`DenseView`], [`HalfView`], [`ByteView`], and any of them as [`SearchRows`]; [`BitView`] |
+//! | Their owners | [`DenseRows`], [`HalfRows`], [`Int8Rows`], [`MappedRows`] |
+//! | Sparse rows | [`SparseVec`], [`SparseBatch`], [`PreparedSparse`] |
+//! | Deltas | [`DeltaVector`], [`DeltaBatch`], [`DeltaSum`], [`DeltaWindow`] |
+//! | Search | [`Query`], [`Metric`], [`Threshold`], [`RowMask`], [`Answers`] |
+//! | Joins | [`Pairs`], [`DensePairs`], [`BitPairs`], [`ScoredPair`] |
+//! | Conflicts | [`Thresholds`], [`KeySets`], [`ConflictClass`], [`ConflictList`], [`ClassMatrix`] |
+//! | Centroids | [`Codebook`], [`ConsensusCodebook`] |
+//! | Any call | [`Control`], [`KernelError`] |
 
 #[cfg(any(test, feature = "ndarray"))]
 mod arrays;
@@ -27,6 +39,7 @@ mod device_cache;
 mod error;
 mod float_slice;
 mod half_view;
+mod int8_mapping;
 mod int8_rows;
 mod key_sets;
 mod mapped;
@@ -48,12 +61,13 @@ pub(crate) mod sparse_score;
 mod sparse_vec;
 mod threshold;
 mod thresholds;
+mod validate;
 mod vectors;
 
 pub use bit_view::{BitMetric, BitPairs, BitView};
 pub use byte_view::ByteView;
 pub use class_matrix::ClassMatrix;
-pub(crate) use class_matrix::{BLOCK as CLASS_BLOCK, Shape as ClassShape};
+pub(crate) use class_matrix::{BLOCK as CLASS_BLOCK, ClassShape};
 pub use codebook::Codebook;
 pub use conflict::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Rule};
 pub use consensus_codebook::ConsensusCodebook;
@@ -76,8 +90,8 @@ pub(crate) use device_cache::Residence;
 pub use error::KernelError;
 pub use float_slice::FloatSlice;
 pub use half_view::{HalfKind, HalfRows, HalfView};
+pub(crate) use int8_mapping::{Mapping, scale_of};
 pub use int8_rows::{Int8Mode, Int8Rows, Int8Scale};
-pub(crate) use int8_rows::{Mapping, scale_of};
 pub(crate) use key_sets::relation;
 pub use key_sets::{KeyRelation, KeySets};
 pub(crate) use mapped::Bytes;
@@ -99,47 +113,5 @@ pub use sparse_metric::SparseMetric;
 pub use sparse_vec::SparseVec;
 pub use threshold::Threshold;
 pub use thresholds::{Decimal, Thresholds, ThresholdsBuilder};
+pub(crate) use validate::{check_finite, check_indices, check_sparse_values, first_position};
 pub use vectors::Vectors;
-
-/// Checks one row of strictly ascending indices below `dim`; `start` counts the indices of the rows before it.
-pub(crate) fn check_indices(indices: &[u32], dim: u32, start: usize) -> Result<(), KernelError> {
-    let pairs = || indices.iter().zip(indices.get(1..).unwrap_or_default());
-    // The first pass does not branch, so it is vectorised.
-    if pairs().fold(false, |found, (previous, got)| found | (previous >= got))
-        && let Some((position, (&previous, &got))) = (start + 1..).zip(pairs()).find(|(_, (a, b))| a >= b)
-    {
-        return Err(KernelError::UnsortedIndices { position, got, previous });
-    }
-    let within = indices.partition_point(|&index| index < dim);
-    match indices.get(within) {
-        Some(&got) => Err(KernelError::IndexOutOfBounds { position: start + within, got, dim }),
-        None => Ok(()),
-    }
-}
-
-/// Checks that every value is finite.
-pub(crate) fn check_finite(values: &[f32]) -> Result<(), KernelError> {
-    const EXPONENT: u32 = 0x7f80_0000;
-    match first_position(values, |x| x.to_bits() & EXPONENT == EXPONENT) {
-        Some(position) => Err(KernelError::NonFinite { position }),
-        None => Ok(()),
-    }
-}
-
-/// The position of the first value that `is_bad`, looked for as fast as memory delivers where there is
-/// none: within a block nothing branches, so lanes do the work.
-pub(crate) fn first_position<T: Copy>(values: &[T], is_bad: impl Fn(T) -> bool) -> Option<usize> {
-    const BLOCK: usize = 1_024;
-    let holds_one = |block: &[T]| block.iter().fold(false, |found, &value| found | is_bad(value));
-    let start = BLOCK * values.chunks(BLOCK).position(holds_one)?;
-    values[start..].iter().position(|&value| is_bad(value)).map(|position| start + position)
-}
-
-/// Checks that every value is finite and not zero.
-pub(crate) fn check_sparse_values(values: &[f32]) -> Result<(), KernelError> {
-    check_finite(values)?;
-    match first_position(values, |value| value == 0.0) {
-        Some(position) => Err(KernelError::ExplicitZero { position }),
-        None => Ok(()),
-    }
-}

@@ -28,13 +28,14 @@ impl Metric {
     ///
     /// The order is exact and the scores are rounded, so they can disagree in their last digits. Clamping parts of a
     /// list first does not change what clamping all of it gives.
-    pub(crate) fn clamp_scores<'a>(self, scores: impl Iterator<Item = &'a mut f64>) {
-        scores.reduce(|before, score| {
+    pub(crate) fn clamp_scores<'a>(self, mut scores: impl Iterator<Item = &'a mut f64>) {
+        let Some(mut before) = scores.next() else { return };
+        for score in scores {
             if self.is_nearer(*score, *before) {
                 *score = *before;
             }
-            score
-        });
+            before = score;
+        }
     }
 
     /// [`clamp_scores`](Self::clamp_scores) for each list.

@@ -57,9 +57,10 @@ impl<'a> Pairs<'a> {
     /// Dimensions that differ.
     pub fn between(left: &'a SparseBatch<'a>, right: &'a SparseBatch<'a>) -> Result<Self, KernelError> {
         if left.dim() != right.dim() {
-            let got = right.dim() as usize;
-            let expected = left.dim() as usize;
-            return Err(KernelError::DimensionMismatch { got, expected });
+            return Err(KernelError::DimensionMismatch {
+                got: right.dim() as usize,
+                expected: left.dim() as usize,
+            });
         }
         Ok(Self { left, right, triangle: false })
     }
@@ -96,7 +97,10 @@ impl<'a> Pairs<'a> {
             return None;
         }
         let first = self.first_partner(i);
-        (first..self.right.rows()).contains(&j).then(|| self.before(i) + (j - first) as u64)
+        if !(first..self.right.rows()).contains(&j) {
+            return None;
+        }
+        Some(self.before(i) + (j - first) as u64)
     }
 
     /// Left rows, and entries of all rows.

@@ -4,7 +4,7 @@
 //! (its rank) locates that position's value. The bitmap and the ranks are computed once.
 
 use super::SparseVec;
-use super::sparse_score::{Meeting, cosine_of, jaccard, magnitude};
+use super::sparse_score::{SharedSums, cosine_of, jaccard, magnitude};
 
 /// Up to this dimension every vector has presence bits: 64 words, eight vectors of 512 bits.
 const ALWAYS_BITS: usize = 4_096;
@@ -29,8 +29,9 @@ impl PreparedSparse {
     pub fn new(vector: SparseVec) -> Self {
         let magnitude = magnitude(vector.values());
         let dim = vector.dim() as usize;
-        let groups =
-            if dim <= ALWAYS_BITS || dim / 64 <= vector.nnz() { dim.div_ceil(64 * GROUP) } else { 0 };
+        let has_bits = dim <= ALWAYS_BITS || dim / 64 <= vector.nnz();
+        let groups = if has_bits { dim.div_ceil(64 * GROUP) } else { 0 };
+
         let mut bits = vec![[0; GROUP]; groups];
         let mut before = vec![[0; GROUP]; groups];
         if groups > 0 {
@@ -38,6 +39,7 @@ impl PreparedSparse {
             for &index in vector.indices() {
                 words[index as usize / 64] |= 1 << (index % 64);
             }
+
             let mut entries = 0;
             for (before, word) in before.as_flattened_mut().iter_mut().zip(&*words) {
                 *before = entries;
@@ -78,10 +80,10 @@ pub struct PairScores {
     pub jaccard: f64,
 }
 
-/// The scores of two vectors that share `meeting`: those of [`score`](super::sparse_score::score).
+/// The scores of two vectors with these `sums`: those of [`score`](super::sparse_score::score).
 #[inline(always)]
-pub(crate) fn scores(a: &PreparedSparse, b: &PreparedSparse, meeting: Meeting) -> PairScores {
-    let Meeting { shared, dot } = meeting;
+pub(crate) fn scores(a: &PreparedSparse, b: &PreparedSparse, sums: SharedSums) -> PairScores {
+    let SharedSums { shared, dot } = sums;
     PairScores {
         shared,
         dot,

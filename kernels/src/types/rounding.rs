@@ -32,9 +32,10 @@ impl DenseRows {
         if got != expected {
             return Err(KernelError::LengthMismatch { what: "data", got, expected });
         }
+
         let mut rounded = AlignedBuf::zeroed(got);
-        for (out, value) in rounded.iter_mut().zip(values.enumerate()) {
-            *out = round(value)?;
+        for (out, (position, value)) in rounded.iter_mut().zip(values.enumerate()) {
+            *out = round(position, value)?;
         }
         Self::new(rounded, rows, dim)
     }
@@ -52,12 +53,13 @@ impl SparseBatch<'_> {
         indices: Vec<u32>,
         values: &[f64],
     ) -> Result<SparseBatch<'static>, KernelError> {
-        let rounded = values.iter().copied().enumerate().map(round).collect::<Result<_, _>>()?;
+        let rounded = values.iter().enumerate().map(|(position, &value)| round(position, value));
+        let rounded = rounded.collect::<Result<_, _>>()?;
         Self::from_unsorted(dim, indptr, indices, rounded)
     }
 }
 
-fn round((position, value): (usize, f64)) -> Result<f32, KernelError> {
+fn round(position: usize, value: f64) -> Result<f32, KernelError> {
     match value as f32 {
         rounded if rounded.is_finite() => Ok(rounded),
         _ if value.is_finite() => Err(KernelError::BeyondF32 { position, got: value }),

@@ -11,7 +11,7 @@ pub enum SearchRows<'a> {
     F32(DenseView<'a>),
     /// f16 or bf16 components.
     Half(HalfView<'a>),
-    /// Signed bytes: the integers themselves, times each row's scale if the [`ByteView`] has scales.
+    /// int8 codes: the integers themselves, times each row's scale if the [`ByteView`] has scales.
     Bytes(ByteView<'a>),
 }
 
@@ -114,7 +114,8 @@ impl<'a> SearchRows<'a> {
         match self {
             Self::F32(rows) => has_same_bits || rows.row(a) == rows.row(b),
             Self::Half(_) => {
-                let [a, b]: [&[u16]; 2] = [a, b].map(|row| bytemuck::cast_slice(self.stored(row)));
+                let a: &[u16] = bytemuck::cast_slice(self.stored(a));
+                let b: &[u16] = bytemuck::cast_slice(self.stored(b));
                 has_same_bits || a.iter().zip(b).all(|(a, b)| a == b || (a | b) << 1 == 0)
             }
             Self::Bytes(rows) => has_same_bits && rows.scale(a) == rows.scale(b),

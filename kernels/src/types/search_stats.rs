@@ -80,6 +80,9 @@ impl fmt::Display for SearchStats {
         if *prepared_queries > 0 {
             write!(f, ", {prepared_queries} answered from prepared rows")?;
         }
-        method.map_or(Ok(()), |method| write!(f, "; method: {method}"))
+        if let Some(method) = method {
+            write!(f, "; method: {method}")?;
+        }
+        Ok(())
     }
 }

@@ -13,7 +13,7 @@ impl SparseVec {
     /// # Errors
     /// Dimensions that differ; a component that overflows f32.
     pub fn add(&self, other: &Self) -> Result<Self, KernelError> {
-        new(|out| self.add_into(other, out))
+        filled_by(|out| self.add_into(other, out))
     }
 
     /// a + b into `out`.
@@ -29,7 +29,7 @@ impl SparseVec {
     /// # Errors
     /// As [`add`](Self::add).
     pub fn sub(&self, other: &Self) -> Result<Self, KernelError> {
-        new(|out| self.sub_into(other, out))
+        filled_by(|out| self.sub_into(other, out))
     }
 
     /// a − b into `out`.
@@ -45,7 +45,7 @@ impl SparseVec {
     /// # Errors
     /// A factor that is not finite; a component that overflows f32.
     pub fn scale(&self, factor: f64) -> Result<Self, KernelError> {
-        new(|out| self.scale_into(factor, out))
+        filled_by(|out| self.scale_into(factor, out))
     }
 
     /// s · a into `out`.
@@ -64,7 +64,7 @@ impl SparseVec {
     /// # Errors
     /// As [`add`](Self::add); weights whose sum is zero or not finite.
     pub fn weighted_average(&self, other: &Self, w1: f64, w2: f64) -> Result<Self, KernelError> {
-        new(|out| self.weighted_average_into(other, w1, w2, out))
+        filled_by(|out| self.weighted_average_into(other, w1, w2, out))
     }
 
     /// (w₁a + w₂b) / (w₁ + w₂) into `out`.
@@ -90,7 +90,7 @@ impl SparseVec {
     /// # Errors
     /// As [`add`](Self::add).
     pub fn project_orthogonal(&self, direction: &Self) -> Result<Self, KernelError> {
-        new(|out| self.project_orthogonal_into(direction, out))
+        filled_by(|out| self.project_orthogonal_into(direction, out))
     }
 
     /// The part of a that is orthogonal to `direction`, into `out`.
@@ -108,7 +108,7 @@ impl SparseVec {
     /// # Errors
     /// None for a vector that a constructor accepted: no component of the result exceeds 1.
     pub fn normalize(&self) -> Result<Self, KernelError> {
-        new(|out| self.normalize_into(out))
+        filled_by(|out| self.normalize_into(out))
     }
 
     /// a / ‖a‖ into `out`.
@@ -132,7 +132,8 @@ impl SparseVec {
     /// # Errors
     /// Lengths that differ, values or differences that are not finite.
     pub fn from_diff(before: &[f32], after: &[f32], threshold: f32) -> Result<Self, KernelError> {
-        Self::from_dense(after)?.sub(&Self::from_dense(before)?).map(|delta| delta.prune(threshold))
+        let difference = Self::from_dense(after)?.sub(&Self::from_dense(before)?)?;
+        Ok(difference.prune(threshold))
     }
 
     /// Σ aᵢbᵢ against a dense vector of the same dimension.
@@ -195,7 +196,7 @@ measures! {
 }
 
 /// Runs an `_into` form on a fresh vector.
-fn new(fill: impl FnOnce(&mut SparseVec) -> Result<(), KernelError>) -> Result<SparseVec, KernelError> {
+fn filled_by(fill: impl FnOnce(&mut SparseVec) -> Result<(), KernelError>) -> Result<SparseVec, KernelError> {
     let mut out = SparseVec::zero(0);
     fill(&mut out)?;
     Ok(out)

@@ -75,15 +75,19 @@ impl<'a> SparseBatch<'a> {
         mut values: Vec<f32>,
     ) -> Result<SparseBatch<'static>, KernelError> {
         if indices.len() != values.len() {
-            let got = values.len();
-            let expected = indices.len();
-            return Err(KernelError::LengthMismatch { what: "values", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "values",
+                got: values.len(),
+                expected: indices.len(),
+            });
         }
         check_row_pointers(&indptr, indices.len())?;
         check_finite(&values)?;
         if let Some(position) = indices.iter().position(|&index| index >= dim) {
             return Err(KernelError::IndexOutOfBounds { position, got: indices[position], dim });
         }
+
+        // Rows only shrink, so each is written back at or before its old position.
         let mut start = 0;
         let mut kept = 0;
         let mut row: Vec<(u32, usize, f32)> = Vec::new();
@@ -98,12 +102,14 @@ impl<'a> SparseBatch<'a> {
                     return Err(KernelError::NonFinite { position });
                 }
                 if sum != 0.0 {
-                    (indices[kept], values[kept]) = (index, sum);
+                    indices[kept] = index;
+                    values[kept] = sum;
                     kept += 1;
                 }
             }
             start = std::mem::replace(end, kept);
         }
+
         indices.truncate(kept);
         values.truncate(kept);
         Ok(Self::from_checked(dim, indptr, indices, values))
@@ -116,9 +122,11 @@ impl<'a> SparseBatch<'a> {
         values: Cow<'a, [f32]>,
     ) -> Result<Self, KernelError> {
         if indices.len() != values.len() {
-            let got = values.len();
-            let expected = indices.len();
-            return Err(KernelError::LengthMismatch { what: "values", got, expected });
+            return Err(KernelError::LengthMismatch {
+                what: "values",
+                got: values.len(),
+                expected: indices.len(),
+            });
         }
         check_row_pointers(&indptr, indices.len())?;
         for row in indptr.windows(2) {
@@ -141,9 +149,10 @@ impl<'a> SparseBatch<'a> {
         let mut values = Vec::new();
         for row in rows {
             if row.dim() != dim {
-                let got = row.dim() as usize;
-                let expected = dim as usize;
-                return Err(KernelError::DimensionMismatch { got, expected });
+                return Err(KernelError::DimensionMismatch {
+                    got: row.dim() as usize,
+                    expected: dim as usize,
+                });
             }
             indices.extend_from_slice(row.indices());
             values.extend_from_slice(row.values());
@@ -205,7 +214,7 @@ impl<'a> SparseBatch<'a> {
     /// Indices and values of row `row`.
     ///
     /// # Panics
-    /// Never for `row < rows()`; an out-of-range row is a bug of the caller, as for a slice.
+    /// If `row >= rows()`.
     #[must_use]
     pub fn row(&self, row: usize) -> (&[u32], &[f32]) {
         let range = self.indptr[row]..self.indptr[row + 1];
@@ -247,6 +256,7 @@ pub(crate) fn check_row_pointers(indptr: &[usize], nnz: usize) -> Result<(), Ker
     if last != nnz {
         return Err(KernelError::BadRowPointer { position: indptr.len() - 1, got: last, expected: nnz });
     }
+
     let limit = u32::MAX as usize;
     for (what, got) in [("rows", indptr.len() - 1), ("entries", nnz)] {
         if got > limit {

@@ -9,12 +9,12 @@ use crate::types::Measure;
 /// Indices and values of one sparse row.
 pub(crate) type Row<'a> = (&'a [u32], &'a [f32]);
 
-/// Where two rows meet: entry number in the first and in the second, ascending. Cloned to walk it again.
+/// The positions that two rows share: entry number in the first and in the second, ascending. Cloned to walk it again.
 pub(crate) trait Matches: Iterator<Item = (u32, u32)> + Clone {}
 
 impl<M: Iterator<Item = (u32, u32)> + Clone> Matches for M {}
 
-/// Where two ascending lists meet.
+/// The intersection of two ascending lists.
 #[inline(always)]
 pub(crate) fn intersect(a: &[u32], b: &[u32]) -> impl Matches {
     let (mut i, mut j) = (0, 0);
@@ -32,7 +32,7 @@ pub(crate) fn intersect(a: &[u32], b: &[u32]) -> impl Matches {
     })
 }
 
-/// The score of rows `a` and `b` that meet at `matches`.
+/// The score of rows `a` and `b` whose shared positions are `matches`.
 #[inline(always)]
 pub(crate) fn score(measure: Measure, a: Row<'_>, b: Row<'_>, matches: impl Matches) -> f64 {
     let a_len = a.0.len();
@@ -78,12 +78,12 @@ pub(crate) fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
 
 /// What two rows share so far: positions, and the sum of their products in ascending position.
 #[derive(Debug, Default)]
-pub(crate) struct Meeting {
+pub(crate) struct SharedSums {
     pub(super) shared: usize,
     pub(super) dot: f64,
 }
 
-impl Meeting {
+impl SharedSums {
     /// Adds the next position that both rows have.
     #[inline(always)]
     pub(crate) fn add(&mut self, x: f32, y: f32) {
@@ -123,9 +123,12 @@ fn over_all(a: Row<'_>, b: Row<'_>, matches: impl Matches, term: impl Fn(f64, f6
         only_a = alone_a.iter().fold(only_a, |sum, &x| sum + term(f64::from(x), 0.0));
         only_b = alone_b.iter().fold(only_b, |sum, &y| sum + term(0.0, f64::from(y)));
         both += term(f64::from(from_a[0]), f64::from(from_b[0]));
-        (rest_a, rest_b) = (&from_a[1..], &from_b[1..]);
+
+        rest_a = &from_a[1..];
+        rest_b = &from_b[1..];
         next = (i + 1, j + 1);
     }
+
     only_a = rest_a.iter().fold(only_a, |sum, &x| sum + term(f64::from(x), 0.0));
     only_b = rest_b.iter().fold(only_b, |sum, &y| sum + term(0.0, f64::from(y)));
     both + (only_a + only_b)

@@ -64,6 +64,7 @@ impl SparseVec {
             limit: u32::MAX as usize,
         })?;
         check_finite(dense)?;
+
         let kept = || (0..dim).zip(dense).filter(|(_, value)| value.abs() > threshold.max(0.0));
         Ok(Self { dim, indices: kept().map(|(i, _)| i).collect(), values: kept().map(|(_, &v)| v).collect() })
     }
@@ -85,6 +86,7 @@ impl SparseVec {
         self.dim = dim;
         self.indices.clear();
         self.values.clear();
+
         for (position, (index, value)) in entries.enumerate() {
             #[expect(clippy::cast_possible_truncation, reason = "rounding is the point")]
             let value = value as f32;

@@ -37,7 +37,8 @@ impl Threshold {
             return Self { digits, exponent: 0, nearest: 0 };
         }
         while digits % 10 == 0 {
-            (digits, exponent) = (digits / 10, exponent + 1);
+            digits /= 10;
+            exponent += 1;
         }
         // The standard parser rounds correctly, and accepts every text of this form.
         let nearest = format!("{digits}e{exponent}").parse().unwrap_or(f64::NAN).to_bits();
@@ -57,7 +58,9 @@ impl Threshold {
 
     /// The same number as a [`Decimal`], if it is one.
     pub(crate) fn to_decimal(self) -> Option<Decimal> {
-        let scaled = self.digits.checked_mul(10i128.checked_pow((self.exponent + 4).try_into().ok()?)?)?;
+        let shift = u32::try_from(self.exponent + 4).ok()?;
+        let factor = 10i128.checked_pow(shift)?;
+        let scaled = self.digits.checked_mul(factor)?;
         scaled.try_into().ok().map(Decimal::from_ten_thousandths)
     }
 
@@ -79,6 +82,7 @@ impl FromStr for Threshold {
     fn from_str(text: &str) -> Result<Self, KernelError> {
         let bad = |reason| KernelError::InvalidThreshold { got: text.to_owned(), reason };
         let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+
         let (number, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let unsigned = number.strip_prefix(['-', '+']).unwrap_or(number);
         let (whole, places) = unsigned.split_once('.').unwrap_or((unsigned, ""));
@@ -87,6 +91,7 @@ impl FromStr for Threshold {
         if all.is_empty() || !is_digits(&all) || power_digits.is_empty() || !is_digits(power_digits) {
             return Err(bad("expected a number such as 0.8, .5, 1e-5 or 250000"));
         }
+
         let significant = all.trim_matches('0');
         if significant.is_empty() {
             return Ok(Self::new(0, 0));
@@ -95,12 +100,16 @@ impl FromStr for Threshold {
             Ok(digits) if significant.len() <= MAX_DIGITS => digits,
             _ => return Err(bad("it has more than 38 significant digits")),
         };
+
         let length = |part: &str| i64::try_from(part.len()).ok();
         let exponent = || {
             let shift = length(whole)? - length(all.trim_end_matches('0'))?;
             let exponent = i64::from(power.parse::<i32>().ok()?) + shift;
             let leading = exponent + length(significant)? - 1;
-            i32::try_from(exponent).ok().filter(|_| leading.abs() <= MAX_EXPONENT)
+            if leading.abs() > MAX_EXPONENT {
+                return None;
+            }
+            i32::try_from(exponent).ok()
         };
         let exponent = exponent().ok_or_else(|| bad("its exponent must be from -300 to 300"))?;
         Ok(Self::new(if number.starts_with('-') { -digits } else { digits }, exponent))

@@ -56,6 +56,7 @@ impl FromStr for Decimal {
         if whole.is_empty() || places.len() > 4 || !digits(whole) || !digits(places) {
             return Err(bad());
         }
+
         let magnitude: i32 = format!("{whole}{places:0<4}").parse().map_err(|_| bad())?;
         Ok(Self(if unsigned.len() == text.len() { magnitude } else { -magnitude }))
     }
@@ -122,6 +123,7 @@ impl ThresholdsBuilder {
                 Err(KernelError::BadThreshold { name, got, min, max })
             }
         };
+
         check("opposite", self.opposite, -10_000, -1)?;
         check("identical", self.identical, 1, 10_000)?;
         check("conflict", self.conflict, 1, self.identical.0)?;

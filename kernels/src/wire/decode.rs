@@ -3,7 +3,7 @@
 //! Memory is bounded by the length of the input: nothing is allocated for a declared length before the
 //! bytes it stands for are known to be there, and a dimension alone costs nothing.
 
-use super::number::Coder;
+use super::number::NumberCoder;
 use super::rounded::{LOSSY, Rounded, SPARSE};
 use super::{Form, Number, encode, leb128};
 use crate::types::SparseVec;
@@ -96,12 +96,15 @@ fn parse(mut input: &[u8]) -> Result<Rounded, WireError> {
     let sparse = head & SPARSE != 0;
     let lossy = head & LOSSY != 0;
     let number = Number::ALL.into_iter().find(|number| number.code() == head & !(SPARSE | LOSSY));
-    let Some(number) = number.filter(|&number| !(lossy && number == Number::F32)) else {
+    let Some(number) = number else { return Err(WireError::UnknownForm { got: head }) };
+    if lossy && number == Number::F32 {
         return Err(WireError::UnknownForm { got: head });
-    };
+    }
+
     let dim = leb128::read(input)?;
     let error = if lossy { positive(input, "error bound")? } else { 0.0 };
     let scale = if number == Number::I8 { positive(input, "scale")? } else { 0.0 };
+
     let width = number.width();
     let positions = if sparse {
         positions(input, dim, width)?
@@ -114,10 +117,21 @@ fn parse(mut input: &[u8]) -> Result<Rounded, WireError> {
     if input.len() > length {
         return Err(WireError::TrailingBytes { got: input.len() - length });
     }
-    let coder = Coder::new(number, scale);
+
+    let vector = components(input, NumberCoder::new(number, scale), dim, positions)?;
+    Ok(Rounded { number, scale, error, vector })
+}
+
+/// Reads the number of each position, and keeps those that are not zero.
+fn components(
+    input: &[u8],
+    coder: NumberCoder,
+    dim: u32,
+    positions: Vec<u32>,
+) -> Result<SparseVec, WireError> {
     let mut indices = Vec::new();
     let mut values = Vec::new();
-    for (position, (bytes, index)) in input.chunks_exact(width).zip(positions).enumerate() {
+    for (position, (bytes, index)) in input.chunks_exact(coder.number.width()).zip(positions).enumerate() {
         let word = bytes.iter().rev().fold(0, |word, &byte| word << 8 | u32::from(byte));
         let value = coder.value(word).ok_or(WireError::BadNumber { position, word })?;
         if value != 0.0 {
@@ -125,7 +139,7 @@ fn parse(mut input: &[u8]) -> Result<Rounded, WireError> {
             values.push(value);
         }
     }
-    Ok(Rounded { number, scale, error, vector: SparseVec::from_checked(dim, indices, values) })
+    Ok(SparseVec::from_checked(dim, indices, values))
 }
 
 /// Reads the positions of a sparse vector, whose numbers of `width` bytes follow.
@@ -133,6 +147,7 @@ fn positions(input: &mut &[u8], dim: u32, width: usize) -> Result<Vec<u32>, Wire
     let nnz = leb128::read(input)?;
     // Each entry takes at least one byte for its position.
     need(input, u64::from(nnz) * (1 + width as u64))?;
+
     let mut positions = Vec::with_capacity(nnz as usize);
     let mut next = 0u32;
     for entry in 0..nnz {

@@ -110,13 +110,13 @@ pub fn encode(vector: &SparseVec) -> Encoded {
 /// Cost: as [`encode`].
 #[must_use]
 pub fn encode_within(vector: &SparseVec, tolerance: f32) -> Encoded {
-    let smallest = [Number::F16, Number::I8]
-        .into_iter()
-        .filter_map(|number| Rounded::new(vector, number))
-        .filter(|rounded| rounded.error == 0.0 || rounded.error <= tolerance)
-        .fold(
-            Rounded::exact(vector),
-            |best, next| if next.layout().1 < best.layout().1 { next } else { best },
-        );
+    let mut smallest = Rounded::exact(vector);
+    for number in [Number::F16, Number::I8] {
+        let Some(rounded) = Rounded::new(vector, number) else { continue };
+        let is_tolerable = rounded.error == 0.0 || rounded.error <= tolerance;
+        if is_tolerable && rounded.encoded_len() < smallest.encoded_len() {
+            smallest = rounded;
+        }
+    }
     Encoded { bytes: smallest.write(), form: smallest.form(), dim: vector.dim() }
 }

@@ -40,12 +40,12 @@ impl Number {
 
 /// Turns components into words, the bits that are written, and back.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Coder {
-    number: Number,
+pub(super) struct NumberCoder {
+    pub(super) number: Number,
     mapping: Mapping,
 }
 
-impl Coder {
+impl NumberCoder {
     /// `scale` is what an [`Number::I8`] code is multiplied with; other formats do without.
     pub(super) fn new(number: Number, scale: f32) -> Self {
         Self { number, mapping: Mapping::new(Int8Mode::Symmetric, Int8Scale { scale, offset: 0.0 }) }

@@ -1,6 +1,6 @@
 //! A vector rounded to one number format, and its bytes.
 
-use super::number::Coder;
+use super::number::NumberCoder;
 use super::{Form, Layout, Number, leb128};
 use crate::types::{Int8Mode, SparseVec, scale_of};
 
@@ -28,7 +28,8 @@ impl Rounded {
             Number::I8 => scale_of(Int8Mode::Symmetric, -greatest, greatest).scale,
             Number::F32 | Number::F16 => 0.0,
         };
-        let coder = Coder::new(number, scale);
+        let coder = NumberCoder::new(number, scale);
+
         let mut indices = Vec::new();
         let mut values = Vec::new();
         let mut error = 0.0f32;
@@ -41,6 +42,7 @@ impl Rounded {
                 values.push(rounded);
             }
         }
+
         let vector = SparseVec::from_checked(vector.dim(), indices, values);
         Some(Self { number, scale, error, vector })
     }
@@ -50,14 +52,17 @@ impl Rounded {
         Self { number: Number::F32, scale: 0.0, error: 0.0, vector: vector.clone() }
     }
 
-    /// The smaller layout and its length in bytes; dense where they are equal.
-    pub(super) fn layout(&self) -> (Layout, u64) {
-        let dense = self.len(Layout::Dense);
-        let sparse = self.len(Layout::Sparse);
-        if sparse < dense { (Layout::Sparse, sparse) } else { (Layout::Dense, dense) }
+    /// The smaller layout; dense where they are equal.
+    fn layout(&self) -> Layout {
+        if self.len(Layout::Sparse) < self.len(Layout::Dense) { Layout::Sparse } else { Layout::Dense }
     }
 
     /// How many bytes [`write`](Self::write) gives.
+    pub(super) fn encoded_len(&self) -> u64 {
+        self.len(Layout::Dense).min(self.len(Layout::Sparse))
+    }
+
+    /// The bytes that a layout takes.
     fn len(&self, layout: Layout) -> u64 {
         let dim = self.vector.dim();
         let nnz = self.nnz();
@@ -72,12 +77,11 @@ impl Rounded {
 
     /// The bytes in the smaller layout.
     pub(super) fn write(&self) -> Vec<u8> {
-        let (layout, _) = self.layout();
-        let coder = Coder::new(self.number, self.scale);
+        let layout = self.layout();
+        let sparse = if layout == Layout::Sparse { SPARSE } else { 0 };
+        let lossy = if self.error > 0.0 { LOSSY } else { 0 };
         let mut out = Vec::new();
-        let flags =
-            if layout == Layout::Sparse { SPARSE } else { 0 } | if self.error > 0.0 { LOSSY } else { 0 };
-        out.push(self.number.code() | flags);
+        out.push(self.number.code() | sparse | lossy);
         leb128::write(self.vector.dim(), &mut out);
         if self.error > 0.0 {
             out.extend(self.error.to_le_bytes());
@@ -85,19 +89,26 @@ impl Rounded {
         if self.number == Number::I8 {
             out.extend(self.scale.to_le_bytes());
         }
+
+        let coder = NumberCoder::new(self.number, self.scale);
         let width = self.number.width();
         let put = |word: u32, out: &mut Vec<u8>| out.extend_from_slice(&word.to_le_bytes()[..width]);
         match layout {
             Layout::Dense => {
                 let mut entries = self.vector.iter().peekable();
                 for index in 0..self.vector.dim() {
-                    put(entries.next_if(|&(at, _)| at == index).map_or(0, |(_, x)| coder.word(x)), &mut out);
+                    let word = entries.next_if(|&(at, _)| at == index).map_or(0, |(_, x)| coder.word(x));
+                    put(word, &mut out);
                 }
             }
             Layout::Sparse => {
                 leb128::write(self.nnz(), &mut out);
-                self.gaps().for_each(|gap| leb128::write(gap, &mut out));
-                self.vector.values().iter().for_each(|&x| put(coder.word(x), &mut out));
+                for gap in self.gaps() {
+                    leb128::write(gap, &mut out);
+                }
+                for &x in self.vector.values() {
+                    put(coder.word(x), &mut out);
+                }
             }
         }
         out
@@ -105,7 +116,7 @@ impl Rounded {
 
     /// What was chosen.
     pub(super) fn form(&self) -> Form {
-        Form { layout: self.layout().0, number: self.number, error_bound: self.error }
+        Form { layout: self.layout(), number: self.number, error_bound: self.error }
     }
 
     /// Number of entries.

@@ -7,10 +7,14 @@ use super::work::Work;
 use crate::accelerator::{Link, seconds};
 use crate::run::{Choice, Class, MARGIN};
 
-/// The share of a new run in what is known of a rate.
-const SHARE: f64 = 0.2;
-/// A single run is not believed to be further off than this many times.
-const MOST_OFF: f64 = 4.0;
+/// The weight of a new run in the moving average of a rate.
+const LEARNING_RATE: f64 = 0.2;
+/// A run counts as at most this many times faster or slower than expected.
+const MAX_DEVIATION: f64 = 4.0;
+/// Two runs give a slope only if the larger takes more than this many times as long.
+const MIN_TIME_RATIO: f64 = 1.5;
+/// A shorter run counts as this many seconds, which keeps its rate finite.
+const MIN_RUN_S: f64 = 1e-9;
 
 /// The machine, driver and version for which a calibration is valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,15 +94,18 @@ pub struct Line {
 }
 
 impl Line {
-    /// The line through the smallest and the largest of several runs, each of so many units and seconds.
+    /// The line through the first and the last of some runs of growing size, each given as (units, seconds).
     pub(super) fn through(runs: &[(f64, f64)]) -> Self {
         let (Some(&(few, short)), Some(&(many, long))) = (runs.first(), runs.last()) else {
             return Self { fixed_s: 0.0, rate: 1.0 };
         };
-        let rate = match (many - few) / (long - short) {
-            rate if rate.is_finite() && rate > 0.0 && long > 1.5 * short => rate,
-            // Too close to each other: all of the longest run is work.
-            _ => many / long.max(1e-9),
+
+        let slope = (many - few) / (long - short);
+        let rate = if slope.is_finite() && slope > 0.0 && long > MIN_TIME_RATIO * short {
+            slope
+        } else {
+            // The runs are too close to each other, so all of the longer one counts as work.
+            many / long.max(MIN_RUN_S)
         };
         Self { fixed_s: (short - few / rate).max(0.0), rate }
     }
@@ -108,17 +115,35 @@ impl Line {
     }
 
     /// Moves the rate towards that of a run in which the work took most of the time.
-    fn learn(&mut self, units: f64, other_s: f64, took: Duration) {
-        let expected = units / self.rate;
-        let took = took.as_secs_f64() - other_s - self.fixed_s;
-        if expected > self.fixed_s + other_s && took > 0.0 {
-            self.rate *= (expected / took).clamp(1.0 / MOST_OFF, MOST_OFF).powf(SHARE);
+    fn learn(&mut self, units: f64, transfer_s: f64, took: Duration) {
+        let expected_s = units / self.rate;
+        let actual_s = took.as_secs_f64() - transfer_s - self.fixed_s;
+        if expected_s > self.fixed_s + transfer_s && actual_s > 0.0 {
+            let speedup = (expected_s / actual_s).clamp(1.0 / MAX_DEVIATION, MAX_DEVIATION);
+            self.rate *= speedup.powf(LEARNING_RATE);
         }
     }
 
     fn is_possible(&self) -> bool {
-        self.fixed_s.is_finite() && self.fixed_s >= 0.0 && self.rate.is_finite() && self.rate > 0.0
+        is_time(self.fixed_s) && is_speed(self.rate)
     }
+}
+
+impl Rates {
+    fn is_possible(&self) -> bool {
+        self.cpu.is_possible()
+            && self.gpu.is_possible()
+            && is_time(self.compile_s)
+            && is_time(self.measured_in_s)
+    }
+}
+
+fn is_time(seconds: f64) -> bool {
+    seconds.is_finite() && seconds >= 0.0
+}
+
+fn is_speed(per_second: f64) -> bool {
+    per_second.is_finite() && per_second > 0.0
 }
 
 impl Calibration {
@@ -141,6 +166,7 @@ impl Calibration {
             compute: seconds(rates.gpu.time(work.gpu)),
             download,
         };
+
         let cpu = choice.cpu.as_secs_f64();
         let gpu = choice.gpu().as_secs_f64();
         choice.on_gpu = if was_on_gpu { gpu < cpu * MARGIN } else { gpu * MARGIN < cpu };
@@ -149,12 +175,13 @@ impl Calibration {
 
     /// Records which side ran work of this size, and updates its rate as an exponentially weighted mean.
     pub fn learn(&mut self, work: &Work, on_gpu: bool, took: Duration) {
-        let way: Duration = self.link.time(work.round_trips, work.up, work.down).iter().sum();
+        let transfer = work.transfer_time(&self.link);
         let Some(rates) = self.classes.get_mut(&work.class) else { return };
+
         let size = 1 << work.size();
         if on_gpu {
             rates.gpu_sizes |= size;
-            rates.gpu.learn(work.gpu, way.as_secs_f64(), took);
+            rates.gpu.learn(work.gpu, transfer.as_secs_f64(), took);
         } else {
             rates.gpu_sizes &= !size;
             rates.cpu.learn(work.cpu, 0.0, took);
@@ -164,14 +191,11 @@ impl Calibration {
     /// Whether every figure is plausible. Use it to validate a calibration read from a file.
     #[must_use]
     pub fn is_possible(&self) -> bool {
-        let times = |times: &[f64]| times.iter().all(|s| s.is_finite() && *s >= 0.0);
-        let speeds = [self.link.up, self.link.down].iter().all(|speed| speed.is_finite() && *speed > 0.0);
-        let rates = |rates: &Rates| {
-            rates.cpu.is_possible()
-                && rates.gpu.is_possible()
-                && times(&[rates.compile_s, rates.measured_in_s])
-        };
-        speeds && times(&[self.link.round_trip_s, self.open_s]) && self.classes.values().all(rates)
+        is_speed(self.link.up)
+            && is_speed(self.link.down)
+            && is_time(self.link.round_trip_s)
+            && is_time(self.open_s)
+            && self.classes.values().all(Rates::is_possible)
     }
 }
 

@@ -45,17 +45,15 @@ impl HostWork {
             }
             Task::DenseJoin(pairs) => Self::coding(pairs.distinct_rows(), pairs.left.dim()),
             Task::SparseJoin(pairs, Similarity::Cosine, _) => {
-                let rows = pairs.left().rows() + if pairs.is_triangle() { 0 } else { pairs.right().rows() };
-                Self::coding(
-                    rows,
-                    if is_folded(&pairs) { FOLDED_COLUMNS } else { pairs.left().dim() as usize },
-                )
+                let right_rows = if pairs.is_triangle() { 0 } else { pairs.right().rows() };
+                let columns = if is_folded(&pairs) { FOLDED_COLUMNS } else { pairs.left().dim() as usize };
+                Self::coding(pairs.left().rows() + right_rows, columns)
             }
             Task::CheckRegions { checks, .. } => {
-                let book = checks.iter().find_map(|(_, region)| region.codebook());
-                book.map_or_else(Self::default, |book| {
-                    Self::coding(checks.len() + book.len(), book.dim() as usize)
-                })
+                match checks.iter().find_map(|(_, region)| region.codebook()) {
+                    Some(book) => Self::coding(checks.len() + book.len(), book.dim() as usize),
+                    None => Self::default(),
+                }
             }
             Task::ConflictWindow { pairs, .. } => Self { verified: pairs as f64, ..Self::default() },
             Task::SparseJoin(..) | Task::Int8Quantize(_) | Task::QuantizeDeltas(..) => Self::default(),
@@ -68,7 +66,7 @@ impl HostWork {
 
     /// Its time on one thread.
     pub(super) fn seconds(&self, costs: &HostCosts) -> f64 {
-        let coded = self.coded + if self.kept > costs.resident_values { self.kept } else { 0.0 };
-        coded * costs.coding_s + self.verified * costs.verifying_s
+        let recoded = if self.kept > costs.resident_values { self.kept } else { 0.0 };
+        (self.coded + recoded) * costs.coding_s + self.verified * costs.verifying_s
     }
 }

@@ -47,14 +47,14 @@ impl Accelerator for Toy {
 }
 
 /// Does something with a selector beside a toy and one thread.
-fn beside<T>(is_there: bool, test: impl FnOnce(Both<'_>, &Toy) -> T) -> T {
+fn beside<T>(is_there: bool, test: impl FnOnce(Processors<'_>, &Toy) -> T) -> T {
     let toy = Toy { is_there, opened: AtomicUsize::new(0) };
     let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-    test(Both { accelerator: &toy, engine: &Engine::Scalar, pool: &pool }, &toy)
+    test(Processors { accelerator: &toy, engine: &Engine::Scalar, pool: &pool }, &toy)
 }
 
 fn not_asked(reason: Fallback) -> Decision {
-    Decision { who: Err(reason), choice: None }
+    Decision { offload: Err(reason), choice: None }
 }
 
 #[test]
@@ -64,15 +64,18 @@ fn a_device_is_opened_and_measured_once_the_cpu_has_spent_as_much() {
     let keep = Arc::clone(&kept);
     let selector =
         Selector::new("this CPU", None).on_figures(move |figures| keep.lock().unwrap().push(figures.clone()));
-    beside(true, |both, toy| {
+    beside(true, |processors, toy| {
         for _ in 0..3 {
-            assert_eq!(selector.decide(both, &work, &HostWork::default()), not_asked(Fallback::NotReady));
+            assert_eq!(
+                selector.decide(processors, &work, &HostWork::default()),
+                not_asked(Fallback::NotReady)
+            );
             assert_eq!((toy.opened.load(Relaxed), selector.figures()), (0, None));
             selector.learn(&work, false, OPENING / 3 + Duration::from_millis(1));
         }
-        let decision = selector.decide(both, &work, &HostWork::default());
+        let decision = selector.decide(processors, &work, &HostWork::default());
         let choice = decision.choice.unwrap();
-        assert_eq!(decision.who, if choice.on_gpu { Ok(()) } else { Err(Fallback::Slower) });
+        assert_eq!(decision.offload, if choice.on_gpu { Ok(()) } else { Err(Fallback::Slower) });
         assert_eq!(toy.opened.load(Relaxed), 1);
         let figures = selector.figures().unwrap();
         assert!(figures.is_possible() && figures.classes.contains_key(&Class::CosineBytes), "{figures:?}");
@@ -84,7 +87,10 @@ fn a_device_is_opened_and_measured_once_the_cpu_has_spent_as_much() {
         let other = Work::example(Class::KMeans, 1_000, 384);
         selector.learn(&other, false, MEASURING);
         for _ in 0..2 {
-            assert_eq!(selector.decide(both, &other, &HostWork::default()), not_asked(Fallback::NoVersion));
+            assert_eq!(
+                selector.decide(processors, &other, &HostWork::default()),
+                not_asked(Fallback::NoVersion)
+            );
         }
         // What is learnt later is handed on in the end.
         let expected = choice.cpu;
@@ -101,12 +107,12 @@ fn a_device_is_opened_and_measured_once_the_cpu_has_spent_as_much() {
 fn where_there_is_no_device_nobody_looks_twice() {
     let work = Work::example(Class::CosineBytes, 1_000, 384);
     let selector = Selector::new("this CPU", None);
-    beside(false, |both, toy| {
+    beside(false, |processors, toy| {
         selector.learn(&work, false, OPENING);
         for _ in 0..3 {
-            assert_eq!(selector.decide(both, &work, &HostWork::default()), not_asked(Fallback::Absent));
+            assert_eq!(selector.decide(processors, &work, &HostWork::default()), not_asked(Fallback::Absent));
         }
-        assert_eq!(selector.measure_all(both), Err(Fallback::Absent));
+        assert_eq!(selector.measure_all(processors), Err(Fallback::Absent));
         assert_eq!(toy.opened.load(Relaxed), 1);
         assert!(selector.explain(&work).contains("no GPU"));
     });
@@ -137,15 +143,15 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
     let work = Work { round_trips: 1.0, up: 0.0, down: 0.0, ..Work::example(Class::CosineBytes, 1_000, 384) };
     // 0.19 s against 0.02 s, and half a second until the device is ready.
     let selector = Selector::new("a CPU", Some(figures.clone()));
-    beside(true, |both, toy| {
-        let decision = selector.decide(both, &work, &HostWork::default());
-        assert_eq!((decision.who, toy.opened.load(Relaxed)), (Err(Fallback::Slower), 0));
+    beside(true, |processors, toy| {
+        let decision = selector.decide(processors, &work, &HostWork::default());
+        assert_eq!((decision.offload, toy.opened.load(Relaxed)), (Err(Fallback::Slower), 0));
         assert_eq!(decision.choice.unwrap().cold, Duration::from_millis(500));
         // After three such runs the device would have been worth it. It is another one, so it is measured.
         for _ in 0..3 {
             selector.learn(&work, false, decision.choice.unwrap().cpu);
         }
-        assert!(selector.decide(both, &work, &HostWork::default()).choice.is_some());
+        assert!(selector.decide(processors, &work, &HostWork::default()).choice.is_some());
         assert_eq!(toy.opened.load(Relaxed), 1);
         assert!(selector.remark().unwrap().contains("adapter"));
         assert_ne!(selector.figures().unwrap().classes, figures.classes);
@@ -158,16 +164,16 @@ fn figures_of_an_earlier_process_are_used_cold_and_then_warm() {
     figures.key = Key { adapter, driver, kernels, isa, threads, version, ..figures.key };
     (figures.open_s, figures.classes.get_mut(&Class::CosineBytes).unwrap().compile_s) = (0.0, 0.0);
     let selector = Selector::new("a CPU", Some(figures.clone()));
-    beside(true, |both, toy| {
-        assert_eq!(selector.decide(both, &work, &HostWork::default()).who, Ok(()));
+    beside(true, |processors, toy| {
+        assert_eq!(selector.decide(processors, &work, &HostWork::default()).offload, Ok(()));
         assert_eq!((toy.opened.load(Relaxed), selector.remark()), (1, None));
         assert_eq!(selector.figures().unwrap().classes, figures.classes);
         // Whoever wants to know now does not get what another process saw.
         let rates = || selector.figures().unwrap().classes[&Class::CosineBytes];
-        selector.measure_all(both).unwrap();
+        selector.measure_all(processors).unwrap();
         let measured = rates();
         assert_ne!(measured, figures.classes[&Class::CosineBytes]);
-        selector.measure_all(both).unwrap();
+        selector.measure_all(processors).unwrap();
         assert_eq!(rates(), measured);
     });
 }
@@ -179,9 +185,9 @@ fn no_device_is_fast_enough_if_the_host_takes_as_long_as_the_cpu_alone() {
     // 19.2 s on the CPU, against 3.8 s or 38 s of coding.
     let work = Work::example(Class::CosineBytes, 10_000, 384);
     for (coded_rows, opened) in [(10_000, 1), (100_000, 0)] {
-        beside(true, |both, toy| {
+        beside(true, |processors, toy| {
             Selector::new("a CPU", Some(figures.clone())).decide(
-                both,
+                processors,
                 &work,
                 &HostWork::coding(coded_rows, 384),
             );
@@ -193,7 +199,7 @@ fn no_device_is_fast_enough_if_the_host_takes_as_long_as_the_cpu_alone() {
 #[test]
 fn one_long_call_is_enough_to_open_and_measure_a_device() {
     let work = Work::example(Class::CosineBytes, 100_000, 384);
-    beside(true, |both, _| {
-        assert!(Selector::new("", None).decide(both, &work, &HostWork::default()).choice.is_some())
+    beside(true, |processors, _| {
+        assert!(Selector::new("", None).decide(processors, &work, &HostWork::default()).choice.is_some())
     });
 }

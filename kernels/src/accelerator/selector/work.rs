@@ -1,23 +1,44 @@
 //! Estimates the size of a request from its shape alone.
+//!
+//! The constants are sizes of the device's formats, and estimates. Speeds are [measured](super::measure) at run time.
 
-use crate::accelerator::{FOLDED_COLUMNS, Request, Task, is_folded};
+use std::time::Duration;
+
+use crate::accelerator::{FOLDED_COLUMNS, Link, Request, Task, is_folded};
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::Class;
 use crate::types::{CosineRows, DensePairs, Pairs, Similarity};
 
-/// Rounds of k-means until it has settled, where more are allowed.
+/// Iterations after which k-means is assumed to have converged.
 pub(super) const ROUNDS: usize = 10;
 /// From so many queries on a search is bound by arithmetic rather than by reading the corpus.
 const MANY_QUERIES: usize = 8;
-/// Pairs of sparse rows that the CPU passes over in the time of one product.
-const PASSED_OVER: f64 = 16.0;
-/// Bytes sent and read for each row whenever the nearest-entry filter runs, apart from its codes.
-const FILTER_BYTES: (f64, f64) = (20.0, 64.0);
-/// Bytes of the sums of a verified pair.
-const VERIFIED_BYTES: f64 = 8.0;
+/// Pairs of sparse rows that the CPU skips in the time of one product.
+const SKIPS_PER_PRODUCT: f64 = 16.0;
 /// The share of the columns that the CPU reads before it rules out a pair of a window or a dense join: an estimate.
 const BOUNDED_COLUMNS: f64 = 0.25;
+
+/// Bytes uploaded for each row beside its codes: its terms in a filter, and its checksum weights.
+const ROW_TERMS_BYTES: f64 = 20.0;
+/// Bytes downloaded for each row of a conflict filter: two checksums and a count.
+const ROW_TALLIES_BYTES: f64 = 12.0;
+/// Bytes downloaded for each row whenever the nearest-entry filter runs.
+const SHORTLIST_BYTES: f64 = 64.0;
+/// Bytes of the centroid number of a row.
+const ASSIGNMENT_BYTES: f64 = 4.0;
+/// Bytes of an entry of a list: two rows, or a row and its key.
+const LIST_ENTRY_BYTES: f64 = 8.0;
+/// Bytes of the sums of a verified pair.
+const VERIFIED_BYTES: f64 = 8.0;
+/// Planes of bytes that hold the 16-bit codes of a delta.
+const DELTA_PLANES: f64 = 2.0;
+/// Entries in the list of one query.
+const SEARCH_LIST_ENTRIES: f64 = 512.0;
+/// Pairs that one submission of a dense join compares.
+const JOIN_SUBMISSION_PAIRS: f64 = 4_096.0 * 4_096.0;
+/// Bytes of the list that such a submission returns.
+const JOIN_LIST_BYTES: f64 = 512.0 * 1_024.0;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -36,16 +57,23 @@ pub struct Work {
     pub down: f64,
 }
 
-/// Rows of one side or both.
+/// The size of one side of a comparison.
 #[derive(Debug, Clone, Copy)]
-struct Sides {
+struct BatchSize {
+    rows: usize,
+    entries: usize,
+}
+
+/// The size of a comparison of left rows with right rows.
+#[derive(Debug, Clone, Copy)]
+struct PairShape {
     pairs: f64,
     /// Left rows times right rows.
     rectangle: f64,
     rows: f64,
     dim: f64,
     /// Pairs of entries that meet if positions are spread evenly.
-    meetings: f64,
+    entry_pairs: f64,
 }
 
 impl Work {
@@ -82,7 +110,8 @@ impl Work {
             Task::SparseJoin(pairs, similarity, _) => Some(Self::sparse_join(&pairs, similarity)),
             Task::DenseJoin(pairs) => Some(Self::dense_join(pairs)),
             Task::CheckRegions { checks, hits, misses } => {
-                Self::codebook_checks(checks, (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0))
+                let miss_rate = (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0);
+                Self::codebook_checks(checks, miss_rate)
             }
             Task::KMeans { rows, dim, k, max_iterations } => {
                 Some(Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS)))
@@ -97,7 +126,7 @@ impl Work {
     #[must_use]
     pub fn example(class: Class, rows: usize, dim: usize) -> Self {
         let entries = rows * dim.div_ceil(20);
-        let sparse = || Sides::new((rows, rows), (entries, entries), dim, true);
+        let sparse = || PairShape::triangle(BatchSize { rows, entries }, dim);
         match class {
             Class::ConflictMatrix => Self::conflict_matrix(sparse()),
             Class::CosineBytes | Class::CosineDeltas => Self::cosines(class, rows, dim),
@@ -110,37 +139,33 @@ impl Work {
 
     /// Of several comparisons at once, which are one submission.
     fn conflict_matrices(inputs: &[ConflictInput<'_>]) -> Self {
-        let none = Self::conflict_matrix(Sides::new((0, 0), (0, 0), 0, true));
         let is_verified = inputs.iter().any(ConflictInput::is_verified);
-        let of = |input: &ConflictInput<'_>| {
-            let sides = Sides::of_input(input);
-            let work = Self::conflict_matrix(sides).without_sending(input.bytes_on_device());
-            // The device then computes both halves of a triangle.
-            let pairs = sides.rectangle;
+        let mut total = Self::conflict_matrix(PairShape::triangle(BatchSize { rows: 0, entries: 0 }, 0));
+        for input in inputs {
+            let shape = PairShape::of_input(input);
+            let mut work = Self::conflict_matrix(shape).without_sending(input.bytes_on_device());
             if is_verified {
-                Self { gpu: pairs * sides.dim, down: pairs * VERIFIED_BYTES, ..work }
-            } else {
-                work
+                // The device then computes both halves of a triangle.
+                work.gpu = shape.rectangle * shape.dim;
+                work.down = shape.rectangle * VERIFIED_BYTES;
             }
-        };
-        inputs.iter().map(of).fold(none, |all, one| Self {
-            cpu: all.cpu + one.cpu,
-            gpu: all.gpu + one.gpu,
-            up: all.up + one.up,
-            down: all.down + one.down,
-            ..all
-        })
+
+            total.cpu += work.cpu;
+            total.gpu += work.gpu;
+            total.up += work.up;
+            total.down += work.down;
+        }
+        total
     }
 
-    fn conflict_matrix(sides: Sides) -> Self {
+    fn conflict_matrix(shape: PairShape) -> Self {
         Self {
             class: Class::ConflictMatrix,
-            cpu: sides.cpu(),
-            gpu: sides.pairs * sides.dim,
+            cpu: shape.cpu(),
+            gpu: shape.pairs * shape.dim,
             round_trips: 1.0,
-            // Two planes of bytes, and the rows' table.
-            up: sides.rows * (2.0 * sides.dim + 20.0),
-            down: 12.0 * sides.rows,
+            up: shape.rows * (DELTA_PLANES * shape.dim + ROW_TERMS_BYTES),
+            down: ROW_TALLIES_BYTES * shape.rows,
         }
     }
 
@@ -153,46 +178,48 @@ impl Work {
     }
 
     fn cosines(class: Class, rows: usize, dim: usize) -> Self {
-        let Sides { pairs, rows, dim, .. } = Sides::new((rows, rows), (0, 0), dim, true);
-        let planes = if class == Class::CosineDeltas { 2.0 } else { 1.0 };
-        let up = rows * (planes * dim + 20.0);
-        let down = 12.0 * rows;
+        let PairShape { pairs, rows, dim, .. } = PairShape::triangle(BatchSize { rows, entries: 0 }, dim);
+        let planes = if class == Class::CosineDeltas { DELTA_PLANES } else { 1.0 };
+        let up = rows * (planes * dim + ROW_TERMS_BYTES);
+        let down = ROW_TALLIES_BYTES * rows;
         Self { class, cpu: pairs * dim, gpu: pairs * dim, round_trips: 1.0, up, down }
     }
 
-    /// A corpus that is kept is sent once for many searches, which is nothing to each of them.
+    /// A corpus that is kept is uploaded once for many searches, so its upload is not counted.
     fn search(rows: usize, queries: usize, dim: usize, is_kept: bool) -> Self {
         let class = if queries < MANY_QUERIES { Class::SearchFew } else { Class::SearchMany };
         let rows = rows as f64;
         let queries = queries as f64;
         let dim = dim as f64;
+
         // Few queries take as long as reading the corpus does.
         let products = if class == Class::SearchFew { rows * dim } else { rows * queries * dim };
-        let up = dim * (queries + if is_kept { 0.0 } else { rows });
-        // Lists of 512 rows and keys for each query.
-        Self { class, cpu: products, gpu: products, round_trips: 2.0, up, down: queries * 8.0 * 512.0 }
+        let uploaded_rows = if is_kept { 0.0 } else { rows };
+        let up = dim * (queries + uploaded_rows);
+        let down = queries * LIST_ENTRY_BYTES * SEARCH_LIST_ENTRIES;
+        Self { class, cpu: products, gpu: products, round_trips: 2.0, up, down }
     }
 
-    /// A submission compares 4,096 rows with 4,096, and reads a list of half a MiB.
     fn dense_join(pairs: DensePairs<'_>) -> Self {
         let count = pairs.count() as f64;
         let dim = pairs.left.dim() as f64;
-        let round_trips = (count / f64::from(1 << 24)).ceil();
-        let up = pairs.distinct_rows() as f64 * dim;
-        let down = round_trips * f64::from(1 << 19);
+        let round_trips = (count / JOIN_SUBMISSION_PAIRS).ceil();
         Self {
             class: Class::SearchMany,
             cpu: count * dim * BOUNDED_COLUMNS,
             gpu: count * dim,
             round_trips,
-            up,
-            down,
+            up: pairs.distinct_rows() as f64 * dim,
+            down: round_trips * JOIN_LIST_BYTES,
         }
     }
 
     fn kmeans(rows: usize, k: usize, dim: usize, max_iterations: usize) -> Self {
         let rounds = max_iterations.clamp(1, ROUNDS) as f64;
-        let (rows, k, dim) = (rows as f64, k.min(rows) as f64, dim as f64);
+        let k = k.min(rows) as f64;
+        let rows = rows as f64;
+        let dim = dim as f64;
+
         let products = rows * k * dim * rounds;
         Self {
             class: Class::KMeans,
@@ -200,13 +227,17 @@ impl Work {
             gpu: products,
             round_trips: rounds,
             up: rows * dim + rounds * k * dim,
-            down: 4.0 * rows * rounds,
+            down: ASSIGNMENT_BYTES * rows * rounds,
         }
     }
 
     /// The nearest entry of each row. Rows are coded and sent once, entries in every round.
     fn nearest(rows: usize, entries: usize, dim: usize, rounds: usize) -> Self {
-        let [rows, entries, dim, rounds] = [rows, entries, dim, rounds].map(|count| count as f64);
+        let rows = rows as f64;
+        let entries = entries as f64;
+        let dim = dim as f64;
+        let rounds = rounds as f64;
+
         let products = rows * entries * dim * rounds;
         let coded = (rows + rounds * entries) * dim;
         Self {
@@ -214,30 +245,30 @@ impl Work {
             cpu: products,
             gpu: products,
             round_trips: rounds,
-            up: coded + FILTER_BYTES.0 * rows * rounds,
-            down: FILTER_BYTES.1 * rows * rounds,
+            up: coded + ROW_TERMS_BYTES * rows * rounds,
+            down: SHORTLIST_BYTES * rows * rounds,
         }
     }
 
-    fn all_pairs(sides: Sides) -> Self {
-        let bytes = sides.dim / 8.0;
+    fn all_pairs(shape: PairShape) -> Self {
+        let bytes = shape.dim / f64::from(u8::BITS);
         Self {
             class: Class::AllPairs,
-            cpu: sides.cpu(),
-            gpu: sides.pairs * bytes,
+            cpu: shape.cpu(),
+            gpu: shape.pairs * bytes,
             round_trips: 1.0,
-            up: sides.rows * bytes,
-            down: 8.0 * sides.rows,
+            up: shape.rows * bytes,
+            down: LIST_ENTRY_BYTES * shape.rows,
         }
     }
 
     fn sparse_join(pairs: &Pairs<'_>, similarity: Similarity) -> Self {
-        let sides = Sides::of_pairs(pairs);
+        let shape = PairShape::of_pairs(pairs);
         match similarity {
-            Similarity::Jaccard => Self::all_pairs(sides),
+            Similarity::Jaccard => Self::all_pairs(shape),
             Similarity::Cosine => {
-                let columns = if is_folded(pairs) { FOLDED_COLUMNS as f64 } else { sides.dim };
-                Self::directions(sides.cpu(), sides.pairs, sides.rows, columns)
+                let columns = if is_folded(pairs) { FOLDED_COLUMNS as f64 } else { shape.dim };
+                Self::directions(shape.cpu(), shape.pairs, shape.rows, columns)
             }
         }
     }
@@ -249,15 +280,21 @@ impl Work {
         let points = 1.0 + books.count() as f64;
         let entries = book.len() as f64;
         let dim = f64::from(book.dim());
-        let cpu = points * (1.0 + miss_rate * entries / 2.0) * dim / PASSED_OVER;
+
+        let cpu = points * (1.0 + miss_rate * entries / 2.0) * dim / SKIPS_PER_PRODUCT;
         Some(Self::directions(cpu, points * entries, points + entries, dim))
     }
 
     /// The cosine filter runs the tiles of the Jaccard index on rows of one byte for each column.
     fn directions(cpu: f64, pairs: f64, rows: f64, columns: f64) -> Self {
-        let gpu = pairs * columns;
-        let up = rows * columns;
-        Self { class: Class::AllPairs, cpu, gpu, round_trips: 1.0, up, down: 8.0 * rows }
+        Self {
+            class: Class::AllPairs,
+            cpu,
+            gpu: pairs * columns,
+            round_trips: 1.0,
+            up: rows * columns,
+            down: LIST_ENTRY_BYTES * rows,
+        }
     }
 
     /// The same work where so many bytes are on the device already.
@@ -265,39 +302,49 @@ impl Work {
         Self { up: self.up - bytes as f64, ..self }
     }
 
-    /// Which power of two the work is next above: works of one size are alike enough to remember who did them.
+    /// The expected time of its round trips, upload and download together.
+    pub(super) fn transfer_time(&self, link: &Link) -> Duration {
+        link.time(self.round_trips, self.up, self.down).iter().sum()
+    }
+
+    /// ⌊log₂⌋ of the CPU's units. The selector remembers for each such size which side ran it last.
     pub(super) fn size(&self) -> u32 {
         // At most 63: a shift of one u64.
         (self.cpu.max(1.0) as u64).max(1).ilog2()
     }
 }
 
-impl Sides {
-    fn new(rows: (usize, usize), entries: (usize, usize), dim: usize, is_triangle: bool) -> Self {
-        let left = rows.0 as f64;
-        let right = rows.1 as f64;
+impl PairShape {
+    fn new(left: BatchSize, right: BatchSize, dim: usize, is_triangle: bool) -> Self {
+        let left_rows = left.rows as f64;
+        let right_rows = right.rows as f64;
         let dim = dim as f64;
         let half = if is_triangle { 0.5 } else { 1.0 };
         Self {
-            pairs: half * left * right,
-            rectangle: left * right,
-            rows: if is_triangle { left } else { left + right },
+            pairs: half * left_rows * right_rows,
+            rectangle: left_rows * right_rows,
+            rows: if is_triangle { left_rows } else { left_rows + right_rows },
             dim,
-            meetings: half * entries.0 as f64 * entries.1 as f64 / dim.max(1.0),
+            entry_pairs: half * left.entries as f64 * right.entries as f64 / dim.max(1.0),
         }
+    }
+
+    /// The pairs i < j of one batch.
+    fn triangle(batch: BatchSize, dim: usize) -> Self {
+        Self::new(batch, batch, dim, true)
     }
 
     fn of_input(input: &ConflictInput<'_>) -> Self {
         match &input.comparison {
             AnyComparison::Sparse(job) => Self::new(
-                (job.left.rows(), job.right.rows()),
-                (job.left.nnz(), job.right.nnz()),
+                BatchSize { rows: job.left.rows(), entries: job.left.nnz() },
+                BatchSize { rows: job.right.rows(), entries: job.right.nnz() },
                 job.left.dim() as usize,
                 job.triangle,
             ),
             AnyComparison::Deltas(job) => Self::new(
-                (job.left.rows(), job.right.rows()),
-                (job.left.indices().len(), job.right.indices().len()),
+                BatchSize { rows: job.left.rows(), entries: job.left.indices().len() },
+                BatchSize { rows: job.right.rows(), entries: job.right.indices().len() },
                 job.left.dim() as usize,
                 job.triangle,
             ),
@@ -305,13 +352,13 @@ impl Sides {
     }
 
     fn of_pairs(pairs: &Pairs<'_>) -> Self {
-        let (left, right) = (pairs.left(), pairs.right());
-        let rows = (left.rows(), right.rows());
-        Self::new(rows, (left.nnz(), right.nnz()), left.dim() as usize, pairs.is_triangle())
+        let left = BatchSize { rows: pairs.left().rows(), entries: pairs.left().nnz() };
+        let right = BatchSize { rows: pairs.right().rows(), entries: pairs.right().nnz() };
+        Self::new(left, right, pairs.left().dim() as usize, pairs.is_triangle())
     }
 
     fn cpu(&self) -> f64 {
-        self.meetings + self.pairs / PASSED_OVER
+        self.entry_pairs + self.pairs / SKIPS_PER_PRODUCT
     }
 }
 

@@ -63,6 +63,7 @@ impl<I: Instruction> Kernel for I {
         for r in 0..R {
             sums[r] = cast([I::start(rows[r][product.stride - 1].start); 16]);
         }
+
         for (step, quads) in product.panel.as_chunks::<4>().0.iter().enumerate() {
             prefetch(quads, product.ahead);
             let mut words = [int8x16_t::zeroed(); R];
@@ -74,6 +75,7 @@ impl<I: Instruction> Kernel for I {
             add::<I, R, 2>(self, &mut sums, cast(quads[2]), &words);
             add::<I, R, 3>(self, &mut sums, cast(quads[3]), &words);
         }
+
         for r in 0..R {
             out[r] = cast(sums[r]);
         }

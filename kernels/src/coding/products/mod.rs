@@ -1,4 +1,7 @@
 //! The exact products of listed rows with a panel. Four columns of a row are broadcast against the panel's lanes.
+//!
+//! A [`Multiplier`] gives large batches to the AMX tiles, if there are any. Otherwise a [`Product`] cuts the list into
+//! groups of rows whose sums fit the registers, and runs the level's [`Kernel`] on each.
 
 use bytemuck::cast_slice;
 
@@ -17,6 +20,8 @@ pub(super) mod x86;
 pub(crate) const BATCH: usize = SIDE;
 /// With fewer rows a tile is too empty to repay copying them.
 const MIN_TILE_ROWS: usize = 8;
+/// Prefetch distance in panels that are not in a cache, in bytes.
+const STREAMING_AHEAD: usize = 4096;
 
 /// The products of one row with a panel.
 pub(crate) type Dots = [i32; PANEL];
@@ -50,7 +55,7 @@ impl<'a> Multiplier<'a> {
 
     /// For one pass over panels that are not in a cache.
     pub(crate) fn streaming(level: Level, panels: &'a Panels) -> Self {
-        Self { ahead: 4096, ..Self::new(level, panels) }
+        Self { ahead: STREAMING_AHEAD, ..Self::new(level, panels) }
     }
 
     /// The products of at most [`BATCH`] listed rows with a panel. `continues` says that the last call had the same
@@ -80,21 +85,30 @@ impl<'a> Multiplier<'a> {
             ahead: self.ahead,
             is_half: self.panels.len - panel * PANEL <= PANEL / 2,
         };
-        if let (Some(tiles), Some(pairs), MIN_TILE_ROWS..) = (&mut self.tiles, &self.panels.tiles, list.len())
+
+        if let Some(tiles) = &mut self.tiles
+            && let Some(pairs) = &self.panels.tiles
+            && list.len() >= MIN_TILE_ROWS
         {
-            for (at, &row) in list.iter().enumerate().take_while(|_| !continues) {
-                let row = &segments[row as usize * stride..][..stride];
-                let start = (!self.level.lacks_vnni()).then_some(row[stride - 1].start);
-                tiles.rows.set_lines(at, row.iter().map(|segment| segment.quads), start);
-                product.prefetch(at);
+            if !continues {
+                for (at, &row) in list.iter().enumerate() {
+                    let row = &segments[row as usize * stride..][..stride];
+                    let start = (!self.level.lacks_vnni()).then_some(row[stride - 1].start);
+                    tiles.rows.set_lines(at, row.iter().map(|segment| segment.quads), start);
+                    product.prefetch(at);
+                }
             }
+
+            // A tile holds two panels, so the call for an even panel has computed the next one too.
             if !continues || panel.is_multiple_of(2) {
                 tiles.rows.block(0).times(self.level, pairs.panel(panel / 2), &mut tiles.dots.0);
             }
-            dots.iter_mut().zip(&tiles.dots.0).for_each(|(out, both)| *out = cast_slice(both)[panel % 2]);
-            return dots;
+            for (out, both) in dots.iter_mut().zip(&tiles.dots.0) {
+                *out = cast_slice(both)[panel % 2];
+            }
+        } else {
+            product.multiply(self.level, dots);
         }
-        product.multiply(self.level, dots);
         dots
     }
 }
@@ -171,18 +185,22 @@ impl Product<'_> {
         for (row, &number) in rows.iter_mut().zip(&self.list[first..][..R]) {
             *row = &self.segments[number as usize * self.stride..][..self.stride];
         }
+
         let upcoming = self.upcoming.get(first..first + R).unwrap_or_default();
         let mut ahead = self.ahead;
         match upcoming.first().zip(upcoming.last()) {
             // The kernel prefetches a panel's worth of bytes as it goes, which a burst before it would hold up.
             Some((&next, &last)) if last - next < PANEL as u32 - 2 => {
-                ahead = self.segments[next as usize * self.stride..]
-                    .as_ptr()
-                    .addr()
-                    .wrapping_sub(self.panel.as_ptr().addr());
+                let next_row = self.segments[next as usize * self.stride..].as_ptr();
+                ahead = next_row.addr().wrapping_sub(self.panel.as_ptr().addr());
             }
-            _ => (first..first + upcoming.len()).for_each(|at| self.prefetch(at)),
+            _ => {
+                for at in first..first + upcoming.len() {
+                    self.prefetch(at);
+                }
+            }
         }
+
         kernel.times(rows, &Product { ahead, ..*self }, &mut out[first..].as_chunks_mut().0[0]);
         R
     }

@@ -14,11 +14,13 @@ use crate::simd::tile::vnni::Dpbusd;
 pub(super) fn multiply(level: Level, product: &Product<'_>, out: &mut [Dots]) {
     let is_band = product.panel.len() == 16 && product.upcoming.is_empty() && product.ahead == 0;
     match level {
-        Level::Avx2(token) if product.is_half => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
+        Level::Avx2(token) if product.is_half => {
+            token.vectorize(RunKernel(Wrapping::<_, 1>(token), product, out))
+        }
         Level::Avx2(token) if is_band => token.vectorize(OneSegment::<_, 2, 4>(token, product, out)),
         Level::Avx512(token) if is_band => token.vectorize(OneSegment::<_, 1, 1>(token, product, out)),
-        Level::Avx2(token) => token.vectorize(Run(Wrapping::<_, 2>(token), product, out)),
-        Level::Avx512(token) => token.vectorize(Run(Wrapping::<_, 1>(token), product, out)),
+        Level::Avx2(token) => token.vectorize(RunKernel(Wrapping::<_, 2>(token), product, out)),
+        Level::Avx512(token) => token.vectorize(RunKernel(Wrapping::<_, 1>(token), product, out)),
         Level::AvxVnni(_, token) => with_vnni::<_, 2>(token, product, out),
         Level::CascadeLake(_, token) => with_vnni::<_, 1>(token, product, out),
         Level::Avx512Vnni(_, token) => with_vnni::<_, 1>(token.vnni(), product, out),
@@ -27,17 +29,18 @@ pub(super) fn multiply(level: Level, product: &Product<'_>, out: &mut [Dots]) {
 }
 
 fn with_vnni<S: Dpbusd, const V: usize>(token: S, product: &Product<'_>, out: &mut [Dots]) {
-    token.run(Run(Vnni::<S, V>(token), product, out));
+    token.run(RunKernel(Vnni::<S, V>(token), product, out));
 }
 
-struct Run<'a, K>(K, &'a Product<'a>, &'a mut [Dots]);
+struct RunKernel<'a, K>(K, &'a Product<'a>, &'a mut [Dots]);
 
-impl<K: Kernel> pulp::NullaryFnOnce for Run<'_, K> {
+impl<K: Kernel> pulp::NullaryFnOnce for RunKernel<'_, K> {
     type Output = ();
 
     #[inline(always)]
     fn call(self) {
-        self.1.run(self.0, self.2);
+        let Self(kernel, product, out) = self;
+        product.run(kernel, out);
     }
 }
 
@@ -74,6 +77,7 @@ impl<S: Madd, const V: usize> Kernel for Wrapping<S, V> {
                 }
             }
         }
+
         for r in 0..R {
             out[r][..V * S::LANES].copy_from_slice(cast_slice(&totals[r]));
         }
@@ -89,9 +93,11 @@ impl<S: Madd, const V: usize, const R: usize> pulp::NullaryFnOnce for OneSegment
 
     #[inline(always)]
     fn call(self) {
-        let Self(simd, product @ &Product { segments, list, .. }, out) = self;
+        let Self(simd, product, out) = self;
+        let Product { segments, list, .. } = *product;
         let panel: [[S::Words; V]; 16] = pod_read_unaligned(cast_slice(product.panel));
         let (groups, rest) = list.as_chunks::<R>();
+
         for (&rows, out) in groups.iter().zip(out.as_chunks_mut::<R>().0) {
             let mut sums = [[S::Words::zeroed(); V]; R];
             for r in 0..R {
@@ -111,6 +117,7 @@ impl<S: Madd, const V: usize, const R: usize> pulp::NullaryFnOnce for OneSegment
                 }
             }
         }
+
         Product { list: rest, ..*product }.run(Wrapping::<S, V>(simd), &mut out[R * groups.len()..]);
     }
 }
@@ -129,6 +136,7 @@ impl<S: Dpbusd, const V: usize> Kernel for Vnni<S, V> {
         for r in 0..R {
             sums[r] = [simd.splat(rows[r][product.stride - 1].start); V];
         }
+
         for (segment, quads) in product.panel.chunks(16).enumerate() {
             let mut words = [&[0; 16]; R];
             for r in 0..R {
@@ -144,6 +152,7 @@ impl<S: Dpbusd, const V: usize> Kernel for Vnni<S, V> {
                 }
             }
         }
+
         for r in 0..R {
             out[r] = cast(sums[r]);
         }

@@ -12,7 +12,11 @@ pub(crate) fn entry_cone<'a>(
     point: Point<'_>,
     region: Region<'a>,
 ) -> Option<(&'a ConsensusCodebook, Decimal)> {
-    let book = region.codebook().filter(|book| !book.is_empty() && book.dim() == point.dim())?;
+    let book = region.codebook()?;
+    if book.is_empty() || book.dim() != point.dim() {
+        return None;
+    }
+
     // A ball of radius r around x is seen from the origin within the angle whose sine is r / ‖x‖.
     let of_sine = |sine: f64| 1.0 - sine * sine;
     let squared_cosine = match region {
@@ -28,9 +32,13 @@ pub(crate) fn entry_cone<'a>(
         }
         _ => return None,
     };
+
     // A zero point has made it infinite or not a number, which the cast turns into 0.
     let cosine = ((squared_cosine - FLOAT_ERROR).sqrt() * 1e4) as i32;
-    (cosine > 0).then(|| (book, Decimal::from_ten_thousandths(cosine.min(10_000))))
+    if cosine <= 0 {
+        return None;
+    }
+    Some((book, Decimal::from_ten_thousandths(cosine.min(10_000))))
 }
 
 impl Point<'_> {

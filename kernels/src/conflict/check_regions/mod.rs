@@ -2,6 +2,9 @@
 //!
 //! Dot products and squared norms are integers below 2⁵⁰ times a power of two, so f64 holds them exactly. Each test
 //! compares two products of sums of such terms, which [`product_at_most`] decides exactly.
+//!
+//! [`point`] computes the terms, and [`entries`] searches codebooks. `cone` bounds the angle to a passing entry, for
+//! the GPU's filter.
 
 #[cfg(feature = "gpu")]
 mod cone;
@@ -17,8 +20,10 @@ pub use point::Point;
 
 use crate::exact::product_at_most;
 use crate::types::{ConsensusCodebook, Decimal, DeltaVector, KernelError, Metric};
-use entries::Reach;
+use entries::Tolerance;
 
+/// 1 as a [`Decimal`].
+const ONE: i64 = 10_000;
 /// The square of the unit of a [`Decimal`], inverted.
 const DECIMAL_SQUARED: f64 = 1e8;
 
@@ -138,35 +143,58 @@ fn check(
     candidates: &[u32],
     recent: &mut RecentEntries,
 ) -> Result<Option<Outside>, KernelError> {
-    let outside = |value, bound| Outside { value, bound, index: None };
-    Ok(match region {
-        Region::Ball { radius } => {
-            check_finite(&[radius])?;
-            let norm = point.squared_norm();
-            let inside = radius >= 0.0 && product_at_most(&[&norm], &[&[radius], &[radius]]);
-            (!inside).then(|| outside(root(&norm), radius))
-        }
-        Region::Cone { axis, min_cosine } => {
-            point.check_dim(axis.dim() as usize)?;
-            let [axis_norm, ..] = Point::at(axis).squared_norm();
-            let pair = Pair { dot: point.dot(axis), norm: point.squared_norm(), other_norm: axis_norm };
-            let inside = pair.cosine_at_least(signed_square(min_cosine.ten_thousandths().into()));
-            (!inside).then(|| outside(pair.cosine(), min_cosine.to_f64()))
-        }
-        Region::Box { lower, upper } => outside_box(point, lower, upper)?,
-        Region::HalfSpace { normal, offset } => {
-            check_finite(&[offset])?;
-            point.check_dim(normal.dim() as usize)?;
-            let dot = point.dot(normal);
-            (!product_at_most(&[&dot], &[&[offset]])).then(|| outside(dot[0] + dot[1], offset))
-        }
+    match region {
+        Region::Ball { radius } => outside_ball(point, radius),
+        Region::Cone { axis, min_cosine } => outside_cone(point, axis, min_cosine),
+        Region::Box { lower, upper } => outside_box(point, lower, upper),
+        Region::HalfSpace { normal, offset } => outside_half_space(point, normal, offset),
         Region::NearEntry { book, metric, radius } => {
-            recent.search(point, book, metric, Reach::Distance(radius), candidates)?
+            recent.search(point, book, metric, Tolerance::Distance(radius), candidates)
         }
         Region::Reconstructed { book, metric, max_error } => {
-            recent.search(point, book, metric, Reach::Error(max_error), candidates)?
+            recent.search(point, book, metric, Tolerance::Error(max_error), candidates)
         }
-    })
+    }
+}
+
+fn outside_ball(point: Point<'_>, radius: f64) -> Result<Option<Outside>, KernelError> {
+    check_finite(&[radius])?;
+
+    let norm = point.squared_norm();
+    if radius >= 0.0 && product_at_most(&[&norm], &[&[radius], &[radius]]) {
+        return Ok(None);
+    }
+    Ok(Some(Outside { value: root(&norm), bound: radius, index: None }))
+}
+
+fn outside_cone(
+    point: Point<'_>,
+    axis: &DeltaVector,
+    min_cosine: Decimal,
+) -> Result<Option<Outside>, KernelError> {
+    point.check_dim(axis.dim() as usize)?;
+
+    let [axis_norm, ..] = Point::at(axis).squared_norm();
+    let pair = PairTerms { dot: point.dot(axis), norm: point.squared_norm(), other_norm: axis_norm };
+    if pair.cosine_at_least(signed_square(min_cosine.ten_thousandths().into())) {
+        return Ok(None);
+    }
+    Ok(Some(Outside { value: pair.cosine(), bound: min_cosine.to_f64(), index: None }))
+}
+
+fn outside_half_space(
+    point: Point<'_>,
+    normal: &DeltaVector,
+    offset: f64,
+) -> Result<Option<Outside>, KernelError> {
+    check_finite(&[offset])?;
+    point.check_dim(normal.dim() as usize)?;
+
+    let dot = point.dot(normal);
+    if product_at_most(&[&dot], &[&[offset]]) {
+        return Ok(None);
+    }
+    Ok(Some(Outside { value: dot[0] + dot[1], bound: offset, index: None }))
 }
 
 fn outside_box(point: Point<'_>, lower: &[f64], upper: &[f64]) -> Result<Option<Outside>, KernelError> {
@@ -176,21 +204,26 @@ fn outside_box(point: Point<'_>, lower: &[f64], upper: &[f64]) -> Result<Option<
             point.check_dim(bounds.len())?;
         }
     }
+
+    // A vector whose extremes satisfy every bound is inside.
     let is_in_cube = |(least, greatest)| {
         lower.iter().all(|&bound| bound <= least) && upper.iter().all(|&bound| greatest <= bound)
     };
     if point.range().is_some_and(is_in_cube) {
         return Ok(None);
     }
+
     let mut worst = None;
     let mut worst_excess = 0.0;
-    point.for_components(lower.len().max(upper.len()) > 1, |index, value, rest| {
+    let has_bound_per_component = lower.len().max(upper.len()) > 1;
+    point.for_components(has_bound_per_component, |index, value, rest| {
         for (bounds, side) in [(lower, -1.0), (upper, 1.0)] {
             let Some(&bound) = bounds.get(index as usize).or(bounds.first()) else { continue };
             // The sign is exact: `rest` is at most half the distance from `value` to the next f64 on its side.
             let excess = side * (value - bound + rest);
             if excess > worst_excess {
-                (worst, worst_excess) = (Some(Outside { value, bound, index: Some(index) }), excess);
+                worst = Some(Outside { value, bound, index: Some(index) });
+                worst_excess = excess;
             }
         }
     });
@@ -198,8 +231,10 @@ fn outside_box(point: Point<'_>, lower: &[f64], upper: &[f64]) -> Result<Option<
 }
 
 fn check_finite(bounds: &[f64]) -> Result<(), KernelError> {
-    let position = bounds.iter().position(|bound| !bound.is_finite());
-    position.map_or(Ok(()), |position| Err(KernelError::NonFinite { position }))
+    match bounds.iter().position(|bound| !bound.is_finite()) {
+        Some(position) => Err(KernelError::NonFinite { position }),
+        None => Ok(()),
+    }
 }
 
 /// The root of a sum that is not negative, though it may be once rounded.
@@ -210,19 +245,19 @@ fn root(terms: &[f64]) -> f64 {
 
 /// t · |t| of a cosine in ten-thousandths. All cosines beyond ±1 act alike.
 fn signed_square(cosine: i64) -> f64 {
-    let cosine = cosine.clamp(-10_001, 10_001);
+    let cosine = cosine.clamp(-ONE - 1, ONE + 1);
     (cosine * cosine.abs()) as f64
 }
 
 /// A point and another vector, as exact terms of their dot product and their squared norms.
 #[derive(Debug, Clone, Copy)]
-struct Pair {
+struct PairTerms {
     dot: [f64; 2],
     norm: [f64; 3],
     other_norm: f64,
 }
 
-impl Pair {
+impl PairTerms {
     /// Whether cos · |cos| · 10⁸ ≥ `least`.
     #[inline]
     fn cosine_at_least(&self, least: f64) -> bool {

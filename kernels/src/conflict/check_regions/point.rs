@@ -26,7 +26,8 @@ impl<'a> Point<'a> {
     /// Dimensions that differ.
     pub fn step(from: &'a DeltaVector, to: &'a DeltaVector) -> Result<Self, KernelError> {
         let step = Self { to, from };
-        step.check_dim(from.dim() as usize).map(|()| step)
+        step.check_dim(from.dim() as usize)?;
+        Ok(step)
     }
 
     /// Number of components.
@@ -53,16 +54,18 @@ impl<'a> Point<'a> {
 
     /// The position and sign of a plain vector's largest component, as one number. `None` for a step or a zero vector.
     pub(super) fn peak(self) -> Option<usize> {
-        let (least, greatest) = code_range(self.plain()?);
+        let vector = self.plain()?;
+        let (least, greatest) = code_range(vector);
         let peak = if greatest >= -least { greatest } else { least };
-        let at = self.to.codes().iter().position(|&code| code == peak)?;
-        Some(2 * self.to.indices()[at] as usize + usize::from(peak < 0))
+        let at = vector.codes().iter().position(|&code| code == peak)?;
+        Some(2 * vector.indices()[at] as usize + usize::from(peak < 0))
     }
 
     /// The least and the greatest component of a plain vector, exactly. `None` for a step.
     pub(super) fn range(self) -> Option<(f64, f64)> {
-        let (least, greatest) = code_range(self.plain()?);
-        Some((f64::from(least) * unit(self.to), f64::from(greatest) * unit(self.to)))
+        let vector = self.plain()?;
+        let (least, greatest) = code_range(vector);
+        Some((f64::from(least) * unit(vector), f64::from(greatest) * unit(vector)))
     }
 
     fn plain(self) -> Option<&'a DeltaVector> {
@@ -77,14 +80,18 @@ impl<'a> Point<'a> {
             |vector: &'a DeltaVector| vector.indices().iter().copied().zip(vector.values()).peekable();
         let mut to = components(self.to);
         let mut from = components(self.from);
+
         let mut index = 0;
         while index < self.dim() {
             let stored = [&mut to, &mut from].map(|vector| vector.next_if(|&(at, _)| at == index));
             let [a, b] = stored.map(|component| component.map_or(0.0, |(_, value)| f64::from(value)));
+
             // Knuth's two-sum of a and −b.
             let value = a - b;
             let b_part = a - value;
-            visit(index, value, (a - (value + b_part)) + (b_part - b));
+            let rest = (a - (value + b_part)) + (b_part - b);
+            visit(index, value, rest);
+
             index = match stored {
                 [None, None] if !all_zeros => {
                     let next = to.peek().into_iter().chain(from.peek()).map(|&(at, _)| at).min();
@@ -103,12 +110,13 @@ pub(super) fn unit(vector: &DeltaVector) -> f64 {
 
 /// The least and the greatest code, counting the zeros that are not stored.
 fn code_range(vector: &DeltaVector) -> (i16, i16) {
-    let first =
-        vector.codes().first().filter(|_| vector.nnz() == vector.dim() as usize).map_or(0, |&code| code);
-    vector
-        .codes()
-        .iter()
-        .fold((first, first), |(least, greatest), &code| (least.min(code), greatest.max(code)))
+    let is_dense = vector.nnz() == vector.dim() as usize;
+    let first = match vector.codes().first() {
+        Some(&code) if is_dense => code,
+        _ => 0,
+    };
+    let widen = |(least, greatest): (i16, i16), &code: &i16| (least.min(code), greatest.max(code));
+    vector.codes().iter().fold((first, first), widen)
 }
 
 /// Of two vectors of one dimension, exactly.
@@ -116,6 +124,7 @@ fn dot(a: &DeltaVector, b: &DeltaVector) -> f64 {
     if a.is_zero() || b.is_zero() {
         return 0.0;
     }
+
     let (short, long) = if a.nnz() <= b.nnz() { (a, b) } else { (b, a) };
     let product = |(a, b): (i16, i16)| i64::from(a) * i64::from(b);
     let sum = if short.indices() == long.indices() {

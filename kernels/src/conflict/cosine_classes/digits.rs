@@ -38,14 +38,18 @@ use crate::types::{CosineRows, DeltaBatch};
 
 /// Greatest code; its digits are 127 and 127.
 const MAX_CODE: f32 = 32_639.0;
+/// What the arithmetic in f32 adds to the bound of a cosine, with one digit and with two.
 const COARSE_ROUNDING: f32 = 1.0 / (1u32 << 19) as f32;
 const FINE_ROUNDING: f32 = 1.0 / (1u32 << 16) as f32;
 /// Greatest components of rows whose f32 sums stay in range.
-const ORDINARY: std::ops::RangeInclusive<f32> = 1.0 / (1u64 << 40) as f32..=(1u64 << 60) as f32;
+const SAFE_MAGNITUDES: std::ops::RangeInclusive<f32> = 1.0 / (1u64 << 40) as f32..=(1u64 << 60) as f32;
 /// Raises a computed norm above the true one.
-const RAISE: f64 = 1.0 + 1.0 / 64.0;
+const NORM_MARGIN: f64 = 1.0 + 1.0 / 64.0;
 /// Sums side by side.
 const LANES: usize = 16;
+/// The layers of the two digits in a block or a panel.
+const HIGH: usize = 0;
+const LOW: usize = 1;
 
 /// The digits of all rows, packed for both sides of a product.
 pub(super) struct Digits {
@@ -71,14 +75,18 @@ pub(super) struct Precision {
 
 /// Products of a block of rows with a panel: high by high digits, high by low and low by high.
 #[derive(Clone, Default)]
-pub(super) struct Products([Aligned; 3]);
+pub(super) struct DigitProducts {
+    high_high: Aligned,
+    high_low: Aligned,
+    low_high: Aligned,
+}
 
-impl Products {
+impl DigitProducts {
     /// Of the high digits of row `lane` of the block.
     #[inline(always)]
     pub(super) fn coarse(&self, lane: usize) -> [f32; SIDE] {
         let mut values = [0.0; SIDE];
-        for (value, &dot) in values.iter_mut().zip(&self.0[0].0[lane]) {
+        for (value, &dot) in values.iter_mut().zip(&self.high_high.0[lane]) {
             *value = dot as f32;
         }
         values
@@ -87,13 +95,13 @@ impl Products {
     /// Of both digits of row `lane` of the block.
     #[inline(always)]
     pub(super) fn fine(&self, lane: usize) -> [f32; SIDE] {
-        let [high, mixed, mixed_too] = &self.0;
-        let high = &high.0[lane];
-        let mixed = &mixed.0[lane];
-        let mixed_too = &mixed_too.0[lane];
+        let high = &self.high_high.0[lane];
+        let high_low = &self.high_low.0[lane];
+        let low_high = &self.low_high.0[lane];
+
         let mut values = [0.0; SIDE];
         for (at, value) in values.iter_mut().enumerate() {
-            *value = 65_536.0 * high[at] as f32 + 256.0 * mixed[at] as f32 + 256.0 * mixed_too[at] as f32;
+            *value = 65_536.0 * high[at] as f32 + 256.0 * high_low[at] as f32 + 256.0 * low_high[at] as f32;
         }
         values
     }
@@ -105,11 +113,13 @@ impl Digits {
         let (left, right, scales) =
             pack_both_sides(rows.rows(), rows.dim(), digits, |block, codes, depth| {
                 let mut scales = [Scales::default(); SIDE];
-                level.dispatch(Encode { rows, block, codes, depth, scales: &mut scales });
+                level.dispatch(EncodeDigits { rows, block, codes, depth, scales: &mut scales });
                 scales
             });
+
         let precision = |of: fn(&Scales) -> (f32, f32), rounding| {
-            let [mut inverse, mut error] = [(); 2].map(|()| AlignedBuf::<[f32; SIDE]>::zeroed(scales.len()));
+            let mut inverse = AlignedBuf::<[f32; SIDE]>::zeroed(scales.len());
+            let mut error = AlignedBuf::<[f32; SIDE]>::zeroed(scales.len());
             for (block, scales) in scales.iter().enumerate() {
                 for (lane, scales) in scales.iter().enumerate() {
                     (inverse[block][lane], error[block][lane]) = of(scales);
@@ -134,8 +144,14 @@ impl Digits {
 
     /// The products of the high digits.
     #[inline(always)]
-    pub(super) fn coarse(&self, level: Level, block: usize, panel: usize, out: &mut Products) -> &Precision {
-        self.times(level, (block, 0), (panel, 0), &mut out.0[0]);
+    pub(super) fn coarse(
+        &self,
+        level: Level,
+        block: usize,
+        panel: usize,
+        out: &mut DigitProducts,
+    ) -> &Precision {
+        self.times(level, block, HIGH, panel, HIGH, &mut out.high_high);
         &self.coarse
     }
 
@@ -146,28 +162,35 @@ impl Digits {
         level: Level,
         block: usize,
         panel: usize,
-        out: &mut Products,
+        out: &mut DigitProducts,
     ) -> Option<&Precision> {
         if self.digits == 1 {
             return None;
         }
-        self.times(level, (block, 0), (panel, 1), &mut out.0[1]);
-        self.times(level, (block, 1), (panel, 0), &mut out.0[2]);
+        self.times(level, block, HIGH, panel, LOW, &mut out.high_low);
+        self.times(level, block, LOW, panel, HIGH, &mut out.low_high);
         Some(&self.fine)
     }
 
     /// The products of one digit of a block with one digit of a panel.
     #[inline(always)]
-    fn times(&self, level: Level, block: (usize, usize), panel: (usize, usize), out: &mut Aligned) {
-        let at = |(number, digit)| self.digits * number + digit;
-        let mut left = self.rows.block(at(block));
-        left.rows = SIDE.min(self.len - block.0 * SIDE); // the layers are filled up to whole blocks
-        left.times(level, self.panels.panel(at(panel)), &mut out.0);
+    fn times(
+        &self,
+        level: Level,
+        block: usize,
+        block_digit: usize,
+        panel: usize,
+        panel_digit: usize,
+        out: &mut Aligned,
+    ) {
+        let mut left = self.rows.block(self.digits * block + block_digit);
+        left.rows = SIDE.min(self.len - block * SIDE); // the layers are filled up to whole blocks
+        left.times(level, self.panels.panel(self.digits * panel + panel_digit), &mut out.0);
     }
 }
 
 /// Writes the digits of up to 32 rows, first all high ones, then all low ones.
-struct Encode<'a> {
+struct EncodeDigits<'a> {
     rows: CosineRows<'a>,
     block: Range<usize>,
     codes: &'a mut [i8],
@@ -176,7 +199,7 @@ struct Encode<'a> {
     scales: &'a mut [Scales; SIDE],
 }
 
-impl WithSimd for Encode<'_> {
+impl WithSimd for EncodeDigits<'_> {
     type Output = ();
 
     #[inline(always)]
@@ -186,7 +209,10 @@ impl WithSimd for Encode<'_> {
         let (high, low) = codes.split_at_mut(SIDE * depth);
         let mut low = low.chunks_exact_mut(depth);
         for ((row, high), scales) in block.zip(high.chunks_exact_mut(depth)).zip(scales) {
-            let low = low.next().map_or(&mut [][..], |low| &mut low[..dim]);
+            let low = match low.next() {
+                Some(low) => &mut low[..dim],
+                None => &mut [],
+            };
             let high = &mut high[..dim];
             *scales = match rows {
                 CosineRows::F32(rows) => encode_f32(simd, rows.row(row), high, low),
@@ -224,12 +250,12 @@ impl Scales {
 
     /// For a high digit worth `unit`, and what one digit and both leave over of a row of norm 1.
     #[inline(always)]
-    fn new(unit: f64, norm: f64, coarse_error: f32, rest: f32) -> Self {
+    fn new(unit: f64, norm: f64, coarse_error: f32, residual: f32) -> Self {
         Self {
             coarse: inverse(unit, norm),
             coarse_error,
             fine: inverse(unit / 256.0, norm),
-            fine_error: rest + (coarse_error + rest).powi(2) / 2.0,
+            fine_error: residual + (coarse_error + residual).powi(2) / 2.0,
         }
     }
 }
@@ -245,7 +271,7 @@ fn inverse(unit: f64, norm: f64) -> f32 {
 #[inline(always)]
 #[expect(clippy::cast_possible_truncation, reason = "far below what it is raised by")]
 fn error(squared: f64, norm: f64) -> f32 {
-    if norm > 0.0 { (squared.sqrt() / norm * RAISE) as f32 } else { 0.0 }
+    if norm > 0.0 { (squared.sqrt() / norm * NORM_MARGIN) as f32 } else { 0.0 }
 }
 
 #[inline(always)]
@@ -254,9 +280,10 @@ fn encode_f32<S: Simd>(simd: S, row: &[f32], high: &mut [i8], low: &mut [i8]) ->
     if greatest == 0.0 {
         return Scales::default();
     }
-    if !ORDINARY.contains(&greatest) {
+    if !SAFE_MAGNITUDES.contains(&greatest) {
         return Scales::UNKNOWN;
     }
+
     let unit = greatest / MAX_CODE;
     let mut digits = TwoDigits {
         codes_per_unit: simd.splat_f32s(MAX_CODE / greatest),
@@ -264,6 +291,7 @@ fn encode_f32<S: Simd>(simd: S, row: &[f32], high: &mut [i8], low: &mut [i8]) ->
         coarse: simd.splat_f32s(0.0),
         fine: simd.splat_f32s(0.0),
     };
+
     let mut shifted_high = [0.0; BLOCK];
     let mut shifted_low = [0.0; BLOCK];
     for ((values, high), low) in row.chunks(BLOCK).zip(high.chunks_mut(BLOCK)).zip(low.chunks_mut(BLOCK)) {
@@ -281,8 +309,10 @@ fn encode_f32<S: Simd>(simd: S, row: &[f32], high: &mut [i8], low: &mut [i8]) ->
         to_bytes(&shifted_high, high);
         to_bytes(&shifted_low, low);
     }
+
     let norm = squared_norm(row).sqrt();
-    let [coarse, fine] = [digits.coarse, digits.fine].map(|sum| f64::from(simd.reduce_sum_f32s(sum)));
+    let coarse = f64::from(simd.reduce_sum_f32s(digits.coarse));
+    let fine = f64::from(simd.reduce_sum_f32s(digits.fine));
     Scales::new(256.0 * f64::from(unit), norm, error(coarse, norm), error(fine, norm))
 }
 
@@ -305,10 +335,11 @@ impl<S: Simd> TwoDigits<S> {
         let high = simd.add_f32s(quotient, rounder);
         let worth = simd.mul_f32s(simd.sub_f32s(high, rounder), simd.splat_f32s(256.0));
         let low = simd.add_f32s(simd.sub_f32s(code, worth), rounder);
-        let rest = simd.mul_add_f32s(worth, self.minus_unit, x);
-        self.coarse = simd.mul_add_f32s(rest, rest, self.coarse);
-        let rest = simd.mul_add_f32s(code, self.minus_unit, x);
-        self.fine = simd.mul_add_f32s(rest, rest, self.fine);
+
+        let residual = simd.mul_add_f32s(worth, self.minus_unit, x);
+        self.coarse = simd.mul_add_f32s(residual, residual, self.coarse);
+        let residual = simd.mul_add_f32s(code, self.minus_unit, x);
+        self.fine = simd.mul_add_f32s(residual, residual, self.fine);
         (high, low)
     }
 }
@@ -327,19 +358,19 @@ fn squared_norm(row: &[f32]) -> f64 {
 }
 
 #[inline(always)]
+#[expect(clippy::cast_possible_truncation, reason = "both digits fit an i8")]
 fn encode_delta(rows: &DeltaBatch, row: usize, high: &mut [i8], low: &mut [i8]) -> Scales {
     let (indices, codes) = rows.row(row);
     let norm = SquaredNorm::of_codes(codes).root;
-    let mut rest = 0.0;
+    let mut residual = 0.0;
     for (&index, &code) in indices.iter().zip(codes) {
-        let digit = (i32::from(code) + 128) >> 8;
-        let left = i32::from(code) - 256 * digit;
-        #[expect(clippy::cast_possible_truncation, reason = "both digits are signed bytes")]
-        let [digit, left_digit] = [digit, left].map(|digit| digit as i8);
-        (high[index as usize], low[index as usize]) = (digit, left_digit);
-        rest += f64::from(left) * f64::from(left);
+        let high_digit = (i32::from(code) + 128) >> 8;
+        let low_digit = i32::from(code) - 256 * high_digit;
+        high[index as usize] = high_digit as i8;
+        low[index as usize] = low_digit as i8;
+        residual += f64::from(low_digit) * f64::from(low_digit);
     }
-    Scales::new(256.0, norm, error(rest, norm), 0.0)
+    Scales::new(256.0, norm, error(residual, norm), 0.0)
 }
 
 #[cfg(test)]
@@ -355,7 +386,7 @@ mod tests {
             let (left, _, scales) = pack_both_sides(1, values.len(), 2, |block, codes, depth| {
                 let rows = CosineRows::F32(DenseView::from_checked(&values, 1, values.len()));
                 let mut scales = [Scales::default(); SIDE];
-                level.dispatch(Encode { rows, block, codes, depth, scales: &mut scales });
+                level.dispatch(EncodeDigits { rows, block, codes, depth, scales: &mut scales });
                 let (high, low) = codes.split_at(SIDE * depth);
                 for ((&high, &low), &value) in high.iter().zip(low).zip(&values) {
                     assert_eq!(256.0 * f32::from(high) + f32::from(low), value, "{}", level.cpu_level());

@@ -2,7 +2,7 @@
 //!
 //! Every row is rounded, to [`bytes`] or to 16 bits (`units`). The products of 32 × 32 rows then give each cosine
 //! within a proved bound, which decides all pairs that are not close to a threshold; those are decided exactly
-//! ([`strip`]).
+//! ([`strip`]). [`filtered`] chooses the rounding. Very sparse or very long rows are decided one pair at a time.
 
 mod bytes;
 mod digits;
@@ -16,10 +16,10 @@ use std::ops::{Range, RangeInclusive};
 
 use rayon::prelude::*;
 
-use self::bytes::Bytes;
-use self::strip::{WriteStrip, through};
+use self::bytes::ByteFilter;
+use self::strip::{WriteStrip, strip_writer};
 #[cfg(target_arch = "x86_64")]
-use self::units::{Dot2, Fused, Units};
+use self::units::{Dot2, Fused, UnitFilter};
 use crate::exact::Directions;
 use crate::platform::isa::Level;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
@@ -32,8 +32,13 @@ use crate::types::{
 const BLOCKS_PER_TASK: RangeInclusive<usize> = 4..=16;
 /// Dimensions that tiles are made for.
 const DIMS: Range<usize> = 1..DIM_LIMIT;
-/// Components of deltas for each entry from which on the entries alone are faster.
-const SPARSE: usize = 512;
+/// Deltas with less than one entry in this many components are faster without tiles.
+const SPARSE_ONE_IN: usize = 512;
+/// Tasks that each thread should get.
+const TASKS_PER_THREAD: usize = 8;
+/// With VNNI, rows of up to this dimension are rounded to 16 bits.
+#[cfg(target_arch = "x86_64")]
+const MAX_UNITS_DIM: usize = 256;
 
 const _: () = assert!(SIDE == CLASS_BLOCK, "a tile fills whole rows of a block of classes");
 
@@ -45,26 +50,30 @@ pub(crate) fn cosine_classes(
     matrix: &mut ClassMatrix,
     cancellation: &Cancellation,
 ) {
-    begin(rows, cancellation);
+    begin_progress(rows, cancellation);
     let shape = matrix.shape();
-    let step = shape.blocks() / (8 * rayon::current_num_threads());
+    let step = shape.blocks() / (TASKS_PER_THREAD * rayon::current_num_threads());
+    let step = step.clamp(*BLOCKS_PER_TASK.start(), *BLOCKS_PER_TASK.end());
+
+    // Each task writes its own strip of the matrix.
     let mut rest = matrix.rules_mut();
     let mut strips = Vec::new();
-    for blocks in tasks(shape, step.clamp(*BLOCKS_PER_TASK.start(), *BLOCKS_PER_TASK.end())) {
+    for blocks in tasks(shape, step) {
         let (own, behind) = rest.split_at_mut(strip_len(shape, &blocks));
         strips.push((blocks, own));
         rest = behind;
     }
+
     if fills_tiles(rows) {
         let write_strip = filtered(level, rows, thresholds);
         strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules, cancellation));
     } else {
-        let judge = Directions::new(rows);
+        let exact = Directions::new(rows);
         strips.into_par_iter().for_each(|(blocks, rules)| {
             let first = shape.start(blocks.start);
             for i in blocks.start * SIDE..(blocks.end * SIDE).min(rows.rows()) {
                 for j in partners(rows, i, cancellation) {
-                    rules[shape.position(i, j) - first] = judge.rule(i, j, thresholds);
+                    rules[shape.position(i, j) - first] = exact.rule(i, j, thresholds);
                 }
             }
         });
@@ -78,39 +87,41 @@ pub(crate) fn cosine_conflicts(
     thresholds: &Thresholds,
     cancellation: &Cancellation,
 ) -> ConflictList {
-    begin(rows, cancellation);
+    begin_progress(rows, cancellation);
     let shape = ClassShape::new(rows.rows());
     if !fills_tiles(rows) {
-        let judge = Directions::new(rows);
+        let exact = Directions::new(rows);
         let of_row = |i| {
-            partners(rows, i, cancellation).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>()
+            partners(rows, i, cancellation).filter_map(|j| exact.pair(i, j, thresholds)).collect::<Vec<_>>()
         };
         let found: Vec<_> = (0..rows.rows()).into_par_iter().map(of_row).collect();
         return shape.conflict_list(found.concat());
     }
+
     let write_strip = filtered(level, rows, thresholds);
-    let found: Vec<_> = tasks(shape, *BLOCKS_PER_TASK.start())
-        .into_par_iter()
-        .map_init(Vec::new, |rules, blocks| {
-            if cancellation.is_cancelled() {
-                return Vec::new();
-            }
-            // All rows that exist are written; behind the last one nothing of the task before may be left.
-            rules.clear();
-            rules.resize(strip_len(shape, &blocks), 0);
-            write_strip(blocks.clone(), rules, cancellation);
-            let mut pairs = Vec::new();
-            if !cancellation.is_cancelled() {
-                shape.list(blocks, rules, &mut pairs);
-            }
-            pairs
-        })
-        .collect();
+    let list_strip = |rules: &mut Vec<u8>, blocks: Range<usize>| {
+        if cancellation.is_cancelled() {
+            return Vec::new();
+        }
+
+        // All rows that exist are written; behind the last one nothing of the task before may be left.
+        rules.clear();
+        rules.resize(strip_len(shape, &blocks), 0);
+        write_strip(blocks.clone(), rules, cancellation);
+
+        let mut pairs = Vec::new();
+        if !cancellation.is_cancelled() {
+            shape.list(blocks, rules, &mut pairs);
+        }
+        pairs
+    };
+    let strips = tasks(shape, *BLOCKS_PER_TASK.start());
+    let found: Vec<_> = strips.into_par_iter().map_init(Vec::new, list_strip).collect();
     shape.conflict_list(found.concat())
 }
 
 /// Progress counts pairs.
-fn begin(rows: CosineRows<'_>, cancellation: &Cancellation) {
+fn begin_progress(rows: CosineRows<'_>, cancellation: &Cancellation) {
     let rows = rows.rows() as u64;
     cancellation.begin(rows * rows.saturating_sub(1) / 2);
 }
@@ -135,7 +146,9 @@ fn strip_len(shape: ClassShape, blocks: &Range<usize>) -> usize {
 /// Whether tiles are made for such rows: all their components are expanded.
 fn fills_tiles(rows: CosineRows<'_>) -> bool {
     let is_sparse = match rows {
-        CosineRows::Deltas(deltas) => deltas.indices().len() < deltas.rows() * deltas.dim() as usize / SPARSE,
+        CosineRows::Deltas(deltas) => {
+            deltas.indices().len() < deltas.rows() * deltas.dim() as usize / SPARSE_ONE_IN
+        }
         CosineRows::F32(_) | CosineRows::Bytes(_) => false,
     };
     DIMS.contains(&rows.dim()) && !is_sparse
@@ -156,7 +169,7 @@ fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) 
             Level::Amx(..) => {}
         }
     }
-    through(Bytes::new(level, rows, thresholds), level, rows, thresholds)
+    strip_writer(ByteFilter::new(level, rows, thresholds), level, rows, thresholds)
 }
 
 #[cfg(target_arch = "x86_64")]
@@ -166,7 +179,7 @@ fn by_units<'a>(
     rows: CosineRows<'a>,
     thresholds: &'a Thresholds,
 ) -> WriteStrip<'a> {
-    through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
+    strip_writer(UnitFilter::new(madd, level, rows, thresholds), level, rows, thresholds)
 }
 
 /// Whether one 16-bit product is faster than bytes. Rounded rows take up to three products of bytes a tile, and scaling
@@ -174,5 +187,5 @@ fn by_units<'a>(
 /// thresholds.
 #[cfg(target_arch = "x86_64")]
 fn needs_units(level: Level, rows: CosineRows<'_>) -> bool {
-    !matches!(rows, CosineRows::Bytes(_)) && (level.lacks_vnni() || rows.dim() <= 256)
+    !matches!(rows, CosineRows::Bytes(_)) && (level.lacks_vnni() || rows.dim() <= MAX_UNITS_DIM)
 }

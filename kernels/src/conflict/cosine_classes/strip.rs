@@ -1,5 +1,5 @@
-//! Classifies some blocks of rows against all later rows, in tiles of 32 × 32 pairs. A [`Filter`] decides what it can,
-//! and exact refinement the rest.
+//! Classifies some blocks of rows against all later rows, in tiles of 32 × 32 pairs. A [`CosineFilter`] decides what it
+//! can, and exact refinement the rest.
 
 use std::ops::Range;
 
@@ -23,106 +23,109 @@ pub(super) const OTHERWISE: u8 = Rule::OTHERWISE.number();
 pub(super) const ORTHOGONAL: u8 = 0;
 
 /// All rows in a form that gives their cosines within a proved bound.
-pub(super) trait Filter: Sync {
+pub(super) trait CosineFilter: Sync {
     /// Bytes of 32 rows; not 0.
     fn panel_bytes(&self) -> usize;
 
     /// Completes the tiles of a block of rows with some panels. Must be `#[inline(always)]`, so that it is compiled for
     /// the level.
-    fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>);
+    fn tiles(&self, strip: &mut ClassStrip<'_>, block: usize, panels: Range<usize>);
 }
 
 /// Writes the rules of all pairs of some blocks of rows with the rows behind them.
 pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8], &Cancellation) + Sync + 'a>;
 
 /// Strips of these rows, by a filter that holds them.
-pub(super) fn through<'a>(
-    filter: impl Filter + 'a,
+pub(super) fn strip_writer<'a>(
+    filter: impl CosineFilter + 'a,
     level: Level,
     rows: CosineRows<'a>,
     thresholds: &'a Thresholds,
 ) -> WriteStrip<'a> {
     let shape = ClassShape::new(rows.rows());
-    let judge = Directions::new(rows);
-    let scan = Scan { of: rows, rows: rows.rows(), shape, judge, thresholds };
+    let exact = Directions::new(rows);
+    let scan = ClassScan { input: rows, rows: rows.rows(), shape, exact, thresholds };
+
     Box::new(move |blocks, rules, cancellation| {
         let _tiles = tile::prepare(level);
-        level.dispatch(Pass {
-            filter: &filter,
-            strip: Strip { scan: &scan, blocks, rules, open: Vec::new() },
-            cancellation,
-        });
+        let strip = ClassStrip { scan: &scan, blocks, rules, open: Vec::new() };
+        level.dispatch(StripPass { filter: &filter, strip, cancellation });
     })
 }
 
 /// What all strips share.
-struct Scan<'a> {
-    of: CosineRows<'a>,
+struct ClassScan<'a> {
+    input: CosineRows<'a>,
     rows: usize,
     shape: ClassShape,
-    judge: Directions<'a>,
+    exact: Directions<'a>,
     thresholds: &'a Thresholds,
 }
 
 /// The rules of some blocks of rows.
-pub(super) struct Strip<'a> {
-    scan: &'a Scan<'a>,
+pub(super) struct ClassStrip<'a> {
+    scan: &'a ClassScan<'a>,
     blocks: Range<usize>,
     rules: &'a mut [u8],
     /// The open pairs of the last tile. They wait for the products of the next, while their rows are fetched.
     open: Vec<(usize, usize)>,
 }
 
-impl Strip<'_> {
+impl ClassStrip<'_> {
     #[inline(always)]
     pub(super) fn tile(&mut self, block: usize, panel: usize) -> Tile<'_> {
         if !self.open.is_empty() {
-            self.judge();
+            self.refine();
         }
+
         let shape = self.scan.shape;
         let corner = shape.start(block) - shape.start(self.blocks.start) + (panel - block) * SIDE;
         Tile { scan: self.scan, block, panel, rules: &mut self.rules[corner..], open: &mut self.open }
     }
 
+    /// Decides the queued pairs exactly.
     #[inline(never)]
-    fn judge(&mut self) {
+    fn refine(&mut self) {
         let scan = self.scan;
-        let first = self.scan.shape.start(self.blocks.start);
+        let first = scan.shape.start(self.blocks.start);
         for (i, j) in self.open.drain(..) {
-            self.rules[scan.shape.position(i, j) - first] = scan.judge.rule(i, j, scan.thresholds);
+            self.rules[scan.shape.position(i, j) - first] = scan.exact.rule(i, j, scan.thresholds);
         }
     }
 }
 
-struct Pass<'a, F> {
+struct StripPass<'a, F> {
     filter: &'a F,
-    strip: Strip<'a>,
+    strip: ClassStrip<'a>,
     cancellation: &'a Cancellation,
 }
 
-impl<F: Filter> WithSimd for Pass<'_, F> {
+impl<F: CosineFilter> WithSimd for StripPass<'_, F> {
     type Output = ();
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
         let Self { filter, mut strip, cancellation } = self;
-        let together = (PANELS_BYTES / filter.panel_bytes()).max(1);
+        let cached_panels = (PANELS_BYTES / filter.panel_bytes()).max(1);
         let panels = strip.scan.shape.blocks();
-        for start in
-            (strip.blocks.start..panels).step_by(together).take_while(|_| !cancellation.is_cancelled())
-        {
-            for block in strip.blocks.clone() {
-                filter.tiles(&mut strip, block, start.max(block)..panels.min(start + together));
+
+        for start in (strip.blocks.start..panels).step_by(cached_panels) {
+            if cancellation.is_cancelled() {
+                break;
             }
-            cancellation.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
+            for block in strip.blocks.clone() {
+                filter.tiles(&mut strip, block, start.max(block)..panels.min(start + cached_panels));
+            }
+            let tiles = strip.blocks.len() * cached_panels.min(panels - start);
+            cancellation.advance((tiles * SIDE * SIDE) as u64);
         }
-        strip.judge();
+        strip.refine();
     }
 }
 
 /// The pairs of a block of rows with a panel.
 pub(super) struct Tile<'a> {
-    scan: &'a Scan<'a>,
+    scan: &'a ClassScan<'a>,
     pub(super) block: usize,
     pub(super) panel: usize,
     /// The tile's first row begins here.
@@ -140,6 +143,7 @@ impl Tile<'_> {
         let columns = SIDE.min(scan.rows - panel * SIDE);
         let is_whole = block < panel && columns == SIDE;
         let rows = self.rules.chunks_mut(scan.shape.width(block)).take(scan.rows - block * SIDE);
+
         let mut open = [0; SIDE];
         for (lane, row) in (0..SIDE).zip(rows) {
             let mut rules = rules_of(lane);
@@ -162,24 +166,25 @@ impl Tile<'_> {
 
     /// Leaves the open pairs to exact refinement.
     #[inline(never)]
-    pub(super) fn judge(&mut self) {
+    pub(super) fn queue_open_pairs(&mut self) {
         let scan = self.scan;
         let first_row = self.block * SIDE;
-        for (i, rules) in
-            (first_row..scan.rows).take(SIDE).zip(self.rules.chunks(scan.shape.width(self.block)))
-        {
+        let rows = self.rules.chunks(scan.shape.width(self.block));
+        for (i, rules) in (first_row..scan.rows).take(SIDE).zip(rows) {
             let (words, _) = rules[..SIDE].as_chunks::<8>();
             if words.iter().fold(0, |open, word| open | open_of(word)) == 0 {
                 continue;
             }
+
             for (first, word) in (self.panel * SIDE..).step_by(8).zip(words) {
                 let mut open = open_of(word);
                 while open != 0 {
                     let j = first + open.trailing_zeros() as usize / 8;
                     open &= open - 1;
                     self.open.push((i, j));
-                    if let CosineRows::F32(rows) = scan.of {
-                        [i, j].into_iter().for_each(|row| prefetch_lines(rows.row(row)));
+                    if let CosineRows::F32(rows) = scan.input {
+                        prefetch_lines(rows.row(i));
+                        prefetch_lines(rows.row(j));
                     }
                 }
             }

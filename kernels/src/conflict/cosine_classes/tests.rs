@@ -13,7 +13,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
     for level in Level::all() {
         let filters = [
             ("chosen", filtered(level, rows, thresholds)),
-            ("bytes", through(Bytes::new(level, rows, thresholds), level, rows, thresholds)),
+            ("bytes", strip_writer(ByteFilter::new(level, rows, thresholds), level, rows, thresholds)),
             #[cfg(target_arch = "x86_64")]
             ("wide units", by_units(crate::simd::tile::madd::Emulated, level, rows, thresholds)),
             #[cfg(target_arch = "x86_64")]

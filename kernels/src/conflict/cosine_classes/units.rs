@@ -20,7 +20,7 @@ use pulp::x86::V3;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip};
+use super::strip::{ClassStrip, CosineFilter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::tile::madd::Madd;
@@ -28,7 +28,7 @@ use crate::simd::tile::vnni::Dpbusd;
 use crate::simd::tile::{Aligned, Dots, SIDE};
 use crate::types::{CosineRows, Thresholds};
 
-/// S.
+/// S: the code of 1.
 const ONE: f64 = 32_500.0;
 const SHIFT: i32 = 15;
 /// What the bound has besides the two r.
@@ -83,7 +83,7 @@ impl<V: Dpbusd + Sync> Dot2 for Fused<V> {
 }
 
 /// All rows as codes, two to a word, padded to whole blocks.
-pub(super) struct Units<M> {
+pub(super) struct UnitFilter<M> {
     madd: M,
     avx2: V3,
     /// Words of a row.
@@ -93,42 +93,54 @@ pub(super) struct Units<M> {
     /// `[band][word][row]`.
     panels: AlignedBuf<i32>,
     /// The greatest r of each block.
-    rests: Vec<f64>,
-    /// K times the thresholds of orthogonal and of conflicting pairs.
-    cuts: [f64; 2],
+    residuals: Vec<f64>,
+    /// K times the threshold of orthogonal pairs.
+    orthogonal: f64,
+    /// K times the threshold of conflicts.
+    conflict: f64,
 }
 
-impl<M: Dot2> Units<M> {
-    pub(super) fn new(madd: M, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
-        let depth = of.dim().next_multiple_of(PADDED) / 2;
-        let width = BAND * M::LANES;
-        let [mut rows, mut panels] =
-            [(); 2].map(|()| AlignedBuf::zeroed(of.rows().next_multiple_of(SIDE) * depth));
+impl<M: Dot2> UnitFilter<M> {
+    pub(super) fn new(madd: M, level: Level, input: CosineRows<'_>, thresholds: &Thresholds) -> Self {
+        let depth = input.dim().next_multiple_of(PADDED) / 2;
+        let len = input.rows().next_multiple_of(SIDE) * depth;
+        let mut rows = AlignedBuf::zeroed(len);
+        let mut panels = AlignedBuf::zeroed(len);
+
         let blocks = rows.par_chunks_exact_mut(SIDE * depth).zip(panels.par_chunks_exact_mut(SIDE * depth));
-        let rests = blocks.enumerate().map(|(block, (words, panel))| {
-            let rest =
-                level.dispatch(Encode { of, first: block * SIDE, codes: bytemuck::cast_slice_mut(words) });
-            for (band, words) in panel.chunks_exact_mut(width * depth).zip(words.chunks_exact(width * depth))
-            {
-                for (lane, row) in words.chunks_exact(depth).enumerate() {
-                    band.chunks_exact_mut(width).zip(row).for_each(|(lanes, &word)| lanes[lane] = word);
+        let residuals = blocks.enumerate().map(|(block, (words, panel))| {
+            let codes = bytemuck::cast_slice_mut(words);
+            let residual = level.dispatch(EncodeUnits { input, first: block * SIDE, codes });
+            Self::transpose(words, depth, panel);
+            residual
+        });
+        let residuals = residuals.collect();
+
+        let scaled = |threshold: f64| threshold * ONE * ONE / f64::from(1 << SHIFT);
+        let orthogonal = scaled(thresholds.orthogonal.to_f64());
+        let conflict = scaled(thresholds.conflict.to_f64());
+        Self { madd, avx2: level.avx2(), depth, rows, panels, residuals, orthogonal, conflict }
+    }
+
+    /// Writes a block of rows, of `depth` words each, in the order of a panel.
+    #[inline(always)]
+    fn transpose(block: &[i32], depth: usize, panel: &mut [i32]) {
+        let width = BAND * M::LANES;
+        for (band, words) in panel.chunks_exact_mut(width * depth).zip(block.chunks_exact(width * depth)) {
+            for (lane, row) in words.chunks_exact(depth).enumerate() {
+                for (lanes, &word) in band.chunks_exact_mut(width).zip(row) {
+                    lanes[lane] = word;
                 }
             }
-            rest
-        });
-        let rests = rests.collect();
-        let cuts = [thresholds.orthogonal, thresholds.conflict];
-        let cuts = cuts.map(|cut| cut.to_f64() * ONE * ONE / f64::from(1 << SHIFT));
-        Self { madd, avx2: level.avx2(), depth, rows, panels, rests, cuts }
+        }
     }
 
     #[inline(always)]
     fn products(&self, block: usize, panel: usize, dots: &mut Dots) {
         let words = SIDE * self.depth;
         let width = BAND * M::LANES;
-        for (number, band) in
-            self.panels[panel * words..][..words].chunks_exact(width * self.depth).enumerate()
-        {
+        let bands = self.panels[panel * words..][..words].chunks_exact(width * self.depth);
+        for (number, band) in bands.enumerate() {
             // Six rows leave their sums in sixteen registers.
             for first in [0, 6, 12, 18] {
                 self.times::<6>(block * SIDE + first, band, number, &mut dots[first..]);
@@ -148,6 +160,7 @@ impl<M: Dot2> Units<M> {
         for r in 0..R {
             rows[r] = &self.rows[(first + r) * self.depth..][..steps.len()];
         }
+
         let mut sums = [[M::Words::zeroed(); BAND]; R];
         for (word, lanes) in (0..steps.len()).zip(steps) {
             for r in 0..R {
@@ -166,28 +179,30 @@ impl<M: Dot2> Units<M> {
     }
 }
 
-impl<M: Dot2> Filter for Units<M> {
+impl<M: Dot2> CosineFilter for UnitFilter<M> {
     fn panel_bytes(&self) -> usize {
         SIDE * self.depth * size_of::<i32>()
     }
 
     #[inline(always)]
-    fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>) {
+    fn tiles(&self, strip: &mut ClassStrip<'_>, block: usize, panels: Range<usize>) {
         let mut dots = Aligned::default();
         for panel in panels {
             self.madd.run(
                 #[inline(always)]
                 || self.products(block, panel, &mut dots.0),
             );
-            let error = self.rests[block] + self.rests[panel] + ROUNDINGS;
-            let near = [Near::new(self.cuts[0], error), Near::new(self.cuts[1], error)];
+
+            let error = self.residuals[block] + self.residuals[panel] + ROUNDINGS;
+            let orthogonal = OpenRange::new(self.orthogonal, error);
+            let conflict = OpenRange::new(self.conflict, error);
             let mut tile = strip.tile(block, panel);
-            if tile.write(
+            let open = tile.write(
                 #[inline(always)]
-                |lane| rules(self.avx2, &dots.0[lane], near),
-            ) > 0
-            {
-                tile.judge();
+                |lane| rules(self.avx2, &dots.0[lane], orthogonal, conflict),
+            );
+            if open > 0 {
+                tile.queue_open_pairs();
             }
         }
     }
@@ -195,85 +210,86 @@ impl<M: Dot2> Filter for Units<M> {
 
 /// The |t| that may lie on either side of a threshold, ends included.
 #[derive(Clone, Copy)]
-struct Near {
+struct OpenRange {
     least: i16,
     greatest: i16,
 }
 
-impl Near {
+impl OpenRange {
     /// Thresholds are within 0 and 1, so both ends fit.
     #[inline(always)]
-    fn new(cut: f64, error: f64) -> Self {
-        Self { least: (cut - error).ceil() as i16, greatest: (cut + error).floor() as i16 }
+    fn new(cutoff: f64, error: f64) -> Self {
+        Self { least: (cutoff - error).ceil() as i16, greatest: (cutoff + error).floor() as i16 }
     }
 }
 
-/// Of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
+/// The rules of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
 #[inline(always)]
-fn rules(simd: V3, dots: &[i32; SIDE], [orthogonal, conflict]: [Near; 2]) -> [u8; SIDE] {
-    let f = simd.avx2;
+fn rules(simd: V3, dots: &[i32; SIDE], orthogonal: OpenRange, conflict: OpenRange) -> [u8; SIDE] {
+    let avx2 = simd.avx2;
     let dots: [[__m256i; 2]; 2] = cast(*dots);
+
     // For each half, whether a pair is orthogonal, beyond that, below a conflict, or in conflict; and its sign.
     let mut tests = [[__m256i::zeroed(); 5]; 2];
-    let [a, b, c, d] = [orthogonal.least, orthogonal.greatest, conflict.least, conflict.greatest];
     for (tests, [low, high]) in tests.iter_mut().zip(dots) {
-        let low = f._mm256_srai_epi32::<SHIFT>(low);
-        let high = f._mm256_srai_epi32::<SHIFT>(high);
-        let cosine = f._mm256_packs_epi32(low, high);
-        let magnitude = f._mm256_abs_epi16(cosine);
+        let low = avx2._mm256_srai_epi32::<SHIFT>(low);
+        let high = avx2._mm256_srai_epi32::<SHIFT>(high);
+        let cosine = avx2._mm256_packs_epi32(low, high);
+        let magnitude = avx2._mm256_abs_epi16(cosine);
         *tests = [
-            f._mm256_cmpgt_epi16(cast([a; 16]), magnitude),
-            f._mm256_cmpgt_epi16(magnitude, cast([b; 16])),
-            f._mm256_cmpgt_epi16(cast([c; 16]), magnitude),
-            f._mm256_cmpgt_epi16(magnitude, cast([d; 16])),
+            avx2._mm256_cmpgt_epi16(cast([orthogonal.least; 16]), magnitude),
+            avx2._mm256_cmpgt_epi16(magnitude, cast([orthogonal.greatest; 16])),
+            avx2._mm256_cmpgt_epi16(cast([conflict.least; 16]), magnitude),
+            avx2._mm256_cmpgt_epi16(magnitude, cast([conflict.greatest; 16])),
             cosine,
         ];
     }
+
     let [mut bytes, high] = tests;
     for (bytes, high) in bytes.iter_mut().zip(high) {
-        *bytes = f._mm256_packs_epi16(*bytes, high);
+        *bytes = avx2._mm256_packs_epi16(*bytes, high);
     }
     let [is_orthogonal, is_beyond, is_below, is_conflict, sign] = bytes;
-    let signed = f._mm256_blendv_epi8(cast([SAME; SIDE]), cast([OPPOSITE; SIDE]), sign);
-    let is_between = f._mm256_and_si256(is_beyond, is_below);
-    let rules = f._mm256_blendv_epi8(cast([OPEN; SIDE]), cast([OTHERWISE; SIDE]), is_between);
-    let rules = f._mm256_blendv_epi8(rules, cast([ORTHOGONAL; SIDE]), is_orthogonal);
-    let rules = f._mm256_blendv_epi8(rules, signed, is_conflict);
+
+    let signed = avx2._mm256_blendv_epi8(cast([SAME; SIDE]), cast([OPPOSITE; SIDE]), sign);
+    let is_between = avx2._mm256_and_si256(is_beyond, is_below);
+    let rules = avx2._mm256_blendv_epi8(cast([OPEN; SIDE]), cast([OTHERWISE; SIDE]), is_between);
+    let rules = avx2._mm256_blendv_epi8(rules, cast([ORTHOGONAL; SIDE]), is_orthogonal);
+    let rules = avx2._mm256_blendv_epi8(rules, signed, is_conflict);
     // Packing works in each half of a vector by itself.
-    cast(f._mm256_permutevar8x32_epi32(rules, cast([0, 4, 1, 5, 2, 6, 3, 7])))
+    cast(avx2._mm256_permutevar8x32_epi32(rules, cast([0, 4, 1, 5, 2, 6, 3, 7])))
 }
 
-/// Writes the codes of the block that begins with row `first`, and says their greatest r.
-struct Encode<'a> {
-    of: CosineRows<'a>,
+/// Writes the codes of the block that begins with row `first`, and returns their greatest r.
+struct EncodeUnits<'a> {
+    input: CosineRows<'a>,
     first: usize,
     codes: &'a mut [i16],
 }
 
-impl WithSimd for Encode<'_> {
+impl WithSimd for EncodeUnits<'_> {
     type Output = f64;
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) -> f64 {
-        let Self { of, first, codes } = self;
+        let Self { input, first, codes } = self;
         let mut values = vec![0.0; codes.len() / SIDE];
-        let mut rest = 0.0_f64;
-        for (row, codes) in (first..of.rows()).zip(codes.chunks_exact_mut(values.len())) {
-            match of {
+        let mut residual = 0.0_f64;
+        for (row, codes) in (first..input.rows()).zip(codes.chunks_exact_mut(values.len())) {
+            match input {
                 CosineRows::F32(rows) => widen(rows.row(row), &mut values),
                 CosineRows::Bytes(rows) => widen(rows.row(row), &mut values),
                 CosineRows::Deltas(rows) => {
                     let (indices, codes) = rows.row(row);
                     values.fill(0.0);
-                    indices
-                        .iter()
-                        .zip(codes)
-                        .for_each(|(&index, &code)| values[index as usize] = code.into());
+                    for (&index, &code) in indices.iter().zip(codes) {
+                        values[index as usize] = code.into();
+                    }
                 }
             }
-            rest = rest.max(round(&mut values, codes));
+            residual = residual.max(round(&mut values, codes));
         }
-        rest
+        residual
     }
 }
 
@@ -284,7 +300,7 @@ fn widen(row: &[impl Copy + Into<f64>], values: &mut [f64]) {
     }
 }
 
-/// Writes c and returns r. Of the values is left what was rounded off.
+/// Writes c and returns r. The values are replaced by their rounding errors.
 #[inline(always)]
 fn round(values: &mut [f64], codes: &mut [i16]) -> f64 {
     let length = norm(values);

@@ -10,11 +10,11 @@ pub(crate) fn cosine_classes(
     matrix: &mut ClassMatrix,
     cancellation: &Cancellation,
 ) {
-    let judge = Directions::new(rows);
+    let exact = Directions::new(rows);
     let shape = matrix.shape();
     for i in cancellation.rows(rows.rows()) {
         for j in i + 1..rows.rows() {
-            matrix.rules_mut()[shape.position(i, j)] = judge.rule(i, j, thresholds);
+            matrix.rules_mut()[shape.position(i, j)] = exact.rule(i, j, thresholds);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::exact::{Comparison, ExactRows, classify};
+use crate::exact::{Comparison, ExactRows, PositionCounts, classify};
 use crate::types::sparse_score::intersect;
 use crate::types::{Cancellation, ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
@@ -23,18 +23,25 @@ pub(crate) fn conflict_counts<B: ExactRows>(
     cancellation: &Cancellation,
 ) -> ConflictCounts {
     let mut counts = ConflictCounts::new(job.pairs());
-    rows(job, thresholds, cancellation).for_each(|pairs| counts.extend(&pairs));
+    for pairs in rows(job, thresholds, cancellation) {
+        counts.extend(&pairs);
+    }
     counts
 }
 
-/// Hands on the pairs that are not orthogonal, row by row, until the sink breaks off.
+/// Passes on the pairs that are not orthogonal, row by row, until the sink breaks.
 pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
     cancellation: &Cancellation,
 ) -> ControlFlow<()> {
-    rows(job, thresholds, cancellation).filter(|pairs| !pairs.is_empty()).try_for_each(|pairs| sink(&pairs))
+    for pairs in rows(job, thresholds, cancellation) {
+        if !pairs.is_empty() {
+            sink(&pairs)?;
+        }
+    }
+    ControlFlow::Continue(())
 }
 
 /// The pairs of each left row that are not orthogonal.
@@ -73,17 +80,19 @@ impl<'a, B: ExactRows> ExactClassifier<'a, B> {
     /// The pair of left row i and right row j, unless it is orthogonal.
     pub(crate) fn verdict(&self, i: usize, j: usize) -> Option<ConflictPair> {
         let job = self.job;
-        let left = self.job.left;
-        let right = self.job.right;
+        let Comparison { left, right, .. } = *job;
         let shared = intersect(left.row_indices(i), right.row_indices(j)).count() as u64;
         let dot = left.dot(i, right, j);
         let left_norm = self.left_norms.get(i).copied().unwrap_or_else(|| left.norm(i));
         let right_norm = self.right_norms.get(j).copied().unwrap_or_else(|| right.norm(j));
         let pair = left.pair((i, left_norm), right, (j, right_norm), dot);
-        let counts = (left.row_len(i), right.row_len(j), shared);
+
+        let counts = PositionCounts { left: left.row_len(i), right: right.row_len(j), shared };
         let (class, rule) = classify(counts, &pair, || job.key_relation(i, j), self.thresholds);
+        if class == ConflictClass::Orthogonal {
+            return None;
+        }
         #[expect(clippy::cast_possible_truncation, reason = "batches have at most u32::MAX rows")]
-        let (left, right) = (i as u32, j as u32);
-        (class != ConflictClass::Orthogonal).then_some(ConflictPair { left, right, class, rule })
+        Some(ConflictPair { left: i as u32, right: j as u32, class, rule })
     }
 }

@@ -8,22 +8,22 @@ use rayon::prelude::*;
 
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::stream::Stage;
+use crate::simd::stream::StagingBuffer;
 use crate::types::{DenseView, HalfKind, HalfRows, HalfView, KernelError};
 
 /// Values of one task. Fixed, so the work is cut the same for every number of threads.
 const VALUES_PER_TASK: usize = 1 << 16;
 /// Values that are converted by one dispatch.
-const PIECE: usize = 1 << 10;
+const BLOCK: usize = 1 << 10;
 
 /// The values of all rows, row-major; every one is exact. `out` is as long as the rows.
 pub(crate) fn widen(level: Level, rows: HalfView<'_>, out: &mut [f32]) {
-    let stage = || Stage::new(rows.bits().len(), PIECE);
+    let staging = || StagingBuffer::new(rows.bits().len(), BLOCK);
     let tasks = out.par_chunks_mut(VALUES_PER_TASK).zip(rows.bits().par_chunks(VALUES_PER_TASK));
-    tasks.for_each_init(stage, |stage, (out, bits)| {
-        for (out, bits) in out.chunks_mut(PIECE).zip(bits.chunks(PIECE)) {
-            widen_block(level, rows.kind(), bits, stage.scratch(out));
-            stage.send(out);
+    tasks.for_each_init(staging, |staging, (out, bits)| {
+        for (out, bits) in out.chunks_mut(BLOCK).zip(bits.chunks(BLOCK)) {
+            widen_block(level, rows.kind(), bits, staging.scratch(out));
+            staging.flush(out);
         }
     });
 }
@@ -34,40 +34,46 @@ pub(crate) fn widen(level: Level, rows: HalfView<'_>, out: &mut [f32]) {
 /// [`KernelError::MagnitudeOutOfRange`] for the first component that would become infinite.
 pub(crate) fn narrow(level: Level, rows: DenseView<'_>, kind: HalfKind) -> Result<HalfRows, KernelError> {
     let mut bits = AlignedBuf::zeroed(rows.rows() * rows.dim());
-    let stage = || Stage::new(rows.rows() * rows.dim(), PIECE);
-    let fill = |stage: &mut Stage<u16>, (out, values): (&mut [u16], &[f32])| {
-        let mut fits = true;
-        for (out, values) in out.chunks_mut(PIECE).zip(values.chunks(PIECE)) {
-            let scratch = stage.scratch(out);
+    let staging = || StagingBuffer::new(rows.rows() * rows.dim(), BLOCK);
+    let fill = |staging: &mut StagingBuffer<u16>, (out, values): (&mut [u16], &[f32])| {
+        let mut all_finite = true;
+        for (out, values) in out.chunks_mut(BLOCK).zip(values.chunks(BLOCK)) {
+            let scratch = staging.scratch(out);
             narrow_block(level, kind, values, scratch);
-            fits &= kind.is_finite(scratch);
-            stage.send(out);
+            all_finite &= kind.is_finite(scratch);
+            staging.flush(out);
         }
-        fits
+        all_finite
     };
+
     let both = |a, b| a && b;
-    let fits = match rows.contiguous() {
+    let all_finite = match rows.contiguous() {
         Some(values) => {
             let tasks = bits.par_chunks_mut(VALUES_PER_TASK).zip(values.par_chunks(VALUES_PER_TASK));
-            tasks.map_init(stage, fill).reduce(|| true, both)
+            tasks.map_init(staging, fill).reduce(|| true, both)
         }
         None => {
             let tasks = bits.par_chunks_exact_mut(rows.dim().max(1)).enumerate();
-            tasks.map_init(stage, |stage, (row, out)| fill(stage, (out, rows.row(row)))).reduce(|| true, both)
+            tasks
+                .map_init(staging, |staging, (row, out)| fill(staging, (out, rows.row(row))))
+                .reduce(|| true, both)
         }
     };
-    HalfRows::from_rounded(kind, rows, bits, fits)
+    HalfRows::from_rounded(kind, rows, bits, all_finite)
 }
 
-/// The values of `bits`, of which there are as many as `out` has room for: one dispatch, on this thread.
+/// Widens `bits` into `out` of the same length: one dispatch, on this thread.
 /// For kernels that work on f32 and read a 16-bit row, or a block of rows, at a time.
 pub(crate) fn widen_block(level: Level, kind: HalfKind, bits: &[u16], out: &mut [f32]) {
     debug_assert_eq!(bits.len(), out.len());
     #[cfg(target_arch = "x86_64")]
-    if let (HalfKind::F16, Some(token)) = (kind, level.avx512()) {
-        return token.vectorize(x86::Widen { token, bits, out });
-    } else if kind == HalfKind::F16 && x86::widen_by_f16c(bits, out) {
-        return;
+    if kind == HalfKind::F16 {
+        if let Some(token) = level.avx512() {
+            return token.vectorize(x86::Widen { token, bits, out });
+        }
+        if x86::widen_by_f16c(bits, out) {
+            return;
+        }
     }
     level.dispatch(Widen { kind, bits, out });
 }
@@ -76,7 +82,9 @@ pub(crate) fn widen_block(level: Level, kind: HalfKind, bits: &[u16], out: &mut 
 pub(crate) fn narrow_block(level: Level, kind: HalfKind, values: &[f32], out: &mut [u16]) {
     debug_assert_eq!(values.len(), out.len());
     #[cfg(target_arch = "x86_64")]
-    if let (HalfKind::F16, Some(token)) = (kind, level.avx512()) {
+    if kind == HalfKind::F16
+        && let Some(token) = level.avx512()
+    {
         return token.vectorize(x86::Narrow { token, values, out });
     }
     level.dispatch(Narrow { kind, values, out });
@@ -121,12 +129,15 @@ impl pulp::WithSimd for Narrow<'_> {
 }
 
 /// Where the exponent begins, in f32 and in f16.
-const EXPONENT_AT: u32 = 23;
-const F16_EXPONENT_AT: u32 = 10;
+const F32_FRACTION_BITS: u32 = 23;
+const F16_FRACTION_BITS: u32 = 10;
+const F16_SIGN: u32 = 0x8000;
+const F16_MAGNITUDE: u32 = 0x7fff;
+const F32_MAGNITUDE: u32 = 0x7fff_ffff;
 /// What the exponents of the same number differ by: 127 − 15.
-const REBIAS: u32 = 112 << EXPONENT_AT;
+const REBIAS: u32 = 112 << F32_FRACTION_BITS;
 /// The bits of the least normal f16, 2⁻¹⁴, as f32.
-const LEAST_NORMAL_F16: u32 = REBIAS + (1 << EXPONENT_AT);
+const LEAST_NORMAL_F16: u32 = REBIAS + (1 << F32_FRACTION_BITS);
 
 /// The value of a finite f16.
 ///
@@ -135,12 +146,13 @@ const LEAST_NORMAL_F16: u32 = REBIAS + (1 << EXPONENT_AT);
 #[inline(always)]
 pub(crate) fn widen_f16(bits: u16) -> f32 {
     let bits = u32::from(bits);
-    let magnitude = (bits & 0x7fff) << (EXPONENT_AT - F16_EXPONENT_AT);
+    let magnitude = (bits & F16_MAGNITUDE) << (F32_FRACTION_BITS - F16_FRACTION_BITS);
     let normal = magnitude + REBIAS;
     let denormal =
         (f32::from_bits(magnitude + LEAST_NORMAL_F16) - f32::from_bits(LEAST_NORMAL_F16)).to_bits();
-    let magnitude = if magnitude < 1 << EXPONENT_AT { denormal } else { normal };
-    f32::from_bits(magnitude | (bits & 0x8000) << 16)
+    let magnitude = if magnitude < 1 << F32_FRACTION_BITS { denormal } else { normal };
+    let sign = (bits & F16_SIGN) << 16;
+    f32::from_bits(magnitude | sign)
 }
 
 #[inline(always)]
@@ -155,17 +167,21 @@ pub(crate) fn widen_bf16(bits: u16) -> f32 {
 /// Below 2⁻¹⁴ a step is 2⁻²⁴, which is the last place of 0.5: the sum x + 0.5 rounds to it, half to even.
 #[inline(always)]
 fn narrow_f16(x: f32) -> u16 {
-    const HALF: u32 = 0x3f00_0000;
-    const SHIFT: u32 = EXPONENT_AT - F16_EXPONENT_AT;
+    const HALF: u32 = 0.5_f32.to_bits();
+    const SHIFT: u32 = F32_FRACTION_BITS - F16_FRACTION_BITS;
     const INFINITE: u32 = 0x7c00;
+
     let bits = x.to_bits();
-    let magnitude = bits & 0x7fff_ffff;
-    let odd = magnitude >> SHIFT & 1;
-    let normal = magnitude.wrapping_sub(REBIAS).wrapping_add((1 << (SHIFT - 1)) - 1 + odd) >> SHIFT;
+    let magnitude = bits & F32_MAGNITUDE;
+    let odd = (magnitude >> SHIFT) & 1;
+    let rounding_bias = (1 << (SHIFT - 1)) - 1 + odd;
+    let normal = magnitude.wrapping_sub(REBIAS).wrapping_add(rounding_bias) >> SHIFT;
     let denormal = (f32::from_bits(magnitude) + 0.5).to_bits().wrapping_sub(HALF);
     let rounded = if magnitude < LEAST_NORMAL_F16 { denormal } else { normal.min(INFINITE) };
+
+    let sign = (bits >> 16) & F16_SIGN;
     #[expect(clippy::cast_possible_truncation, reason = "both parts are below 2^16")]
-    let bits = (rounded | bits >> 16 & 0x8000) as u16;
+    let bits = (rounded | sign) as u16;
     bits
 }
 
@@ -173,7 +189,8 @@ fn narrow_f16(x: f32) -> u16 {
 #[inline(always)]
 fn narrow_bf16(x: f32) -> u16 {
     let bits = x.to_bits();
-    ((bits + 0x7fff + (bits >> 16 & 1)) >> 16) as u16
+    let odd = (bits >> 16) & 1;
+    ((bits + 0x7fff + odd) >> 16) as u16
 }
 
 #[cfg(target_arch = "x86_64")]

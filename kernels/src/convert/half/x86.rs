@@ -51,12 +51,12 @@ pub(super) fn widen_by_f16c(bits: &[u16], out: &mut [f32]) -> bool {
         }
     }
 
-    let is_there = is_x86_feature_detected!("avx") && is_x86_feature_detected!("f16c");
-    if is_there {
+    let has_f16c = is_x86_feature_detected!("avx") && is_x86_feature_detected!("f16c");
+    if has_f16c {
         // SAFETY: the processor has both features.
         unsafe { widen(bits, out) };
     }
-    is_there
+    has_f16c
 }
 
 pub(super) struct Narrow<'a> {

@@ -20,16 +20,20 @@ pub(crate) fn quantize(rows: DenseView<'_>, out: &mut Int8Rows) {
 /// The least and the greatest value of a row; zeros for an empty one. Zeros are +0.
 pub(crate) fn extremes(row: &[f32]) -> (f32, f32) {
     let first = row.first().copied().unwrap_or(0.0);
-    let (least, greatest) =
-        row.iter().fold((first, first), |(least, greatest), &x| (least.min(x), greatest.max(x)));
+    let mut least = first;
+    let mut greatest = first;
+    for &x in row {
+        least = least.min(x);
+        greatest = greatest.max(x);
+    }
     (least + 0.0, greatest + 0.0)
 }
 
-/// The values of all codes, row-major, into as many.
+/// The values of all codes, row-major, into `out` of the same length.
 pub(crate) fn dequantize(rows: &Int8Rows, out: &mut [f32]) {
     let dim = rows.dim().max(1);
-    let rows_of = rows.codes().chunks_exact(dim).zip(rows.scales());
-    for (out, (codes, &scale)) in out.chunks_exact_mut(dim).zip(rows_of) {
+    let coded_rows = rows.codes().chunks_exact(dim).zip(rows.scales());
+    for (out, (codes, &scale)) in out.chunks_exact_mut(dim).zip(coded_rows) {
         let mapping = Mapping::new(rows.mode(), scale);
         for (value, &code) in out.iter_mut().zip(codes) {
             *value = mapping.value(code);

@@ -9,6 +9,11 @@ use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
 use crate::types::{Codebook, Metric};
 
+/// The most centroids from which the centre is taken.
+const SAMPLE_CENTROIDS: usize = 256;
+/// The most steps of [`Located::bracket`].
+const MAX_BISECTIONS: usize = 32;
+
 /// They follow from the codebook alone, with the same bits on every machine, so a codes file need not hold them.
 #[derive(Debug)]
 pub(crate) struct CodedCentroids {
@@ -34,30 +39,16 @@ pub(crate) struct Located {
 
 impl CodedCentroids {
     pub(crate) fn new(book: &Codebook) -> Self {
-        let centre = vec![0.0; book.dim()];
-        let matrix = Matrix::zeroed(book.len(), book.dim());
         let mut coded = Self {
             metric: book.metric(),
-            centre,
-            matrix,
+            centre: vec![0.0; book.dim()],
+            matrix: Matrix::zeroed(book.len(), book.dim()),
             steps: Vec::new(),
             offsets: Vec::new(),
             greatest_length: MIN_LENGTH,
         };
-        let sample: Vec<_> =
-            book.view().iter().step_by(book.len().div_ceil(256)).map(|row| coded.place(row).0).collect();
-        for (column, centre) in coded.centre.iter_mut().enumerate() {
-            // A trimmed mean, since each outlier among the rows tends to get a centroid.
-            let mut values: Vec<f32> = sample.iter().map(|row| row[column]).collect();
-            values.sort_unstable_by(f32::total_cmp);
-            let kept = &values[values.len() / 16..values.len() - values.len() / 16];
-            *centre = (kept.iter().map(|&x| f64::from(x)).sum::<f64>() / kept.len() as f64) as f32;
-        }
-        if book.metric() == Metric::Cosine {
-            // Centroids were stretched to length 1, the more so the less their rows agree. This about undoes that.
-            let length = dot(&coded.centre, &coded.centre).sqrt() as f32;
-            coded.centre.iter_mut().for_each(|x| *x *= length);
-        }
+        coded.find_centre(book);
+
         for (list, row) in book.view().iter().enumerate() {
             let (values, extra) = coded.place(row);
             let Fixed { pairs, step, square } = Fixed::new(&values);
@@ -67,6 +58,28 @@ impl CodedCentroids {
             coded.greatest_length = coded.greatest_length.max(square.sqrt());
         }
         coded
+    }
+
+    /// Moves the centre from the origin to the middle of the centroids.
+    fn find_centre(&mut self, book: &Codebook) {
+        let step = book.len().div_ceil(SAMPLE_CENTROIDS);
+        let sample: Vec<_> = book.view().iter().step_by(step).map(|row| self.place(row).0).collect();
+        for (column, centre) in self.centre.iter_mut().enumerate() {
+            // A trimmed mean, since each outlier among the rows tends to get a centroid.
+            let mut values: Vec<f32> = sample.iter().map(|row| row[column]).collect();
+            values.sort_unstable_by(f32::total_cmp);
+            let trimmed = values.len() / 16;
+            let kept = &values[trimmed..values.len() - trimmed];
+            *centre = (kept.iter().map(|&x| f64::from(x)).sum::<f64>() / kept.len() as f64) as f32;
+        }
+
+        if self.metric == Metric::Cosine {
+            // Centroids were stretched to length 1, the more so the less their rows agree. This about undoes that.
+            let length = dot(&self.centre, &self.centre).sqrt() as f32;
+            for x in &mut self.centre {
+                *x *= length;
+            }
+        }
     }
 
     /// The placed vector, each component rounded once, and what a row of zeros adds to its keys.
@@ -93,6 +106,8 @@ impl CodedCentroids {
         base
     }
 
+    /// Estimates how near each query is to each list.
+    ///
     /// # Error bound
     /// Both a and c move by δ of their lengths, which changes a·c by (2δ + δ²)‖a‖‖c‖. δ is above 3 · 10⁻⁵ and below
     /// 0.01, so 2.1δ also covers the few roundings in f32. Those of the offset are less than 10⁻⁶‖c‖².
@@ -107,9 +122,12 @@ impl CodedCentroids {
                 }
             },
         );
+
         let products = self.matrix.times(cpu, 1.0, &Vec::from_iter(&vectors));
         let located = |(vector, mut products): (Fixed, Vec<f32>)| {
-            products.iter_mut().zip(&self.steps).for_each(|(product, step)| *product *= step);
+            for (product, step) in products.iter_mut().zip(&self.steps) {
+                *product *= step;
+            }
             let estimates =
                 products.iter().zip(&self.offsets).map(|(product, offset)| product + offset).collect();
             let by_rounding = 2.1 * rounding(self.centre.len()) * vector.square.sqrt().max(MIN_LENGTH);
@@ -132,12 +150,14 @@ impl Located {
                 let mut least = cpu.zero();
                 let mut most = cpu.zero();
                 for estimates in self.estimates.chunks(8) {
-                    (least, most) =
-                        (cpu.load_partial(estimates).min(least), cpu.load_partial(estimates).max(most));
+                    let estimates = cpu.load_partial(estimates);
+                    least = estimates.min(least);
+                    most = estimates.max(most);
                 }
+
                 let mut low = least.least().first();
                 let mut high = most.greatest().first().next_up();
-                for _ in 0..32 {
+                for _ in 0..MAX_BISECTIONS {
                     if high - low <= self.error {
                         break;
                     }

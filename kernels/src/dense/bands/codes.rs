@@ -29,8 +29,13 @@ use crate::types::Bytes;
 pub(super) type Line = [i32; PANEL];
 /// Eight lines of codes, and one of [terms](band_word). Word j has the columns 8j to 8j + 3 in its low nibbles, and the
 /// next four in its high ones. A code n stands for (n − 7.5) steps.
-pub(super) type Band = [Line; 9];
+pub(super) type Band = [Line; BAND_LINES];
 
+pub(super) const BAND_LINES: usize = 9;
+/// Lines of a panel before its bands: its bases and its row numbers.
+const HEADER_LINES: usize = 2;
+/// The code that would stand for zero.
+pub(super) const ZERO_POINT: f32 = 7.5;
 /// Panels of a block.
 pub(super) const BLOCK: usize = 32;
 /// The codes of a band are at most this many steps long.
@@ -86,7 +91,7 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn of(dim: usize) -> Self {
-        Self { bands: bands(dim), block_lines: BLOCK * (2 + 9 * bands(dim)) }
+        Self { bands: bands(dim), block_lines: BLOCK * (HEADER_LINES + BAND_LINES * bands(dim)) }
     }
 
     #[inline(always)]
@@ -102,7 +107,9 @@ impl Layout {
 
     #[inline(always)]
     pub(super) const fn band(self, panel: u32, band: usize) -> usize {
-        self.bases(panel) + BLOCK * (2 + 9 * band) + 8 * (panel as usize % BLOCK)
+        // `bases` already counts one line for each earlier panel of the block.
+        let earlier_panels = (BAND_LINES - 1) * (panel as usize % BLOCK);
+        self.bases(panel) + BLOCK * (HEADER_LINES + BAND_LINES * band) + earlier_panels
     }
 }
 
@@ -123,8 +130,9 @@ impl Lanes {
     pub(super) fn start(bases: &Line, product: f32) -> Self {
         let mut sums = Self::default();
         for (sum, word) in sums.0.iter_mut().zip(bases) {
-            *sum =
-                ((word & 0xFF) as f32).mul_add(product * FACTOR_UNIT, f32::from_bits(word.cast_unsigned()));
+            let factor = (word & 0xFF) as f32;
+            let offset = f32::from_bits(word.cast_unsigned());
+            *sum = factor.mul_add(product * FACTOR_UNIT, offset);
         }
         sums
     }
@@ -145,8 +153,10 @@ pub(super) fn storable_step(least: f32) -> f32 {
 /// [units](LOSS_UNIT), rounded up from `loss` steps. That is at most 4, which is half a step in each column.
 #[inline(always)]
 pub(super) fn band_word(step: f32, loss: f32, tail: f32) -> i32 {
-    let low = ((loss / LOSS_UNIT + 1.001) as u32) << 11 | step.to_bits() >> 20;
-    ((tail.max(1e-18).to_bits() + 0x1_FFFF - low) & !0x1_FFFF | low).cast_signed()
+    let loss_units = (loss / LOSS_UNIT + 1.001) as u32;
+    let low = loss_units << 11 | step.to_bits() >> 20;
+    let high = (tail.max(1e-18).to_bits() + 0x1_FFFF - low) & !0x1_FFFF;
+    (high | low).cast_signed()
 }
 
 /// The unpacked [`band_word`] of each row of a panel.

@@ -15,6 +15,10 @@ pub(super) const MIN_LENGTH: f32 = 1.0 / (1u64 << 40) as f32;
 const MAX_LENGTH: f32 = (1u64 << 50) as f32;
 /// Rows of a matrix that lie side by side.
 const LANES: usize = 32;
+/// Vectors that share one pass over a matrix.
+const PASS_VECTORS: usize = 64;
+/// Prefetch distance, in bytes.
+const AHEAD: usize = 2_048;
 
 /// δ: rounding moves a vector of this many components by at most this share of its length.
 pub(super) fn rounding(dim: usize) -> f32 {
@@ -32,8 +36,8 @@ pub(super) fn dot(a: &[f32], b: &[f32]) -> f64 {
             sums[lane] += f64::from(a[lane]) * f64::from(b[lane]);
         }
     }
-    sums.iter().sum::<f64>()
-        + a_rest.iter().zip(b_rest).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum::<f64>()
+    let rest: f64 = a_rest.iter().zip(b_rest).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum();
+    sums.iter().sum::<f64>() + rest
 }
 
 /// A vector as `step` times integers.
@@ -53,6 +57,7 @@ impl Fixed {
         if square > MAX_LENGTH * MAX_LENGTH {
             return Self { pairs, step: 0.0, square: f32::INFINITY };
         }
+
         let step = square.sqrt().max(MIN_LENGTH) / LENGTH;
         let inverse = step.recip();
         for (out, x) in cast_slice_mut::<_, i16>(&mut pairs).iter_mut().zip(values) {
@@ -72,10 +77,8 @@ pub(crate) struct Matrix {
 
 impl Matrix {
     pub(crate) fn zeroed(rows: usize, dim: usize) -> Self {
-        Self {
-            pairs: dim.div_ceil(2),
-            words: AlignedBuf::zeroed(rows.next_multiple_of(LANES) * dim.div_ceil(2)),
-        }
+        let pairs = dim.div_ceil(2);
+        Self { pairs, words: AlignedBuf::zeroed(rows.next_multiple_of(LANES) * pairs) }
     }
 
     /// With the padding.
@@ -86,7 +89,9 @@ impl Matrix {
     /// Takes as many of the `pairs` as a row has.
     pub(super) fn set_row(&mut self, row: usize, pairs: &[i32]) {
         let lines = &mut self.words.as_chunks_mut::<LANES>().0[row / LANES * self.pairs..][..self.pairs];
-        lines.iter_mut().zip(pairs).for_each(|(line, &pair)| line[row % LANES] = pair);
+        for (line, &pair) in lines.iter_mut().zip(pairs) {
+            line[row % LANES] = pair;
+        }
     }
 
     /// A row times `step`, with a zero after it if its length is odd.
@@ -102,7 +107,8 @@ impl Matrix {
         cpu.run(
             #[inline(always)]
             || {
-                for (vectors, products) in vectors.chunks(64).zip(products.chunks_mut(64)) {
+                for (vectors, products) in vectors.chunks(PASS_VECTORS).zip(products.chunks_mut(PASS_VECTORS))
+                {
                     for (at, lines) in cast_slice(&self.words).chunks_exact(self.pairs).enumerate() {
                         for (vectors, products) in vectors.chunks(2).zip(products.chunks_mut(2)) {
                             match *vectors {
@@ -132,8 +138,8 @@ fn multiply<const N: usize>(
     let mut sums = [[cpu.splat_word(0); 4]; N];
     for (column, line) in lines.iter().enumerate() {
         if N == 1 {
-            prefetch(line, 2_048);
-            prefetch(line, 2_048 + 64);
+            prefetch(line, AHEAD);
+            prefetch(line, AHEAD + 64);
         }
         for (sums, pairs) in sums.iter_mut().zip(pairs) {
             for (sum, rows) in sums.iter_mut().zip(line) {
@@ -141,6 +147,7 @@ fn multiply<const N: usize>(
             }
         }
     }
+
     for n in 0..N {
         for (out, sum) in products[n].as_chunks_mut().0[4 * at..][..4].iter_mut().zip(sums[n]) {
             *out = (sum.to_f32() * cpu.splat(step * vectors[n].step)).to_array();

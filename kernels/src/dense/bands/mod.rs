@@ -1,10 +1,12 @@
 //! Search in prepared rows, which reads only as many of their four-bit PCA codes as it needs.
 //!
 //! 1. The rows are sorted into IVF [`lists`]. A row minus its [centroid](centroids) is its *residual*.
-//! 2. A [`projection`] turns residuals and queries into principal coordinates, in *bands* of 64 columns.
-//! 3. [`codes`] holds each band of a *panel* of sixteen rows in four bits per column, and proves the bound.
-//! 4. A [`worker`] adds one band after the other to an upper bound of each key, until no row of the panel reaches the
-//!    cutoff. The rows that survive all bands go to the f32 filter.
+//! 2. A [`projection`] in [`fixed`] point turns residuals and queries into principal coordinates, in *bands* of 64
+//!    columns.
+//! 3. [`encode`] writes each band of a *panel* of sixteen rows in four bits per column. [`codes`] defines their layout,
+//!    and proves the bound.
+//! 4. A [`worker`] adds the [`products`] of one band after the other to an upper bound of each key, until no row of the
+//!    panel reaches the cutoff. The rows that survive all bands go to the f32 filter.
 //!
 //! [`scan`] visits each query's lists, and a [`trial`] measures how much they read. None of this affects an answer.
 
@@ -13,6 +15,7 @@ mod codes;
 mod encode;
 mod fixed;
 mod lists;
+mod products;
 mod projection;
 mod scan;
 #[cfg(test)]

@@ -23,6 +23,8 @@ pub(super) const MAX_BANDS: usize = 16;
 pub(crate) const MAX_DIM: usize = 4_096;
 /// Rows from which the directions are taken.
 const SAMPLE_ROWS: usize = 8_192;
+/// Rows of the covariance matrix that one task computes.
+const TASK_ROWS: usize = 16;
 /// Each multiplies by the covariance matrix twice. Only the band in which a direction lies matters.
 const ITERATIONS: usize = 3;
 
@@ -48,28 +50,36 @@ impl Projection {
         rows: SearchRows<'_>,
         cancellation: &Cancellation,
     ) -> Self {
-        // Short vectors count as padded with zeros, so that there are enough orthonormal directions.
         let dim = rows.dim();
-        let depth = bands(rows.dim()) * BAND;
-        let covariance = covariance(level, centroids, rows, dim.max(depth), cancellation);
+        let depth = bands(dim) * BAND;
+        // Short vectors count as padded with zeros, so that there are enough orthonormal directions.
+        let width = dim.max(depth);
+
+        let covariance = covariance(level, centroids, rows, width, cancellation);
         let mut directions =
-            principal::directions(level, &covariance, (dim.max(depth), depth), ITERATIONS, cancellation);
-        directions.chunks_exact_mut(BAND * wide::padded(dim.max(depth))).for_each(mix);
+            principal::directions(level, &covariance, width, depth, ITERATIONS, cancellation);
+        for band in directions.chunks_exact_mut(BAND * wide::padded(width)) {
+            mix(band);
+        }
         Self::round(dim, &directions)
     }
 
     /// Takes a vector of at most unit length for each column of the bands.
     pub(super) fn round(dim: usize, directions: &[f64]) -> Self {
         let depth = bands(dim) * BAND;
-        let step = (directions.iter().fold(0.25, |most, x| x.abs().max(most)) / 32_766.0) as f32;
+        let peak: f64 = directions.iter().fold(0.25, |most, x| x.abs().max(most));
+        let step = (peak / 32_766.0) as f32;
         let integers: Vec<i16> = directions.iter().map(|x| (x / f64::from(step)).round() as i16).collect();
         let rows = Vec::from_iter(integers.chunks_exact(integers.len() / depth));
+
         let mut matrix = Matrix::zeroed(depth, dim);
         let mut pairs = vec![0; dim.div_ceil(2)];
         for (at, row) in rows.iter().enumerate() {
             cast_slice_mut(&mut pairs)[..dim].copy_from_slice(&row[..dim]);
             matrix.set_row(at, &pairs);
         }
+
+        // MMᵀ − I is symmetric, so each entry below its diagonal counts twice.
         let rows: Vec<Vec<f32>> = rows.iter().map(|row| row.iter().map(|&x| x.into()).collect()).collect();
         let squares = (0..depth).into_par_iter().map(|i| {
             let product = |j: usize| dot(&rows[i], &rows[j]) * f64::from(step).powi(2);
@@ -101,11 +111,15 @@ impl Projection {
             *square = sum.sum();
             total += *square;
         }
+
+        // From the last band to the first, starting with what lies outside all directions.
         let whole = (1.0 + self.epsilon()) * vector.square.max(MIN_LENGTH * MIN_LENGTH);
         let mut tail =
             if coordinates.len() < self.dim && whole.is_finite() { (whole - total).max(0.0) } else { 0.0 };
         for band in lengths[..coordinates.len() / BAND].iter_mut().rev() {
-            (*band, tail) = ([band[0].sqrt(), tail.sqrt()], tail + band[0]);
+            let [square, _] = *band;
+            *band = [square.sqrt(), tail.sqrt()];
+            tail += square;
         }
         lengths
     }
@@ -124,35 +138,48 @@ fn covariance(
     let count = SAMPLE_ROWS.min(rows.rows());
     let mut scratch = rows.scratch();
     let mut columns = vec![Vec::with_capacity(count); dim];
-    for index in (0..count).take_while(|_| !cancellation.is_cancelled()) {
-        let (values, _) =
-            centroids.place(fetch::row(level, rows, sample::nth(rows.rows(), index), &mut scratch));
+    for index in 0..count {
+        if cancellation.is_cancelled() {
+            break;
+        }
+        let row = fetch::row(level, rows, sample::nth(rows.rows(), index), &mut scratch);
+        let (values, _) = centroids.place(row);
         let inverse = dot(&values, &values).sqrt().recip() as f32;
         if inverse.is_normal() {
-            columns.iter_mut().zip(values).for_each(|(column, x)| column.push(x * inverse));
+            for (column, x) in columns.iter_mut().zip(values) {
+                column.push(x * inverse);
+            }
         }
     }
-    columns.iter_mut().for_each(|column| column.resize(count, 0.0));
+    for column in &mut columns {
+        column.resize(count, 0.0);
+    }
+
     let columns = Vec::from_iter(columns.into_iter().map(|column| Fixed::new(&column)));
     let mut matrix = Matrix::zeroed(dim, count);
-    columns.iter().enumerate().for_each(|(at, column)| matrix.set_row(at, &column.pairs));
+    for (at, column) in columns.iter().enumerate() {
+        matrix.set_row(at, &column.pairs);
+    }
+
     let stride = wide::padded(width);
     let mut covariance = AlignedBuf::zeroed(width * stride);
-    let tasks = covariance.par_chunks_mut(16 * stride).zip(columns.par_chunks(16));
-    tasks.filter(|_| !cancellation.is_cancelled()).for_each(|(out, own)| {
-        for (out, products) in
-            out.chunks_exact_mut(stride).zip(matrix.times(Cpu::of(level), 1.0, &Vec::from_iter(own)))
-        {
-            out.iter_mut()
-                .zip(products)
-                .zip(&columns)
-                .for_each(|((out, x), other)| *out = f64::from(x * other.step));
+    let tasks = covariance.par_chunks_mut(TASK_ROWS * stride).zip(columns.par_chunks(TASK_ROWS));
+    tasks.for_each(|(out, own)| {
+        if cancellation.is_cancelled() {
+            return;
+        }
+        let products = matrix.times(Cpu::of(level), 1.0, &Vec::from_iter(own));
+        for (out, products) in out.chunks_exact_mut(stride).zip(products) {
+            for ((out, x), other) in out.iter_mut().zip(products).zip(&columns) {
+                *out = f64::from(x * other.step);
+            }
         }
     });
-    covariance
-        .iter_mut()
-        .step_by(stride + 1)
-        .for_each(|diagonal| *diagonal += count as f64 / dim as f64 / 100.0);
+
+    let ridge = count as f64 / dim as f64 / 100.0;
+    for diagonal in covariance.iter_mut().step_by(stride + 1) {
+        *diagonal += ridge;
+    }
     covariance
 }
 
@@ -160,9 +187,16 @@ fn covariance(
 fn mix(directions: &mut [f64]) {
     let stride = directions.len() / BAND;
     for half in [1, 2, 4, 8, 16, 32].map(|rows| rows * stride) {
-        for (low, high) in directions.chunks_exact_mut(2 * half).map(|both| both.split_at_mut(half)) {
-            low.iter_mut().zip(high).for_each(|(a, b)| (*a, *b) = (*a + *b, *a - *b));
+        for both in directions.chunks_exact_mut(2 * half) {
+            let (low, high) = both.split_at_mut(half);
+            for (a, b) in low.iter_mut().zip(high) {
+                (*a, *b) = (*a + *b, *a - *b);
+            }
         }
     }
-    directions.iter_mut().for_each(|x| *x /= 8.0);
+
+    // The rows of the Hadamard matrix are √64 long.
+    for x in directions {
+        *x /= 8.0;
+    }
 }

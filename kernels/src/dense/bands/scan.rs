@@ -3,12 +3,12 @@
 
 use bytemuck::{Zeroable, cast_slice};
 
-use super::codes::{LOSS_UNIT, Layout, MAX_CODE_LENGTH, QueryTerms};
-use super::worker::Worker;
+use super::codes::{LOSS_UNIT, Layout, MAX_CODE_LENGTH, QueryTerms, ZERO_POINT};
+use super::worker::BandWorker;
 use super::{BAND, CodedCentroids, Codes, Guard, Located, Members, Probe};
 use crate::coding::{Quantized, Quantizer, Segment};
 use crate::dense::search::shortlist::{Shortlist, cutoff_of, merge};
-use crate::dense::search::{QueryRow, Search};
+use crate::dense::search::{DenseSearch, QueryRow};
 use crate::platform::pool::map_tasks;
 use crate::simd::f32x8::Cpu;
 use crate::types::{Neighbor, SearchRows};
@@ -16,7 +16,12 @@ use crate::types::{Neighbor, SearchRows};
 /// The most queries of a batch. Their codes and sums stay in the nearest caches.
 pub(super) const MAX_QUERIES: usize = 256;
 /// Where a list is probed by this many queries on average, it is unpacked once for all of them.
-const QUERIES_TOGETHER: usize = 12;
+const MIN_BATCHED_QUERIES: usize = 12;
+/// The first ring of lists around a query has this many rows, and this many more for each neighbour.
+const RING_ROWS: usize = 150;
+const RING_ROWS_PER_K: usize = 4;
+/// The second ring is this many times as large.
+const RING_GROWTH: usize = 8;
 
 /// Prepared rows.
 #[derive(Clone, Copy)]
@@ -27,7 +32,7 @@ pub(crate) struct Banded<'a> {
     pub(crate) guard: Option<&'a dyn Guard>,
 }
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// Searches the lists of each query's probe, or else all of them.
     pub(crate) fn by_bands(
         &self,
@@ -39,23 +44,18 @@ impl Search<'_> {
         self.in_batches(queries, 1..=MAX_QUERIES, &|queries, shares| match probes {
             Some(probes) => {
                 let probes = || queries.iter().map(|query| &probes[query.index]);
-                let scan = Scan::new(
-                    self,
-                    banded,
-                    queries,
-                    probes().filter_map(|probe| probe.located.as_ref()).collect(),
-                );
-                scan.answer(&Vec::from_iter(probes().map(|probe| &probe.lists[..])), shares)
+                let located = probes().filter_map(|probe| probe.located.as_ref()).collect();
+                let lists = Vec::from_iter(probes().map(|probe| &probe.lists[..]));
+                BandScan::new(self, banded, queries, located).answer(&lists, shares)
             }
             None => {
                 let scan = |queries: &[QueryRow<'_>]| {
-                    let located = banded
-                        .centroids
-                        .locate(self.level, &Vec::from_iter(queries.iter().map(|query| query.values)));
-                    Scan::new(self, banded, queries, located.iter().collect())
-                        .answer(&vec![&all[..]; queries.len()], shares)
+                    let values = Vec::from_iter(queries.iter().map(|query| query.values));
+                    let located = banded.centroids.locate(self.level, &values);
+                    let lists = vec![&all[..]; queries.len()];
+                    BandScan::new(self, banded, queries, located.iter().collect()).answer(&lists, shares)
                 };
-                // That would read rows which the guard has not seen.
+                // Skipping zeros would read rows which the guard has not seen.
                 if banded.guard.is_some() { scan(queries) } else { self.skipping_zeros(queries, scan) }
             }
         })
@@ -63,8 +63,8 @@ impl Search<'_> {
 }
 
 /// A batch of queries, coded for the bands.
-pub(super) struct Scan<'a> {
-    pub(super) search: &'a Search<'a>,
+pub(super) struct BandScan<'a> {
+    pub(super) search: &'a DenseSearch<'a>,
     pub(super) banded: Banded<'a>,
     pub(super) layout: Layout,
     pub(super) queries: &'a [QueryRow<'a>],
@@ -76,9 +76,9 @@ pub(super) struct Scan<'a> {
     pub(super) shifts: Vec<f32>,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> BandScan<'a> {
     fn new(
-        search: &'a Search<'a>,
+        search: &'a DenseSearch<'a>,
         banded: Banded<'a>,
         queries: &'a [QueryRow<'a>],
         located: Vec<&'a Located>,
@@ -87,6 +87,7 @@ impl<'a> Scan<'a> {
         let layout = Layout::of(search.rows.dim());
         let projection = &banded.codes.projection;
         let vectors = Vec::from_iter(located.iter().map(|located| &located.vector));
+
         let len = layout.bands * queries.len();
         let mut segments = vec![Segment::zeroed(); len];
         let mut terms = vec![QueryTerms::default(); len];
@@ -95,24 +96,22 @@ impl<'a> Scan<'a> {
             #[inline(always)]
             || {
                 for (query, coordinates) in projection.rotate(cpu, &vectors).iter().enumerate() {
-                    let bands = coordinates.chunks_exact(BAND).zip(projection.lengths(
-                        cpu,
-                        vectors[query],
-                        coordinates,
-                    ));
+                    let lengths = projection.lengths(cpu, vectors[query], coordinates);
+                    let bands = coordinates.chunks_exact(BAND).zip(lengths);
                     for (at, (values, [length, tail])) in (query..).step_by(queries.len()).zip(bands) {
                         quantizer.values().copy_from_slice(values);
-                        let Quantized { step, lost, .. } = quantizer.quantize(values, &mut segments[at..=at]);
-                        let sum: i32 = cast_slice::<_, i8>(&segments[at].quads)
-                            .iter()
-                            .map(|&code| i32::from(code))
-                            .sum();
-                        let bias = lost.sqrt() * MAX_CODE_LENGTH - 7.5 * sum as f32 * step;
+                        let Quantized { step, squared_error, .. } =
+                            quantizer.quantize(values, &mut segments[at..=at]);
+
+                        let codes: &[i8] = cast_slice(&segments[at].quads);
+                        let sum: i32 = codes.iter().map(|&code| i32::from(code)).sum();
+                        let bias = squared_error.sqrt() * MAX_CODE_LENGTH - ZERO_POINT * sum as f32 * step;
                         terms[at] = QueryTerms { step, bias, length: length * LOSS_UNIT, tail };
                     }
                 }
             },
         );
+
         let shift = |square: f32| match square {
             f32::INFINITY => square,
             _ => banded.centroids.slack() - (1.0 - projection.epsilon()) * square / 2.0,
@@ -134,40 +133,58 @@ impl<'a> Scan<'a> {
         let shortlist = |query: &QueryRow<'_>| {
             Shortlist::new(search.spec.goal.k, cutoff_of(search.spec.metric, query.limit))
         };
-        let mut worker = Worker::new(self, self.queries.iter().map(shortlist).collect());
-        let are_together =
-            lists.iter().map(|lists| lists.len()).sum::<usize>() >= QUERIES_TOGETHER * sizes.len();
-        // Rings of lists around each query, of this many rows. A batch gains more from reading the second one together.
-        let first_rows = search.spec.goal.k.map_or(1, |k| 4 * k + 150);
-        let rings = &[first_rows, 8 * first_rows][..if are_together { 1 } else { 2 }];
-        let mut rest: Vec<Vec<u32>> = lists.iter().map(|lists| lists.to_vec()).collect();
-        for (query, (rest, located)) in rest.iter_mut().zip(&self.located).enumerate() {
-            for &rows in rings {
-                let [edge, _] = located.bracket(search.level, sizes, rows);
-                worker.alone(
-                    query,
-                    &Vec::from_iter(rest.extract_if(.., |list| located.estimates[*list as usize] >= edge)),
-                );
-            }
-        }
+        let mut worker = BandWorker::new(self, self.queries.iter().map(shortlist).collect());
+        let visits: usize = lists.iter().map(|lists| lists.len()).sum();
+        let is_batched = visits >= MIN_BATCHED_QUERIES * sizes.len();
+        let rest = self.scan_nearest_lists(&mut worker, lists, is_batched);
+
+        // The threads share the other lists, and all start from the cutoffs that the nearest ones gave.
         let mut workers: Vec<_> = (1..shares).map(|_| worker.fork()).collect();
         workers.push(worker);
         let shortlists = map_tasks(shares, workers.into_iter().enumerate(), |(share, mut worker)| {
             let own = |len: usize| len * share / shares..len * (share + 1) / shares;
-            if are_together {
-                let mut asking = vec![[0_u32; MAX_QUERIES / 32]; sizes.len()];
+            if is_batched {
+                let mut probing = vec![[0_u32; MAX_QUERIES / 32]; sizes.len()];
                 for (query, lists) in rest.iter().enumerate() {
-                    lists.iter().for_each(|&list| asking[list as usize][query / 32] |= 1 << (query % 32));
+                    for &list in lists {
+                        probing[list as usize][query / 32] |= 1 << (query % 32);
+                    }
                 }
-                own(sizes.len()).for_each(|list| worker.together(list as u32, &asking[list]));
+                for list in own(sizes.len()) {
+                    worker.scan_batch(list as u32, &probing[list]);
+                }
             } else {
-                rest.iter()
-                    .enumerate()
-                    .for_each(|(query, lists)| worker.alone(query, &lists[own(lists.len())]));
+                for (query, lists) in rest.iter().enumerate() {
+                    worker.scan_single(query, &lists[own(lists.len())]);
+                }
             }
             worker.finish()
         });
+
         search.cancellation.advance((self.queries.len() * search.rows.rows()) as u64);
         search.nearest_among(self.queries, merge(shortlists).into_iter().map(Shortlist::into_rows))
+    }
+
+    /// Takes each query through one or two rings of its nearest lists, and returns its other lists.
+    fn scan_nearest_lists(
+        &self,
+        worker: &mut BandWorker<'_>,
+        lists: &[&[u32]],
+        is_batched: bool,
+    ) -> Vec<Vec<u32>> {
+        let first_rows = self.search.spec.goal.k.map_or(1, |k| RING_ROWS_PER_K * k + RING_ROWS);
+        // A batch gains more from reading the second ring together.
+        let rings: &[usize] =
+            if is_batched { &[first_rows] } else { &[first_rows, RING_GROWTH * first_rows] };
+
+        let mut rest: Vec<Vec<u32>> = lists.iter().map(|lists| lists.to_vec()).collect();
+        for (query, (rest, located)) in rest.iter_mut().zip(&self.located).enumerate() {
+            for &rows in rings {
+                let [edge, _] = located.bracket(self.search.level, &self.banded.members.sizes, rows);
+                let ring = rest.extract_if(.., |list| located.estimates[*list as usize] >= edge);
+                worker.scan_single(query, &Vec::from_iter(ring));
+            }
+        }
+        rest
     }
 }

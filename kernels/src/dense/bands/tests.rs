@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::codes::{LOSS_UNIT, band_word, base_word, storable_step};
 use super::{BAND, Banded, CodedCentroids, Codes, Encoder, Members, Profile, Projection, bands};
 use crate::coding::samples::{real_square, view};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::kmeans::draws::Draws;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -58,7 +58,7 @@ fn a_row_is_found_at_exactly_its_distance() {
             let spec = SearchSpec { limits: &limits, ..SearchSpec::new(Metric::L2, None, None) };
             let found =
                 with_bands(level, view(&row, dim), centroid, Some(Projection::round(dim, &axes)), |banded| {
-                    Search::new(level, view(&row, dim).into(), spec, 1, Cancellation::NONE).by_bands(
+                    DenseSearch::new(level, view(&row, dim).into(), spec, 1, Cancellation::NONE).by_bands(
                         view(&queries, dim).into(),
                         banded,
                         None,
@@ -81,7 +81,11 @@ fn a_query_that_is_too_short_for_fixed_point_finds_its_row() {
         let query = view(&query, BAND);
         let row = view(&row, BAND);
         let found = with_bands(level, row, 0.0, Some(Projection::round(BAND, &axes)), |banded| {
-            Search::new(level, row.into(), spec, 1, Cancellation::NONE).by_bands(query.into(), banded, None)
+            DenseSearch::new(level, row.into(), spec, 1, Cancellation::NONE).by_bands(
+                query.into(),
+                banded,
+                None,
+            )
         });
         assert_eq!(found[0].len(), 1, "2^-{exponent}");
     }

@@ -8,13 +8,16 @@ use bytemuck::{Pod, Zeroable};
 use super::fixed::dot;
 use super::{Banded, bands};
 use crate::coding::{PANEL, sample};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, SearchRows, SearchSpec};
 
+/// Rows that a trial searches for.
 const QUERIES: usize = 48;
 /// The number of four-row samples from which the spectrum is estimated.
 const QUADRUPLES: usize = 512;
+/// A spectrum counts as flat if the mean squared cosine is below this many times 1 / dim.
+const FLAT_RATIO: f64 = 1.3;
 
 /// What an exact search for ten neighbours reads.
 #[derive(Debug, Clone, Copy, Zeroable, Pod)]
@@ -40,8 +43,9 @@ impl Profile {
             let (a, b) = differences.split_at(rows.dim());
             (dot(a, b).powi(2) / dot(a, a) / dot(b, b)).max(0.0)
         };
-        let is_flat =
-            (0..QUADRUPLES).map(squared_cosine).sum::<f64>() * (rows.dim() as f64) < 1.3 * QUADRUPLES as f64;
+
+        let total: f64 = (0..QUADRUPLES).map(squared_cosine).sum();
+        let is_flat = total * (rows.dim() as f64) < FLAT_RATIO * QUADRUPLES as f64;
         if is_flat { Self { depth: 1.0, survivors: rows.rows() as f32 / 10.0 } } else { Self::TYPICAL }
     }
 
@@ -55,10 +59,11 @@ impl Profile {
         // Other rows than the directions were fitted to. Each finds itself too.
         let values = rows.gather((0..QUERIES).map(|index| sample::nth(rows.rows(), (1 << 16) + index)));
         let spec = SearchSpec::new(banded.centroids.metric, Some(11), None);
-        let search = Search::new(level, rows, spec, rayon::current_num_threads(), cancellation);
+        let search = DenseSearch::new(level, rows, spec, rayon::current_num_threads(), cancellation);
         search.by_bands(rows.view_of(&values).into(), banded, None);
-        let [read, survivors] = [&search.counts.bands, &search.counts.candidates]
-            .map(|count| count.load(Relaxed) as f32 / QUERIES as f32);
+
+        let read = search.counts.bands.load(Relaxed) as f32 / QUERIES as f32;
+        let survivors = search.counts.candidates.load(Relaxed) as f32 / QUERIES as f32;
         Self { depth: read * PANEL as f32 / (rows.rows() * bands(rows.dim())) as f32, survivors }
     }
 }

@@ -4,14 +4,15 @@
 //! addresses are then known early enough to prefetch. A batch unpacks each band once, for the queries that have not yet
 //! ruled its panel out.
 
-use super::codes::{BLOCK, Band, Lanes, Line, RowTerms};
-use super::scan::{MAX_QUERIES, Scan};
-use crate::coding::{Dots, Product, Segment};
+use super::codes::{BAND_LINES, BLOCK, Band, Lanes, Line, RowTerms};
+use super::products::{Unpacked, products_of_one};
+use super::scan::{BandScan, MAX_QUERIES};
+use crate::coding::Dots;
 use crate::dense::search::count;
 use crate::dense::search::rerank::Pair;
 use crate::dense::search::shortlist::Shortlist;
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::isa::{Level, compiled_for};
+use crate::platform::isa::compiled_for;
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, append, bits};
 
@@ -22,8 +23,8 @@ const AHEAD: usize = 10;
 /// Pairs that wait for the f32 filter, so that it can prefetch their rows.
 const WAITING_PAIRS: usize = 48;
 
-pub(super) struct Worker<'a> {
-    scan: &'a Scan<'a>,
+pub(super) struct BandWorker<'a> {
+    scan: &'a BandScan<'a>,
     shortlists: Vec<Shortlist>,
     /// By query: the cutoff of its shortlist, less its shift.
     cutoffs: Vec<f32>,
@@ -35,8 +36,8 @@ pub(super) struct Worker<'a> {
     bands_read: usize,
 }
 
-impl<'a> Worker<'a> {
-    pub(super) fn new(scan: &'a Scan<'a>, shortlists: Vec<Shortlist>) -> Self {
+impl<'a> BandWorker<'a> {
+    pub(super) fn new(scan: &'a BandScan<'a>, shortlists: Vec<Shortlist>) -> Self {
         let cutoffs =
             shortlists.iter().zip(&scan.shifts).map(|(list, &shift)| least_bound(list, shift)).collect();
         let sums = vec![Lanes::default(); WAVE];
@@ -59,7 +60,7 @@ impl<'a> Worker<'a> {
     #[inline(always)]
     fn panels(&self, list: u32) -> std::ops::Range<u32> {
         let banded = &self.scan.banded;
-        let panels = self.scan.banded.members.panels_of(list);
+        let panels = banded.members.panels_of(list);
         let mut blocks = panels.start as usize / BLOCK..(panels.end as usize).div_ceil(BLOCK);
         let is_sound =
             banded.guard.is_none_or(|guard| blocks.all(|block| guard.is_sound_block(banded.codes, block)));
@@ -67,13 +68,14 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes one query through some lists.
-    pub(super) fn alone(&mut self, query: usize, lists: &[u32]) {
+    pub(super) fn scan_single(&mut self, query: usize, lists: &[u32]) {
         let mut panels = [0; WAVE];
         let mut products = [0.0; WAVE];
         let mut len = 0;
         for &list in lists {
             for panel in self.panels(list) {
-                (panels[len], products[len]) = (panel, self.scan.located[query].products[list as usize]);
+                panels[len] = panel;
+                products[len] = self.scan.located[query].products[list as usize];
                 len += 1;
                 if len == WAVE {
                     self.wave(query, &mut panels, &products);
@@ -86,13 +88,14 @@ impl<'a> Worker<'a> {
         self.filter_best_first();
     }
 
-    /// `products` are those of the query with the centroid of each panel.
+    /// Takes one query through the `open` panels. `products` are those of the query with the centroid of each.
     fn wave(&mut self, query: usize, mut open: &mut [u32], products: &[f32]) {
         let scan = self.scan;
         let level = self.scan.search.level;
         let cpu = Cpu::of(level);
         let layout = scan.layout;
         let lines = scan.banded.codes.lines();
+
         cpu.run(
             #[inline(always)]
             move || {
@@ -100,34 +103,43 @@ impl<'a> Worker<'a> {
                 let sums = &mut self.sums[..WAVE];
                 let mut stays = [false; WAVE];
                 for band in 0..layout.bands {
-                    let segment = &scan.band(band).0[query];
-                    let terms = scan.band(band).1[query];
-                    open.iter().take(AHEAD).for_each(|&panel| prefetch_band(lines, layout.band(panel, band)));
-                    for (at, ((&panel, sums), stays)) in
-                        open.iter().zip(&mut *sums).zip(&mut stays).enumerate()
-                    {
+                    let (segments, terms) = scan.band(band);
+                    let segment = &segments[query];
+                    let terms = terms[query];
+                    for &panel in open.iter().take(AHEAD) {
+                        prefetch_band(lines, layout.band(panel, band));
+                    }
+
+                    let panels = open.iter().zip(&mut *sums).zip(&mut stays);
+                    for (at, ((&panel, sums), stays)) in panels.enumerate() {
                         let next = open[(at + AHEAD).min(open.len() - 1)];
                         if band == 0 {
                             prefetch(lines, size_of::<Line>() * layout.bases(next));
                             *sums = Lanes::start(&lines[layout.bases(panel)], products[at]);
                         }
+
                         let codes = band_at(lines, layout.band(panel, band));
-                        let dots =
-                            products_of_one(level, codes, segment, band_at(lines, layout.band(next, band)));
+                        let next_codes = band_at(lines, layout.band(next, band));
+                        let dots = products_of_one(level, codes, segment, next_codes);
                         let rows = RowTerms::of(codes);
                         *sums = rows.add(terms, &dots, *sums);
                         *stays = rows.bounds(terms, *sums).any_reaches(cutoff);
                     }
+
                     // In a loop of its own, so that no load above waits for the address of a store.
                     let mut kept = 0;
                     for at in 0..open.len() {
-                        (open[kept], sums[kept]) = (open[at], sums[at]);
+                        open[kept] = open[at];
+                        sums[kept] = sums[at];
                         kept += usize::from(stays[at]);
                     }
                     self.bands_read += open.len();
                     open = &mut open[..kept];
                 }
-                open.iter().for_each(|&panel| prefetch(&lines[layout.rows(panel)], 0));
+
+                for &panel in &*open {
+                    prefetch(&lines[layout.rows(panel)], 0);
+                }
                 for (at, &panel) in open.iter().enumerate() {
                     self.add_survivors(query, panel, self.sums[at]);
                 }
@@ -136,11 +148,12 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes the queries whose bits are set through one list.
-    pub(super) fn together(&mut self, list: u32, asking: &[u32; MAX_QUERIES / 32]) {
+    pub(super) fn scan_batch(&mut self, list: u32, probing: &[u32; MAX_QUERIES / 32]) {
         let scan = self.scan;
         let level = self.scan.search.level;
         let layout = scan.layout;
         let lines = scan.banded.codes.lines();
+
         compiled_for(
             Some(level),
             #[inline(always)]
@@ -148,11 +161,11 @@ impl<'a> Worker<'a> {
                 let mut all = [0; MAX_QUERIES];
                 let mut count = 0;
                 for first in (0..scan.queries.len()).step_by(8) {
-                    count = append(&mut all, count, first, asking[first / 32] >> (first % 32) & 0xFF);
+                    count = append(&mut all, count, first, probing[first / 32] >> (first % 32) & 0xFF);
                 }
-                let products = Vec::from_iter(
-                    all[..count].iter().map(|&query| scan.located[query as usize].products[list as usize]),
-                );
+                let product = |&query: &u32| scan.located[query as usize].products[list as usize];
+                let products = Vec::from_iter(all[..count].iter().map(product));
+
                 let mut open = all;
                 let mut stays = [false; MAX_QUERIES];
                 let mut unpacked = Unpacked::default();
@@ -165,6 +178,7 @@ impl<'a> Worker<'a> {
                     for (&query, &product) in all.iter().zip(&products) {
                         sums[query as usize % MAX_QUERIES] = Lanes::start(&bases, product);
                     }
+
                     for band in 0..layout.bands {
                         if len == 0 {
                             break;
@@ -173,6 +187,7 @@ impl<'a> Worker<'a> {
                         let (segments, terms) = scan.band(band);
                         prefetch_band(lines, layout.band(panel + 1, band));
                         unpacked.multiply(level, codes, segments, &open[..len], &mut self.dots);
+
                         let rows = RowTerms::of(codes);
                         let cutoffs = &cutoffs[..terms.len()];
                         for ((&query, dots), stays) in open[..len].iter().zip(&self.dots[..]).zip(&mut stays)
@@ -181,11 +196,13 @@ impl<'a> Worker<'a> {
                             let terms = terms[query];
                             let cutoff = cutoffs[query];
                             let own = rows.add(terms, dots, sums[query]);
-                            (sums[query], *stays) = (own, rows.bounds(terms, own).any_reaches(cutoff));
+                            *stays = rows.bounds(terms, own).any_reaches(cutoff);
+                            sums[query] = own;
                         }
                         self.bands_read += len;
                         len = retain(&mut open, &stays, len);
                     }
+
                     for &query in &open[..len] {
                         self.add_survivors(query as usize, panel, self.sums[query as usize]);
                     }
@@ -200,12 +217,13 @@ impl<'a> Worker<'a> {
     /// `sums` are those after the last band.
     #[inline(always)]
     fn add_survivors(&mut self, query: usize, panel: u32, sums: Lanes) {
-        let Scan { search, layout, banded, .. } = *self.scan;
+        let BandScan { search, layout, banded, .. } = *self.scan;
         let cpu = Cpu::of(search.level);
         let lines = banded.codes.lines();
         let last = layout.bands - 1;
         let rows = RowTerms::of(band_at(lines, layout.band(panel, last)));
         let Lanes(bounds) = rows.bounds(self.scan.band(last).1[query], sums);
+
         let cutoff = cpu.splat(self.cutoffs[query]);
         let [low, high] = cpu.load_pair(&bounds).halves;
         for lane in bits(cutoff.at_most(low) | cutoff.at_most(high) << 8) {
@@ -218,9 +236,10 @@ impl<'a> Worker<'a> {
 
     /// The `k` most promising survivors of one query raise its cutoff, below which most others need not be read.
     fn filter_best_first(&mut self) {
-        if let Some(others @ 1..) =
-            self.scan.search.spec.goal.k.and_then(|k| self.survivors.len().checked_sub(k))
+        if let Some(k) = self.scan.search.spec.goal.k
+            && self.survivors.len() > k
         {
+            let others = self.survivors.len() - k;
             self.survivors.select_nth_unstable_by(others, |a, b| a.1.total_cmp(&b.1));
             self.filter(others);
         }
@@ -229,15 +248,21 @@ impl<'a> Worker<'a> {
 
     /// Takes the survivors from `first` on through the f32 filter.
     fn filter(&mut self, first: usize) {
-        let Scan { search, queries, banded, shifts, .. } = self.scan;
+        let BandScan { search, queries, banded, shifts, .. } = self.scan;
         let open =
             self.survivors.drain(first..).filter(|(pair, bound)| *bound >= self.cutoffs[pair.query as usize]);
         let mut pairs: Vec<Pair> = open.map(|(pair, _)| pair).collect();
-        pairs.iter().for_each(|pair| prefetch(search.rows.stored(pair.row as usize), 0));
+
+        for pair in &pairs {
+            prefetch(search.rows.stored(pair.row as usize), 0);
+        }
         if let Some(guard) = banded.guard {
-            pairs.iter().for_each(|pair| guard.request_row(pair.row as usize));
+            for pair in &pairs {
+                guard.request_row(pair.row as usize);
+            }
             pairs.retain(|pair| guard.is_sound_row(pair.row as usize));
         }
+
         search.filter(queries, &pairs, &mut self.shortlists);
         for query in pairs.iter().map(|pair| pair.query as usize) {
             search.settle_if_crowded(&queries[query], &mut self.shortlists[query]);
@@ -249,10 +274,12 @@ impl<'a> Worker<'a> {
 /// Keeps those of the first `len` queries that stay, and returns their number.
 #[inline(always)]
 fn retain(open: &mut [u32; MAX_QUERIES], stays: &[bool; MAX_QUERIES], len: usize) -> usize {
-    (0..len).fold(0, |kept, at| {
+    let mut kept = 0;
+    for at in 0..len {
         open[kept % MAX_QUERIES] = open[at];
-        kept + usize::from(stays[at])
-    })
+        kept += usize::from(stays[at]);
+    }
+    kept
 }
 
 /// A row whose bound is below this value is not wanted.
@@ -262,74 +289,12 @@ fn least_bound(list: &Shortlist, shift: f32) -> f32 {
 
 #[inline(always)]
 fn band_at(lines: &[Line], first: usize) -> &Band {
-    &lines[first..first + 9].as_chunks().0[0]
+    &lines[first..first + BAND_LINES].as_chunks().0[0]
 }
 
 #[inline(always)]
 fn prefetch_band(lines: &[Line], first: usize) {
-    for line in 0..9 {
+    for line in 0..BAND_LINES {
         prefetch(lines, size_of::<Line>() * (first + line));
     }
-}
-
-/// A band as a panel of bytes, which the loops of every level multiply.
-#[derive(Default)]
-#[repr(align(64))]
-struct Unpacked([[Line; 2]; 8]);
-
-impl Unpacked {
-    /// Writes the products of a band with each listed query.
-    #[inline(always)]
-    fn multiply(&mut self, level: Level, band: &Band, segments: &[Segment], list: &[u32], out: &mut [Dots]) {
-        let cpu = Cpu::of(level);
-        let nibbles = cpu.splat_word(0x0F0F_0F0F);
-        let raised = cpu.splat_word(0x8080_8080_u32.cast_signed());
-        for (line, [low, high]) in band.iter().zip(&mut self.0) {
-            for (half, words) in line.as_chunks().0.iter().enumerate() {
-                low.as_chunks_mut().0[half] = ((cpu.load_words(words) & nibbles) + raised).to_array();
-                high.as_chunks_mut().0[half] =
-                    ((cpu.load_words(words).shift_right::<4>() & nibbles) + raised).to_array();
-            }
-        }
-        Product { segments, stride: 1, list, panel: self.0.as_flattened(), ..Product::default() }
-            .multiply(level, out);
-    }
-}
-
-/// The products of a band with one query, while the `next` band is prefetched. Memory sets the pace, so AVX2 serves all
-/// levels. A 16-bit sum gets sixteen products of at most 15 · 127.
-#[cfg(target_arch = "x86_64")]
-#[inline(always)]
-fn products_of_one(level: Level, band: &Band, query: &Segment, next: &Band) -> Dots {
-    use crate::simd::tile::madd::Madd;
-    let simd = level.avx2();
-    let nibbles = simd.avx._mm256_set1_epi8(0x0F);
-    let zero = simd.avx._mm256_setzero_si256();
-    let mut sums = [[zero; 2]; 2];
-    prefetch(&next[8], 0);
-    // Hidden from the compiler, which would unroll the loop, reorder the sums and spill them.
-    for at in 0..std::hint::black_box(8).min(8) {
-        prefetch(&next[at], 0);
-        for ([low, high], &words) in sums.iter_mut().zip(band[at].as_chunks::<8>().0) {
-            let f = simd.avx2;
-            let words = bytemuck::cast(words);
-            *low = simd.add_pairs(*low, simd.pairs(f._mm256_and_si256(words, nibbles), query.quads[2 * at]));
-            let words = f._mm256_srli_epi16::<4>(words);
-            *high = simd
-                .add_pairs(*high, simd.pairs(f._mm256_and_si256(words, nibbles), query.quads[2 * at + 1]));
-        }
-    }
-    let mut dots = [zero; 2];
-    for (dots, [low, high]) in dots.iter_mut().zip(sums) {
-        *dots = simd.add_halves(simd.add_halves(zero, low), high);
-    }
-    bytemuck::cast(dots)
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-#[inline(always)]
-fn products_of_one(level: Level, band: &Band, query: &Segment, _next: &Band) -> Dots {
-    let mut dots = [Dots::default()];
-    Unpacked::default().multiply(level, band, std::slice::from_ref(query), &[0], &mut dots);
-    dots[0]
 }

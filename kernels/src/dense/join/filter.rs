@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use pulp::{Simd, WithSimd};
 
-use super::space::Space;
+use super::space::JoinSpace;
 use crate::coding::{Rounder, fetch, wide};
 use crate::platform::isa::Level;
 use crate::simd::tile::{
@@ -51,7 +51,7 @@ impl Basis<'_> {
 /// What the bound needs of 32 rows besides their codes.
 #[derive(Default)]
 #[repr(align(64))]
-struct Terms {
+struct BlockTerms {
     scale: [f32; SIDE],
     /// ρ.
     rest: [f32; SIDE],
@@ -59,17 +59,17 @@ struct Terms {
 }
 
 /// Rows coded for either side of the filter.
-pub(super) struct Coded {
+pub(super) struct CodedSide {
     count: usize,
     blocks: ByteRows,
     panels: BytePanels,
-    terms: Vec<Terms>,
+    terms: Vec<BlockTerms>,
 }
 
-impl Coded {
+impl CodedSide {
     /// Codes the rows `pick(0)` to `pick(count − 1)`.
     pub(super) fn new(
-        space: &Space<'_>,
+        space: &JoinSpace<'_>,
         basis: Basis<'_>,
         rows: SearchRows<'_>,
         count: usize,
@@ -77,7 +77,7 @@ impl Coded {
     ) -> Self {
         let (blocks, panels, terms) = pack_both_sides(count, basis.depth(), 1, |block, codes, stride| {
             if space.cancellation.is_cancelled() {
-                return Terms::default();
+                return BlockTerms::default();
             }
             let selected = block.map(pick).collect();
             space.level.dispatch(Encode { space, basis, rows, selected, codes, stride })
@@ -107,7 +107,7 @@ impl Coded {
 
 /// Codes one block.
 struct Encode<'a> {
-    space: &'a Space<'a>,
+    space: &'a JoinSpace<'a>,
     basis: Basis<'a>,
     rows: SearchRows<'a>,
     selected: Vec<usize>,
@@ -116,15 +116,17 @@ struct Encode<'a> {
 }
 
 impl WithSimd for Encode<'_> {
-    type Output = Terms;
+    type Output = BlockTerms;
 
     #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) -> Terms {
+    fn with_simd<S: Simd>(self, simd: S) -> BlockTerms {
         let Self { space, basis, rows, selected, codes, stride } = self;
-        let (mut vector, mut head) = (wide::vector(rows.dim()), wide::vector(basis.depth()));
+        let mut vector = wide::vector(rows.dim());
+        let mut head = wide::vector(basis.depth());
         let mut rounder = Rounder::new(space.level, stride);
-        let mut terms = Terms::default();
+        let mut terms = BlockTerms::default();
         let mut scratch = rows.scratch();
+
         for (lane, (row, codes)) in selected.into_iter().zip(codes.chunks_exact_mut(stride)).enumerate() {
             wide::widen(fetch::row(space.level, rows, row, &mut scratch), &mut vector);
             space.centre(simd, &mut vector);
@@ -137,16 +139,22 @@ impl WithSimd for Encode<'_> {
                     }
                 }
             }
+
             let square = wide::dot(simd, &vector, &vector);
             let head_square = wide::dot(simd, &head, &head);
             let scale = wide::greatest_magnitude(simd, &head) / f64::from(SEVEN_BITS);
             let error_square = rounder.round(&head[..basis.depth()], scale, rows.stored(row), codes);
+
+            // n², r² and ρ² of the error bound.
             let coded_square = (head_square.sqrt() + error_square.sqrt()).powi(2);
             let tail_square = (square - head_square).max(0.0) + 1e-8 * square;
             let rest_square = tail_square + error_square / BALANCE + BALANCE * coded_square;
+
+            // The need is lowered for rounding, and then for underflow.
             let need = space.need(simd, &vector, square);
             let need = need - (coded_square + rest_square + need.abs()) / f64::from(1 << 20);
             let need = need / space.unit / space.unit - 1e-18;
+
             if (coded_square + rest_square).sqrt() > MAX_LENGTH * space.unit || need < -MAX_LENGTH.powi(2) {
                 terms.need[lane] = f32::NEG_INFINITY;
             } else {
@@ -161,8 +169,8 @@ impl WithSimd for Encode<'_> {
 
 /// Collects the pairs that the bound does not rule out.
 struct Survivors<'a> {
-    left: &'a Coded,
-    right: &'a Coded,
+    left: &'a CodedSide,
+    right: &'a CodedSide,
     first: usize,
     lists: &'a mut [Vec<u32>],
 }
@@ -177,12 +185,14 @@ impl Sink for Survivors<'_> {
         let needs = S::as_simd_f32s(&right.need).0;
         let lanes = SIDE.min(self.right.count - panel * SIDE);
         let lists = &mut self.lists[block * SIDE - self.first..];
+
         for (row, (dots, list)) in dots.iter().zip(lists).enumerate() {
             // The dot products, and then the bounds less the needs of the right rows.
             let mut margins = [0.0; SIDE];
             for lane in 0..SIDE {
                 margins[lane] = dots[lane] as f32;
             }
+
             let scale = simd.splat_f32s(left.scale[row]);
             let rest = simd.splat_f32s(left.rest[row]);
             let mut most = simd.splat_f32s(f32::NEG_INFINITY);
@@ -191,6 +201,7 @@ impl Sink for Survivors<'_> {
                 *margin = simd.mul_add_f32s(simd.mul_f32s(*margin, scales[v]), scale, uncoded);
                 most = simd.max_f32s(most, *margin);
             }
+
             if simd.reduce_max_f32s(most) >= left.need[row] {
                 push_survivors(list, panel * SIDE, &margins[..lanes], left.need[row]);
             }

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use rayon::ThreadPool;
 use rayon::prelude::*;
 
-use super::Join;
+use super::CodedJoin;
 use crate::dense::kd_tree::cosine;
 use crate::dense::kd_tree::join::TreeJoin;
 use crate::dense::reference;
@@ -41,8 +41,8 @@ impl JoinJob<'_> {
         let Self { level, pool, pairs, metric, threshold, cancellation } = *self;
         let left_rows = pairs.left.rows();
         let right_rows = pairs.right.rows();
-        let coded =
-            level.map(|level| install(pool, || Join::new(level, pairs, metric, threshold, cancellation)));
+        let coded = level
+            .map(|level| install(pool, || CodedJoin::new(level, pairs, metric, threshold, cancellation)));
 
         let run_task = |task: usize| {
             let rows = task * TASK_ROWS..((task + 1) * TASK_ROWS).min(left_rows);

@@ -5,8 +5,9 @@
 //! 2. [`principal`](crate::coding::principal) runs PCA on a sample.
 //! 3. [`filter`] codes each row's leading coordinates and bounds the rest by its length. A trial on a sample decides
 //!    how many coordinates that takes; with a loose threshold it is all of them, unrotated.
+//! 4. The [`scorer`] decides the remaining pairs exactly.
 //!
-//! Centre, directions and their number affect speed only.
+//! Centre, directions and their number affect speed only. A [`job`] runs these stages, or the k-d tree, in rounds.
 
 mod filter;
 mod job;
@@ -15,14 +16,14 @@ mod space;
 
 use std::ops::Range;
 
-use self::filter::{Basis, Coded};
+use self::filter::{Basis, CodedSide};
 pub(crate) use self::job::{JoinJob, PairSink};
 pub(crate) use self::scorer::Scorer;
-pub(crate) use self::space::Space;
+pub(crate) use self::space::JoinSpace;
 use crate::coding::{sample, wide};
 use crate::platform::isa::Level;
 use crate::simd::tile::SIDE;
-use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, Threshold};
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};
 
 /// The numbers of principal directions that are tried.
 const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
@@ -31,6 +32,8 @@ const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
 const MAX_ROTATED_DIM: usize = 8_192;
 /// Rotating a row costs about as much as it saves on this many pairs.
 const PAIRS_PER_ROTATION: u64 = 2_048;
+/// Finding and trying the directions costs about as much as rotating this many rows.
+const SETUP_ROTATIONS: usize = 8_192;
 /// Rows of each side in a trial.
 const TRIAL_ROWS: usize = 1_024;
 /// Scoring one component of a pair costs about as much as this many int8 products in a tile.
@@ -39,17 +42,17 @@ const SCORING_COST: usize = 64;
 const CACHED_BYTES: usize = 128 << 10;
 
 /// A join whose rows are coded.
-pub(crate) struct Join<'a> {
+pub(crate) struct CodedJoin<'a> {
     pairs: DensePairs<'a>,
-    left: Coded,
+    left: CodedSide,
     /// Absent in a self-join.
-    right: Option<Coded>,
+    right: Option<CodedSide>,
     level: Level,
     scorer: Scorer<'a>,
     cancellation: &'a Cancellation,
 }
 
-impl<'a> Join<'a> {
+impl<'a> CodedJoin<'a> {
     /// Prepares a join of at least one pair.
     pub(crate) fn new(
         level: Level,
@@ -58,27 +61,27 @@ impl<'a> Join<'a> {
         threshold: Threshold,
         cancellation: &'a Cancellation,
     ) -> Self {
-        let space = Space::new(level, pairs.right, metric, threshold, cancellation);
+        let space = JoinSpace::new(level, pairs.right, metric, threshold, cancellation);
         let dim = pairs.right.dim();
-        // These levels multiply whole cache lines of codes, whatever the depth.
+        // Levels with VNNI multiply whole cache lines of codes, whatever the depth.
         let step = if level.lacks_vnni() { 16 } else { 64 };
         let depths = DEPTHS.into_iter().filter(|&depth| depth <= dim / 2 && depth % step == 0);
-        // Finding and trying the directions costs about as much as rotating a few thousand rows.
-        let rotations = (pairs.left.rows() + pairs.right.rows() + 8_192) as u64;
+
+        let rotations = (pairs.left.rows() + pairs.right.rows() + SETUP_ROTATIONS) as u64;
         let is_worthwhile = dim <= MAX_ROTATED_DIM && pairs.count() >= PAIRS_PER_ROTATION * rotations;
-        let most = depths.clone().max().filter(|_| is_worthwhile);
-        let directions = most.map(|most| space.directions(pairs.right, most));
-        let basis = match &directions {
-            Some(directions) => cheapest_basis(&space, pairs, directions, depths),
-            None => Basis::axes(dim),
-        };
-        Self::with_basis(&space, pairs, basis)
+        if is_worthwhile && let Some(most) = depths.clone().max() {
+            let directions = space.directions(pairs.right, most);
+            let basis = cheapest_basis(&space, pairs, &directions, depths);
+            Self::with_basis(&space, pairs, basis)
+        } else {
+            Self::with_basis(&space, pairs, Basis::axes(dim))
+        }
     }
 
-    fn with_basis(space: &Space<'a>, pairs: DensePairs<'a>, basis: Basis<'_>) -> Self {
-        let left = Coded::new(space, basis, pairs.left, pairs.left.rows(), &|row| row);
-        let right =
-            (!pairs.triangle).then(|| Coded::new(space, basis, pairs.right, pairs.right.rows(), &|row| row));
+    fn with_basis(space: &JoinSpace<'a>, pairs: DensePairs<'a>, basis: Basis<'_>) -> Self {
+        let code = |rows: SearchRows<'_>| CodedSide::new(space, basis, rows, rows.rows(), &|row| row);
+        let left = code(pairs.left);
+        let right = if pairs.triangle { None } else { Some(code(pairs.right)) };
         let scorer = Scorer::new(space.level, pairs, space.metric, space.threshold);
         Self { pairs, left, right, level: space.level, scorer, cancellation: space.cancellation }
     }
@@ -94,13 +97,20 @@ impl<'a> Join<'a> {
         let right = self.right.as_ref().unwrap_or(&self.left);
         let panels = self.pairs.first_partner(rows.start) / SIDE..self.pairs.right.rows().div_ceil(SIDE);
         let step = (CACHED_BYTES / right.panel_bytes()).max(1);
+
         let mut lists = vec![Vec::new(); rows.len()];
-        for first in panels.clone().step_by(step).take_while(|_| !self.cancellation.is_cancelled()) {
+        for first in panels.clone().step_by(step) {
+            if self.cancellation.is_cancelled() {
+                break;
+            }
             let panels = first..(first + step).min(panels.end);
             self.left.filter(self.level, rows.start, right, panels, &mut lists);
         }
+
         for (left, list) in rows.zip(&mut lists) {
-            list.drain(..list.partition_point(|&right| (right as usize) < self.pairs.first_partner(left)));
+            let before_partners =
+                list.partition_point(|&right| (right as usize) < self.pairs.first_partner(left));
+            list.drain(..before_partners);
         }
         lists
     }
@@ -108,7 +118,7 @@ impl<'a> Join<'a> {
 
 /// The axes, or the leading directions at one of the ascending `depths`, whichever costs least in a trial.
 fn cheapest_basis<'d>(
-    space: &Space<'_>,
+    space: &JoinSpace<'_>,
     pairs: DensePairs<'_>,
     directions: &'d [f64],
     depths: impl Iterator<Item = usize>,
@@ -123,20 +133,29 @@ fn cheapest_basis<'d>(
         let basis = Basis::Directions(depth, &directions[..depth * wide::padded(dim)]);
         let cost = trial_cost(space, pairs, basis);
         if cost < least {
-            (best, least) = (basis, cost);
+            best = basis;
+            least = cost;
         }
     }
     best
 }
 
 /// The mean cost of a pair with this basis, in int8 products, from running the filter on a sample.
-fn trial_cost(space: &Space<'_>, pairs: DensePairs<'_>, basis: Basis<'_>) -> f64 {
+fn trial_cost(space: &JoinSpace<'_>, pairs: DensePairs<'_>, basis: Basis<'_>) -> f64 {
     // Other rows than the directions were fitted to, and other rows on each side.
-    let [left, right] = [(pairs.left, 1), (pairs.right, 2)].map(|(rows, draw)| {
-        Coded::new(space, basis, rows, TRIAL_ROWS, &|index| sample::nth(rows.rows(), (draw << 16) + index))
-    });
+    let code_sample = |rows: SearchRows<'_>, draw: usize| {
+        CodedSide::new(space, basis, rows, TRIAL_ROWS, &|index| {
+            sample::nth(rows.rows(), (draw << 16) + index)
+        })
+    };
+    let left = code_sample(pairs.left, 1);
+    let right = code_sample(pairs.right, 2);
+
     let mut lists = vec![Vec::new(); TRIAL_ROWS];
-    for panel in (0..TRIAL_ROWS / SIDE).take_while(|_| !space.cancellation.is_cancelled()) {
+    for panel in 0..TRIAL_ROWS / SIDE {
+        if space.cancellation.is_cancelled() {
+            break;
+        }
         left.filter(space.level, 0, &right, panel..panel + 1, &mut lists);
     }
     let scoring = lists.iter().map(Vec::len).sum::<usize>() * SCORING_COST * pairs.right.dim();
@@ -169,9 +188,9 @@ mod tests {
             let expected = reference::join::pairs_of(pairs, 0..ROWS, metric, threshold, &cancellation);
             assert!(!expected.is_empty(), "{metric}");
             for level in Level::all() {
-                let space = Space::new(level, pairs.right, metric, threshold, &cancellation);
+                let space = JoinSpace::new(level, pairs.right, metric, threshold, &cancellation);
                 let directions = space.directions(pairs.right, 12);
-                let join = Join::with_basis(&space, pairs, Basis::Directions(12, &directions));
+                let join = CodedJoin::with_basis(&space, pairs, Basis::Directions(12, &directions));
                 assert_eq!(join.pairs_of(0..ROWS), expected, "{metric}, {}", level.cpu_level());
                 let candidates = join.candidates(0..ROWS).concat().len();
                 assert!(candidates < expected.len() + 200, "{metric}: {candidates} of {}", pairs.count());
@@ -186,7 +205,7 @@ mod tests {
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for level in Level::all() {
             let space =
-                Space::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &cancellation);
+                JoinSpace::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &cancellation);
             let directions = space.directions(pairs.right, 32);
             assert_eq!(cheapest_basis(&space, pairs, &directions, [1, 20, 32].into_iter()).depth(), 20);
         }

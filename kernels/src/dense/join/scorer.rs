@@ -1,7 +1,7 @@
 //! Decides and scores the pairs that a filter has left.
 
 use crate::coding::fetch;
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::exact::Refiner;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchSpec, Threshold};
@@ -12,13 +12,13 @@ const SCORED_AT_ONCE: usize = 512;
 pub(crate) struct Scorer<'a> {
     pairs: DensePairs<'a>,
     threshold: Threshold,
-    search: Search<'a>,
+    search: DenseSearch<'a>,
 }
 
 impl<'a> Scorer<'a> {
     pub(crate) fn new(level: Level, pairs: DensePairs<'a>, metric: Metric, threshold: Threshold) -> Self {
         let spec = SearchSpec::new(metric, None, Some(threshold));
-        Self { pairs, threshold, search: Search::new(level, pairs.right, spec, 1, Cancellation::NONE) }
+        Self { pairs, threshold, search: DenseSearch::new(level, pairs.right, spec, 1, Cancellation::NONE) }
     }
 
     /// The pairs within the threshold, given left rows with their candidates. They keep their order.
@@ -30,7 +30,10 @@ impl<'a> Scorer<'a> {
         let mut found = Vec::new();
         let mut scratch = self.pairs.left.scratch();
         for (left, candidates) in candidates {
-            for candidates in candidates.chunks(SCORED_AT_ONCE).take_while(|_| !cancellation.is_cancelled()) {
+            for candidates in candidates.chunks(SCORED_AT_ONCE) {
+                if cancellation.is_cancelled() {
+                    break;
+                }
                 let query = fetch::row(self.search.level, self.pairs.left, left, &mut scratch);
                 let refiner = Refiner::new(self.search.spec.metric, self.pairs.right, query);
                 let scored = self.search.candidates(&refiner, query, candidates);

@@ -21,11 +21,13 @@ const SAMPLE_VALUES: usize = 1 << 20;
 /// The same for the principal directions.
 const DIRECTION_ROWS: usize = 4_096;
 const DIRECTION_VALUES: usize = 1 << 22;
+/// Within those limits, samples take one row in this many.
+const ROWS_PER_DRAW: usize = 16;
 /// Rough directions filter almost as well as converged ones.
 const ITERATIONS: usize = 5;
 
 /// What both sides of a join share.
-pub(crate) struct Space<'a> {
+pub(crate) struct JoinSpace<'a> {
     pub(super) level: Level,
     pub(super) metric: Metric,
     pub(super) threshold: Threshold,
@@ -37,7 +39,7 @@ pub(crate) struct Space<'a> {
     gamma: f64,
 }
 
-impl<'a> Space<'a> {
+impl<'a> JoinSpace<'a> {
     /// Centres on the median of each column of a sample, which outliers do not move.
     pub(crate) fn new(
         level: Level,
@@ -47,18 +49,27 @@ impl<'a> Space<'a> {
         cancellation: &'a Cancellation,
     ) -> Self {
         let dim = rows.dim();
-        let stride = wide::padded(rows.dim());
-        let centre = wide::vector(dim);
-        let gamma = wide::gamma(dim);
-        let mut space =
-            Self { level, metric, threshold, cancellation, unit: 1.0, centre, centre_square: 0.0, gamma };
+        let stride = wide::padded(dim);
+        let mut space = Self {
+            level,
+            metric,
+            threshold,
+            cancellation,
+            unit: 1.0,
+            centre: wide::vector(dim),
+            centre_square: 0.0,
+            gamma: wide::gamma(dim),
+        };
+
         // The medians of all rows would take a small join longer than its products.
-        let count = (rows.rows() / 16).clamp(15, SAMPLE_ROWS).min((SAMPLE_VALUES / stride).max(1));
+        let count = (rows.rows() / ROWS_PER_DRAW).clamp(15, SAMPLE_ROWS).min((SAMPLE_VALUES / stride).max(1));
         let vectors = space.sample(rows, count.min(rows.rows()));
+
         for (column, centre) in space.centre[..dim].iter_mut().enumerate() {
             *centre = median(vectors[column..].iter().step_by(stride).copied().collect());
         }
         space.centre_square = space.centre.iter().map(|m| m * m).sum();
+
         let square = |x: &[f64]| x.iter().zip(space.centre.iter()).map(|(x, m)| (x - m) * (x - m)).sum();
         let typical = median(vectors.chunks_exact(stride).map(square).collect()).sqrt();
         Self { unit: if typical > 1e-50 { typical } else { 1.0 }, ..space }
@@ -67,8 +78,8 @@ impl<'a> Space<'a> {
     /// The leading principal directions of centred rows.
     pub(super) fn directions(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
         let most = DIRECTION_ROWS.min(DIRECTION_VALUES / wide::padded(rows.dim()));
-        let sample = self.sample(rows, (rows.rows() / 16).max(2 * count).min(most));
-        principal::directions(self.level, &sample, (rows.dim(), count), ITERATIONS, self.cancellation)
+        let sample = self.sample(rows, (rows.rows() / ROWS_PER_DRAW).max(2 * count).min(most));
+        principal::directions(self.level, &sample, rows.dim(), count, ITERATIONS, self.cancellation)
     }
 
     /// Some centred rows, one padded vector after the other.
@@ -78,7 +89,9 @@ impl<'a> Space<'a> {
         let as_units = self.metric == Metric::Cosine;
         let (mut vectors, _) = level.dispatch(Sample { level, rows, selection, count, as_units });
         for vector in vectors.chunks_exact_mut(self.centre.len()) {
-            vector.iter_mut().zip(self.centre.iter()).for_each(|(x, centre)| *x -= centre);
+            for (x, centre) in vector.iter_mut().zip(self.centre.iter()) {
+                *x -= centre;
+            }
         }
         vectors
     }
@@ -95,7 +108,7 @@ impl<'a> Space<'a> {
     /// Centres the row that a coder has loaded, and returns its [`need`](Self::need).
     #[cfg(feature = "gpu")]
     pub(crate) fn centre_loaded(&self, coder: &mut RowCoder<'_>) -> f64 {
-        struct Centre<'a>(&'a Space<'a>, &'a mut [f64]);
+        struct Centre<'a>(&'a JoinSpace<'a>, &'a mut [f64]);
 
         impl pulp::WithSimd for Centre<'_> {
             type Output = f64;

@@ -38,13 +38,13 @@ pub(crate) fn units(rows: SearchRows<'_>, threshold: Threshold) -> Vec<f32> {
 pub(crate) fn decide(pairs: DensePairs<'_>, threshold: Threshold, close: &[ScoredPair]) -> Vec<ScoredPair> {
     let task = |close: &[ScoredPair]| {
         let mut found = Vec::new();
-        let mut left_room = pairs.left.scratch();
-        let mut right_room = pairs.right.scratch();
+        let mut left_scratch = pairs.left.scratch();
+        let mut right_scratch = pairs.right.scratch();
         for of_row in close.chunk_by(|a, b| a.left == b.left) {
             let left = of_row[0].left;
             let refiner =
-                Refiner::new(Metric::Cosine, pairs.right, pairs.left.row(left as usize, &mut left_room));
-            let candidates = of_row.iter().map(|pair| refiner.candidate(pair.right, &mut right_room));
+                Refiner::new(Metric::Cosine, pairs.right, pairs.left.row(left as usize, &mut left_scratch));
+            let candidates = of_row.iter().map(|pair| refiner.candidate(pair.right, &mut right_scratch));
             found.extend(refiner.pairs_within(left, candidates, threshold));
         }
         found

@@ -50,8 +50,9 @@ impl Tree {
         cancellation.begin(queries.rows() as u64);
         let order = match queries.rows() {
             few @ ..=TASK => (0..few as u64).collect(),
-            many => by_place(self, queries, 0..many),
+            many => in_tree_order(self, queries, 0..many),
         };
+
         let mut answers = vec![Vec::new(); queries.rows()];
         let mut stats = SearchStats::default();
         // In rounds, so that few lists wait for their place.
@@ -64,9 +65,12 @@ impl Tree {
                 cancellation.advance(task.len() as u64);
                 (lists, walk.stats)
             };
+
             let found = map_tasks(threads, round.chunks(TASK), task);
             for (task, (lists, counts)) in round.chunks(TASK).zip(found) {
-                task.iter().zip(lists).for_each(|(&entry, list)| answers[row_of(entry)] = list);
+                for (&entry, list) in task.iter().zip(lists) {
+                    answers[row_of(entry)] = list;
+                }
                 stats += counts;
             }
         }
@@ -74,21 +78,21 @@ impl Tree {
     }
 }
 
-/// Some queries, each below its place in the tree, in ascending order: successive walks then find their boxes cached.
-fn by_place(tree: &Tree, queries: SearchRows<'_>, range: Range<usize>) -> Vec<u64> {
+/// Sorts some queries by their position in the tree, so that successive walks find their boxes cached. An entry has the
+/// position in its high half, and the query in its low half.
+fn in_tree_order(tree: &Tree, queries: SearchRows<'_>, range: Range<usize>) -> Vec<u64> {
     let mut order: Vec<u64> = range.map(|query| query as u64).collect();
     order.par_chunks_mut(TOGETHER).with_min_len(TASK).for_each(|entries| {
         let points = std::array::from_fn(|at| point(queries, row_of(entries[at.min(entries.len() - 1)])));
-        entries
-            .iter_mut()
-            .zip(tree.places(&points))
-            .for_each(|(entry, place)| *entry |= u64::from(place) << 32);
+        for (entry, place) in entries.iter_mut().zip(tree.places(&points)) {
+            *entry |= u64::from(place) << 32;
+        }
     });
     order.par_sort_unstable_by_key(|entry| entry >> 32);
     order
 }
 
-/// The query of an entry of [`by_place`].
+/// The query of an entry of [`in_tree_order`].
 const fn row_of(entry: u64) -> usize {
     entry as u32 as usize
 }

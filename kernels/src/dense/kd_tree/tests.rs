@@ -24,7 +24,7 @@ fn values(shape: &str, rows: usize, dim: usize) -> Vec<f32> {
         let unit = rng.next_u32() as f32 / u32::MAX as f32;
         match shape {
             "uniform" => 20.0 * unit,
-            "copies" if row % 4 > 0 => [0.0, -0.0, 1.0][row % 3],
+            "copies" if !row.is_multiple_of(4) => [0.0, -0.0, 1.0][row % 3],
             "copies" => (8.0 * unit).floor(),
             "one point" => f32::MAX,
             "grid" => (row / side.pow(axis as u32) % side) as f32,

@@ -13,14 +13,17 @@ pub(crate) fn pairs_of(
     threshold: Threshold,
     cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
-    let mut left_room = pairs.left.scratch();
-    let mut right_room = pairs.right.scratch();
+    let mut left_scratch = pairs.left.scratch();
+    let mut right_scratch = pairs.right.scratch();
     let mut found = Vec::new();
-    for left in rows.take_while(|_| !cancellation.is_cancelled()) {
-        let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));
+    for left in rows {
+        if cancellation.is_cancelled() {
+            break;
+        }
+        let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_scratch));
         let partners =
             (pairs.first_partner(left)..pairs.right.rows()).take_while(|_| !cancellation.is_cancelled());
-        let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_room));
+        let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_scratch));
         found.extend(refiner.pairs_within(left as u32, candidates, threshold));
     }
     found

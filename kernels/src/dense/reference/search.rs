@@ -12,10 +12,11 @@ pub(crate) fn search(
     cancellation: &Cancellation,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let corpus = corpus.for_metric(spec.metric);
-    let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
+    let widened = queries.for_metric(spec.metric).gather(0..queries.rows());
     let mut scratch = corpus.scratch();
     let mut scored = 0;
     let mut exact = 0;
+
     let answer = |query| {
         let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
@@ -27,8 +28,10 @@ pub(crate) fn search(
         exact += refiner.exact_rows();
         nearest
     };
-    let asked = queries.view_of(&asked);
-    let answers: Vec<_> = cancellation.rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
+
+    let widened = queries.view_of(&widened);
+    let answers: Vec<_> =
+        cancellation.rows(widened.rows()).map(|query| widened.row(query)).map(answer).collect();
     let stats = SearchStats { candidates: scored, scored, exact, ..SearchStats::of(corpus.rows(), &answers) };
     (answers, stats)
 }

@@ -1,6 +1,10 @@
 //! All scores of dense rows, as f64 sums in ascending dimension.
 //!
 //! Right rows lie side by side, one in each lane, so the loops vectorise without changing the order of any sum.
+//!
+//! Each task fills a [`Strip`] of the matrix: it transposes its left rows into *groups* and the right rows into
+//! *panels*, and multiplies each group with each panel, in [`simd`] or in plain loops. Half of a symmetric matrix is
+//! computed, and then [mirrored](mirror).
 
 pub(crate) mod simd;
 
@@ -23,6 +27,8 @@ pub(crate) const GROUP: usize = 4;
 const MIRRORED_DIM: usize = 32;
 /// From this dimension on, distances in f32 come from dot products.
 const DOT_PRODUCT_DIM: usize = 32;
+/// After rows that were too close for dot products, the next ones probably are too. This many groups do without them.
+const BACKOFF_GROUPS: usize = 8;
 
 /// The fewest left rows of a strip: whole tiles, and enough to pay for a pass over the right rows.
 const MIN_STRIP_ROWS: usize = 64;
@@ -138,40 +144,43 @@ impl<T: Score> Strip<'_, T> {
 
     #[inline(always)] // so that it is compiled for the level of the caller
     pub(crate) fn fill_by(self, kernel: impl GroupSums) {
-        let Self { pairs: DensePairs { left, right, .. }, metric, first, first_right, scores, cancellation } =
-            self;
+        let Self { pairs, metric, first, first_right, scores, cancellation } = self;
+        let DensePairs { left, right, .. } = pairs;
         let dim = right.dim();
         let width = right.rows();
         let height = scores.len() / width;
+
         let mut groups = vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim];
         let mut squares = Vec::new();
         let mut buffers = [(); GROUP].map(|()| left.scratch());
         for (number, start) in (first..first + height).step_by(GROUP).enumerate() {
             squares.extend(side_by_side(left, start, &mut buffers, &mut groups[number * dim..][..dim]));
         }
+
         let mut panel = AlignedBuf::<f64>::zeroed(LANES * dim);
         let mut buffers = [(); BAND].map(|()| right.scratch());
         let panel = panel.as_chunks_mut::<BAND>().0;
-        // After rows that were too close for dot products, the next ones probably are too.
-        let mut pause = 0_usize;
+        let mut backoff = 0_usize;
+
         cancellation.advance((height * first_right) as u64);
         for start in (first_right..width).step_by(LANES) {
             if cancellation.is_cancelled() {
                 return;
             }
+
             let lanes = LANES.min(width - start);
             let mut lane_squares = [0.0; LANES];
-            for (band, squares) in
-                lane_squares.as_chunks_mut().0.iter_mut().enumerate().take(lanes.div_ceil(BAND))
-            {
-                *squares =
-                    side_by_side(right, start + band * BAND, &mut buffers, &mut panel[band * dim..][..dim]);
+            let bands = lane_squares.as_chunks_mut().0;
+            for (band, squares) in bands.iter_mut().enumerate().take(lanes.div_ceil(BAND)) {
+                let out = &mut panel[band * dim..][..dim];
+                *squares = side_by_side(right, start + band * BAND, &mut buffers, out);
             }
+
             for (number, scores) in scores.chunks_mut(GROUP * width).enumerate() {
                 let group = &groups[number * dim..][..dim];
                 let rows = GROUP.min(height - number * GROUP);
-                if T::IS_ROUNDED && metric == Metric::L2 && dim >= DOT_PRODUCT_DIM && pause == 0 {
-                    let mut sums = some_sums::<false>(&kernel, group, (rows, lanes), panel);
+                if T::IS_ROUNDED && metric == Metric::L2 && dim >= DOT_PRODUCT_DIM && backoff == 0 {
+                    let mut sums = some_sums::<false>(&kernel, group, rows, lanes, panel);
                     let mut are_sure = true;
                     for (row, sums) in sums.iter_mut().enumerate().take(rows) {
                         are_sure &= to_distances(sums, squares[number * GROUP + row], &lane_squares, dim);
@@ -180,33 +189,40 @@ impl<T: Score> Strip<'_, T> {
                     if are_sure {
                         continue;
                     }
-                    pause = 8;
+                    backoff = BACKOFF_GROUPS;
                 }
-                pause = pause.saturating_sub(1);
+
+                backoff = backoff.saturating_sub(1);
                 let sums = match metric {
-                    Metric::L2 => some_sums::<true>(&kernel, group, (rows, lanes), panel),
-                    Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, (rows, lanes), panel),
+                    Metric::L2 => some_sums::<true>(&kernel, group, rows, lanes, panel),
+                    Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, rows, lanes, panel),
                 };
                 for (row, sums) in sums.iter().enumerate().take(rows) {
                     let square = squares[number * GROUP + row];
                     let mut sums = *sums;
-                    match metric {
-                        Metric::Dot => {}
-                        Metric::Cosine => {
-                            for (sum, other) in sums.iter_mut().zip(lane_squares) {
-                                *sum = cosine_score(*sum, square, other);
-                            }
-                        }
-                        Metric::L2 => {
-                            for sum in &mut sums {
-                                *sum = sum.sqrt();
-                            }
-                        }
-                    }
+                    to_scores(metric, &mut sums, square, lane_squares);
                     store(&sums, &mut scores[row * width + start..][..lanes]);
                 }
             }
             cancellation.advance((height * lanes) as u64);
+        }
+    }
+}
+
+/// Turns the sums of one left row into scores, given its squared length and those of the right rows.
+#[inline(always)]
+fn to_scores(metric: Metric, sums: &mut [f64; LANES], square: f64, others: [f64; LANES]) {
+    match metric {
+        Metric::Dot => {}
+        Metric::Cosine => {
+            for (sum, other) in sums.iter_mut().zip(others) {
+                *sum = cosine_score(*sum, square, other);
+            }
+        }
+        Metric::L2 => {
+            for sum in sums {
+                *sum = sum.sqrt();
+            }
         }
     }
 }
@@ -243,7 +259,8 @@ fn to_distances(dots: &mut [f64; LANES], square: f64, others: &[f64; LANES], dim
 fn some_sums<const IS_L2: bool>(
     kernel: &impl GroupSums,
     group: &[[f64; GROUP]],
-    (rows, lanes): (usize, usize),
+    rows: usize,
+    lanes: usize,
     panel: &[[f64; BAND]],
 ) -> [[f64; LANES]; GROUP] {
     if rows == GROUP {
@@ -320,10 +337,14 @@ fn mirror<T: Score>(
     if rows <= height || cancellation.is_cancelled() {
         return;
     }
+
     let half = (rows / 2).next_multiple_of(height);
     let (upper, lower) = scores.split_at_mut(half * width);
     lower.par_chunks_mut(LANES * width).enumerate().for_each(|(task, lower)| {
-        for start in (0..half).step_by(BAND).take_while(|_| !cancellation.is_cancelled()) {
+        for start in (0..half).step_by(BAND) {
+            if cancellation.is_cancelled() {
+                break;
+            }
             for (row, scores) in (first + half + task * LANES..).zip(lower.chunks_exact_mut(width)) {
                 for (at, score) in (start..).zip(&mut scores[first + start..][..BAND]) {
                     *score = upper[at * width + row];
@@ -331,6 +352,7 @@ fn mirror<T: Score>(
             }
         }
     });
+
     rayon::join(
         || mirror(upper, width, first, height, cancellation),
         || mirror(lower, width, first + half, height, cancellation),

@@ -76,6 +76,7 @@ impl<S: Simd> GroupSums for Tiles<S> {
                     }
                 }
             }
+
             for (all, sums) in all.iter_mut().zip(&sums) {
                 S::as_mut_simd_f64s(all).0[first..][..VECTORS].copy_from_slice(sums);
             }

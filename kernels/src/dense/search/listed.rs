@@ -1,7 +1,7 @@
 //! Ranks the rows that an accelerator has listed.
 
 use super::rerank::{Candidates, Pair, Ranking};
-use super::{PANEL, Search};
+use super::{DenseSearch, PANEL};
 use crate::types::{Neighbor, SearchRows};
 
 /// All rows that one query may want.
@@ -13,7 +13,7 @@ pub(crate) struct Listed {
     pub(crate) likely: usize,
 }
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// The answer to each query.
     pub(crate) fn among(&self, queries: SearchRows<'_>, lists: &[Listed]) -> Vec<Vec<Neighbor>> {
         self.in_batches(queries, 1..=4 * PANEL, &|queries, _| {

@@ -7,7 +7,9 @@
 //! * [`bands`](super::bands) reads as few of a row's four-bit PCA codes as it needs.
 //! * [`direct`] has no filter, and scores every row.
 //!
-//! All of them end in [`rerank`]. Their candidates may differ between levels and thread counts; the result cannot.
+//! A scan keeps the rows whose upper bound reaches a rising cutoff (see [`shortlist`]), and [`rerank`] puts them in
+//! their exact order. The candidates may differ between levels and thread counts; the result is always that of the
+//! [reference](super::reference::search).
 
 mod direct;
 pub(crate) mod float;
@@ -31,7 +33,7 @@ use crate::types::{Cancellation, Metric, Neighbor, SearchRows, SearchSpec, Searc
 const BATCH_CANDIDATES: usize = 1 << 21;
 
 /// One search call: what all its stages share.
-pub(crate) struct Search<'a> {
+pub(crate) struct DenseSearch<'a> {
     pub(super) level: Level,
     pub(super) rows: SearchRows<'a>,
     /// Its `k`, if any, is at least 1 and below the number of rows.
@@ -73,7 +75,7 @@ pub(super) struct Counts {
 /// Answers a batch of queries, with the rows divided among this many threads.
 type AnswerBatch<'a> = dyn Fn(&[QueryRow<'_>], usize) -> Vec<Vec<Neighbor>> + Sync + 'a;
 
-impl<'a> Search<'a> {
+impl<'a> DenseSearch<'a> {
     /// A search for at least one row.
     pub(crate) fn new(
         level: Level,
@@ -83,15 +85,26 @@ impl<'a> Search<'a> {
         cancellation: &'a Cancellation,
     ) -> Self {
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
-        let rows = rows.for_metric(spec.metric);
-        let (counts, squares, listed, met_non_finite) = Default::default();
-        Self { level, rows, spec, threads, cancellation, counts, squares, listed, met_non_finite }
+        Self {
+            level,
+            rows: rows.for_metric(spec.metric),
+            spec,
+            threads,
+            cancellation,
+            counts: Counts::default(),
+            squares: &[],
+            listed: OnceLock::new(),
+            met_non_finite: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn stats(&self) -> SearchStats {
-        let Counts { candidates, scored, exact, .. } = &self.counts;
-        let [candidates, scored, exact] = [candidates, scored, exact].map(|count| count.load(Relaxed));
-        SearchStats { candidates, scored, exact, ..SearchStats::default() }
+        SearchStats {
+            candidates: self.counts.candidates.load(Relaxed),
+            scored: self.counts.scored.load(Relaxed),
+            exact: self.counts.exact.load(Relaxed),
+            ..SearchStats::default()
+        }
     }
 
     /// Whether the f32 scan has met a value that is not finite. Its answers then mean nothing.
@@ -122,7 +135,8 @@ impl<'a> Search<'a> {
         self.in_plain_batches(queries, sizes, &|queries, shares| {
             let values = Vec::from_iter(queries.iter().map(|query| query.values));
             let squared = queries.iter().zip(rerank::squares(self.level, &values));
-            answer(&Vec::from_iter(squared.map(|(&query, square)| QueryRow { square, ..query })), shares)
+            let queries = Vec::from_iter(squared.map(|(&query, square)| QueryRow { square, ..query }));
+            answer(&queries, shares)
         })
     }
 
@@ -134,26 +148,41 @@ impl<'a> Search<'a> {
         answer: &AnswerBatch<'_>,
     ) -> Vec<Vec<Neighbor>> {
         let total = queries.rows();
-        let most = (BATCH_CANDIDATES / shortlist::crowded_len(self.spec.goal.k)).max(PANEL).min(*sizes.end());
-        let batches = total.div_ceil(most).max(self.threads.min(total / sizes.start())).max(1);
-        let batches = if batches > self.threads { batches.next_multiple_of(self.threads) } else { batches };
+        let batches = self.batch_count(total, sizes);
         let size = total.div_ceil(batches).max(1);
         let size = if size > PANEL { size.next_multiple_of(PANEL) } else { size };
+
         let answers = map_tasks(self.threads, (0..total).step_by(size), |first| {
-            let range = first..total.min(first + size);
-            let mut scratch = Vec::new();
             if self.cancellation.is_cancelled() {
                 return Vec::new();
             }
+
+            let range = first..total.min(first + size);
+            let mut scratch = Vec::new();
             let values = fetch::rows(self.level, queries, range.clone(), &mut scratch);
-            let query = |(index, values)| {
-                let limit =
-                    self.spec.limits.get::<usize>(index).copied().flatten().or_else(|| self.threshold());
-                QueryRow { index, values, square: f64::NAN, limit }
-            };
-            answer(&Vec::from_iter(range.zip(values).map(query)), self.threads.div_ceil(batches))
+            let query =
+                |(index, values)| QueryRow { index, values, square: f64::NAN, limit: self.limit(index) };
+            let batch = Vec::from_iter(range.zip(values).map(query));
+            answer(&batch, self.threads.div_ceil(batches))
         });
         answers.into_iter().flatten().collect()
+    }
+
+    /// Enough batches to bound the candidates of each, and to give all threads the same number where `sizes` allows it.
+    fn batch_count(&self, queries: usize, sizes: RangeInclusive<usize>) -> usize {
+        let fitting = BATCH_CANDIDATES / shortlist::crowded_len(self.spec.goal.k);
+        let max_size = fitting.max(PANEL).min(*sizes.end());
+        let busy_threads = self.threads.min(queries / sizes.start());
+        let batches = queries.div_ceil(max_size).max(busy_threads).max(1);
+        if batches > self.threads { batches.next_multiple_of(self.threads) } else { batches }
+    }
+
+    /// [`QueryRow::limit`]: the query's own, or else the threshold.
+    fn limit(&self, query: usize) -> Option<f64> {
+        match self.spec.limits.get(query) {
+            Some(&Some(limit)) => Some(limit),
+            _ => self.threshold(),
+        }
     }
 
     /// Leaves to a `scan` of all rows only the queries that need it. For a query of zeros, such as padding, all rows
@@ -164,9 +193,15 @@ impl<'a> Search<'a> {
         scan: impl FnOnce(&[QueryRow<'_>]) -> Vec<Vec<Neighbor>>,
     ) -> Vec<Vec<Neighbor>> {
         let is_zero = |query: &QueryRow<'_>| query.square == 0.0 && self.spec.metric != Metric::L2;
-        let Some(k) = self.spec.goal.k.filter(|_| queries.iter().any(is_zero)) else { return scan(queries) };
+        let k = match self.spec.goal.k {
+            Some(k) if queries.iter().any(is_zero) => k,
+            _ => return scan(queries),
+        };
+
         let others: Vec<_> = queries.iter().copied().filter(|query| !is_zero(query)).collect();
-        let mut found = if others.is_empty() { Vec::new() } else { scan(&others) }.into_iter();
+        let found = if others.is_empty() { Vec::new() } else { scan(&others) };
+
+        let mut found = found.into_iter();
         let first: Vec<u32> = self.selection().iter().take(k).map(|row| row as u32).collect();
         let answer = |query| {
             if is_zero(query) { self.rank(query.values, &first) } else { found.next().unwrap_or_default() }

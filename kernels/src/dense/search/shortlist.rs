@@ -7,6 +7,8 @@ use crate::types::Metric;
 
 /// Up to this `k` the cutoff rises with every row.
 const LEADERS: usize = 16;
+/// The fewest entries that are added between two compactions.
+const MIN_GROWTH: usize = 48;
 
 /// A row and the bounds of its key.
 #[derive(Debug, Clone, Copy)]
@@ -62,9 +64,11 @@ impl Shortlist {
         if below(upper, self.cutoff) {
             return;
         }
+
         let known = lower.is_finite() && upper.is_finite();
         let (lower, upper) = if known { (lower, upper) } else { (f32::NEG_INFINITY, f32::INFINITY) };
         self.entries.push(Entry { row, lower, upper });
+
         if let Some(k @ 1..=LEADERS) = self.k {
             // An insertion without a branch. `min` and `max` would take further instructions for NaN.
             let old = self.leaders;
@@ -75,6 +79,7 @@ impl Shortlist {
             }
             self.cutoff = self.cutoff.max(self.leaders[k - 1]);
         }
+
         if self.entries.len() >= self.full {
             self.compact();
         }
@@ -86,8 +91,9 @@ impl Shortlist {
         let has_k = self.k.is_some();
         let cutoff = self.cutoff;
         let is_doubtful = |entry: &Entry| has_k || entry.lower < cutoff;
-        let mut kept =
-            wanted(self.entries.iter().filter(|entry| is_doubtful(entry)).map(|entry| entry.row).collect());
+
+        let doubtful = self.entries.iter().filter(|entry| is_doubtful(entry));
+        let mut kept = wanted(doubtful.map(|entry| entry.row).collect());
         kept.sort_unstable();
         self.entries.retain(|entry| !is_doubtful(entry) || kept.binary_search(&entry.row).is_ok());
         self.crowded = crowded_len(self.k).max(2 * self.entries.len());
@@ -106,13 +112,15 @@ impl Shortlist {
             self.full = usize::MAX;
             return;
         };
+
         self.drop_below_cutoff();
         if (1..self.entries.len()).contains(&k) {
             self.cutoff = self.cutoff.max(nth_greatest(self.entries.iter().map(|entry| entry.lower), k));
             self.drop_below_cutoff();
         }
+
         let len = self.entries.len().max(k);
-        self.full = len.saturating_add(len / 2).saturating_add(48);
+        self.full = len.saturating_add(len / 2).saturating_add(MIN_GROWTH);
     }
 
     /// Without a branch on each entry, which could not be predicted.
@@ -145,7 +153,8 @@ pub(crate) fn nth_greatest(values: impl Iterator<Item = f32>, n: usize) -> f32 {
     // Selection is much faster among plain integers than among entries.
     let mut values: Vec<i32> = values.map(|value| ordered(value.to_bits().cast_signed())).collect();
     let rank = values.len() - n;
-    f32::from_bits(ordered(*values.select_nth_unstable(rank).1).cast_unsigned())
+    let (_, nth, _) = values.select_nth_unstable(rank);
+    f32::from_bits(ordered(*nth).cast_unsigned())
 }
 
 /// Maps the bits of an f32 to an integer that sorts as the number does, and back.
@@ -174,9 +183,10 @@ pub(crate) fn enclose(value: f64, error: f64) -> (f32, f32) {
 
 /// A key that every row reaches whose score reaches `limit`.
 pub(crate) fn cutoff_of(metric: Metric, limit: Option<f64>) -> f32 {
-    limit.map_or(f32::NEG_INFINITY, |limit| match metric {
+    let Some(limit) = limit else { return f32::NEG_INFINITY };
+    match metric {
         Metric::Dot => enclose(limit, 0.0).0,
         Metric::Cosine => enclose(limit - 1.0, f64::EPSILON).0,
         Metric::L2 => enclose(-limit * limit / 2.0, 0.0).0,
-    })
+    }
 }

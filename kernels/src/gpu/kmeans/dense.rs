@@ -1,22 +1,22 @@
 //! k-means on f32 rows. The rows stay on the device, which lists the centroids that can be nearest to each in every
-//! iteration (`nearest.rs`). The CPU decides among them, and computes the first centroids and the means.
+//! iteration ([`crate::gpu::nearest`]). The CPU decides among them, and computes the first centroids and the means.
 
 use std::sync::OnceLock;
 
 use rayon::prelude::*;
 
-use super::super::device::Gpu;
-use super::super::fault::Fault;
-use super::super::nearest::{Filter, Part, Shortlist, Source};
-use super::super::quantize::on_cpu;
-use super::super::tile_rows::Secret;
 use crate::exact::nearest::nearest;
-use crate::kmeans::simd::Rows as CpuRows;
+use crate::gpu::device::Gpu;
+use crate::gpu::fault::Fault;
+use crate::gpu::nearest::{NearestFilter, NearestInput, NearestPart, Shortlist};
+use crate::gpu::quantize::on_cpu;
+use crate::gpu::secret::Secret;
+use crate::kmeans::simd::SimdPoints;
 use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansFitOptions, Points, Seeds, fit, for_metric};
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric};
 
-/// Clusters the rows: the answer of every backend. The inner error is the call's own: invalid input, or cancellation.
+/// Clusters the rows: the same answer as on the CPU. The inner error is the call's own: invalid input, or cancellation.
 pub(in crate::gpu) fn kmeans(
     gpu: &Gpu,
     level: Level,
@@ -24,45 +24,60 @@ pub(in crate::gpu) fn kmeans(
     options: &KMeansFitOptions<'_>,
     cancellation: Cancellation,
 ) -> Result<Result<KMeans, KernelError>, Fault> {
-    let given = options.init.centroids().map_or(Ok(Vec::new()), |given| for_metric(given, options.metric));
+    let given = match options.init.centroids() {
+        Some(given) => for_metric(given, options.metric),
+        None => Ok(Vec::new()),
+    };
     let (points, given) = match (DensePoints::new(rows, options.metric), given) {
         (Ok(points), Ok(given)) => (points.weighted(options.weights).covering(&given), given),
         (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
     };
+
     let dim = points.dim();
-    let source = Source::Dense(points.view());
+    let source = NearestInput::Dense(points.view());
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
-    let filter = Filter::new(gpu, level, Metric::L2, source);
+    let filter = NearestFilter::new(gpu, level, Metric::L2, source);
     let k = options.k.min(points.rows()).max(given.len() / dim);
     let ranges = filter.parts(points.rows(), k).take_while(|_| !cancellation.is_cancelled());
     let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;
-    let rows =
-        Rows { level, cpu: CpuRows::new(level, points, cancellation), filter, parts, fault: OnceLock::new() };
+
+    let rows = DevicePoints {
+        level,
+        cpu: SimdPoints::new(level, points, cancellation),
+        filter,
+        parts,
+        fault: OnceLock::new(),
+    };
     let trained = fit(&rows, dim, options, &given);
-    rows.fault.into_inner().map_or(Ok(trained), Err)
+    match rows.fault.into_inner() {
+        Some(fault) => Err(fault),
+        None => Ok(trained),
+    }
 }
 
-struct Rows<'a> {
+struct DevicePoints<'a> {
     level: Level,
-    cpu: CpuRows<'a>,
-    filter: Filter<'a>,
-    parts: Vec<Part>,
+    cpu: SimdPoints<'a>,
+    filter: NearestFilter<'a>,
+    parts: Vec<NearestPart>,
     /// The first fault. After it all rows go to centroid 0, which soon ends the training.
     fault: OnceLock<Fault>,
 }
 
-impl Rows<'_> {
+impl DevicePoints<'_> {
     /// The nearest centroid of each row; `None` once the call is cancelled.
     fn nearest(&self, centroids: &[f32]) -> Result<Option<Vec<u32>>, Fault> {
         let rows = self.cpu.points().view();
         let book = Codebook::new(Metric::L2, centroids.len() / rows.dim(), rows.dim(), centroids.to_vec());
         // Centroids are finite.
         let book = book.map_err(|error| Fault::Refused(error.to_string()))?;
-        let entries = self.filter.entries(Source::Dense(book.view()))?;
-        let decide = |(row, list): (usize, &Shortlist)| match list.ids()? {
-            &[only] => Some(only),
-            ids => Some(nearest(rows.row(row), centroids, ids.iter().copied())),
+        let entries = self.filter.entries(NearestInput::Dense(book.view()))?;
+        let decide = |(row, list): (usize, &Shortlist)| match list.ids() {
+            None => None,
+            Some(&[only]) => Some(only),
+            Some(ids) => Some(nearest(rows.row(row), centroids, ids.iter().copied())),
         };
+
         let mut found = Vec::with_capacity(rows.rows());
         for part in &self.parts {
             if self.cancellation().is_cancelled() {
@@ -71,10 +86,11 @@ impl Rows<'_> {
             let lists = self.filter.shortlists(part, &entries)?;
             let numbers = (found.len()..rows.rows()).into_par_iter();
             let mut ids: Vec<Option<u32>> = numbers.zip(&lists).map(decide).collect();
+
             // Rows without a list go to the CPU part by part, which bounds their copy.
-            let open: Vec<usize> =
+            let unlisted: Vec<usize> =
                 (0..ids.len()).filter(|&at| ids[at].is_none()).map(|at| found.len() + at).collect();
-            for (row, entry) in open.iter().zip(on_cpu(self.level, &book, rows, &open)) {
+            for (row, entry) in unlisted.iter().zip(on_cpu(self.level, &book, rows, &unlisted)) {
                 ids[row - found.len()] = entry.map(|entry| entry.row);
             }
             found.extend(ids.into_iter().flatten());
@@ -82,6 +98,8 @@ impl Rows<'_> {
         if self.cancellation().is_cancelled() {
             return Ok(None);
         }
+
+        // The checksums do not cover which centroids the device listed.
         let sample = Secret::sample(rows.rows());
         let expected = on_cpu(self.level, &book, rows, &sample).into_iter().flatten().map(|entry| entry.row);
         if sample.iter().map(|&row| found[row]).eq(expected) {
@@ -92,7 +110,7 @@ impl Rows<'_> {
     }
 }
 
-impl Points for Rows<'_> {
+impl Points for DevicePoints<'_> {
     type Value = f32;
     type Deviation = f64;
 

@@ -1,9 +1,10 @@
-//! k-means on integer codes. The device picks the initial centroids (`seeding.rs`) and, in each iteration, compares all
-//! rows with all centroids.
+//! k-means on integer codes. [`dense`] has k-means on f32 rows.
 //!
-//! Rows stay in its memory; a round of Lloyd's sends centroids there and assignments back. Means are the CPU's, and so
-//! are some assignments that the device cannot foresee: those that differ give it away. Its products are covered by
-//! checksums (`tile_rows.rs`). `dense.rs` has k-means on f32 rows.
+//! 1. The rows are uploaded once, and stay on the device.
+//! 2. The device picks the initial centroids ([`seeding`]).
+//! 3. Each of Lloyd's iterations uploads the centroids and downloads the assignments. The CPU computes the means.
+//!
+//! [Checksums](super::tile_rows) cover the device's products, and the CPU recomputes a random sample of its assignments.
 
 pub(super) mod dense;
 mod seeding;
@@ -20,31 +21,37 @@ use wgpu::BufferUsages;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::{Lease, buffer_size};
-use super::submit::Dispatch;
-use super::tile_rows::{Secret, TileRows, WORD_BYTES, WeightedSums};
-use crate::kmeans::simd::codes::Rows as CpuRows;
+use super::rate::PRODUCT_BYTES;
+use super::secret::Secret;
+use super::submit::{Dispatch, Readback};
+use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
+use crate::kmeans::simd::codes::SimdCodes;
 use crate::kmeans::{
     Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, Seeds, nearest_code, train_codes,
 };
 use crate::platform::isa::Level;
 use crate::run::Fallback;
 
-/// Assignments of a round that the CPU makes again.
+/// Words of the checksums of a part.
+const CHECKSUM_WORDS: usize = 2;
+/// Assignments of an iteration that the CPU recomputes.
 const SAMPLE: usize = 16;
 /// More rows than these have more spans than every adapter can bind.
-const MOST_ROWS: usize = 1 << 24;
+const MAX_ROWS: usize = 1 << 24;
 
 /// Whether training is worth a device's time: the pairs of one round.
-pub(super) fn is_for_gpu(least_pairs: u64, rows: usize, k: usize) -> Result<(), Fallback> {
-    let pairs = (rows as u64).saturating_mul(k.min(rows) as u64);
-    match pairs {
-        _ if rows > MOST_ROWS => Err(Fallback::OutOfMemory),
-        _ if pairs < least_pairs.max(1) => Err(Fallback::TooFew),
-        _ => Ok(()),
+pub(super) fn check_shape(least_pairs: u64, rows: usize, k: usize) -> Result<(), Fallback> {
+    if rows > MAX_ROWS {
+        return Err(Fallback::OutOfMemory);
     }
+    let pairs = (rows as u64).saturating_mul(k.min(rows) as u64);
+    if pairs < least_pairs.max(1) {
+        return Err(Fallback::TooFew);
+    }
+    Ok(())
 }
 
-/// Clusters the rows: the answer of every backend.
+/// Clusters the rows: the same answer as on the CPU.
 pub(super) fn kmeans_codes(
     gpu: &Gpu,
     level: Level,
@@ -58,25 +65,26 @@ pub(super) fn kmeans_codes(
     if wanted > allowed {
         return Err(Fault::OverCap { wanted, allowed });
     }
-    let rows = Rows::upload(gpu, CpuRows::pack(level, points))?;
+
+    let rows = DeviceCodes::upload(gpu, SimdCodes::pack(level, points))?;
     let trained = train_codes(&rows, dim, options);
     match rows.fault.into_inner() {
         Some(fault) => Err(fault),
-        // None for codes and options that were accepted.
+        // Codes and options that were accepted cause no error.
         None => trained.map_err(|error| Fault::Refused(error.to_string())),
     }
 }
 
-struct Rows<'a> {
+struct DeviceCodes<'a> {
     gpu: &'a Gpu,
-    cpu: CpuRows<'a>,
-    parts: Vec<Part>,
-    /// The first fault. Nothing is used then: the training is ended by answers that cost nothing.
+    cpu: SimdCodes<'a>,
+    parts: Vec<CodesPart>,
+    /// The first fault. After it, placeholder assignments end the training quickly, and its result is discarded.
     fault: OnceLock<Fault>,
 }
 
 /// Some consecutive rows.
-struct Part {
+struct CodesPart {
     rows: Range<usize>,
     tiles: usize,
     codes: Lease,
@@ -85,28 +93,25 @@ struct Part {
     sums: WeightedSums,
 }
 
-impl<'a> Rows<'a> {
-    fn upload(gpu: &'a Gpu, cpu: CpuRows<'a>) -> Result<Self, Fault> {
+impl<'a> DeviceCodes<'a> {
+    fn upload(gpu: &'a Gpu, cpu: SimdCodes<'a>) -> Result<Self, Fault> {
         let points = cpu.points();
         let row_bytes = row_bytes(points.dim());
         // In a round of seeding a part is no more than one submission's work.
-        let most_tiles =
-            (gpu.part_bytes() / (row_bytes * SIDE)).min(gpu.most_tiles(TRIALS, row_bytes)).max(1);
+        let max_tiles = (gpu.part_bytes() / (row_bytes * SIDE)).min(gpu.max_tiles(TRIALS, row_bytes)).max(1);
+
         let storage = BufferUsages::STORAGE;
+        let output = storage | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let mut parts = Vec::new();
-        for first in (0..points.rows()).step_by(most_tiles * SIDE) {
-            let rows = first..(first + most_tiles * SIDE).min(points.rows());
+        for first in (0..points.rows()).step_by(max_tiles * SIDE) {
+            let rows = first..(first + max_tiles * SIDE).min(points.rows());
             let coded = tile_rows(rows.len(), points.dim(), |row| points.row(first + row));
             let upload = |bytes: &[u8]| gpu.memory().upload(gpu, bytes, storage);
-            parts.push(Part {
+            parts.push(CodesPart {
                 tiles: coded.tiles(),
                 codes: upload(bytemuck::cast_slice(&coded.fours))?,
                 infos: upload(bytemuck::cast_slice(&coded.infos))?,
-                nearest: gpu.memory().lease(
-                    gpu,
-                    (coded.infos.len() * WORD_BYTES) as u64,
-                    storage | BufferUsages::COPY_SRC | BufferUsages::COPY_DST,
-                )?,
+                nearest: gpu.memory().lease(gpu, (coded.infos.len() * WORD_BYTES) as u64, output)?,
                 sums: coded.sums(),
                 rows,
             });
@@ -114,33 +119,41 @@ impl<'a> Rows<'a> {
         Ok(Self { gpu, cpu, parts, fault: OnceLock::new() })
     }
 
-    /// What the device says, unless it has failed before or does so now.
-    fn ask<T>(&self, question: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
+    /// Runs `work` unless the device has failed before. Records its fault if it fails now.
+    fn unless_failed<T>(&self, work: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
         if self.fault.get().is_some() {
             return None;
         }
-        // Only the first fault counts, and there was none.
-        question().map_err(|fault| _ = self.fault.set(fault)).ok()
+        match work() {
+            Ok(value) => Some(value),
+            Err(fault) => {
+                _ = self.fault.set(fault);
+                None
+            }
+        }
     }
 
+    /// The nearest centroid of each row.
     fn nearest(&self, centroids: &[i8]) -> Result<Vec<u32>, Fault> {
         let gpu = self.gpu;
         let dim = self.cpu.points().dim();
         let count = centroids.len() / dim;
         let coded = tile_rows(count, dim, |id| &centroids[id * dim..(id + 1) * dim]);
         let sums = coded.sums();
+
         let upload = |bytes: &[u8], usage| gpu.memory().upload(gpu, bytes, usage);
         let storage = BufferUsages::STORAGE;
         let codes = upload(bytemuck::cast_slice(&coded.fours), storage)?;
         let infos = upload(bytemuck::cast_slice(&coded.infos), storage)?;
         let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
-        let checksums = gpu.memory().lease(gpu, 8, storage | read)?;
+        let checksums = gpu.memory().lease(gpu, (CHECKSUM_WORDS * WORD_BYTES) as u64, storage | read)?;
         let pipeline = gpu.pipelines().get(gpu, &COALESCED, ASSIGN)?;
-        let most_tiles = gpu.most_tiles(coded.infos.len(), row_bytes(dim)).max(1);
+
+        let max_tiles = gpu.max_tiles(coded.infos.len(), row_bytes(dim)).max(1);
+        let tile_work = (SIDE * coded.infos.len() * row_bytes(dim) / PRODUCT_BYTES) as u64;
         let mut nearest = Vec::with_capacity(self.cpu.rows());
-        let tile_work = (SIDE * coded.infos.len() * row_bytes(dim) / 16) as u64;
         for part in &self.parts {
-            let firsts = (0..part.tiles).step_by(most_tiles);
+            let firsts = (0..part.tiles).step_by(max_tiles);
             let job = |first: usize| {
                 // A codebook has at most 2^16 entries of 2^16 components, a part at most 2^15 tiles.
                 let job =
@@ -152,18 +165,23 @@ impl<'a> Rows<'a> {
                 .iter()
                 .map(|job| [&**job, &part.codes, &codes, &part.infos, &infos, &part.nearest, &checksums])
                 .collect();
-            let cleared = [(&*checksums, 2)];
+
+            let cleared = [(&*checksums, CHECKSUM_WORDS)];
             let steps = firsts.zip(&bindings).map(|(first, bindings)| {
-                let tiles = most_tiles.min(part.tiles - first);
+                let tiles = max_tiles.min(part.tiles - first);
                 let cleared = if first == 0 { &cleared[..] } else { &[] };
                 let dispatch =
                     Dispatch { pipeline: &pipeline, bindings, workgroups: (tiles as u32, 1), cleared };
                 (dispatch, tiles as u64 * tile_work)
             });
-            let reads = [(&*checksums, 0, 2), (&*part.nearest, 0, part.rows.len())];
-            let (readings, expected) =
+            let reads = [
+                Readback::prefix(&checksums, CHECKSUM_WORDS),
+                Readback::prefix(&part.nearest, part.rows.len()),
+            ];
+            let (readbacks, expected) =
                 gpu.submit_steps(&steps.collect::<Vec<_>>(), &reads, || part.sums.checksums(&sums))?;
-            let [found, ids] = &readings[..] else { return Err(Fault::Mismatch("a missing readback")) };
+
+            let [found, ids] = &readbacks[..] else { return Err(Fault::Mismatch("a missing readback")) };
             if found[..] != expected {
                 return Err(Fault::Mismatch("the products of rows and centroids"));
             }
@@ -172,6 +190,13 @@ impl<'a> Rows<'a> {
             }
             nearest.extend_from_slice(ids);
         }
+
+        self.check_sample(&nearest, centroids)?;
+        Ok(nearest)
+    }
+
+    /// Recomputes the assignments of some rows that the device cannot predict.
+    fn check_sample(&self, nearest: &[u32], centroids: &[i8]) -> Result<(), Fault> {
         let points = self.cpu.points();
         let secret = Secret::new();
         let is_nearest = |draw: usize| {
@@ -179,7 +204,7 @@ impl<'a> Rows<'a> {
             nearest[row] == nearest_code(points.row(row), centroids)
         };
         if (0..SAMPLE).into_par_iter().all(is_nearest) {
-            Ok(nearest)
+            Ok(())
         } else {
             Err(Fault::Mismatch("a nearest centroid"))
         }
@@ -199,7 +224,7 @@ fn tile_rows<'a>(rows: usize, dim: usize, row: impl Fn(usize) -> &'a [i8] + Sync
     })
 }
 
-impl Points for Rows<'_> {
+impl Points for DeviceCodes<'_> {
     type Value = i8;
     type Deviation = u32;
 
@@ -212,11 +237,11 @@ impl Points for Rows<'_> {
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
-        self.ask(|| seeding::seeds(self, k, seed)).unwrap_or_default().into()
+        self.unless_failed(|| seeding::seeds(self, k, seed)).unwrap_or_default().into()
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
-        self.ask(|| self.nearest(centroids)).unwrap_or_else(|| vec![0; self.rows()])
+        self.unless_failed(|| self.nearest(centroids)).unwrap_or_else(|| vec![0; self.rows()])
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [i8]) {

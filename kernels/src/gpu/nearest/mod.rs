@@ -1,7 +1,10 @@
 //! The filter of codebook lookup and f32 k-means: the device lists the entries that can be nearest to each row.
 //!
-//! `nearest/coded.rs` proves that the nearest entry and its ties are in the list. A row with too many candidates gets no
-//! list, and the CPU compares it with all entries. The checksums (`tile_rows.rs`) cover the products, all that the device
+//! A caller uploads the [entries](NearestFilter::entries) and each [part](NearestFilter::part) of the rows, and then gets
+//! the [shortlists](NearestFilter::shortlists) of each part.
+//!
+//! [`coded`] proves that the nearest entry and its ties are in the list. A row with too many candidates gets no list, and
+//! the CPU compares it with all entries. The [checksums](super::tile_rows) cover the products, all that the device
 //! read, and the lists as it wrote them. They do not cover which entries it chose, so callers check that.
 
 mod coded;
@@ -13,13 +16,13 @@ use tensor_shaders::nearest::{Job, List, SHADER, SHORTLIST, Terms};
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
-pub(super) use self::coded::Source;
-use self::coded::{Coded, Frame};
+pub(super) use self::coded::NearestInput;
+use self::coded::{CodeBounds, NearestCoding};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::{Lease, buffer_size};
 use super::staged::Staged;
-use super::submit::Dispatch;
+use super::submit::{Dispatch, Readback};
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, add, multiply, weighted};
 use crate::accelerator::host::Phase;
 use crate::platform::isa::Level;
@@ -27,26 +30,31 @@ use crate::run::Fallback;
 use crate::types::Metric;
 
 /// The greatest dimension: products stay within ±2³⁰.
-const MOST_DIMENSIONS: usize = 1 << 16;
+const MAX_DIMENSIONS: usize = 1 << 16;
 /// One workgroup meets all entries, so more would take too long for one submission.
-const MOST_ENTRIES: usize = 1 << 16;
+const MAX_ENTRIES: usize = 1 << 16;
 /// Bytes of codes in one part, which bounds the memory of a lookup.
-const MOST_PART_BYTES: usize = 32 << 20;
+const MAX_PART_BYTES: usize = 32 << 20;
 
-/// Whether there is a version for this shape, of at least so many pairs of a row and an entry.
-pub(super) fn is_for_gpu(least_pairs: u64, rows: usize, entries: usize, dim: usize) -> Result<(), Fallback> {
-    match (rows as u64).saturating_mul(entries as u64) {
-        _ if dim > MOST_DIMENSIONS => Err(Fallback::TooWide),
-        _ if entries > MOST_ENTRIES => Err(Fallback::NoVersion),
-        pairs if dim == 0 || pairs < least_pairs.max(1) => Err(Fallback::TooFew),
-        _ => Ok(()),
+/// Checks that the device supports this shape, and that it has at least `least_pairs` pairs of a row and an entry.
+pub(super) fn check_shape(least_pairs: u64, rows: usize, entries: usize, dim: usize) -> Result<(), Fallback> {
+    if dim > MAX_DIMENSIONS {
+        return Err(Fallback::TooWide);
     }
+    if entries > MAX_ENTRIES {
+        return Err(Fallback::NoVersion);
+    }
+    let pairs = (rows as u64).saturating_mul(entries as u64);
+    if dim == 0 || pairs < least_pairs.max(1) {
+        return Err(Fallback::TooFew);
+    }
+    Ok(())
 }
 
 /// Codes rows and entries alike, and sends them to the device.
-pub(super) struct Filter<'a> {
+pub(super) struct NearestFilter<'a> {
     gpu: &'a Gpu,
-    frame: Frame,
+    coding: NearestCoding,
     row_bytes: usize,
 }
 
@@ -56,16 +64,16 @@ pub(super) struct Entries {
     codes: Lease,
     infos: Lease,
     count: usize,
-    worst: Coded,
+    worst: CodeBounds,
     sums: WeightedSums,
     /// Σ weight · offset.
     offsets: [u32; 2],
 }
 
 /// Consecutive rows on the device: one submission's work.
-pub(super) struct Part {
+pub(super) struct NearestPart {
     codes: Staged,
-    rows: Vec<Coded>,
+    rows: Vec<CodeBounds>,
     /// Also of the rows that pad the last tile.
     weights: Vec<[u32; 2]>,
     sums: WeightedSums,
@@ -81,30 +89,31 @@ impl Shortlist {
     }
 }
 
-impl<'a> Filter<'a> {
+impl<'a> NearestFilter<'a> {
     /// A filter for vectors that lie around `typical`.
-    pub(super) fn new(gpu: &'a Gpu, level: Level, metric: Metric, typical: Source<'_>) -> Self {
+    pub(super) fn new(gpu: &'a Gpu, level: Level, metric: Metric, typical: NearestInput<'_>) -> Self {
         let row_bytes = WORD_BYTES * TileRows::words_of_bytes(typical.dim());
-        Self { gpu, frame: Phase::Coding.run(|| Frame::new(level, metric, typical)), row_bytes }
+        Self { gpu, coding: Phase::Coding.run(|| NearestCoding::new(level, metric, typical)), row_bytes }
     }
 
-    /// Cuts so many rows into parts that may each meet so many entries.
+    /// Splits the rows into parts, each of which one submission can compare with all entries.
     pub(super) fn parts(&self, rows: usize, entries: usize) -> impl Iterator<Item = Range<usize>> + use<> {
-        let by_bytes = self.gpu.passing_bytes().min(MOST_PART_BYTES) / (SIDE * self.row_bytes);
-        let step =
-            by_bytes.min(self.gpu.most_tiles(entries.next_multiple_of(SIDE), self.row_bytes)).max(1) * SIDE;
+        let by_bytes = self.gpu.transient_bytes().min(MAX_PART_BYTES) / (SIDE * self.row_bytes);
+        let by_work = self.gpu.max_tiles(entries.next_multiple_of(SIDE), self.row_bytes);
+        let step = by_bytes.min(by_work).max(1) * SIDE;
         (0..rows).step_by(step).map(move |first| first..rows.min(first + step))
     }
 
     /// Sends entries, of which there is at least one.
-    pub(super) fn entries(&self, entries: Source<'_>) -> Result<Entries, Fault> {
+    pub(super) fn entries(&self, entries: NearestInput<'_>) -> Result<Entries, Fault> {
         let count = entries.rows();
         let wanted = buffer_size((count.next_multiple_of(SIDE) * self.row_bytes) as u64);
         let allowed = self.gpu.bindable_bytes();
         if wanted > allowed {
             return Err(Fault::OverCap { wanted, allowed });
         }
-        let (coded, worst) = Phase::Coding.run(|| self.frame.entries(entries));
+
+        let (coded, worst) = Phase::Coding.run(|| self.coding.entries(entries));
         let job = Job { words: coded.words() as u32, entries: count as u32 };
         Ok(Entries {
             job: self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?,
@@ -118,10 +127,10 @@ impl<'a> Filter<'a> {
     }
 
     /// Sends one of the [`parts`](Self::parts).
-    pub(super) fn part(&self, rows: Source<'_>, range: Range<usize>) -> Result<Part, Fault> {
-        let (coded, rows) = self.frame.rows(rows, range);
+    pub(super) fn part(&self, rows: NearestInput<'_>, range: Range<usize>) -> Result<NearestPart, Fault> {
+        let (coded, rows) = self.coding.rows(rows, range);
         let weights = coded.infos.iter().map(|info| info.weights).collect();
-        Ok(Part {
+        Ok(NearestPart {
             codes: Staged::new(self.gpu, bytemuck::cast_slice(&coded.fours))?,
             rows,
             weights,
@@ -130,35 +139,29 @@ impl<'a> Filter<'a> {
     }
 
     /// The candidates of each row of a part.
-    pub(super) fn shortlists(&self, part: &Part, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
+    pub(super) fn shortlists(&self, part: &NearestPart, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
         Phase::Checksums.run(|| self.checked_lists(part, entries))
     }
 
-    fn checked_lists(&self, part: &Part, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
+    fn checked_lists(&self, part: &NearestPart, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
         let terms_of = |(row, &weights): (usize, &[u32; 2])| {
-            let terms = part.rows.get(row).map(|&row| self.frame.terms(row, entries.worst));
+            let terms = part.rows.get(row).map(|&row| self.coding.terms(row, entries.worst));
             Terms { weights, ..terms.unwrap_or_default() }
         };
         let terms: Vec<Terms> = part.weights.iter().enumerate().map(terms_of).collect();
         let mut lists = self.submit(part, entries, &terms)?;
 
         let found = lists.iter().fold([0u32; 2], |sums, list| add(sums, list.checksums));
-        let of_rows = weighted(terms.iter().zip(&lists).map(|(terms, list)| {
-            let words = [terms.by_product, terms.by_offset, terms.reach, list.count];
-            (words.into_iter().chain(list.ids).fold(0, u32::wrapping_add), terms.weights)
-        }));
-        let row_weights = part.weights.iter().copied().fold([0; 2], add);
-        let of_offsets = multiply(row_weights, entries.offsets);
-        if found != add(part.sums.checksums(&entries.sums), add(of_rows, of_offsets)) {
+        if found != expected_checksums(part, entries, &terms, &lists) {
             return Err(Fault::Mismatch("the checksums of nearest entries"));
         }
 
         lists.truncate(part.rows.len());
         let is_possible = |list: &mut List| {
-            list.ids.get_mut(..list.count as usize).is_none_or(|ids| {
-                ids.sort_unstable();
-                ids.is_sorted_by(|a, b| a < b) && ids.last().is_some_and(|&id| (id as usize) < entries.count)
-            })
+            // A list that overflowed is not used.
+            let Some(ids) = list.ids.get_mut(..list.count as usize) else { return true };
+            ids.sort_unstable();
+            ids.is_sorted_by(|a, b| a < b) && ids.last().is_some_and(|&id| (id as usize) < entries.count)
         };
         if lists.par_iter_mut().all(is_possible) {
             Ok(lists.into_iter().map(Shortlist).collect())
@@ -168,13 +171,14 @@ impl<'a> Filter<'a> {
     }
 
     /// The device's list for each of `terms`.
-    fn submit(&self, part: &Part, entries: &Entries, terms: &[Terms]) -> Result<Vec<List>, Fault> {
+    fn submit(&self, part: &NearestPart, entries: &Entries, terms: &[Terms]) -> Result<Vec<List>, Fault> {
         let gpu = self.gpu;
         let codes = part.codes.buffer(gpu)?;
         let rows = self.upload(bytemuck::cast_slice(terms))?;
         let words = terms.len() * size_of::<List>() / WORD_BYTES;
         let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC;
         let found = gpu.memory().lease(gpu, (words * WORD_BYTES) as u64, usage)?;
+
         let dispatch = Dispatch {
             pipeline: &gpu.pipelines().get(gpu, &SHADER, SHORTLIST)?,
             bindings: &[&entries.job, &codes, &entries.codes, &rows, &entries.infos, &found],
@@ -183,11 +187,23 @@ impl<'a> Filter<'a> {
             cleared: &[],
         };
         let read =
-            |readings: &[&[u32]], ()| Ok(Phase::Copying.run(|| bytemuck::cast_slice(readings[0]).to_vec()));
-        gpu.submit_and_read(&[(dispatch, 0)], &[(&found, 0, words)], || (), read)
+            |readbacks: &[&[u32]], ()| Ok(Phase::Copying.run(|| bytemuck::cast_slice(readbacks[0]).to_vec()));
+        gpu.submit_and_read(&[(dispatch, 0)], &[Readback::prefix(&found, words)], || (), read)
     }
 
     fn upload(&self, bytes: &[u8]) -> Result<Lease, Fault> {
         self.gpu.memory().upload(self.gpu, bytes, BufferUsages::STORAGE)
     }
+}
+
+/// The checksums of the products, of each row's terms and list, and of the entries' offsets.
+fn expected_checksums(part: &NearestPart, entries: &Entries, terms: &[Terms], lists: &[List]) -> [u32; 2] {
+    let of_products = part.sums.checksums(&entries.sums);
+    let of_rows = weighted(terms.iter().zip(lists).map(|(terms, list)| {
+        let words = [terms.by_product, terms.by_offset, terms.reach, list.count];
+        (words.into_iter().chain(list.ids).fold(0, u32::wrapping_add), terms.weights)
+    }));
+    let row_weights = part.weights.iter().copied().fold([0; 2], add);
+    let of_offsets = multiply(row_weights, entries.offsets);
+    add(of_products, add(of_rows, of_offsets))
 }

@@ -7,30 +7,33 @@ use std::sync::Arc;
 use tensor_shaders::tile::{Row, SIDE};
 use wgpu::BufferUsages;
 
-use super::super::device::Gpu;
-use super::super::fault::Fault;
-use super::super::memory::{Kept, Lease, buffer_size};
-use super::super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use super::MAX_QUERIES;
 use super::coded::{Coding, RowBounds};
-use super::side::{HeadSums, Heads, Vectors};
-use super::{MOST_QUERIES, WORK_BYTES};
+use super::heads::{CodedVectors, HeadSums, Heads};
 use crate::accelerator::host::Phase;
 use crate::coding::heads::MAX_DIRECTIONS;
+use crate::gpu::device::Gpu;
+use crate::gpu::fault::Fault;
+use crate::gpu::memory::{Lease, Reservation, buffer_size};
+use crate::gpu::rate::PRODUCT_BYTES;
+use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
 use crate::platform::isa::Level;
 use crate::search::corpus::Corpus;
 use crate::types::{Metric, RowMask, SearchRows};
 
-/// Tiles of a long strip: parts of a corpus are filled up to whole ones.
+/// Tiles of a long strip: parts of a corpus are padded to whole ones.
 pub(super) const STRIP_TILES: usize = 4;
 const STRIP: usize = STRIP_TILES * SIDE;
+/// Rows that one word of a [`Mask`] covers.
+const MASK_BITS: usize = 32;
 /// More rows than these have more strips than every adapter can bind for all queries.
-const MOST_ROWS: usize = 1 << 24;
+const MAX_ROWS: usize = 1 << 24;
 /// Bytes that each thread codes before they are sent, so that they are summed and copied while they are in its cache.
 const CHUNK_BYTES: usize = 512 << 10;
 
 /// The rows of a corpus or of a piece of it, coded one way.
 #[derive(Debug)]
-pub(super) struct ResidentRows {
+pub(super) struct ResidentCorpus {
     pub(super) coding: Coding,
     /// The first is a multiple of 32.
     pub(super) rows: Range<usize>,
@@ -39,14 +42,14 @@ pub(super) struct ResidentRows {
     pub(super) head_sums: HeadSums,
     /// Words of the tail of a row.
     pub(super) words: usize,
-    pub(super) parts: Vec<Part>,
+    pub(super) parts: Vec<CorpusPart>,
     /// Their share of the memory that may be kept. A piece has none.
-    _kept: Option<Kept>,
+    _kept: Option<Reservation>,
 }
 
 /// Some consecutive rows.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct CorpusPart {
     /// The rows of the corpus; the first is a multiple of 32.
     pub(super) rows: Range<usize>,
     /// Tiles, padding included: a multiple of [`STRIP_TILES`].
@@ -59,6 +62,13 @@ pub(super) struct Part {
     pub(super) all: Mask,
     /// Those of every 32nd row, with which the words of masks go into the checksums.
     pub(super) weights: Vec<[u32; 2]>,
+}
+
+/// A part whose tails are on the device, and whose heads and offsets are not known yet.
+struct SentTails {
+    rows: Range<usize>,
+    codes: Lease,
+    infos: Vec<Row>,
 }
 
 /// Which rows of a part may be found.
@@ -84,14 +94,14 @@ impl Mask {
     }
 }
 
-impl Part {
+impl CorpusPart {
     /// Those of its rows that the mask allows.
     pub(super) fn mask(&self, gpu: &Gpu, only: &RowMask) -> Result<Mask, Fault> {
         Mask::upload(gpu, &self.rows, &self.weights, Some(only))
     }
 }
 
-impl ResidentRows {
+impl ResidentCorpus {
     /// The rows of the corpus as the metric needs them, on this device; [`Fault::OverCap`] if they do not fit.
     pub(super) fn of(
         gpu: &Gpu,
@@ -102,18 +112,24 @@ impl ResidentRows {
         let is_normalised = Coding::is_normalised(metric);
         let residence = corpus.residence(is_normalised);
         let on_this_device = |cached: Option<&Arc<dyn Any + Send + Sync>>| {
-            let resident = Arc::clone(cached?).downcast::<Self>().ok()?;
-            let is_here = resident.parts.iter().all(|part| gpu.memory().lent(&part.codes));
-            is_here.then_some(resident)
+            let cached = Arc::clone(cached?);
+            match cached.downcast::<Self>() {
+                Ok(resident) if resident.parts.iter().all(|part| gpu.memory().owns(&part.codes)) => {
+                    Some(resident)
+                }
+                _ => None,
+            }
         };
         if let Some(resident) = on_this_device(residence.lock().as_ref()) {
             return Ok(resident);
         }
+
         // Not under the lock: while rows are coded, this thread of the pool may run another search up to here.
         let rows = corpus.rows().for_metric(metric);
         let coding = Coding::new(level, rows, 0..rows.rows(), metric);
-        let kept = gpu.memory().keep(bytes_of(gpu, rows, coding.directions()))?;
+        let kept = gpu.memory().reserve(bytes_of(gpu, rows, coding.directions()))?;
         let uploaded = Arc::new(Self::upload(gpu, coding, rows, 0..rows.rows(), Some(kept))?);
+
         let mut slot = residence.lock();
         if let Some(resident) = on_this_device(slot.as_ref()) {
             // Another search uploaded them first.
@@ -129,7 +145,7 @@ impl ResidentRows {
         rows: SearchRows<'_>,
     ) -> impl ExactSizeIterator<Item = Range<usize>> + use<> {
         let bytes = row_bytes(rows.dim(), MAX_DIRECTIONS) + size_of::<Row>();
-        ranges(0..rows.rows(), whole_strips(gpu.passing_bytes(), bytes))
+        ranges(0..rows.rows(), whole_strips(gpu.transient_bytes(), bytes))
     }
 
     /// One of the [`pieces`](Self::pieces), for the time of a search.
@@ -150,14 +166,15 @@ impl ResidentRows {
         coding: Coding,
         rows: SearchRows<'_>,
         range: Range<usize>,
-        kept: Option<Kept>,
+        kept: Option<Reservation>,
     ) -> Result<Self, Fault> {
         let words = TileRows::words_of_bytes(rows.dim());
         let directions = coding.directions();
         let tail_bytes = words * WORD_BYTES;
         let row_bytes = row_bytes(rows.dim(), directions);
         let chunk_rows = whole_strips(CHUNK_BYTES * rayon::current_num_threads(), tail_bytes) + STRIP;
-        let mut vectors = Vectors::with_capacity(range.len(), directions);
+
+        let mut vectors = CodedVectors::with_capacity(range.len(), directions);
         let mut tail_sums = WeightedSums::default();
         let mut sent = Vec::new();
         for part in ranges(range.clone(), part_rows(gpu, row_bytes)) {
@@ -172,14 +189,14 @@ impl ResidentRows {
                 infos.extend(tails.infos);
                 vectors.extend(&coded);
             }
-            sent.push((part, codes, infos));
+            sent.push(SentTails { rows: part, codes, infos });
         }
 
         let bounds = RowBounds::of(&vectors);
         let mut head_sums = HeadSums::default();
         let mut parts = Vec::new();
         let mut vectors = vectors.iter();
-        for (rows, codes, mut infos) in sent {
+        for SentTails { rows, codes, mut infos } in sent {
             let mut heads = Heads::zeroed(infos.len(), directions);
             let heads_at = infos.len() * tail_bytes;
             for (row, vector) in vectors.by_ref().take(rows.len()).enumerate() {
@@ -188,8 +205,9 @@ impl ResidentRows {
             }
             Phase::Checksums.run(|| head_sums.add(&heads, &infos));
             codes.write(gpu, heads_at, bytemuck::cast_slice(&heads.words))?;
-            let weights: Vec<_> = infos.iter().step_by(32).map(|info| info.weights).collect();
-            parts.push(Part {
+
+            let weights: Vec<_> = infos.iter().step_by(MASK_BITS).map(|info| info.weights).collect();
+            parts.push(CorpusPart {
                 tiles: infos.len() / SIDE,
                 codes,
                 heads_at: (heads_at / size_of::<[u32; 4]>()) as u32,
@@ -208,22 +226,27 @@ const fn row_bytes(dim: usize, directions: usize) -> usize {
     (TileRows::words_of_bytes(dim) + directions + 1) * WORD_BYTES
 }
 
-/// A part and all queries that are asked together are one submission's work.
+/// Rows of a part: comparing it with a full batch of queries is one submission's work.
 fn part_rows(gpu: &Gpu, row_bytes: usize) -> usize {
-    let work_bytes = usize::try_from(gpu.work().saturating_mul(WORK_BYTES)).unwrap_or(usize::MAX);
-    let bytes = (work_bytes / MOST_QUERIES).min(gpu.part_bytes()).max(1);
+    let work_bytes = usize::try_from(gpu.work().saturating_mul(PRODUCT_BYTES as u64)).unwrap_or(usize::MAX);
+    let bytes = (work_bytes / MAX_QUERIES).min(gpu.part_bytes()).max(1);
     // The size of a buffer is a power of two.
     whole_strips(1 << bytes.ilog2(), row_bytes)
 }
 
 /// Bytes of all buffers of a corpus, or more than any device has if its rows are too many.
 fn bytes_of(gpu: &Gpu, rows: SearchRows<'_>, directions: usize) -> u64 {
+    if rows.rows() > MAX_ROWS {
+        return u64::MAX;
+    }
+
     let row_bytes = row_bytes(rows.dim(), directions);
     let buffers = ranges(0..rows.rows(), part_rows(gpu, row_bytes)).flat_map(|part| {
         let padded = part.len().next_multiple_of(STRIP);
+        // Codes, infos and mask.
         [row_bytes * padded, size_of::<Row>() * padded, padded / 8]
     });
-    if rows.rows() > MOST_ROWS { u64::MAX } else { buffers.map(|bytes| buffer_size(bytes as u64)).sum() }
+    buffers.map(|bytes| buffer_size(bytes as u64)).sum()
 }
 
 /// The rows of as many long strips as fit these bytes, or of one.
@@ -238,10 +261,10 @@ fn ranges(all: Range<usize>, len: usize) -> impl ExactSizeIterator<Item = Range<
 /// Bit i of word w: row 32w + i of the part is there, and in the mask if there is one.
 fn allowed(rows: &Range<usize>, words: usize, only: Option<&RowMask>) -> Vec<u32> {
     let word = |word: usize| {
-        let there = rows.len().saturating_sub(32 * word).min(32);
-        let bits = u32::MAX.checked_shr(32 - there as u32).unwrap_or(0);
+        let present = rows.len().saturating_sub(MASK_BITS * word).min(MASK_BITS);
+        let bits = u32::MAX.checked_shr(u32::BITS - present as u32).unwrap_or(0);
         match only {
-            Some(mask) if there > 0 => mask.word(rows.start / 32 + word) & bits,
+            Some(mask) if present > 0 => mask.word(rows.start / MASK_BITS + word) & bits,
             _ => bits,
         }
     };

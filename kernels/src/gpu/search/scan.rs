@@ -7,27 +7,30 @@ use tensor_shaders::tile::{FOUR, SIDE};
 use wgpu::BufferUsages;
 
 use super::coded::CodedQueries;
-use super::resident::{Mask, ResidentRows, STRIP_TILES};
-use super::side::HeadSums;
-use super::{MOST_QUERIES, WORK_BYTES, strip_tiles};
+use super::heads::HeadSums;
+use super::resident::{Mask, ResidentCorpus, STRIP_TILES};
+use super::{MAX_QUERIES, strip_tiles};
 use crate::accelerator::host::Phase;
 use crate::dense::search::listed::Listed;
 use crate::gpu::device::Gpu;
 use crate::gpu::fault::Fault;
 use crate::gpu::memory::Lease;
-use crate::gpu::submit::Dispatch;
+use crate::gpu::rate::PRODUCT_BYTES;
+use crate::gpu::submit::{Dispatch, Readback};
 use crate::gpu::tile_rows::{WORD_BYTES, add, multiply};
 use crate::types::{SearchOptions, SearchRows, Wanted};
 
 /// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.
 const LIST_COST: u64 = 8;
+/// The work of `choose` for one query and one strip, in 16-byte products.
+const CHOOSE_COST: usize = 32;
 /// The most queries of `scan_few`, which reads the rows once for every four of them.
 const FEW_QUERIES: usize = 8;
 
 /// A search in rows that are on the device.
 pub(super) struct DeviceScan<'a> {
     gpu: &'a Gpu,
-    resident: &'a ResidentRows,
+    resident: &'a ResidentCorpus,
     /// Which rows of each part may be found, if not all.
     masks: Option<Vec<Mask>>,
     options: &'a SearchOptions<'a>,
@@ -50,46 +53,54 @@ struct Step {
 impl<'a> DeviceScan<'a> {
     pub(super) fn new(
         gpu: &'a Gpu,
-        resident: &'a ResidentRows,
+        resident: &'a ResidentCorpus,
         options: &'a SearchOptions<'a>,
         capacity: usize,
     ) -> Result<Self, Fault> {
-        let masks = options.only.map(|only| resident.parts.iter().map(|part| part.mask(gpu, only)).collect());
+        let masks = match options.only {
+            Some(only) => {
+                let masks = resident.parts.iter().map(|part| part.mask(gpu, only));
+                Some(masks.collect::<Result<_, _>>()?)
+            }
+            None => None,
+        };
         let least = match options.wanted {
             Wanted::Top(k) => resident.rows.clone().filter(|&row| options.allows(row)).take(k).count(),
             Wanted::Within(_) => 0,
         };
-        Ok(Self { gpu, resident, masks: masks.transpose()?, options, least, capacity })
+        Ok(Self { gpu, resident, masks, options, least, capacity })
     }
 
-    /// How many queries are asked together.
+    /// The number of queries in a batch.
     pub(super) fn batch(&self) -> usize {
         let words = (2 * (self.capacity + 1)).max(self.strips()).max(self.resident.words);
-        let fitting = (self.gpu.passing_bytes() / (words * WORD_BYTES)).clamp(1, MOST_QUERIES);
+        let fitting = (self.gpu.transient_bytes() / (words * WORD_BYTES)).clamp(1, MAX_QUERIES);
         if fitting > SIDE { fitting / SIDE * SIDE } else { fitting }
     }
 
-    /// The candidates of the queries `asked`, or `None` where they are too many. `meanwhile` runs while the device works.
-    pub(super) fn ask(
+    /// The candidates of the queries `batch`, or `None` where they are too many. `meanwhile` runs while the device works.
+    pub(super) fn candidates(
         &self,
         all: SearchRows<'_>,
-        asked: &[u32],
+        batch: &[u32],
         meanwhile: impl FnOnce(),
     ) -> Result<Vec<Option<Listed>>, Fault> {
-        let Self { gpu, resident, options: &SearchOptions { metric, wanted, .. }, .. } = *self;
+        let Self { gpu, resident, .. } = *self;
+        let SearchOptions { metric, wanted, .. } = *self.options;
+        let coded = Phase::Coding
+            .run(|| CodedQueries::new(&resident.coding, &resident.bounds, all, batch, metric, wanted));
+
         let memory = gpu.memory();
         let storage = BufferUsages::STORAGE;
-        let coded = Phase::Coding
-            .run(|| CodedQueries::new(&resident.coding, &resident.bounds, all, asked, metric, wanted));
         let left = [coded.tails.fours.as_flattened(), bytemuck::cast_slice(&coded.heads.words)].concat();
         let left = memory.upload(gpu, bytemuck::cast_slice(&left), storage)?;
         let queries = memory.upload(gpu, bytemuck::cast_slice(&coded.queries), storage)?;
         let strips = memory.lease(gpu, 4 * (coded.queries.len() * self.strips()) as u64, storage)?;
-        let found_words = FOUND_HEAD + 2 * asked.len() * (1 + self.capacity);
+        let found_words = FOUND_HEAD + 2 * batch.len() * (1 + self.capacity);
         let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let found = memory.lease(gpu, 4 * found_words as u64, storage | read)?;
 
-        let steps = self.steps(asked.len());
+        let steps = self.steps(batch.len());
         let passes = steps.iter().map(|step| self.pass(&coded, step)).collect::<Result<Vec<_>, _>>()?;
         let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &SHADER, step.entry));
         let pipelines = pipelines.collect::<Result<Vec<_>, _>>()?;
@@ -105,12 +116,14 @@ impl<'a> DeviceScan<'a> {
             (Dispatch { pipeline: &pipelines[i], bindings: &bindings[i], workgroups, cleared }, work)
         };
         let dispatches: Vec<_> = steps.iter().enumerate().map(dispatch).collect();
+
         let meanwhile = || {
             meanwhile();
             Phase::Checksums.run(|| self.checksums(&coded))
         };
-        gpu.submit_and_read(&dispatches, &[(&found, 0, found_words)], meanwhile, |readings, checksums| {
-            let (head, lists) = readings[0].split_at(FOUND_HEAD);
+        let reads = [Readback::prefix(&found, found_words)];
+        gpu.submit_and_read(&dispatches, &reads, meanwhile, |readbacks, checksums| {
+            let (head, lists) = readbacks[0].split_at(FOUND_HEAD);
             if head == checksums {
                 self.read(&coded, lists)
             } else {
@@ -121,7 +134,10 @@ impl<'a> DeviceScan<'a> {
 
     /// Which rows of a part may be found.
     fn mask(&self, part: usize) -> &Mask {
-        self.masks.as_ref().map_or(&self.resident.parts[part].all, |masks| &masks[part])
+        match &self.masks {
+            Some(masks) => &masks[part],
+            None => &self.resident.parts[part].all,
+        }
     }
 
     /// Of all products; with the first query, of the rows' terms and masks; and with the first row, of the queries' terms.
@@ -130,45 +146,72 @@ impl<'a> DeviceScan<'a> {
         let mut heads = HeadSums::default();
         heads.add(&coded.heads, &coded.tails.infos);
         let products = add(coded.tails.sums().checksums(&rows.tail_sums), heads.checksums(&rows.head_sums));
-        let of_rows = (0..rows.parts.len()).map(|part| self.mask(part).sums).fold(rows.head_sums.terms, add);
-        add(
-            products,
-            add(multiply(of_rows, coded.queries[0].weights), multiply(heads.terms, rows.parts[0].weights[0])),
-        )
+        let row_terms =
+            (0..rows.parts.len()).map(|part| self.mask(part).sums).fold(rows.head_sums.terms, add);
+        let of_rows = multiply(row_terms, coded.queries[0].weights);
+        let of_queries = multiply(heads.terms, rows.parts[0].weights[0]);
+        add(products, add(of_rows, of_queries))
     }
 
     /// Scans all parts, chooses the floors, and lists part by part.
     fn steps(&self, queries: usize) -> Vec<Step> {
         let parts = 0..self.resident.parts.len();
-        let strip_work = (self.strip_tiles() * SIDE * self.resident.words * 4) as u64 / WORK_BYTES;
-        let step = |entry, part, workgroups, work| Step { entry, part, first_query: 0, workgroups, work };
-        let scan = |part: usize| {
-            let (entry, groups, side) = match queries {
-                ..=FEW_QUERIES => (SCAN_FEW, (self.resident.parts[part].tiles / STRIP_TILES) as u32, FOUR),
-                _ => (SCAN, self.strips_of(part), SIDE),
-            };
-            let work = queries.next_multiple_of(side).max(LIST_COST as usize) as u64
-                * u64::from(self.strips_of(part))
-                * strip_work;
-            step(entry, part, (groups, queries.div_ceil(side) as u32), work)
-        };
-        let mut steps: Vec<_> = parts.clone().map(scan).collect();
+        let mut steps: Vec<_> = parts.clone().map(|part| self.scan_step(part, queries)).collect();
+
         if matches!(self.options.wanted, Wanted::Top(_)) {
-            steps.push(step(CHOOSE, 0, (queries as u32, 1), (32 * queries * self.strips()) as u64));
+            steps.push(Step {
+                entry: CHOOSE,
+                part: 0,
+                first_query: 0,
+                workgroups: (queries as u32, 1),
+                work: (CHOOSE_COST * queries * self.strips()) as u64,
+            });
         }
+
         for part in parts {
             // Each strip that is read adds to the query's list, and reading stops once that is full.
-            let work = u64::from(self.strips_of(part)).min(self.capacity as u64) * strip_work * LIST_COST;
+            let work =
+                u64::from(self.strips_of(part)).min(self.capacity as u64) * self.strip_work() * LIST_COST;
             // No fewer than a part was sized for, which is about 1 / LIST_COST of a batch.
-            let least = MOST_QUERIES as u64 / LIST_COST;
-            let at_once = (self.gpu.work() / work).clamp(least, MOST_QUERIES as u64) as usize;
+            let least = MAX_QUERIES as u64 / LIST_COST;
+            let at_once = (self.gpu.work() / work).clamp(least, MAX_QUERIES as u64) as usize;
             for first_query in (0..queries).step_by(at_once) {
                 let count = at_once.min(queries - first_query);
-                let list = step(LIST, part, (self.strips_of(part), count as u32), count as u64 * work);
-                steps.push(Step { first_query, ..list });
+                steps.push(Step {
+                    entry: LIST,
+                    part,
+                    first_query,
+                    workgroups: (self.strips_of(part), count as u32),
+                    work: count as u64 * work,
+                });
             }
         }
         steps
+    }
+
+    /// The step that compares all queries with one part.
+    fn scan_step(&self, part: usize, queries: usize) -> Step {
+        let strips = self.strips_of(part);
+        let step = |entry, row_groups: u32, group_queries: usize| {
+            let charged_queries = queries.next_multiple_of(group_queries).max(LIST_COST as usize);
+            Step {
+                entry,
+                part,
+                first_query: 0,
+                workgroups: (row_groups, queries.div_ceil(group_queries) as u32),
+                work: charged_queries as u64 * u64::from(strips) * self.strip_work(),
+            }
+        };
+        if queries <= FEW_QUERIES {
+            step(SCAN_FEW, (self.resident.parts[part].tiles / STRIP_TILES) as u32, FOUR)
+        } else {
+            step(SCAN, strips, SIDE)
+        }
+    }
+
+    /// The 16-byte products of one query with one strip.
+    fn strip_work(&self) -> u64 {
+        (self.strip_tiles() * SIDE * self.resident.words * WORD_BYTES / PRODUCT_BYTES) as u64
     }
 
     /// The uniform of a step. Counts of rows, and of what is fewer than rows, fit 32 bits.
@@ -213,25 +256,28 @@ impl<'a> DeviceScan<'a> {
         let (of_rows, of_keys) = words.split_at(words.len() / 2);
         let (counts, rows) = of_rows.split_at(coded.bounds.len());
         let (sums, keys) = of_keys.split_at(coded.bounds.len());
+
         let mut seen = vec![0; self.resident.rows.len().div_ceil(64)];
         let mut entries = Vec::new();
         let list = |query: usize| {
             let count = counts[query] as usize;
-            let first = query * self.capacity;
             if count < self.least {
                 return Err(Fault::Mismatch("fewer rows than reach the floor"));
-            } else if count > self.capacity {
+            }
+            if count > self.capacity {
                 return Ok(None);
             }
+
+            let first = query * self.capacity;
             let listed = rows[first..][..count].iter().zip(&keys[first..]);
             let weights = coded.queries[query].weights;
-            if listed.clone().map(|(&row, &key)| entry_checksum(row, key, weights)).fold(0, u32::wrapping_add)
-                != sums[query]
-            {
+            let checksums = listed.clone().map(|(&row, &key)| entry_checksum(row, key, weights));
+            if checksums.fold(0, u32::wrapping_add) != sums[query] {
                 return Err(Fault::Mismatch("the checksum of a list"));
             }
+
             entries.clear();
-            // A place that nobody wrote is 0; a row counts from 1.
+            // Rows count from 1, so 0 marks a slot that was not written.
             entries.extend(listed.map(|(row, key)| (row.wrapping_sub(1), key.cast_signed())));
             self.check_rows(&entries, &mut seen)?;
             Ok(Some(self.bounded(coded, query, &mut entries)))
@@ -239,7 +285,8 @@ impl<'a> DeviceScan<'a> {
         (0..counts.len()).map(list).collect()
     }
 
-    /// Whoever ranks the rows does not look at the mask again. `seen` has a clear bit for each row, before and after.
+    /// Checks that the rows exist, are distinct and are allowed: ranking does not look at the mask again. `seen` has a
+    /// clear bit for each row, before and after.
     fn check_rows(&self, entries: &[(u32, i32)], seen: &mut [u64]) -> Result<(), Fault> {
         let rows = &self.resident.rows;
         for &(row, _) in entries {
@@ -249,7 +296,9 @@ impl<'a> DeviceScan<'a> {
             }
             seen[at / 64] |= 1 << (at % 64);
         }
-        entries.iter().for_each(|&(row, _)| seen[(row as usize - rows.start) / 64] = 0);
+        for &(row, _) in entries {
+            seen[(row as usize - rows.start) / 64] = 0;
+        }
         Ok(())
     }
 
@@ -264,6 +313,7 @@ impl<'a> DeviceScan<'a> {
         if likely < entries.len() {
             entries.select_nth_unstable_by_key(likely, |&(_, key)| std::cmp::Reverse(key));
         }
+
         let bound = coded.bounds[query];
         let rests = &self.resident.bounds.rests;
         let first = self.resident.rows.start;

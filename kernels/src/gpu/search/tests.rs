@@ -1,6 +1,6 @@
 //! Tests on a device of what callers cannot see: the length of candidate lists, and damaged resident rows.
 
-use super::resident::Part;
+use super::resident::CorpusPart;
 use super::*;
 use crate::gpu::memory::Lease;
 use crate::gpu::tests::open;
@@ -24,9 +24,9 @@ fn a_common_mean_and_large_columns_leave_few_candidates() {
         let queries = DenseView::new(&data[..8 * dim], 8, dim).unwrap();
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let options = &SearchOptions::new(metric, Wanted::Top(2));
-            let resident = &ResidentRows::of(&gpu, level, &Corpus::unpacked(view), metric).unwrap();
-            let scan = DeviceScan::new(&gpu, resident, options, LEAST_CAPACITY).unwrap();
-            let candidates = scan.ask(queries.into(), &Vec::from_iter(0..8), || ()).unwrap();
+            let resident = &ResidentCorpus::of(&gpu, level, &Corpus::unpacked(view), metric).unwrap();
+            let scan = DeviceScan::new(&gpu, resident, options, MIN_CAPACITY).unwrap();
+            let candidates = scan.candidates(queries.into(), &Vec::from_iter(0..8), || ()).unwrap();
             let listed: usize = candidates
                 .iter()
                 .map(|listed| listed.as_ref().map_or(rows, |listed| listed.rows.len()))
@@ -45,7 +45,7 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
     let level = Level::open(Isa::best()).unwrap();
     let options = SearchOptions::new(Metric::L2, Wanted::Top(4));
     let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
-    type Buffer = fn(&Part) -> &Lease;
+    type Buffer = fn(&CorpusPart) -> &Lease;
     let forgotten: [(Buffer, u64, u32); 5] = [
         (|part| &part.infos, offset_of_last, 1),
         (|part| &part.all.words, 4, !(1 << 5)),  // row 37 is there
@@ -59,7 +59,7 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
         let corpus = Corpus::unpacked(view);
         let ask = || search(&gpu, level, &corpus, queries.into(), &options, Cancellation::NONE);
         ask().unwrap();
-        let resident = ResidentRows::of(&gpu, level, &corpus, options.metric).unwrap();
+        let resident = ResidentCorpus::of(&gpu, level, &corpus, options.metric).unwrap();
         let buffer = buffer(&resident.parts[0]);
         gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
         assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");

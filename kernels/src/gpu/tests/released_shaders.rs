@@ -5,8 +5,8 @@ use bytemuck::{Pod, cast_slice};
 use tensor_shaders::{Entry, SHADERS, Shader, all_pairs, conflict_matrix, kmeans, kmeans_seeding, search};
 use wgpu::BufferUsages;
 
-use super::super::submit::Dispatch;
 use super::{Gpu, open};
+use crate::gpu::submit::{Dispatch, Readback};
 use crate::kmeans::draws::Draws;
 
 /// The words of each storage buffer, in the order of the bindings.
@@ -54,7 +54,8 @@ fn run<J: Pod>(
         let pipeline = &gpu.pipelines().get(gpu, shader, entry).unwrap();
         gpu.time(&[Dispatch { pipeline, bindings: &bindings, workgroups, cleared: &[] }]).unwrap();
     }
-    let reads: Vec<_> = leases.iter().zip(buffers).map(|(lease, words)| (&**lease, 0, words.len())).collect();
+    let reads: Vec<_> =
+        leases.iter().zip(buffers).map(|(lease, words)| Readback::prefix(lease, words.len())).collect();
     gpu.submit(&[], &reads).unwrap()
 }
 

@@ -8,11 +8,12 @@ use bytemuck::{Zeroable, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
 use super::SparseIndex;
-use super::rows::Sparse;
+use super::rows::SparseSegmentRows;
 use crate::index::IndexError;
+use crate::index::atomic::save;
 use crate::index::file::{
-    HEADER_BYTES, Header, SPARSE_MAGIC, TRAINED_VERSION, VERSION, check_len, read_array, read_header,
-    read_ids, require_little_endian, save,
+    HEADER_BYTES, Header, SPARSE_MAGIC, TRAINED_VERSION, VERSION, WRITE_BUFFER_BYTES, check_len, read_array,
+    read_header, read_ids, require_little_endian,
 };
 use crate::index::segment::Segment;
 use crate::types::SparseBatch;
@@ -49,7 +50,8 @@ impl SparseIndex {
             training_crc: crc32c(&self.attachment),
             ..Header::zeroed()
         };
-        let mut out = BufWriter::with_capacity(1 << 20, file);
+
+        let mut out = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
         out.seek(SeekFrom::Start(HEADER_BYTES))?;
         let columns = rows.iter().map(|row| cast_slice(row.0));
         let values = rows.iter().map(|row| cast_slice(row.1));
@@ -59,6 +61,7 @@ impl SparseIndex {
         }
         out.write_all(cast_slice(&ids))?;
         out.write_all(&self.attachment)?;
+
         header.header_crc = header.checksum();
         out.rewind()?;
         out.write_all(bytemuck::bytes_of(&header))?;
@@ -66,7 +69,7 @@ impl SparseIndex {
     }
 
     fn read(path: &Path) -> Result<Self, IndexError> {
-        let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
+        let failed = |error| IndexError::opening(path, error);
         let damaged = |reason| IndexError::Damaged { path: path.to_owned(), reason };
         require_little_endian().map_err(failed)?;
         let file = File::open(path).map_err(failed)?;
@@ -74,13 +77,17 @@ impl SparseIndex {
         let mut index = Self::new(header.dim).map_err(|_| damaged("its dimension is 0"))?;
 
         // The size is checked first, so that nothing is allocated for rows that the file does not have.
-        let attachment_at = HEADER_BYTES + 12 * u64::from(header.rows) + 8 * u64::from(header.nnz);
+        let lens_and_ids = (4 + 8) * u64::from(header.rows);
+        let columns_and_values = (4 + 4) * u64::from(header.nnz);
+        let attachment_at = HEADER_BYTES + lens_and_ids + columns_and_values;
         check_len(&file, path, attachment_at.saturating_add(header.attachment_bytes))?;
+
         let lens: Vec<u32> = read_array(&file, header.rows as usize).map_err(failed)?;
         let columns: Vec<u32> = read_array(&file, header.nnz as usize).map_err(failed)?;
         let values: Vec<f32> = read_array(&file, header.nnz as usize).map_err(failed)?;
         let ids = read_ids(&file, path, &header)?;
         index.attachment = read_array(&file, header.attachment_bytes as usize).map_err(failed)?;
+
         if crc32c(&index.attachment) != header.training_crc {
             return Err(damaged("the checksum of the attachment does not match"));
         }
@@ -96,7 +103,7 @@ impl SparseIndex {
         let rows = SparseBatch::new(header.dim, indptr, columns, values)
             .map_err(|_| damaged("a row has an invalid length, column or value"))?;
         if !ids.is_empty() {
-            index.segments.list.push(Segment::new(ids, Sparse::of(rows)));
+            index.segments.list.push(Segment::new(ids, SparseSegmentRows::of(rows)));
         }
         Ok(index)
     }

@@ -1,4 +1,7 @@
 //! [`SparseIndex`]: sparse rows by id.
+//!
+//! Each segment holds [`rows`] with their inverted lists. A [`search`] asks every segment, and ranks their results
+//! again exactly. The [`mod@file`] holds no lists, and is always loaded.
 
 mod file;
 mod rows;
@@ -6,7 +9,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use self::rows::Sparse;
+use self::rows::SparseSegmentRows;
 use super::IndexError;
 use super::segments::{LIMIT, Segments};
 use crate::types::{KernelError, SparseBatch};
@@ -30,7 +33,7 @@ use crate::types::{KernelError, SparseBatch};
 /// [`SparseCorpus`](crate::SparseCorpus).
 #[derive(Debug)]
 pub struct SparseIndex {
-    segments: Segments<Sparse>,
+    segments: Segments<SparseSegmentRows>,
     attachment: Vec<u8>,
 }
 

@@ -3,9 +3,9 @@
 use std::sync::OnceLock;
 
 use crate::api::Kernels;
-use crate::index::segment::Rows;
+use crate::index::segment::SegmentRows;
 use crate::run::Run;
-use crate::sparse::search::{Goal, SparseCorpus};
+use crate::sparse::search::{SparseCorpus, SparseGoal};
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch};
 
@@ -13,14 +13,14 @@ type LazyCorpus<'a> = OnceLock<SparseCorpus<'a>>;
 
 self_cell::self_cell!(
     /// Rows together with the corpus that borrows them.
-    pub(super) struct Sparse {
+    pub(super) struct SparseSegmentRows {
         owner: SparseBatch<'static>,
         #[not_covariant]
         dependent: LazyCorpus,
     }
 );
 
-impl Rows for Sparse {
+impl SegmentRows for SparseSegmentRows {
     type Row<'a> = Row<'a>;
 
     fn copy<'a>(dim: usize, rows: impl ExactSizeIterator<Item = Self::Row<'a>>) -> Self {
@@ -36,7 +36,7 @@ impl Rows for Sparse {
     }
 }
 
-impl Sparse {
+impl SparseSegmentRows {
     pub(super) fn of(rows: SparseBatch<'static>) -> Self {
         Self::new(rows, |_| OnceLock::new())
     }
@@ -49,7 +49,7 @@ impl Sparse {
         &self,
         kernels: &Kernels,
         queries: &SparseBatch<'_>,
-        goal: Goal<'_>,
+        goal: SparseGoal<'_>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
         self.with_dependent(|rows, slot| {
             let corpus = match slot.get() {

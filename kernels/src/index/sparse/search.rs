@@ -6,13 +6,13 @@ use std::time::Instant;
 use rayon::prelude::*;
 
 use super::SparseIndex;
-use super::rows::Sparse;
+use super::rows::SparseSegmentRows;
 use crate::api::Kernels;
 use crate::exact::SparseRefiner;
 use crate::index::Hit;
-use crate::index::segment::{Rows, Segment};
+use crate::index::segment::{Segment, SegmentRows};
 use crate::run::{Run, RunInfo};
-use crate::sparse::search::Goal;
+use crate::sparse::search::SparseGoal;
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold};
 
@@ -31,7 +31,7 @@ impl SparseIndex {
         k: Option<usize>,
         threshold: Option<Threshold>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), Segment::live)
+        self.search_masked(kernels, queries, SparseGoal::new(metric, k, threshold), Segment::live)
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row, before
@@ -48,7 +48,7 @@ impl SparseIndex {
         threshold: Option<Threshold>,
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), |segment| {
+        self.search_masked(kernels, queries, SparseGoal::new(metric, k, threshold), |segment| {
             Some(Cow::Owned(segment.passing(&mut filter)))
         })
     }
@@ -57,18 +57,20 @@ impl SparseIndex {
         &'s self,
         kernels: &Kernels,
         queries: &SparseBatch<'_>,
-        goal: Goal<'_>,
-        mut mask: impl FnMut(&'s Segment<Sparse>) -> Option<Cow<'s, RowMask>>,
+        goal: SparseGoal<'_>,
+        mut mask: impl FnMut(&'s Segment<SparseSegmentRows>) -> Option<Cow<'s, RowMask>>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let start = Instant::now();
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim() as usize)?;
         }
+
         let mut runs = Vec::with_capacity(self.segments.list.len());
         for segment in &self.segments.list {
             let mask = mask(segment);
-            runs.push(segment.rows.search(kernels, queries, Goal { only: mask.as_deref(), ..goal })?);
+            runs.push(segment.rows.search(kernels, queries, SparseGoal { only: mask.as_deref(), ..goal })?);
         }
+
         merge_runs(kernels, &runs, queries.rows(), start, |query, found| {
             let mut hits = self.merge_results(found, queries.row(query), goal);
             goal.metric.order().clamp_scores(hits.iter_mut().map(|hit| &mut hit.score));
@@ -78,7 +80,7 @@ impl SparseIndex {
 
     /// Merges one query's results, one list for each segment. Rounded scores cannot order rows that nearly tie, so the
     /// rows are ranked again.
-    fn merge_results(&self, found: &[&[Neighbor]], query: Row<'_>, goal: Goal<'_>) -> Vec<Hit> {
+    fn merge_results(&self, found: &[&[Neighbor]], query: Row<'_>, goal: SparseGoal<'_>) -> Vec<Hit> {
         let mut hits: Vec<(Hit, Row<'_>)> = Vec::new();
         for (segment, neighbors) in self.segments.list.iter().zip(found) {
             hits.extend(neighbors.iter().map(|near| {
@@ -89,6 +91,7 @@ impl SparseIndex {
         if found.iter().filter(|neighbors| !neighbors.is_empty()).count() <= 1 {
             return hits.into_iter().map(|(hit, _)| hit).collect();
         }
+
         hits.sort_unstable_by_key(|(hit, _)| hit.id);
         let rows = SparseBatch::from_checked_rows(self.dim(), hits.iter().map(|&(_, row)| row));
         let all: Vec<u32> = (0..hits.len() as u32).collect();
@@ -115,6 +118,7 @@ fn merge_runs(
         };
         (0..queries).into_par_iter().map(hits).collect::<Result<Vec<_>, KernelError>>()
     });
+
     let Run { value, info } = merged?.transpose()?;
     let info = runs.first().map_or(info, |largest| largest.info);
     Ok(Run { value, info: RunInfo { elapsed: start.elapsed(), ..info } })

@@ -97,8 +97,13 @@ fn a_beam_is_widened_until_it_has_enough_rows_that_count() {
     let id_of = |node| graph.ids()[graph.members_of(node)[0] as usize];
     let counted = |node| usize::from(!nearest[..100].contains(&id_of(node)));
     let found = |widest_beam| {
-        let wanted =
-            crate::graph::Wanted { k: 10, beam: 20, first_beam: 20, widest_beam, counted: Some(&counted) };
+        let wanted = crate::graph::BeamOptions {
+            k: 10,
+            beam: 20,
+            first_beam: 20,
+            widest_beam,
+            counted: Some(&counted),
+        };
         graph.searcher(None).nodes(&query, &wanted).map(|nodes| Vec::from_iter(nodes.map(id_of)))
     };
     assert_eq!(found(80), None);

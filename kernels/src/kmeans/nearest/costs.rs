@@ -2,24 +2,45 @@
 //!
 //! Bytes have the cheaper products, but every row must first be coded, and every product turned into a bound. The
 //! limits were measured with AVX2. Those for levels with dot products of bytes are estimates from counts of
-//! instructions.
+//! instructions. To measure a limit again, run `tensor-bench kernels --save before` with a `--dim` on each side of it,
+//! change the limit, and run that again with `--compare before`.
 
 use super::narrow::MAX_COLUMNS;
 use crate::platform::isa::Level;
 
+/// A step filters in f32 up to `base + amortized / k` columns.
+struct ColumnLimit {
+    /// Columns, however many centroids there are.
+    base: usize,
+    /// Columns × centroids. The cost of coding a row is spread over the centroids, so few of them favour f32.
+    amortized: usize,
+}
+
+const LABELS: ColumnLimit = ColumnLimit { base: 32, amortized: 4096 };
+const LABELS_WITH_BYTE_DOTS: ColumnLimit = ColumnLimit { base: 16, ..LABELS };
+const ROUNDS: ColumnLimit = ColumnLimit { base: 48, amortized: 512 };
+const ROUNDS_WITH_BYTE_DOTS: ColumnLimit = ColumnLimit { base: 32, ..ROUNDS };
+const SEEDING: ColumnLimit = ColumnLimit { base: 12, amortized: 64 };
+
+impl ColumnLimit {
+    fn columns(&self, k: usize) -> usize {
+        MAX_COLUMNS.min(self.base + self.amortized / k)
+    }
+}
+
 /// For comparing each row with all `k` centroids once.
 pub(crate) fn labels_in_f32(level: Level, dim: usize, k: usize) -> bool {
-    let for_many = if level.lacks_vnni() { 32 } else { 16 };
-    dim <= MAX_COLUMNS.min(for_many + 4096 / k)
+    let limit = if level.lacks_vnni() { LABELS } else { LABELS_WITH_BYTE_DOTS };
+    dim <= limit.columns(k)
 }
 
 /// For rounds, in which f32 also gives tighter bounds.
 pub(crate) fn rounds_in_f32(level: Level, dim: usize, k: usize) -> bool {
-    let for_many = if level.lacks_vnni() { 48 } else { 32 };
-    dim <= MAX_COLUMNS.min(for_many + 512 / k)
+    let limit = if level.lacks_vnni() { ROUNDS } else { ROUNDS_WITH_BYTE_DOTS };
+    dim <= limit.columns(k)
 }
 
 /// For seeding, which reads all rows `k` times, and in which boxes rule out less with every column.
 pub(crate) fn seeding_in_f32(dim: usize, k: usize) -> bool {
-    dim <= MAX_COLUMNS.min(12 + 64 / k)
+    dim <= SEEDING.columns(k)
 }

@@ -1,8 +1,11 @@
 //! The nearest centroid of each row, exactly, with ties to the lowest.
 //!
-//! A filter leaves most rows one candidate: f32 products for short rows ([`narrow`]), byte products for longer ones
-//! ([`wide`]). Bounds in f32 and then exact arithmetic decide among a few candidates. The rows for which a filter fails
-//! go to the general search.
+//! 1. A filter leaves most rows one candidate: f32 products for short rows ([`narrow`]), byte products for longer ones
+//!    ([`wide`]). [`costs`] chooses between them.
+//! 2. Bounds in f32 and then exact arithmetic decide among a few candidates.
+//! 3. The rows for which a filter fails go to the [general search](crate::dense::search).
+//!
+//! [`single`] is the filter for a caller that has one row at a time.
 
 pub(super) mod costs;
 pub(super) mod narrow;
@@ -17,7 +20,7 @@ use rayon::prelude::*;
 
 use self::narrow::FloatCentroids;
 use crate::coding::{Frame, MAX_DIM, Panels};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::exact::Refiner;
 use crate::exact::nearest::nearest;
 use crate::platform::isa::Level;
@@ -25,7 +28,13 @@ use crate::simd::f32x8::Cpu;
 use crate::types::{Cancellation, DenseView, Metric, SearchRows, SearchSpec, Wanted};
 
 /// With more candidates than this, and than a quarter of the centroids, the general search is faster.
-const MANY: usize = 16;
+const MAX_CANDIDATES: usize = 16;
+/// Up to this many undecided rows are searched in f32, and more in int8.
+const MAX_FLOAT_SEARCH_ROWS: usize = 16;
+/// Values in the rows of one task, within the two limits below.
+const TASK_VALUES: usize = 1 << 16;
+const MIN_TASK_ROWS: usize = 128;
+const MAX_TASK_ROWS: usize = 1024;
 /// The label of a row that still has to be decided.
 pub(super) const UNDECIDED: u32 = u32::MAX;
 
@@ -37,78 +46,93 @@ pub(crate) fn labels(
     rows: DenseView<'_>,
     cancellation: &Cancellation,
 ) -> Vec<u32> {
-    let nearest = Nearest::new(level, metric, centroids, rows);
+    let nearest = PreparedCentroids::new(level, metric, centroids, rows);
     let mut labels = vec![0; rows.rows()];
-    let len = nearest.task_rows();
-    let tasks = labels.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled());
-    tasks.for_each(|(task, out)| nearest.label(rows.slice(task * len, out.len()), out));
+    let task_rows = nearest.task_rows();
+    labels.par_chunks_mut(task_rows).enumerate().for_each(|(task, out)| {
+        if !cancellation.is_cancelled() {
+            nearest.label(rows.slice(task * task_rows, out.len()), out);
+        }
+    });
     labels
 }
 
 /// Centroids that are prepared for many rows.
-pub(super) struct Nearest<'a> {
+pub(super) struct PreparedCentroids<'a> {
     level: Level,
     metric: Metric,
     centroids: DenseView<'a>,
     /// What the filters compare rows with: the centroids, or for the cosine their directions.
     targets: Cow<'a, [f32]>,
     frame: Frame,
-    filter: Option<Filter>,
+    filter: Option<CentroidFilter>,
 }
 
-enum Filter {
+enum CentroidFilter {
     Narrow(FloatCentroids),
     Wide(Panels),
 }
 
-impl<'a> Nearest<'a> {
-    /// Prepares at least one centroid for rows like these.
-    pub(super) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
+impl CentroidFilter {
+    /// `None` if the centroids have too many columns for either filter.
+    fn new(level: Level, frame: &Frame, centroids: DenseView<'_>) -> Option<Self> {
         let k = centroids.rows();
         let dim = centroids.dim();
-        let targets = match centroids.contiguous() {
-            _ if metric == Metric::Cosine => Cow::Owned(directions(centroids)),
-            Some(values) => Cow::Borrowed(values),
-            None => centroids.iter().flatten().copied().collect(),
+        if dim > MAX_DIM {
+            return None;
+        }
+        if costs::labels_in_f32(level, dim, k) {
+            return Some(Self::Narrow(FloatCentroids::new(frame, centroids.iter())));
+        }
+
+        let mut panels = Panels::zeroed(k, dim);
+        panels.update(level, frame, &|id| Some(centroids.row(id)));
+        panels.add_tiles(level);
+        Some(Self::Wide(panels))
+    }
+}
+
+impl<'a> PreparedCentroids<'a> {
+    /// Prepares at least one centroid for rows like these.
+    pub(super) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
+        let targets = if metric == Metric::Cosine {
+            Cow::Owned(directions(centroids))
+        } else if let Some(values) = centroids.contiguous() {
+            Cow::Borrowed(values)
+        } else {
+            centroids.iter().flatten().copied().collect()
         };
-        let view = DenseView::from_checked(&targets, k, dim);
+
+        let view = DenseView::from_checked(&targets, centroids.rows(), centroids.dim());
         let frame = Frame::for_centroids(view, rows, metric == Metric::L2);
-        let filter = (dim <= MAX_DIM).then(|| {
-            if costs::labels_in_f32(level, dim, k) {
-                return Filter::Narrow(FloatCentroids::new(&frame, view.iter()));
-            }
-            let mut panels = Panels::zeroed(k, dim);
-            panels.update(level, &frame, &|id| Some(view.row(id)));
-            panels.add_tiles(level);
-            Filter::Wide(panels)
-        });
+        let filter = CentroidFilter::new(level, &frame, view);
         Self { level, metric, centroids, targets, frame, filter }
     }
 
     /// Rows of one task: few enough to stay in the second-level cache.
     pub(super) fn task_rows(&self) -> usize {
-        ((1 << 16) / self.frame.dim()).clamp(128, 1024).next_multiple_of(32)
+        (TASK_VALUES / self.frame.dim()).clamp(MIN_TASK_ROWS, MAX_TASK_ROWS).next_multiple_of(32)
     }
 
     /// Writes the nearest centroid of each row.
     pub(super) fn label(&self, rows: DenseView<'_>, out: &mut [u32]) {
         match &self.filter {
-            Some(Filter::Narrow(centroids)) => narrow::label(self, centroids, rows, out),
-            Some(Filter::Wide(panels)) => wide::label(self, panels, rows, out),
+            Some(CentroidFilter::Narrow(centroids)) => narrow::label(self, centroids, rows, out),
+            Some(CentroidFilter::Wide(panels)) => wide::label(self, panels, rows, out),
             None => out.fill(UNDECIDED),
         }
-        decide_rest(rows, out, |rest| {
-            let spec = SearchSpec::new(self.metric, Some(1), None);
-            let search = Search::new(self.level, self.centroids.into(), spec, 1, Cancellation::NONE);
-            // Many rows are left where a few columns dominate, which the int8 scan splits off.
-            let are_many = rest.rows() > MANY && rest.dim() < crate::simd::tile::DIM_LIMIT;
-            let found = if are_many {
-                search.by_int8(rest.into(), None, None)
-            } else {
-                search.by_floats(rest.into())
-            };
-            found.iter().map(|found| found.first().map_or(0, |nearest| nearest.row)).collect()
-        });
+        decide_rest(rows, out, |rest| self.label_by_search(rest));
+    }
+
+    /// Labels the rows that the filter has left undecided.
+    fn label_by_search(&self, rest: DenseView<'_>) -> Vec<u32> {
+        let spec = SearchSpec::new(self.metric, Some(1), None);
+        let search = DenseSearch::new(self.level, self.centroids.into(), spec, 1, Cancellation::NONE);
+        // Many rows are left where a few columns dominate, which the int8 scan splits off.
+        let are_many = rest.rows() > MAX_FLOAT_SEARCH_ROWS && rest.dim() < crate::simd::tile::DIM_LIMIT;
+        let found =
+            if are_many { search.by_int8(rest.into(), None, None) } else { search.by_floats(rest.into()) };
+        found.iter().map(|found| found.first().map_or(0, |nearest| nearest.row)).collect()
     }
 
     /// The nearest of some ascending candidates. `lower` is scratch.
@@ -117,19 +141,25 @@ impl<'a> Nearest<'a> {
         let mut reach = f32::INFINITY;
         lower.clear();
         for &id in candidates {
-            let [low, high] = self.frame.interval(cpu, x, &self.targets[id as usize * x.len()..][..x.len()]);
+            let target = &self.targets[id as usize * x.len()..][..x.len()];
+            let [low, high] = self.frame.interval(cpu, x, target);
             lower.push(low);
             reach = reach.min(high);
         }
+
+        // Only a candidate whose lower bound is within the least upper bound can be nearest.
         let mut count = 0;
         let mut last = 0;
         for (&id, &low) in candidates.iter().zip(&*lower) {
-            (count, last) = (count + usize::from(low <= reach), if low <= reach { id } else { last });
+            count += usize::from(low <= reach);
+            last = if low <= reach { id } else { last };
         }
         if count == 1 {
             return last;
         }
-        self.decide(x, candidates.iter().zip(&*lower).filter(|&(_, &low)| low <= reach).map(|(&id, _)| id))
+
+        let remaining = candidates.iter().zip(&*lower).filter(|&(_, &low)| low <= reach);
+        self.decide(x, remaining.map(|(&id, _)| id))
     }
 
     /// The same in exact arithmetic.
@@ -151,15 +181,19 @@ pub(super) fn decide_rest(
     decide: impl Fn(DenseView<'_>) -> Vec<u32>,
 ) {
     /// Values that are copied at a time.
-    const COPIED: usize = 1 << 20;
+    const BATCH_VALUES: usize = 1 << 20;
+
     if !labels.contains(&UNDECIDED) {
         return;
     }
+
     let rest: Vec<usize> = (0..labels.len()).filter(|&row| labels[row] == UNDECIDED).collect();
     let rows = SearchRows::from(rows);
-    for part in rest.chunks(COPIED.div_ceil(rows.dim())) {
+    for part in rest.chunks(BATCH_VALUES.div_ceil(rows.dim())) {
         let found = decide(rows.view_of(&rows.gather(part.iter().copied())));
-        part.iter().zip(found).for_each(|(&row, label)| labels[row] = label);
+        for (&row, label) in part.iter().zip(found) {
+            labels[row] = label;
+        }
     }
 }
 

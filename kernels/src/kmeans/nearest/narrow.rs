@@ -9,7 +9,7 @@
 //! So the *key* K = (1 − γ)A − 2 y·a satisfies K + (1 − γ)Y ≤ D ≤ K + (1 − γ)Y + 2γ(Y + A). Each centroid carries its
 //! own error, and a distant one does not loosen the bounds of the others.
 
-use super::{MANY, Nearest, UNDECIDED};
+use super::{MAX_CANDIDATES, PreparedCentroids, UNDECIDED};
 use crate::coding::{FAR, Frame, MAX_NORM, PANEL, Rounding, TINY};
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, append, bits};
 use crate::types::DenseView;
@@ -71,13 +71,17 @@ impl FloatCentroids {
         let dim = frame.dim();
         let len = centroids.len();
         let mut tiles = vec![[0.0; TILE]; len.next_multiple_of(PANEL) / TILE * (dim + 1)];
-        tiles.iter_mut().step_by(dim + 1).for_each(|offsets| *offsets = [FAR; TILE]);
+        for offsets in tiles.iter_mut().step_by(dim + 1) {
+            *offsets = [FAR; TILE];
+        }
         let mut panels = vec![[[f32::INFINITY; 8]; 2]; len.div_ceil(PANEL) * dim];
+
         let mut longest = 0.0f32;
         for (slot, centroid) in centroids.enumerate() {
             let tile = &mut tiles[slot / TILE * (dim + 1)..];
             let panel = &mut panels[slot / PANEL * dim..];
-            longest = longest.max(key_terms(frame, centroid, |at, term| tile[at][slot % TILE] = term));
+            let norm = key_terms(frame, centroid, |at, term| tile[at][slot % TILE] = term);
+            longest = longest.max(norm);
             for (lanes, c) in panel.iter_mut().zip(centroid) {
                 lanes.as_flattened_mut()[slot % PANEL] = c * frame.scale;
             }
@@ -122,7 +126,8 @@ impl FloatCentroids {
                     *sum = difference.mul_add(difference, *sum);
                 }
             }
-            (*out, least) = (sums, sums[0].min(sums[1]).min(least));
+            *out = sums;
+            least = sums[0].min(sums[1]).min(least);
         }
         least.least()
     }
@@ -130,23 +135,25 @@ impl FloatCentroids {
     /// The centroid with the least key for each row, and a bit for each row that it is surely nearest to.
     #[inline(always)]
     fn least_keys(&self, cpu: Cpu, frame: &Frame, rows: &LaneRows) -> ([u32; 16], u32) {
-        // A key carries its centroid's place in the panel in its four lowest bits.
+        // A key carries its centroid's position in the panel in its four lowest bits.
         let high_bits = cpu.splat(f32::from_bits(!15));
         let low_bits = cpu.splat(f32::from_bits(15));
         let mut least = [cpu.splat(FAR); 2];
         let mut second = [cpu.splat(FAR); 2];
-        let mut firsts = [cpu.zero(); 2];
-        let mut places = [cpu.zero(); PANEL];
-        for (place, out) in (0..).zip(&mut places) {
-            *out = cpu.splat(f32::from_bits(place));
+        let mut best_panels = [cpu.zero(); 2];
+        let mut positions = [cpu.zero(); PANEL];
+        for (position, out) in (0..).zip(&mut positions) {
+            *out = cpu.splat(f32::from_bits(position));
         }
+
         for first in (0..self.len).step_by(PANEL) {
             let before = least;
-            for (tile, places) in (first / TILE..self.len.div_ceil(TILE)).zip(places.as_chunks::<TILE>().0) {
+            let tiles = first / TILE..self.len.div_ceil(TILE);
+            for (tile, positions) in tiles.zip(positions.as_chunks::<TILE>().0) {
                 let keys = self.keys(cpu, rows, tile);
                 for at in 0..TILE {
                     for half in 0..2 {
-                        let key = (keys[at][half] & high_bits) | places[at];
+                        let key = (keys[at][half] & high_bits) | positions[at];
                         second[half] = key.max(least[half]).min(second[half]);
                         least[half] = key.min(least[half]);
                     }
@@ -154,13 +161,15 @@ impl FloatCentroids {
             }
             for half in 0..2 {
                 let here = cpu.splat(f32::from_bits(first as u32));
-                firsts[half] = before[half].le(least[half]).select(firsts[half], here);
+                best_panels[half] = before[half].le(least[half]).select(best_panels[half], here);
             }
         }
+
+        // The least key decides if the second least exceeds it by the margin.
         let mut ids = [[0.0; 8]; 2];
         let mut sure = 0;
         for half in 0..2 {
-            ids[half] = (firsts[half] | (least[half] & low_bits)).to_array();
+            ids[half] = (best_panels[half] | (least[half] & low_bits)).to_array();
             let reach = least[half] + margin(cpu, frame, self.longest, rows.squares[half], least[half]);
             let is_in_range = rows.squares[half].le(cpu.splat(MAX_NORM * MAX_NORM));
             sure |= (reach.le(second[half]) & is_in_range).signs() << (8 * half);
@@ -192,7 +201,8 @@ impl LaneRows {
             let columns = cpu.columns(rows, quad);
             for at in 0..4 {
                 let y = columns[at].mul_sub(scale, cpu.splat(centre[at]));
-                (out[at][half], square) = (y, y.mul_add(y, square));
+                out[at][half] = y;
+                square = y.mul_add(y, square);
             }
         }
         self.squares[half] = square;
@@ -205,7 +215,13 @@ impl LaneRows {
     }
 }
 
-pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: DenseView<'_>, out: &mut [u32]) {
+/// Writes the nearest centroid of each row, or [`UNDECIDED`].
+pub(super) fn label(
+    nearest: &PreparedCentroids<'_>,
+    centroids: &FloatCentroids,
+    rows: DenseView<'_>,
+    out: &mut [u32],
+) {
     let cpu = Cpu::of(nearest.level);
     let frame = &nearest.frame;
     let panels = centroids.len.div_ceil(PANEL);
@@ -216,13 +232,16 @@ pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: Den
             let mut squares = vec![[cpu.zero(); 2]; panels];
             let mut candidates = vec![0; panels * PANEL + 8];
             let mut scratch = Vec::new();
+
             for (first, out) in (0usize..).step_by(16).zip(out.chunks_mut(16)) {
                 for half in 0..2 {
                     let row = |lane: usize| rows.row((first + 8 * half + lane).min(rows.rows() - 1));
                     lanes.fill(cpu, frame, half, &EightRows::new(rows.dim(), row));
                 }
+
                 let (mut ids, sure) = centroids.least_keys(cpu, frame, &lanes);
-                for lane in bits(!sure & ((1 << out.len()) - 1)) {
+                let unsure = !sure & ((1 << out.len()) - 1);
+                for lane in bits(unsure) {
                     let x = rows.row(first + lane);
                     let is_in_range = lanes.squares[lane / 8].to_array()[lane % 8] <= MAX_NORM * MAX_NORM;
                     ids[lane] = if frame.is_euclidean && is_in_range {
@@ -233,8 +252,8 @@ pub(super) fn label(nearest: &Nearest<'_>, centroids: &FloatCentroids, rows: Den
                             len = append(&mut candidates, len, 8 * part, squares.at_most(reach));
                         }
                         nearest.decide(x, candidates[..len].iter().copied())
-                    } else if is_in_range && centroids.len <= 2 * MANY {
-                        let all: [u32; 2 * MANY] = std::array::from_fn(|id| id as u32);
+                    } else if is_in_range && centroids.len <= 2 * MAX_CANDIDATES {
+                        let all: [u32; 2 * MAX_CANDIDATES] = std::array::from_fn(|id| id as u32);
                         nearest.refine(cpu, x, &all[..centroids.len], &mut scratch)
                     } else {
                         UNDECIDED

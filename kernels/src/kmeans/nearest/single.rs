@@ -11,8 +11,9 @@ use crate::types::{Codebook, DenseView, Metric};
 
 /// Centroids whose keys are in registers at once.
 const BLOCK: usize = 64;
-/// With more columns the bound is too loose to decide, and with more values threads are faster.
+/// With more columns the bound is too loose to decide.
 const MAX_COLUMNS: usize = 4096;
+/// With more values in the codebook, threads are faster.
 const MAX_VALUES: usize = 1 << 22;
 
 /// A transposed codebook.
@@ -22,6 +23,7 @@ pub(crate) struct Lookup {
     frame: Frame,
     /// For each block the [`key_terms`] of its centroids.
     terms: AlignedBuf<[[f32; 8]; BLOCK / 8]>,
+    /// The greatest norm of a centroid in the frame.
     longest: f32,
 }
 
@@ -33,12 +35,19 @@ impl Lookup {
         if k == 0 || dim > MAX_COLUMNS || k * dim > MAX_VALUES {
             return None;
         }
-        let units = (book.metric() == Metric::Cosine).then(|| directions(book.view()));
-        let targets = DenseView::from_checked(units.as_deref().unwrap_or(book.centroids()), k, dim);
+
+        let values = match book.metric() {
+            Metric::Cosine => &directions(book.view())[..],
+            Metric::Dot | Metric::L2 => book.centroids(),
+        };
+        let targets = DenseView::from_checked(values, k, dim);
         let frame = Frame::for_centroids(targets, targets, book.metric() == Metric::L2);
+
         let mut terms = AlignedBuf::zeroed(k.div_ceil(BLOCK) * (dim + 1));
         let mut longest = 0.0f32;
-        terms.iter_mut().step_by(dim + 1).for_each(|offsets| *offsets = [[FAR; 8]; BLOCK / 8]);
+        for offsets in terms.iter_mut().step_by(dim + 1) {
+            *offsets = [[FAR; 8]; BLOCK / 8];
+        }
         for (id, centroid) in targets.iter().enumerate() {
             let block = &mut terms[id / BLOCK * (dim + 1)..];
             let set = |at: usize, term| block[at].as_flattened_mut()[id % BLOCK] = term;
@@ -73,18 +82,24 @@ impl Lookup {
                             *keys = y.mul_add(cpu.load(factors), *keys);
                         }
                     }
+
+                    // Each lane keeps its two least keys, and the first id of the vector that had the least.
                     for &keys in &keys {
                         firsts = least.le(keys).select(firsts, cpu.splat(f32::from_bits(first)));
-                        (least, second, first) = (keys.min(least), keys.max(least).min(second), first + 8);
+                        second = keys.max(least).min(second);
+                        least = keys.min(least);
+                        first += 8;
                     }
                 }
+
+                // The answer is sure if exactly one key lies within the margin of the least.
                 let reach = least.least() + margin(cpu, frame, self.longest, square, least.least());
                 let near = least.at_most(reach);
                 let is_in_range = square.first() <= MAX_NORM * MAX_NORM;
                 let lane = near.trailing_zeros();
                 let firsts = firsts.to_array();
                 let is_sure = is_in_range && near.is_power_of_two() && second.at_most(reach) == 0;
-                is_sure.then(|| firsts[lane as usize].to_bits() + lane)
+                if is_sure { Some(firsts[lane as usize].to_bits() + lane) } else { None }
             },
         )
     }

@@ -94,10 +94,10 @@ fn ordinary_rows_need_no_search_even_beside_a_distant_centroid() {
         for level in Level::all() {
             let rows = view(&rows, dim);
             let mut out = [0; 300];
-            let nearest = Nearest::new(level, Metric::L2, view(&centroids, dim), rows);
+            let nearest = PreparedCentroids::new(level, Metric::L2, view(&centroids, dim), rows);
             match nearest.filter.as_ref().unwrap() {
-                Filter::Narrow(filter) => narrow::label(&nearest, filter, rows, &mut out),
-                Filter::Wide(panels) => wide::label(&nearest, panels, rows, &mut out),
+                CentroidFilter::Narrow(filter) => narrow::label(&nearest, filter, rows, &mut out),
+                CentroidFilter::Wide(panels) => wide::label(&nearest, panels, rows, &mut out),
             }
             assert!(!out.contains(&UNDECIDED));
         }

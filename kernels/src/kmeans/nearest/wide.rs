@@ -1,6 +1,6 @@
 //! The filter for long rows: a batch of them is coded and multiplied with every panel of centroids.
 
-use super::{MANY, Nearest, UNDECIDED};
+use super::{MAX_CANDIDATES, PreparedCentroids, UNDECIDED};
 use crate::coding::{BATCH, CodedRows, Coder, MAX_NORM, Multiplier, PANEL, PanelTerms, Panels, Terms};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::compiled_for;
@@ -8,25 +8,33 @@ use crate::platform::prefetch::prefetch_lines;
 use crate::simd::f32x8::{Cpu, bits};
 use crate::types::DenseView;
 
+/// One value for each centroid of a panel.
 type Lanes = [f32; PANEL];
 
-pub(super) fn label(nearest: &Nearest<'_>, panels: &Panels, rows: DenseView<'_>, out: &mut [u32]) {
+/// Writes the nearest centroid of each row, or [`UNDECIDED`].
+pub(super) fn label(nearest: &PreparedCentroids<'_>, panels: &Panels, rows: DenseView<'_>, out: &mut [u32]) {
     let level = nearest.level;
     let cpu = Cpu::of(nearest.level);
-    let count = panels.terms.len();
+    let panel_count = panels.terms.len();
     let mut coder = Coder::new(level, &nearest.frame);
     let mut multiplier = Multiplier::new(level, panels);
     let batch = BATCH.min(out.len());
-    let many = MANY.max(count * PANEL / 4);
+    let max_candidates = MAX_CANDIDATES.max(panel_count * PANEL / 4);
     let mut coded = CodedRows::zeroed(batch, rows.dim());
     let list = Vec::from_iter(0..batch as u32);
+
     // For each row the lower bounds of every panel. An odd stride spreads the rows over the sets of the cache.
-    let stride = count | 1;
+    let stride = panel_count | 1;
     let lower = &mut AlignedBuf::<Lanes>::zeroed(batch * stride)[..];
-    let mut candidates = vec![0; count * PANEL + 1];
+    let mut candidates = vec![0; panel_count * PANEL + 1];
     let mut scratch = Vec::new();
+
     for (first, out) in (0..).step_by(BATCH).zip(out.chunks_mut(BATCH)) {
-        (0..out.len()).for_each(|at| coded.set(&mut coder, at, rows.row(first + at)));
+        for at in 0..out.len() {
+            coded.set(&mut coder, at, rows.row(first + at));
+        }
+
+        // Bound the distance of each row from every centroid.
         let mut least = [[f32::INFINITY; PANEL]; BATCH];
         for (panel, lanes) in panels.terms.iter().enumerate() {
             if panel < BATCH && first + BATCH + panel < rows.rows() {
@@ -40,18 +48,20 @@ pub(super) fn label(nearest: &Nearest<'_>, panels: &Panels, rows: DenseView<'_>,
                 || bound_panel(cpu, *lanes, &coded.terms, dots, &mut lower[panel..], stride, &mut least),
             );
         }
+
+        // Decide among the centroids that the bounds leave.
         cpu.run(
             #[inline(always)]
             || {
                 for (at, (out, row)) in out.iter_mut().zip(&coded.terms).enumerate() {
-                    let lower = &lower[at * stride..][..count];
+                    let lower = &lower[at * stride..][..panel_count];
                     let mut len = 0;
                     if row.norm <= MAX_NORM {
                         len = list_candidates(nearest, panels, row, lower, &least[at], &mut candidates);
                     }
                     *out = match &mut candidates[..len] {
                         &mut [only] => only,
-                        _ if len == 0 || len > many => UNDECIDED,
+                        _ if len == 0 || len > max_candidates => UNDECIDED,
                         several => {
                             several.sort_unstable();
                             nearest.refine(cpu, rows.row(first + at), several, &mut scratch)
@@ -88,7 +98,7 @@ fn bound_panel(
 /// such a centroid are read.
 #[inline(always)]
 fn list_candidates(
-    nearest: &Nearest<'_>,
+    nearest: &PreparedCentroids<'_>,
     panels: &Panels,
     row: &Terms,
     lower: &[Lanes],
@@ -100,6 +110,7 @@ fn list_candidates(
     let panel =
         (0..lower.len()).fold(0, |found, panel| if lower[panel][lane] <= bound { panel } else { found });
     let reach = panels.terms[panel].upper(nearest.frame.rounding(), row, lane, bound);
+
     let mut len = 0;
     for lane in bits(least.at_most(reach)) {
         for (panel, bounds) in lower.iter().enumerate() {

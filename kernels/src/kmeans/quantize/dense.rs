@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use crate::kmeans::nearest::Nearest;
+use crate::kmeans::nearest::PreparedCentroids;
 use crate::kmeans::scores::LabelledRows;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, Codebook, DenseView, Neighbor};
@@ -19,19 +19,22 @@ pub(crate) fn quantize(
     if book.is_empty() || found.is_empty() {
         return found;
     }
+
     cancellation.begin(rows.rows() as u64);
-    let nearest = Nearest::new(level, book.metric(), book.view(), rows);
-    let len = nearest.task_rows();
-    found.par_chunks_mut(len).enumerate().filter(|_| !cancellation.is_cancelled()).for_each(|(task, out)| {
-        let rows = rows.slice(task * len, out.len());
+    let nearest = PreparedCentroids::new(level, book.metric(), book.view(), rows);
+    let task_rows = nearest.task_rows();
+    found.par_chunks_mut(task_rows).enumerate().for_each(|(task, out)| {
+        if cancellation.is_cancelled() {
+            return;
+        }
+        let rows = rows.slice(task * task_rows, out.len());
         let mut labels = vec![0; out.len()];
-        let mut scores = vec![0.0; out.len()];
         nearest.label(rows, &mut labels);
-        LabelledRows { rows, centroids: book.view(), labels: &labels }.scores(
-            level,
-            book.metric(),
-            &mut scores,
-        );
+
+        let mut scores = vec![0.0; out.len()];
+        let labelled = LabelledRows { rows, centroids: book.view(), labels: &labels };
+        labelled.scores(level, book.metric(), &mut scores);
+
         for (out, (row, score)) in out.iter_mut().zip(labels.into_iter().zip(scores)) {
             *out = Some(Neighbor { row, score });
         }

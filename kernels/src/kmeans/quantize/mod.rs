@@ -1,7 +1,8 @@
-//! SIMD search for the nearest codebook entry, with one entry per lane.
+//! The nearest codebook entry of each delta, with one entry per lane. [`dense`] serves f32 rows.
 //!
-//! Deltas are sparse, so the codebook is transposed once per batch: a component of a delta then meets
-//! the codes of all entries side by side.
+//! 1. Deltas are sparse, so the codebook is [`transposed`] once per batch.
+//! 2. [`add_terms`] multiplies each component of a delta with the codes of all entries side by side, exactly.
+//! 3. [`EntryFilter`] rules out most entries in f64, and the rest are compared in integers.
 
 mod dense;
 
@@ -33,11 +34,12 @@ pub(crate) fn quantize_deltas(
     if deltas.indices().len() <= dim || book.is_empty() {
         return reference::quantize::quantize_deltas(book, deltas, metric);
     }
+
     let columns = transposed(book);
     let starts: Vec<usize> = (0..deltas.rows()).step_by(ROWS_PER_TASK).collect();
     let tasks: Vec<Vec<Option<Neighbor>>> = starts
         .into_par_iter()
-        .map(|first| level.dispatch(Quantize { book, columns: &columns, deltas, metric, first }))
+        .map(|first| level.dispatch(QuantizeDeltas { book, columns: &columns, deltas, metric, first }))
         .collect();
     tasks.concat()
 }
@@ -55,7 +57,7 @@ fn transposed(book: &ConsensusCodebook) -> Vec<i8> {
 }
 
 /// Quantises the deltas of one task.
-struct Quantize<'a> {
+struct QuantizeDeltas<'a> {
     book: &'a ConsensusCodebook,
     columns: &'a [i8],
     deltas: &'a DeltaBatch,
@@ -63,7 +65,7 @@ struct Quantize<'a> {
     first: usize,
 }
 
-impl pulp::WithSimd for Quantize<'_> {
+impl pulp::WithSimd for QuantizeDeltas<'_> {
     type Output = Vec<Option<Neighbor>>;
 
     #[inline(always)]
@@ -71,8 +73,9 @@ impl pulp::WithSimd for Quantize<'_> {
         let Self { book, columns, deltas, metric, first } = self;
         let mut sums = vec![0i64; book.len()];
         let mut safe_sums = vec![0i32; book.len()];
-        let mut filter = Filter::new(book, metric);
+        let mut filter = EntryFilter::new(book, metric);
         let mut found = Vec::with_capacity(ROWS_PER_TASK);
+
         for row in first..(first + ROWS_PER_TASK).min(deltas.rows()) {
             let delta = DeltaRow::of(deltas, row);
             sums.fill(0);
@@ -83,6 +86,7 @@ impl pulp::WithSimd for Quantize<'_> {
                     *sum += i64::from(safe);
                 }
             }
+
             let least = filter.least_key(delta.exponent, &sums);
             let candidates = filter.keys.iter().zip(&sums).enumerate().filter(|(_, (key, _))| **key >= least);
             found.push(delta.nearest(book, metric, candidates.map(|(id, (_, &dot))| (id, dot))));
@@ -102,7 +106,7 @@ impl pulp::WithSimd for Quantize<'_> {
 /// Let K be the greatest key, k its entry's real value, and m ≥ k the greatest real value, of key M ≤ K. Then
 /// M ≥ m − 3.1u|m| ≥ k − 3.1u|m| ≥ K − 3.1u(|k| + |m|). From k ≥ K − 3.1u|k| and m ≤ K + 3.1u|m| both |k|
 /// and |m| are below 1.01|K|, so M ≥ K − 8u|K|: the nearest entry and its equals are never left out.
-struct Filter<'a> {
+struct EntryFilter<'a> {
     book: &'a ConsensusCodebook,
     metric: Metric,
     /// 1 / √norm of each entry; 0 for a zero entry, whose dot products are 0.
@@ -110,7 +114,7 @@ struct Filter<'a> {
     keys: Vec<f64>,
 }
 
-impl<'a> Filter<'a> {
+impl<'a> EntryFilter<'a> {
     fn new(book: &'a ConsensusCodebook, metric: Metric) -> Self {
         let inverse_root = |&norm: &u32| if norm == 0 { 0.0 } else { 1.0 / f64::from(norm).sqrt() };
         let inverse_roots = match metric {
@@ -137,6 +141,7 @@ impl<'a> Filter<'a> {
                 });
             }
         }
+
         let greatest = self.keys.iter().fold(f64::NEG_INFINITY, |a, &b| if a > b { a } else { b });
         greatest - greatest.abs() * (4.0 * f64::EPSILON)
     }
@@ -156,6 +161,7 @@ fn add_terms(sums: &mut [i32], columns: &[i8], indices: &[u32], codes: &[i16]) {
             *sum += p * i32::from(a) + q * i32::from(b) + r * i32::from(c) + s * i32::from(d);
         }
     }
+
     for (&index, &code) in rest.iter().zip(rest_codes) {
         for (sum, &entry) in sums.iter_mut().zip(column(index)) {
             *sum += i32::from(code) * i32::from(entry);

@@ -15,21 +15,25 @@ pub(crate) fn kmeans_codes(
     dim: u32,
     options: &KMeansCodesOptions,
 ) -> Result<KMeansCodes, KernelError> {
-    train_codes(&Rows(CodePoints::new(codes, dim, options)?), dim, options)
+    let points = CodePoints::new(codes, dim, options)?;
+    train_codes(&ScalarCodes { points }, dim, options)
 }
 
-pub(crate) struct Rows<'a>(pub(crate) CodePoints<'a>);
+/// Rows of codes, with each operation as a plain loop.
+pub(crate) struct ScalarCodes<'a> {
+    pub(crate) points: CodePoints<'a>,
+}
 
-impl Points for Rows<'_> {
+impl Points for ScalarCodes<'_> {
     type Value = i8;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
-        self.0.rows()
+        self.points.rows()
     }
 
     fn gather(&self, rows: &[usize]) -> Vec<i8> {
-        rows.iter().flat_map(|&row| self.0.row(row)).copied().collect()
+        rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
@@ -37,33 +41,34 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
-        (0..self.rows()).map(|row| nearest_code(self.0.row(row), centroids)).collect()
+        (0..self.rows()).map(|row| nearest_code(self.points.row(row), centroids)).collect()
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [i8]) {
-        let mut sums = vec![0; self.0.dim()];
-        for (id, centroid) in
-            centroids.chunks_exact_mut(self.0.dim()).enumerate().filter(|&(id, _)| changed[id])
-        {
-            self.0.mean(clusters.members(id), &mut sums, centroid);
+        let mut sums = vec![0; self.points.dim()];
+        for (id, centroid) in centroids.chunks_exact_mut(self.points.dim()).enumerate() {
+            if changed[id] {
+                self.points.mean(clusters.members(id), &mut sums, centroid);
+            }
         }
     }
 
     fn deviations(&self, centroids: &[i8], assignments: &[u32]) -> Vec<u32> {
-        assignments.iter().enumerate().map(|(row, &id)| self.0.deviation(row, id, centroids)).collect()
+        assignments.iter().enumerate().map(|(row, &id)| self.points.deviation(row, id, centroids)).collect()
     }
 }
 
-impl SeedDistances for Rows<'_> {
+impl SeedDistances for ScalarCodes<'_> {
     type Weight = u32;
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
         for row in 0..self.rows() {
             for (trial, &candidate) in candidates.iter().enumerate() {
                 let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
-                out[slot] = squared_distance(self.0.row(row), self.0.row(candidate));
+                out[slot] = squared_distance(self.points.row(row), self.points.row(candidate));
             }
         }
+
         let trials = candidates.len();
         let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
         for ((nearest, distances), sums) in tasks {

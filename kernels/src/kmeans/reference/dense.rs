@@ -6,13 +6,15 @@ use crate::kmeans::{
 };
 use crate::types::Cancellation;
 
-/// Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
-pub(crate) struct Rows<'a> {
+/// Rows of f32, with each operation as a plain loop.
+///
+/// Cost: `rows × k × dim` multiply-adds an iteration, and as many per trial to seed.
+pub(crate) struct ScalarPoints<'a> {
     pub(crate) points: DensePoints<'a>,
     cancellation: Cancellation,
 }
 
-impl Points for Rows<'_> {
+impl Points for ScalarPoints<'_> {
     type Value = f32;
     type Deviation = f64;
 
@@ -42,10 +44,10 @@ impl Points for Rows<'_> {
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
         let mut sums = vec![0.0; self.points.dim()];
-        for (id, centroid) in
-            centroids.chunks_exact_mut(self.points.dim()).enumerate().filter(|&(id, _)| changed[id])
-        {
-            self.points.mean(clusters.members(id), &mut sums, centroid);
+        for (id, centroid) in centroids.chunks_exact_mut(self.points.dim()).enumerate() {
+            if changed[id] {
+                self.points.mean(clusters.members(id), &mut sums, centroid);
+            }
         }
     }
 
@@ -54,16 +56,20 @@ impl Points for Rows<'_> {
     }
 }
 
-impl SeedDistances for Rows<'_> {
+impl SeedDistances for ScalarPoints<'_> {
     type Weight = f32;
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        for row in (0..self.rows()).take_while(|_| !self.cancellation.is_cancelled()) {
+        for row in 0..self.rows() {
+            if self.cancellation.is_cancelled() {
+                break;
+            }
             for (trial, &candidate) in candidates.iter().enumerate() {
                 let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
                 out[slot] = self.fused_squared_distance(row, candidate);
             }
         }
+
         let trials = candidates.len();
         let tasks = nearest.chunks(TASK).zip(out.chunks(TASK * trials)).zip(sums.chunks_exact_mut(trials));
         for ((nearest, distances), sums) in tasks {
@@ -72,7 +78,7 @@ impl SeedDistances for Rows<'_> {
     }
 }
 
-impl<'a> Rows<'a> {
+impl<'a> ScalarPoints<'a> {
     pub(crate) const fn new(points: DensePoints<'a>, cancellation: Cancellation) -> Self {
         Self { points, cancellation }
     }

@@ -24,11 +24,12 @@ pub(crate) fn kmeans_codes(
     dim: u32,
     options: &KMeansCodesOptions,
 ) -> Result<KMeansCodes, KernelError> {
-    train_codes(&Rows::pack(level, CodePoints::new(codes, dim, options)?), dim, options)
+    let points = CodePoints::new(codes, dim, options)?;
+    train_codes(&SimdCodes::pack(level, points), dim, options)
 }
 
 /// Rows of codes, packed.
-pub(crate) struct Rows<'a> {
+pub(crate) struct SimdCodes<'a> {
     level: Level,
     points: CodePoints<'a>,
     panels: BytePanels,
@@ -36,11 +37,12 @@ pub(crate) struct Rows<'a> {
     squares: Vec<[u32; SIDE]>,
 }
 
-impl<'a> Rows<'a> {
+impl<'a> SimdCodes<'a> {
     pub(crate) fn pack(level: Level, points: CodePoints<'a>) -> Self {
         let rows = points.rows();
         let dim = points.dim();
         let panels = BytePanels::pack_with(rows, dim, |row, out| out.copy_from_slice(points.row(row)));
+
         let mut squares = vec![[0; SIDE]; panels.panels()];
         squares.par_iter_mut().enumerate().for_each(|(panel, squares)| {
             for (row, square) in (panel * SIDE..rows).zip(squares) {
@@ -57,7 +59,7 @@ impl<'a> Rows<'a> {
     }
 
     /// The products of one task's rows with `centroids`.
-    fn products(&self, task: usize, centroids: &Centroids, sink: &mut impl Sink) {
+    fn products(&self, task: usize, centroids: &PackedCentroids, sink: &mut impl Sink) {
         let first = task * PANELS_PER_TASK;
         let panels = first..(first + PANELS_PER_TASK).min(self.panels.panels());
         let rows = &centroids.rows;
@@ -66,13 +68,13 @@ impl<'a> Rows<'a> {
 }
 
 /// Centroids, as the rows of a product.
-struct Centroids {
+struct PackedCentroids {
     rows: ByteRows,
     /// ‖c‖² of each.
     squares: Vec<u32>,
 }
 
-impl Centroids {
+impl PackedCentroids {
     fn pack(codes: &[i8], dim: usize) -> Self {
         let squares = codes.chunks_exact(dim).map(squared_norm).collect();
         Self { rows: ByteRows::pack(codes, dim), squares }
@@ -101,7 +103,7 @@ fn distance(x: u32, c: u32, dot: i32) -> u32 {
     x.wrapping_add(c).wrapping_sub(dot.cast_unsigned() << 1)
 }
 
-impl Points for Rows<'_> {
+impl Points for SimdCodes<'_> {
     type Value = i8;
     type Deviation = u32;
 
@@ -118,14 +120,15 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
-        let centroids = Centroids::pack(centroids, self.points.dim());
+        let centroids = PackedCentroids::pack(centroids, self.points.dim());
         let mut assignments = vec![[0; SIDE]; self.panels.panels()];
         let tasks = assignments.par_chunks_mut(PANELS_PER_TASK).enumerate();
         tasks.for_each(|(task, out)| {
             let least = vec![[u32::MAX; SIDE]; out.len()];
-            let mut sink = Nearest { rows: self, centroids: &centroids, task, least, out };
+            let mut sink = NearestSink { rows: self, centroids: &centroids, task, least, out };
             self.products(task, &centroids, &mut sink);
         });
+
         let mut assignments = assignments.into_flattened();
         assignments.truncate(self.rows());
         assignments
@@ -138,7 +141,7 @@ impl Points for Rows<'_> {
             || vec![0; dim],
             |sums, (id, centroid)| {
                 let members = clusters.members(id);
-                self.level.dispatch(Mean { points: &self.points, members, sums, centroid });
+                self.level.dispatch(ClusterMean { points: &self.points, members, sums, centroid });
             },
         );
     }
@@ -149,17 +152,18 @@ impl Points for Rows<'_> {
     }
 }
 
-impl SeedDistances for Rows<'_> {
+impl SeedDistances for SimdCodes<'_> {
     type Weight = u32;
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
         let codes = self.gather(candidates);
-        let centroids = Centroids::pack(&codes, self.points.dim());
+        let centroids = PackedCentroids::pack(&codes, self.points.dim());
         let trials = candidates.len();
+
         let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
         let tasks = tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate();
         tasks.for_each(|(task, ((nearest, out), sums))| {
-            let mut sink = Distances { rows: self, centroids: &centroids, task, out };
+            let mut sink = DistanceSink { rows: self, centroids: &centroids, task, out };
             self.products(task, &centroids, &mut sink);
             compiled_for(
                 Some(self.level),
@@ -171,14 +175,14 @@ impl SeedDistances for Rows<'_> {
 }
 
 /// Writes distances to the blocks of one task.
-struct Distances<'a> {
-    rows: &'a Rows<'a>,
-    centroids: &'a Centroids,
+struct DistanceSink<'a> {
+    rows: &'a SimdCodes<'a>,
+    centroids: &'a PackedCentroids,
     task: usize,
     out: &'a mut [u32],
 }
 
-impl Sink for Distances<'_> {
+impl Sink for DistanceSink<'_> {
     #[inline(always)]
     fn take<S: Simd>(&mut self, _: S, block: usize, panel: usize, dots: &Dots) {
         let squares = &self.rows.squares[panel];
@@ -186,6 +190,7 @@ impl Sink for Distances<'_> {
         let blocks_per_panel = SIDE / BLOCK;
         let first = (panel - self.task * PANELS_PER_TASK) * blocks_per_panel;
         let (out, _) = self.out.as_chunks_mut::<BLOCK>();
+
         for (trial, square, dots) in self.centroids.of_block(block, dots) {
             for part in 0..blocks_per_panel {
                 // The last panel may be longer than what is left of the rows.
@@ -199,15 +204,15 @@ impl Sink for Distances<'_> {
 }
 
 /// Keeps the least distance of each row of one task; ids ascend, so the first of equals stays.
-struct Nearest<'a> {
-    rows: &'a Rows<'a>,
-    centroids: &'a Centroids,
+struct NearestSink<'a> {
+    rows: &'a SimdCodes<'a>,
+    centroids: &'a PackedCentroids,
     task: usize,
     least: Vec<[u32; SIDE]>,
     out: &'a mut [[u32; SIDE]],
 }
 
-impl Sink for Nearest<'_> {
+impl Sink for NearestSink<'_> {
     #[inline(always)]
     fn take<S: Simd>(&mut self, _: S, block: usize, panel: usize, dots: &Dots) {
         let squares = &self.rows.squares[panel];
@@ -222,18 +227,20 @@ impl Sink for Nearest<'_> {
                 nearest[lane] = if nearer { id as u32 } else { nearest[lane] };
             }
         }
-        (self.least[panel], self.out[panel]) = (least, nearest);
+        self.least[panel] = least;
+        self.out[panel] = nearest;
     }
 }
 
-struct Mean<'a> {
+/// [`CodePoints::mean`], compiled for a level.
+struct ClusterMean<'a> {
     points: &'a CodePoints<'a>,
     members: &'a [u32],
     sums: &'a mut [i64],
     centroid: &'a mut [i8],
 }
 
-impl WithSimd for Mean<'_> {
+impl WithSimd for ClusterMean<'_> {
     type Output = ();
 
     #[inline(always)]

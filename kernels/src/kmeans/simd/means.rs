@@ -4,14 +4,14 @@
 //! A term, which is a weight times a component, is exact in f64. Let M be the sum of the magnitudes of all terms that
 //! a running sum has ever taken in. No partial sum exceeds M but for rounding, so with u = 2⁻⁵³ each of its n additions
 //! and subtractions is off by at most uM. The same holds for each of the at most n additions of the fresh sum. So the
-//! two differ by less than 2nuM, and [`Sums::error`] adds a little for its own roundings.
+//! two differ by less than 2nuM, and [`RunningSums::error`] adds a little for its own roundings.
 //!
 //! Division and rounding are monotonic. If both ends of the interval give one f32, the fresh sum gives it too.
 //! Otherwise that column is summed afresh.
 
 use rayon::prelude::*;
 
-use super::Rows;
+use super::SimdPoints;
 use crate::kmeans::{Move, TASK};
 use crate::platform::prefetch::prefetch_lines;
 use crate::simd::f32x8::Cpu;
@@ -19,9 +19,18 @@ use crate::types::Metric;
 
 /// A smaller cluster keeps no sums: it is cheap to add up, and its mean often lies exactly between two f32.
 const MIN_MEMBERS: usize = 32;
+/// Open columns are summed one by one if they are fewer than one in this many.
+const COLUMNS_PER_OPEN_COLUMN: usize = 16;
+/// A task that lists members makes a list for every cluster, so it takes at least this many rows for each.
+const MIN_TASK_ROWS_PER_CLUSTER: usize = 8;
+/// Prefetch distance in values, within the two limits below.
+const PREFETCH_VALUES: usize = 512;
+const MIN_PREFETCH_ROWS: usize = 2;
+const MAX_PREFETCH_ROWS: usize = 12;
 
+/// What the clusters of a run keep between rounds. A cluster or a column is *open* while its mean is not known.
 pub(super) struct Means<'a> {
-    rows: &'a Rows<'a>,
+    rows: &'a SimdPoints<'a>,
     clusters: Vec<Cluster>,
 }
 
@@ -29,7 +38,7 @@ pub(super) struct Means<'a> {
 struct Cluster {
     /// Whether the centroid is the mean of the members.
     is_current: bool,
-    sums: Option<Sums>,
+    sums: Option<RunningSums>,
     /// The rows that the sums do not reflect yet.
     joined: Vec<u32>,
     left: Vec<u32>,
@@ -38,7 +47,7 @@ struct Cluster {
 }
 
 impl<'a> Means<'a> {
-    pub(super) fn new(rows: &'a Rows<'a>, k: usize) -> Self {
+    pub(super) fn new(rows: &'a SimdPoints<'a>, k: usize) -> Self {
         Self { rows, clusters: (0..k).map(|_| Cluster::default()).collect() }
     }
 
@@ -47,6 +56,7 @@ impl<'a> Means<'a> {
         k.min(rows / MIN_MEMBERS) * dim * 2 * size_of::<f64>()
     }
 
+    /// Notes moves for the next [`update`](Self::update).
     pub(super) fn record(&mut self, moves: &[Move]) {
         for &Move { row, from, to } in moves {
             self.clusters[from as usize].left.push(row);
@@ -65,16 +75,21 @@ impl<'a> Means<'a> {
         if !is_open.contains(&true) {
             return;
         }
-        let len = labels.len().div_ceil(rayon::current_num_threads()).max(8 * is_open.len()).max(TASK);
-        let list = |(part, labels)| members(labels, part * len, &is_open);
-        let parts: Vec<_> = labels.par_chunks(len).enumerate().map(list).collect();
+
+        // The open clusters are summed afresh, which needs their members in ascending order.
+        let rows_per_thread = labels.len().div_ceil(rayon::current_num_threads());
+        let task_rows = rows_per_thread.max(MIN_TASK_ROWS_PER_CLUSTER * is_open.len()).max(TASK);
+        let list = |(part, labels)| members(labels, part * task_rows, &is_open);
+        let parts: Vec<_> = labels.par_chunks(task_rows).enumerate().map(list).collect();
+
         let clusters = self.clusters.par_iter_mut().zip(centroids.par_chunks_exact_mut(dim)).enumerate();
-        clusters.filter(|&(id, _)| is_open[id] && !rows.cancellation.is_cancelled()).for_each(
-            |(id, (cluster, centroid))| {
-                let members = parts.iter().map(|part| &part[id][..]).collect::<Vec<_>>().concat();
-                cluster.sum_afresh(rows, &members, centroid);
-            },
-        );
+        clusters.for_each(|(id, (cluster, centroid))| {
+            if !is_open[id] || rows.cancellation.is_cancelled() {
+                return;
+            }
+            let members = parts.iter().map(|part| &part[id][..]).collect::<Vec<_>>().concat();
+            cluster.sum_afresh(rows, &members, centroid);
+        });
     }
 }
 
@@ -89,40 +104,50 @@ fn members(labels: &[u32], first: usize, is_open: &[bool]) -> Vec<Vec<u32>> {
             open[len % TASK] = at;
             len += usize::from(is_open[label as usize]);
         }
-        open[..len].iter().for_each(|&at| members[labels[at] as usize].push((first + at) as u32));
+        for &at in &open[..len] {
+            members[labels[at] as usize].push((first + at) as u32);
+        }
     }
     members
 }
 
 impl Cluster {
     /// Applies the moves to the sums, and writes the columns of the centroid that they decide.
-    fn follow_moves(&mut self, rows: &Rows<'_>, centroid: &mut [f32]) {
+    fn follow_moves(&mut self, rows: &SimdPoints<'_>, centroid: &mut [f32]) {
         let joined = self.joined.len();
         let left = self.left.len();
         if joined + left == 0 {
             return;
         }
+
         // Reading the members may be cheaper than reading the rows that moved.
         self.sums.take_if(|sums| sums.members + joined - left < MIN_MEMBERS.max(joined + left));
-        self.is_current = self.sums.as_mut().is_some_and(|sums| {
+        if let Some(sums) = &mut self.sums {
             sums.add(rows, &self.joined);
             sums.subtract(rows, &self.left);
             sums.round(rows, centroid, &mut self.open);
-            self.open.is_empty()
-        });
+            self.is_current = self.open.is_empty();
+        } else {
+            self.is_current = false;
+        }
+
         self.joined.clear();
         self.left.clear();
     }
 
     /// Sums the open columns in ascending row, or all columns if that is cheaper or decides nothing.
-    fn sum_afresh(&mut self, rows: &Rows<'_>, members: &[u32], centroid: &mut [f32]) {
+    fn sum_afresh(&mut self, rows: &SimdPoints<'_>, members: &[u32], centroid: &mut [f32]) {
         self.is_current = true;
-        let are_few = self.open.len() * 16 < centroid.len();
-        if are_few && self.sums.as_mut().is_some_and(|sums| sums.redo(rows, members, &self.open, centroid)) {
+        let are_few = self.open.len() * COLUMNS_PER_OPEN_COLUMN < centroid.len();
+        if are_few
+            && let Some(sums) = &mut self.sums
+            && sums.resum_columns(rows, members, &self.open, centroid)
+        {
             return;
         }
+
         if members.len() >= MIN_MEMBERS {
-            let sums = self.sums.insert(Sums::zeroed(centroid.len()));
+            let sums = self.sums.insert(RunningSums::zeroed(centroid.len()));
             sums.add(rows, members);
             rows.points.round_sum(members, &mut sums.totals.clone(), centroid);
         } else if !members.is_empty() {
@@ -132,9 +157,9 @@ impl Cluster {
 }
 
 /// The running sums of one cluster.
-struct Sums {
+struct RunningSums {
     members: usize,
-    /// n.
+    /// The additions and subtractions so far: n of the error bound.
     operations: usize,
     totals: Vec<f64>,
     /// M of each column.
@@ -144,14 +169,19 @@ struct Sums {
     mass_magnitude: f64,
 }
 
-impl Sums {
+impl RunningSums {
     fn zeroed(dim: usize) -> Self {
-        let totals = vec![0.0; dim];
-        let magnitudes = vec![0.0; dim];
-        Self { members: 0, operations: 0, totals, magnitudes, mass: 0.0, mass_magnitude: 0.0 }
+        Self {
+            members: 0,
+            operations: 0,
+            totals: vec![0.0; dim],
+            magnitudes: vec![0.0; dim],
+            mass: 0.0,
+            mass_magnitude: 0.0,
+        }
     }
 
-    fn add(&mut self, rows: &Rows<'_>, list: &[u32]) {
+    fn add(&mut self, rows: &SimdPoints<'_>, list: &[u32]) {
         let totals = &mut self.totals[..];
         let magnitudes = &mut self.magnitudes[..];
         for_each_row(
@@ -161,19 +191,24 @@ impl Sums {
             |weight, row| {
                 for ((total, magnitude), &x) in totals.iter_mut().zip(&mut *magnitudes).zip(row) {
                     let term = weight * f64::from(x);
-                    (*total, *magnitude) = (*total + term, *magnitude + term.abs());
+                    *total += term;
+                    *magnitude += term.abs();
                 }
             },
         );
+
         let mass = rows.points.mass(list);
-        (self.mass, self.mass_magnitude) = (self.mass + mass, self.mass_magnitude + mass);
-        (self.members, self.operations) = (self.members + list.len(), self.operations + list.len());
+        self.mass += mass;
+        self.mass_magnitude += mass;
+        self.members += list.len();
+        self.operations += list.len();
     }
 
-    fn subtract(&mut self, rows: &Rows<'_>, list: &[u32]) {
+    fn subtract(&mut self, rows: &SimdPoints<'_>, list: &[u32]) {
         accumulate(rows, list, -1.0, &mut self.totals);
         self.mass -= rows.points.mass(list);
-        (self.members, self.operations) = (self.members - list.len(), self.operations + list.len());
+        self.members -= list.len();
+        self.operations += list.len();
     }
 
     /// The most by which a running sum and the fresh one differ, as a multiple of M.
@@ -185,22 +220,29 @@ impl Sums {
     ///
     /// For the cosine that is their norm. By the triangle inequality it differs from the norm of the running sums by at
     /// most the norm of their errors. Computing either norm adds less than (dim + 4)u of it.
-    fn divisors(&self, rows: &Rows<'_>) -> Option<[f64; 2]> {
+    fn divisors(&self, rows: &SimdPoints<'_>) -> Option<[f64; 2]> {
         let (divisor, error) = if rows.points.metric() == Metric::Cosine {
             let norm = |values: &[f64]| values.iter().map(|x| x * x).sum::<f64>().sqrt();
             let length = norm(&self.totals);
             let rounding = (self.totals.len() + 4) as f64 * f64::EPSILON;
             (length, self.error() * norm(&self.magnitudes) + rounding * length)
+        } else if rows.points.weights().is_some() {
+            (self.mass, self.error() * self.mass_magnitude)
         } else {
-            (self.mass, rows.points.weights().map_or(0.0, |_| self.error() * self.mass_magnitude))
+            // A count is exact.
+            (self.mass, 0.0)
         };
-        (error < divisor).then_some([divisor - error, divisor + error])
+        if error < divisor { Some([divisor - error, divisor + error]) } else { None }
     }
 
     /// Writes the centroid, and lists the columns that may be wrong.
-    fn round(&self, rows: &Rows<'_>, centroid: &mut [f32], open: &mut Vec<usize>) {
+    fn round(&self, rows: &SimdPoints<'_>, centroid: &mut [f32], open: &mut Vec<usize>) {
         open.clear();
-        let Some(divisors) = self.divisors(rows) else { return open.extend(0..centroid.len()) };
+        let Some(divisors) = self.divisors(rows) else {
+            open.extend(0..centroid.len());
+            return;
+        };
+
         let error = self.error();
         Cpu::of(rows.level).run(
             #[inline(always)]
@@ -211,6 +253,7 @@ impl Sums {
                 }
             },
         );
+
         for (column, out) in centroid.iter_mut().enumerate().filter(|(_, out)| !out.is_finite()) {
             *out = 0.0; // a cancelled call must still leave numbers
             open.push(column);
@@ -218,17 +261,32 @@ impl Sums {
     }
 
     /// Replaces some columns by fresh sums, and returns whether those decide their components.
-    fn redo(&mut self, rows: &Rows<'_>, members: &[u32], columns: &[usize], centroid: &mut [f32]) -> bool {
+    fn resum_columns(
+        &mut self,
+        rows: &SimdPoints<'_>,
+        members: &[u32],
+        columns: &[usize],
+        centroid: &mut [f32],
+    ) -> bool {
         let Some(divisors) = self.divisors(rows) else { return false };
         let view = rows.points.view();
-        columns.iter().all(|&column| {
-            let term =
-                |&row: &u32| rows.points.weight(row as usize) * f64::from(view.row(row as usize)[column]);
-            let add = |(total, magnitude), term: f64| (total + term, magnitude + term.abs());
-            (self.totals[column], self.magnitudes[column]) = members.iter().map(term).fold((0.0, 0.0), add);
-            centroid[column] = quotient(self.totals[column], 0.0, divisors);
-            centroid[column].is_finite()
-        })
+        for &column in columns {
+            let mut total = 0.0;
+            let mut magnitude = 0.0;
+            for &row in members {
+                let term = rows.points.weight(row as usize) * f64::from(view.row(row as usize)[column]);
+                total += term;
+                magnitude += term.abs();
+            }
+            self.totals[column] = total;
+            self.magnitudes[column] = magnitude;
+
+            centroid[column] = quotient(total, 0.0, divisors);
+            if !centroid[column].is_finite() {
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -243,7 +301,7 @@ fn quotient(total: f64, error: f64, [least, greatest]: [f64; 2]) -> f32 {
 }
 
 /// The centroid of at least one member, by a fresh sum.
-pub(super) fn mean(rows: &Rows<'_>, members: &[u32], centroid: &mut [f32]) {
+pub(super) fn mean(rows: &SimdPoints<'_>, members: &[u32], centroid: &mut [f32]) {
     let mut sums = vec![0.0; centroid.len()];
     accumulate(rows, members, 1.0, &mut sums);
     Cpu::of(rows.level).run(
@@ -253,7 +311,7 @@ pub(super) fn mean(rows: &Rows<'_>, members: &[u32], centroid: &mut [f32]) {
 }
 
 /// Adds the listed rows to `sums`, or with a `sign` of −1 subtracts them.
-fn accumulate(rows: &Rows<'_>, list: &[u32], sign: f64, sums: &mut [f64]) {
+fn accumulate(rows: &SimdPoints<'_>, list: &[u32], sign: f64, sums: &mut [f64]) {
     for_each_row(
         rows,
         list,
@@ -268,9 +326,9 @@ fn accumulate(rows: &Rows<'_>, list: &[u32], sign: f64, sums: &mut [f64]) {
 
 /// Calls `take` with the weight and the values of each listed row. They are scattered, so later ones are prefetched.
 #[inline(always)]
-fn for_each_row(rows: &Rows<'_>, list: &[u32], mut take: impl FnMut(f64, &[f32])) {
+fn for_each_row(rows: &SimdPoints<'_>, list: &[u32], mut take: impl FnMut(f64, &[f32])) {
     let view = rows.points.view();
-    let ahead = (512 / view.dim()).clamp(2, 12);
+    let ahead = (PREFETCH_VALUES / view.dim()).clamp(MIN_PREFETCH_ROWS, MAX_PREFETCH_ROWS);
     Cpu::of(rows.level).run(
         #[inline(always)]
         || {

@@ -6,6 +6,8 @@
 //! * [`means`] keeps running sums, so that a round reads only the rows that moved.
 //!
 //! The first two filter short rows in f32 and longer ones in [byte codes](crate::coding).
+//!
+//! [`codes`] clusters integer codes instead, and [`portable`] serves both kinds of rows at the portable level.
 
 pub(crate) mod codes;
 mod means;
@@ -22,7 +24,9 @@ use self::yinyang::Yinyang;
 use super::nearest;
 use super::scores::LabelledRows;
 use crate::coding::{CodedRows, Frame};
-use crate::kmeans::{Clusters, DensePoints, FloatPoints, Move, Plain, Points, Rounds, Seeds, TASK};
+use crate::kmeans::{
+    Clusters, DensePoints, ExhaustiveRounds, FloatPoints, Move, Points, Rounds, Seeds, TASK,
+};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, DenseView, Metric};
@@ -36,24 +40,24 @@ pub(crate) fn points<'a>(
     let cancellation = cancellation.clone();
     match Level::open(level) {
         Some(level) if points.dim() <= crate::coding::MAX_DIM => {
-            Box::new(Rows::new(level, points, cancellation))
+            Box::new(SimdPoints::new(level, points, cancellation))
         }
         None if level != CpuLevel::Portable => {
-            Box::new(super::reference::dense::Rows::new(points, cancellation))
+            Box::new(super::reference::dense::ScalarPoints::new(points, cancellation))
         }
-        _ => Box::new(portable::Rows::new(points, cancellation)),
+        _ => Box::new(portable::PortablePoints::new(points, cancellation)),
     }
 }
 
 /// Rows of at most [`MAX_DIM`](crate::coding::MAX_DIM) columns.
-pub(crate) struct Rows<'a> {
+pub(crate) struct SimdPoints<'a> {
     level: Level,
     points: DensePoints<'a>,
     frame: Frame,
     cancellation: Cancellation,
 }
 
-impl<'a> Rows<'a> {
+impl<'a> SimdPoints<'a> {
     pub(crate) fn new(level: Level, points: DensePoints<'a>, cancellation: Cancellation) -> Self {
         Self { level, frame: Frame::around(points.view(), points.exponent()), points, cancellation }
     }
@@ -68,7 +72,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-impl Points for Rows<'_> {
+impl Points for SimdPoints<'_> {
     type Value = f32;
     type Deviation = f64;
 
@@ -96,19 +100,14 @@ impl Points for Rows<'_> {
 
     fn rounds(&self, k: usize) -> Box<dyn Rounds<f32> + '_> {
         if !self.frame.resolves(self.points.view()) {
-            return Box::new(Plain::new(self, k));
+            return Box::new(ExhaustiveRounds::new(self, k));
         }
-        Box::new(Incremental { rows: self, means: Means::new(self, k), yinyang: None })
+        Box::new(IncrementalRounds { rows: self, means: Means::new(self, k), yinyang: None })
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        nearest::labels(
-            self.level,
-            Metric::L2,
-            self.view_of(centroids),
-            self.points.view(),
-            &self.cancellation,
-        )
+        let centroids = self.view_of(centroids);
+        nearest::labels(self.level, Metric::L2, centroids, self.points.view(), &self.cancellation)
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
@@ -122,7 +121,10 @@ impl Points for Rows<'_> {
         let centroids = self.view_of(centroids);
         let mut deviations = vec![0.0; assignments.len()];
         let tasks = deviations.par_chunks_mut(TASK).zip(assignments.par_chunks(TASK)).enumerate();
-        tasks.filter(|_| !self.cancellation.is_cancelled()).for_each(|(task, (out, labels))| {
+        tasks.for_each(|(task, (out, labels))| {
+            if self.cancellation.is_cancelled() {
+                return;
+            }
             let rows = self.points.view().slice(task * TASK, labels.len());
             LabelledRows { rows, centroids, labels }.squared_distances(self.level, out);
         });
@@ -131,19 +133,22 @@ impl Points for Rows<'_> {
 }
 
 /// Rounds that build on the one before.
-struct Incremental<'a> {
-    rows: &'a Rows<'a>,
+struct IncrementalRounds<'a> {
+    rows: &'a SimdPoints<'a>,
     means: Means<'a>,
     /// Made from the first means, which group better than the rows that were drawn.
     yinyang: Option<Yinyang<'a>>,
 }
 
-impl Rounds<f32> for Incremental<'_> {
+impl Rounds<f32> for IncrementalRounds<'_> {
     fn run(&mut self, old: &[f32], centroids: &mut [f32], labels: &mut [u32], refills: &[Move]) -> Vec<Move> {
         self.means.record(refills);
         self.means.update(labels, centroids);
+
         let yinyang = self.yinyang.get_or_insert_with(|| Yinyang::new(self.rows, centroids));
-        refills.iter().for_each(|refill| yinyang.forget(refill.row as usize));
+        for refill in refills {
+            yinyang.forget(refill.row as usize);
+        }
         let moves = yinyang.reassign(old, centroids, labels);
         self.means.record(&moves);
         moves

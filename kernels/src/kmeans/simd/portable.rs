@@ -10,9 +10,11 @@ use wide::{f32x4, f64x4, u32x4};
 
 use crate::coding::Rounding;
 use crate::exact::nearest::nearest;
+use crate::kmeans::reference::codes::ScalarCodes;
+use crate::kmeans::reference::dense::ScalarPoints;
 use crate::kmeans::{
     BLOCK, Clusters, CodePoints, DensePoints, KMeansCodes, KMeansCodesOptions, Points, SeedDistances, Seeds,
-    TASK, Weight, float_seeds, potentials, reference, seed_rows, train_codes,
+    TASK, Weight, float_seeds, potentials, seed_rows, train_codes,
 };
 use crate::simd::portable::{CodeDistance, Distance, GROUP, Group, Padded, depth};
 use crate::types::{Cancellation, KernelError};
@@ -26,60 +28,68 @@ pub(crate) fn kmeans_codes(
     dim: u32,
     options: &KMeansCodesOptions,
 ) -> Result<KMeansCodes, KernelError> {
-    train_codes(&Codes(reference::codes::Rows(CodePoints::new(codes, dim, options)?)), dim, options)
+    let points = CodePoints::new(codes, dim, options)?;
+    train_codes(&PortableCodes { scalar: ScalarCodes { points } }, dim, options)
 }
 
 /// Rows of f32.
-pub(crate) struct Rows<'a>(reference::dense::Rows<'a>);
+pub(crate) struct PortablePoints<'a> {
+    scalar: ScalarPoints<'a>,
+}
 
-impl<'a> Rows<'a> {
+impl<'a> PortablePoints<'a> {
     pub(crate) const fn new(points: DensePoints<'a>, cancellation: Cancellation) -> Self {
-        Self(reference::dense::Rows::new(points, cancellation))
+        Self { scalar: ScalarPoints::new(points, cancellation) }
     }
 
     /// Calls `take(first, group)` with the scaled `rows`, a group at a time.
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, Distance>)) {
-        let points = &self.0.points;
+        let points = &self.scalar.points;
         let cancellation = self.cancellation();
         let mut scratch = Padded::scratch(points.dim());
-        for first in rows.clone().step_by(GROUP).take_while(|_| !cancellation.is_cancelled()) {
+        for first in rows.clone().step_by(GROUP) {
+            if cancellation.is_cancelled() {
+                break;
+            }
             take(first, scratch.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
         }
     }
 
     fn scaled(&self, centroids: &[f32]) -> Padded<Distance> {
-        let dim = self.0.points.dim();
+        let dim = self.scalar.points.dim();
         Padded::new(centroids.len() / dim, dim, |id, out| self.scale(&centroids[id * dim..][..dim], out))
     }
 
     fn scale(&self, row: &[f32], out: &mut [f32]) {
-        out.iter_mut().zip(row).for_each(|(out, &x)| *out = self.0.points.scaled(x));
+        for (out, &x) in out.iter_mut().zip(row) {
+            *out = self.scalar.points.scaled(x);
+        }
     }
 }
 
-impl Points for Rows<'_> {
+impl Points for PortablePoints<'_> {
     type Value = f32;
     type Deviation = f64;
 
     fn rows(&self) -> usize {
-        self.0.rows()
+        self.scalar.rows()
     }
 
     fn gather(&self, rows: &[usize]) -> Vec<f32> {
-        self.0.gather(rows)
+        self.scalar.gather(rows)
     }
 
     fn cancellation(&self) -> Cancellation {
-        self.0.cancellation()
+        self.scalar.cancellation()
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
-        float_seeds(self, self.0.points.weights(), k, seed)
+        float_seeds(self, self.scalar.points.weights(), k, seed)
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        let points = &self.0.points;
+        let points = &self.scalar.points;
         let scaled = self.scaled(centroids);
         // These sums round no more often than one chain of this length.
         let bound = Rounding::of_chain(depth(points.dim()));
@@ -94,6 +104,8 @@ impl Points for Rows<'_> {
                     second = second.fast_min(least.fast_max(distances));
                     least = least.fast_min(distances);
                 });
+
+                // A near tie between the two least distances is decided exactly.
                 for (lane, id) in ids[first % TASK..].iter_mut().take(GROUP).enumerate() {
                     *id = if bound.surely_less(least.as_array()[lane], second.as_array()[lane]) {
                         best.as_array()[lane]
@@ -107,30 +119,32 @@ impl Points for Rows<'_> {
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
-        self.0.update(clusters, changed, centroids);
+        self.scalar.update(clusters, changed, centroids);
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        let points = &self.0.points;
-        let dim = self.0.points.dim();
+        let points = &self.scalar.points;
+        let dim = self.scalar.points.dim();
         let mut deviations = vec![0.0; assignments.len()];
         deviations.par_chunks_mut(GROUP).enumerate().for_each(|(group, out)| {
             let pairs = std::array::from_fn(|lane| {
                 let row = group * GROUP + lane.min(out.len() - 1);
                 (points.row(row), &centroids[assignments[row] as usize * dim..][..dim])
             });
-            out.iter_mut().zip(squared_distances(pairs)).for_each(|(out, sum)| *out = sum);
+            for (out, sum) in out.iter_mut().zip(squared_distances(pairs)) {
+                *out = sum;
+            }
         });
         deviations
     }
 }
 
-impl SeedDistances for Rows<'_> {
+impl SeedDistances for PortablePoints<'_> {
     type Weight = f32;
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
         let seeds = self.scaled(&self.gather(candidates));
-        let bound = Rounding::of_chain(self.0.points.dim());
+        let bound = Rounding::of_chain(self.scalar.points.dim());
         in_tasks(self.rows(), candidates.len(), nearest, out, sums, |rows, out| {
             self.in_groups(rows.clone(), |first, group| {
                 group.with_each(&seeds, 0, |trial, distances| {
@@ -140,7 +154,7 @@ impl SeedDistances for Rows<'_> {
                         *out = if bound.surely_less(nearest[row], distance) {
                             f32::INFINITY
                         } else {
-                            self.0.fused_squared_distance(row, candidates[trial])
+                            self.scalar.fused_squared_distance(row, candidates[trial])
                         };
                     }
                 });
@@ -155,6 +169,7 @@ fn squared_distances(pairs: [(&[f32], &[f32]); GROUP]) -> [f64; GROUP] {
         let difference = f64x4::from(x.map(f64::from)) - f64x4::from(c.map(f64::from));
         difference * difference
     };
+
     let dim = pairs[0].0.len();
     let mut sums = f64x4::ZERO;
     let vectors = pairs.map(|(x, c)| (&x.as_chunks().0[..dim / 4], &c.as_chunks().0[..dim / 4]));
@@ -170,13 +185,15 @@ fn squared_distances(pairs: [(&[f32], &[f32]); GROUP]) -> [f64; GROUP] {
 }
 
 /// Rows of codes.
-struct Codes<'a>(reference::codes::Rows<'a>);
+struct PortableCodes<'a> {
+    scalar: ScalarCodes<'a>,
+}
 
-impl Codes<'_> {
+impl PortableCodes<'_> {
     /// Calls `take(first, group)` with the widened `rows`, a group at a time.
     #[inline(always)]
     fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, CodeDistance>)) {
-        let points = &self.0.0;
+        let points = &self.scalar.points;
         let mut scratch = Padded::scratch(points.dim());
         for first in rows.clone().step_by(GROUP) {
             take(first, scratch.group(first..rows.end, |row, out| widen(points.row(row), out)));
@@ -184,21 +201,21 @@ impl Codes<'_> {
     }
 
     fn widened(&self, centroids: &[i8]) -> Padded<CodeDistance> {
-        let dim = self.0.0.dim();
+        let dim = self.scalar.points.dim();
         Padded::new(centroids.len() / dim, dim, |id, out| widen(&centroids[id * dim..][..dim], out))
     }
 }
 
-impl Points for Codes<'_> {
+impl Points for PortableCodes<'_> {
     type Value = i8;
     type Deviation = u32;
 
     fn rows(&self) -> usize {
-        self.0.rows()
+        self.scalar.rows()
     }
 
     fn gather(&self, rows: &[usize]) -> Vec<i8> {
-        self.0.gather(rows)
+        self.scalar.gather(rows)
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
@@ -217,22 +234,24 @@ impl Points for Codes<'_> {
                     best = is_nearer.select(u32x4::splat(id as u32), best);
                     least = is_nearer.select(distances, least);
                 });
-                ids[first % TASK..].iter_mut().zip(best.to_array()).for_each(|(id, best)| *id = best);
+                for (id, best) in ids[first % TASK..].iter_mut().zip(best.to_array()) {
+                    *id = best;
+                }
             });
         });
         ids
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [i8]) {
-        self.0.update(clusters, changed, centroids);
+        self.scalar.update(clusters, changed, centroids);
     }
 
     fn deviations(&self, centroids: &[i8], assignments: &[u32]) -> Vec<u32> {
-        self.0.deviations(centroids, assignments)
+        self.scalar.deviations(centroids, assignments)
     }
 }
 
-impl SeedDistances for Codes<'_> {
+impl SeedDistances for PortableCodes<'_> {
     type Weight = u32;
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
@@ -249,10 +268,12 @@ impl SeedDistances for Codes<'_> {
 }
 
 fn widen(codes: &[i8], out: &mut [i16]) {
-    out.iter_mut().zip(codes).for_each(|(out, &code)| *out = code.into());
+    for (out, &code) in out.iter_mut().zip(codes) {
+        *out = code.into();
+    }
 }
 
-/// [`Points::distances`] in parallel: `measure` gets the rows of one task and that task's part of `out`.
+/// [`SeedDistances::distances`] in parallel: `measure` gets the rows of one task and that task's part of `out`.
 fn in_tasks<W: Weight<Sum: Send> + Send + Sync>(
     rows: usize,
     trials: usize,
@@ -268,7 +289,7 @@ fn in_tasks<W: Weight<Sum: Send> + Send + Sync>(
     });
 }
 
-/// The place of a distance in its task's part of the output of [`Points::distances`].
+/// The place of a distance in its task's part of the output of [`SeedDistances::distances`].
 const fn slot(row: usize, trial: usize, trials: usize) -> usize {
     (row % TASK / BLOCK * trials + trial) * BLOCK + row % BLOCK
 }

@@ -10,9 +10,9 @@ pub(super) fn at_every_level<'a>(
     values: &'a [f32],
     dim: usize,
     weights: Option<&'a [f32]>,
-) -> impl Iterator<Item = Rows<'a>> {
+) -> impl Iterator<Item = SimdPoints<'a>> {
     let points = move || DensePoints::new(view(values, dim), Metric::L2).unwrap().weighted(weights);
-    Level::all().map(move |level| Rows::new(level, points(), Cancellation::default()))
+    Level::all().map(move |level| SimdPoints::new(level, points(), Cancellation::default()))
 }
 
 /// Positive weights over thirty powers of ten.
@@ -40,10 +40,13 @@ fn check_runs(count: usize, dim: usize, k: usize, first_variant: usize) {
         let points =
             || DensePoints::new(view(&values, dim), options.metric).unwrap().weighted(options.weights);
         let expected =
-            fit(&reference::dense::Rows::new(points(), Cancellation::default()), dim, &options, &[]).unwrap();
+            fit(&reference::dense::ScalarPoints::new(points(), Cancellation::default()), dim, &options, &[])
+                .unwrap();
         for level in Level::all() {
             let got = pool
-                .install(|| fit(&Rows::new(level, points(), Cancellation::default()), dim, &options, &[]))
+                .install(|| {
+                    fit(&SimdPoints::new(level, points(), Cancellation::default()), dim, &options, &[])
+                })
                 .unwrap();
             let is_same =
                 got == expected && bits(got.codebook.centroids()) == bits(expected.codebook.centroids());
@@ -93,7 +96,7 @@ fn running_means_are_those_of_fresh_sums() {
         ]) {
             let points =
                 DensePoints::new(view(&values, dim), metric).unwrap().weighted(weights.map(Vec::as_slice));
-            let rows = Rows::new(level, points, Cancellation::default());
+            let rows = SimdPoints::new(level, points, Cancellation::default());
             let mut means = Means::new(&rows, k);
             let mut draws = Draws::new(1);
             let mut labels = Vec::from_iter((0..count).map(|_| draws.below(3) as u32));
@@ -138,7 +141,7 @@ fn roundings_that_all_go_one_way_are_allowed_for() {
 fn a_centroid_stays_when_the_directions_of_its_members_come_to_cancel() {
     let values = [[0.6, 0.8], [-0.6, -0.8]].repeat(41).concat();
     for level in Level::all() {
-        let rows = Rows::new(
+        let rows = SimdPoints::new(
             level,
             DensePoints::new(view(&values, 2), Metric::Cosine).unwrap(),
             Cancellation::default(),

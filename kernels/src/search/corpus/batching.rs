@@ -14,14 +14,14 @@ use crate::types::{ByteView, DenseView, Metric, Neighbor, SearchRows, Wanted};
 
 /// How long a caller waits for others.
 const MAX_WAIT: Duration = Duration::from_millis(1);
-/// More queries than these of one caller are no small search.
-const MOST_OF_ONE: usize = 32;
+/// A caller with more queries than this is not batched.
+const MAX_CALLER_QUERIES: usize = 32;
 /// Maximum queries in one batch.
-const MOST: usize = 256;
+const MAX_BATCH_QUERIES: usize = 256;
 
 type Answers = Vec<Vec<Neighbor>>;
 
-/// The searches of one corpus that are in flight, and those that wait to be asked together.
+/// The searches of one corpus that are in flight, and the batch that waits for them.
 #[derive(Debug)]
 pub(crate) struct SearchBatcher {
     max_wait: Duration,
@@ -78,39 +78,46 @@ impl SearchBatcher {
         let start = Instant::now();
         let count = queries.rows();
         let dim = queries.dim();
+
         let mut state = self.state();
         let is_alone = state.in_flight == 0 && state.waiting.is_none();
-        if is_alone || count == 0 || dim == 0 || count > MOST_OF_ONE {
-            return self.go(state, || run(queries));
+        if is_alone || count == 0 || dim == 0 || count > MAX_CALLER_QUERIES {
+            return self.submit(state, || run(queries));
         }
+
         match &mut state.waiting {
             None => state.waiting = Some(Batch { key, queries: Queries::of(queries), members: Vec::new() }),
             Some(batch) => {
                 let first = batch.queries.len() / dim;
-                if batch.key != key || first + count > MOST || !batch.queries.extend(queries) {
-                    return self.go(state, || run(queries));
+                if batch.key != key || first + count > MAX_BATCH_QUERIES || !batch.queries.extend(queries) {
+                    return self.submit(state, || run(queries));
                 }
+
                 let (sender, answer) = channel();
                 batch.members.push((first..first + count, sender));
-                if first + count == MOST {
+                if first + count == MAX_BATCH_QUERIES {
                     self.changed.notify_all();
                 }
                 drop(state);
+
                 // If the batch's leader panicked, run these queries separately.
                 let mut answer = answer.recv().unwrap_or_else(|_| run(queries));
                 answer.info.elapsed = start.elapsed();
                 return answer;
             }
         }
-        // The first of a batch asks for all of it.
+
+        // The first caller of a batch is its leader, and submits all of it.
         let waits = |state: &mut State| {
-            let is_full = state.waiting.as_ref().is_some_and(|batch| batch.queries.len() / dim == MOST);
+            let is_full =
+                state.waiting.as_ref().is_some_and(|batch| batch.queries.len() / dim == MAX_BATCH_QUERIES);
             state.in_flight > 0 && !is_full
         };
         let waited = self.changed.wait_timeout_while(state, self.max_wait, waits);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let Some(batch) = state.waiting.take() else { return self.go(state, || run(queries)) };
-        self.go(state, || {
+        let Some(batch) = state.waiting.take() else { return self.submit(state, || run(queries)) };
+
+        self.submit(state, || {
             let mut all = run(batch.queries.view(dim));
             for (range, member) in batch.members {
                 let answers = all.value.get_mut(range).unwrap_or_default().iter_mut().map(std::mem::take);
@@ -124,8 +131,8 @@ impl SearchBatcher {
     }
 
     /// Runs `run` while the state shows a search in flight.
-    fn go<T>(&self, mut state: MutexGuard<'_, State>, run: impl FnOnce() -> T) -> T {
-        /// Ends it, also by a panic.
+    fn submit<T>(&self, mut state: MutexGuard<'_, State>, run: impl FnOnce() -> T) -> T {
+        /// Ends the search, also on a panic.
         struct InFlight<'a>(&'a SearchBatcher);
         impl Drop for InFlight<'_> {
             fn drop(&mut self) {
@@ -133,6 +140,7 @@ impl SearchBatcher {
                 self.0.changed.notify_all();
             }
         }
+
         state.in_flight += 1;
         drop(state);
         let _in_flight = InFlight(self);
@@ -275,7 +283,10 @@ mod tests {
             for (key, queries) in [
                 (other, SearchRows::from(DenseView::new(&[5.0], 1, 1).unwrap())),
                 (KEY, ByteView::new(&[5], 1, 1).unwrap().into()),
-                (KEY, DenseView::new(&[5.0; MOST_OF_ONE + 1], MOST_OF_ONE + 1, 1).unwrap().into()),
+                (
+                    KEY,
+                    DenseView::new(&[5.0; MAX_CALLER_QUERIES + 1], MAX_CALLER_QUERIES + 1, 1).unwrap().into(),
+                ),
             ] {
                 assert_eq!(batcher.search(key, queries, answer).value[0][0].row, 5);
             }
@@ -290,14 +301,14 @@ mod tests {
         let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
         // Something that never ends.
         batcher.state().in_flight = 1;
-        let queries = [7.0; MOST_OF_ONE];
+        let queries = [7.0; MAX_CALLER_QUERIES];
         std::thread::scope(|scope| {
-            for _ in 0..MOST / MOST_OF_ONE {
+            for _ in 0..MAX_BATCH_QUERIES / MAX_CALLER_QUERIES {
                 scope.spawn(|| {
-                    let queries = DenseView::new(&queries, MOST_OF_ONE, 1).unwrap();
+                    let queries = DenseView::new(&queries, MAX_CALLER_QUERIES, 1).unwrap();
                     let start = Instant::now();
                     let run = batcher.search(KEY, queries.into(), answer);
-                    assert_eq!((run.value.len(), run.value[31][0].row), (MOST_OF_ONE, 7));
+                    assert_eq!((run.value.len(), run.value[31][0].row), (MAX_CALLER_QUERIES, 7));
                     assert!(start.elapsed() < Duration::from_secs(20), "a batch that is full must go");
                 });
             }

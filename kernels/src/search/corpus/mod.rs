@@ -5,7 +5,7 @@ pub(crate) mod batching;
 use self::batching::SearchBatcher;
 use crate::dense::search::int8::PackedRows;
 use crate::platform::isa::Level;
-use crate::search::{Cache, Source};
+use crate::search::{Cache, SearchSource};
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
@@ -42,8 +42,13 @@ impl<'a> Corpus<'a> {
 
     /// Packs the rows for repeated search.
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>, cancellation: &Cancellation) -> Self {
-        let pack = || PackedRows::new(level, rows, rayon::current_num_threads(), cancellation);
-        Self::new(rows, Cache::new(true, (1..DIM_LIMIT).contains(&rows.dim()).then(pack).flatten()))
+        let can_pack = (1..DIM_LIMIT).contains(&rows.dim());
+        let packed = if can_pack {
+            PackedRows::new(level, rows, rayon::current_num_threads(), cancellation)
+        } else {
+            None
+        };
+        Self::new(rows, Cache::new(true, packed))
     }
 
     pub(crate) const fn new(rows: SearchRows<'a>, cache: Cache) -> Self {
@@ -75,8 +80,8 @@ impl<'a> Corpus<'a> {
         self.cache.keeps
     }
 
-    pub(crate) const fn source(&self) -> Source<'_> {
-        Source::new(self.rows, &self.cache)
+    pub(crate) const fn source(&self) -> SearchSource<'_> {
+        SearchSource::new(self.rows, &self.cache)
     }
 
     /// The searches that are in flight.

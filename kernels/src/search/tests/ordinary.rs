@@ -43,7 +43,7 @@ fn generate(kind: Kind) -> (Vec<f32>, usize) {
         let row = index / dim;
         let column = index % dim;
         let noise = normal();
-        let is_copy = row % 10 == 0 || row >= ROWS;
+        let is_copy = row.is_multiple_of(10) || row >= ROWS;
         (match kind {
             Kind::CommonMean => 3.0 * centres[column] + noise,
             Kind::OutlierColumns if column % 13 == 5 => 50.0 * noise + 20.0,

@@ -79,7 +79,7 @@ impl Pair {
     #[inline(always)]
     pub(crate) fn without(self, lane: u32) -> Self {
         let Self { cpu, halves: [low, high] } = self;
-        let infinity = self.cpu.splat(f32::INFINITY);
+        let infinity = cpu.splat(f32::INFINITY);
         let low = cpu.equal(&[0, 1, 2, 3, 4, 5, 6, 7], lane).select(infinity, low);
         let high = cpu.equal(&[8, 9, 10, 11, 12, 13, 14, 15], lane).select(infinity, high);
         Self { cpu, halves: [low, high] }
@@ -129,7 +129,8 @@ static POSITIONS: [[u32; 8]; 256] = {
         let mut at = 0;
         while rest != 0 {
             table[byte][at] = rest.trailing_zeros();
-            (rest, at) = (rest & (rest - 1), at + 1);
+            rest &= rest - 1;
+            at += 1;
         }
         byte += 1;
     }

@@ -18,9 +18,13 @@ pub(crate) struct F32x8(f32x8);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct I32x8(i32x8);
 
+/// The first `N` values, followed by zeros if there are fewer.
 #[inline(always)]
 fn padded<const N: usize>(values: &[f32]) -> [f32; N] {
-    values.first_chunk().copied().unwrap_or_else(|| from_fn(|at| values.get(at).copied().unwrap_or(0.0)))
+    match values.first_chunk() {
+        Some(&all) => all,
+        None => from_fn(|at| values.get(at).copied().unwrap_or(0.0)),
+    }
 }
 
 impl Cpu {
@@ -113,7 +117,8 @@ impl Cpu {
             *out = f32x4::from_array(padded(&row[4 * quad..rows.dim]));
         }
         let [low, high] = cast::<_, [[f32x4; 4]; 2]>(quads);
-        let (low, high) = (f32x4::transpose(low), f32x4::transpose(high));
+        let low = f32x4::transpose(low);
+        let high = f32x4::transpose(high);
         from_fn(|column| F32x8(cast([low[column], high[column]])))
     }
 }

@@ -75,7 +75,9 @@ impl Cpu {
         let f = self.0.avx2;
         let mut sum = self.splat_word(0);
         for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
-            let (a, b) = (self.load_words(a).1, self.load_words(b).1);
+            let a = self.load_words(a).1;
+            let b = self.load_words(b).1;
+            // `vpmaddubsw` takes one side unsigned, so the signs of `a` move to `b`.
             let pairs = f._mm256_maddubs_epi16(f._mm256_abs_epi8(a), f._mm256_sign_epi8(b, a));
             sum = sum + I32x8(self.0, pairs).dot_of_halves(self.splat_word(0x0001_0001));
         }
@@ -86,10 +88,14 @@ impl Cpu {
     #[inline(always)]
     pub(crate) fn sum_each(self, v: [I32x8; 8]) -> I32x8 {
         let f = self.0.avx2;
-        let low =
-            f._mm256_hadd_epi32(f._mm256_hadd_epi32(v[0].1, v[1].1), f._mm256_hadd_epi32(v[2].1, v[3].1));
-        let high =
-            f._mm256_hadd_epi32(f._mm256_hadd_epi32(v[4].1, v[5].1), f._mm256_hadd_epi32(v[6].1, v[7].1));
+        let sums_01 = f._mm256_hadd_epi32(v[0].1, v[1].1);
+        let sums_23 = f._mm256_hadd_epi32(v[2].1, v[3].1);
+        let low = f._mm256_hadd_epi32(sums_01, sums_23);
+        let sums_45 = f._mm256_hadd_epi32(v[4].1, v[5].1);
+        let sums_67 = f._mm256_hadd_epi32(v[6].1, v[7].1);
+        let high = f._mm256_hadd_epi32(sums_45, sums_67);
+
+        // Horizontal additions stay within 128 bits, so the two halves remain to be added.
         I32x8(self.0, f._mm256_blend_epi32::<0xF0>(low, high))
             + I32x8(self.0, f._mm256_permute2x128_si256::<0x21>(low, high))
     }
@@ -113,12 +119,15 @@ impl Cpu {
                     let x = a.rows[4 * half + lane].as_ptr();
                     let y = b.rows[4 * half + lane].as_ptr();
                     // SAFETY: every row has `dim` values, so it has this quad.
-                    let (x, y) = unsafe { (_mm_loadu_ps(x.add(4 * quad)), _mm_loadu_ps(y.add(4 * quad))) };
-                    let (x, y) = (f._mm256_cvtps_pd(x), f._mm256_cvtps_pd(y));
+                    let x = f._mm256_cvtps_pd(unsafe { _mm_loadu_ps(x.add(4 * quad)) });
+                    // SAFETY: as above.
+                    let y = f._mm256_cvtps_pd(unsafe { _mm_loadu_ps(y.add(4 * quad)) });
                     let difference = f._mm256_sub_pd(x, y);
                     *term =
                         if IS_L2 { f._mm256_mul_pd(difference, difference) } else { f._mm256_mul_pd(x, y) };
                 }
+
+                // Transpose 4 × 4 terms, and add the columns in ascending order.
                 let even =
                     [f._mm256_unpacklo_pd(terms[0], terms[1]), f._mm256_unpacklo_pd(terms[2], terms[3])];
                 let odd =
@@ -160,6 +169,8 @@ impl Cpu {
         let f = self.0.avx;
         let first = 4 * quad;
         assert!(first < rows.dim);
+
+        // Vector i holds the four values of row i in its low half, and those of row i + 4 in its high half.
         let mut halves = [f._mm256_setzero_ps(); 4];
         if rows.dim - first >= 4 {
             for (lane, out) in halves.iter_mut().enumerate() {
@@ -183,6 +194,8 @@ impl Cpu {
                 };
             }
         }
+
+        // Transpose 4 × 4 values in each half.
         let [a, b, c, d] = halves;
         let low = [f._mm256_unpacklo_ps(a, b), f._mm256_unpacklo_ps(c, d)];
         let high = [f._mm256_unpackhi_ps(a, b), f._mm256_unpackhi_ps(c, d)];

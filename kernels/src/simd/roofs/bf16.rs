@@ -9,6 +9,10 @@ use std::arch::x86_64::{__m512, __m512bh, _mm512_dpbf16_ps, _mm512_reduce_add_ps
 
 use super::SUMS;
 
+/// Operations of one instruction: two multiply-adds in each of sixteen lanes.
+const OPERATIONS_PER_DOT: u64 = 2 * 2 * 16;
+const BF16_ONE: u16 = 0x3f80;
+
 pulp::simd_type! {
     /// Proof of AVX-512 with bf16 dot products.
     struct Bf16 {
@@ -20,11 +24,11 @@ pulp::simd_type! {
 /// Keeps the unit busy; the number of operations, or `None` where the processor has no such unit.
 pub(super) fn dots(rounds: u64) -> Option<u64> {
     let token = Bf16::try_new()?;
-    token.vectorize(Dots { token, rounds });
-    Some(2 * 2 * 16 * SUMS as u64 * rounds)
+    token.vectorize(Bf16Loop { token, rounds });
+    Some(OPERATIONS_PER_DOT * SUMS as u64 * rounds)
 }
 
-struct Dots {
+struct Bf16Loop {
     token: Bf16,
     rounds: u64,
 }
@@ -38,22 +42,26 @@ impl Bf16 {
     }
 }
 
-impl pulp::NullaryFnOnce for Dots {
+impl pulp::NullaryFnOnce for Bf16Loop {
     type Output = ();
 
     #[inline(always)]
     fn call(self) {
-        let ones = std::hint::black_box([0x3f80_u16; 32]);
-        // SAFETY: `token` proves AVX-512 F; thirty-two bf16 fill a register, and any bits are bf16 numbers.
-        let (zero, a) = unsafe { (_mm512_setzero_ps(), std::mem::transmute::<[u16; 32], __m512bh>(ones)) };
+        let ones = std::hint::black_box([BF16_ONE; 32]);
+        // SAFETY: `token` proves AVX-512 F.
+        let zero = unsafe { _mm512_setzero_ps() };
+        // SAFETY: thirty-two bf16 fill a register, and any bits are bf16 numbers.
+        let a = unsafe { std::mem::transmute::<[u16; 32], __m512bh>(ones) };
+
         let mut sums = [zero; SUMS];
         for _ in 0..self.rounds {
             for sum in &mut sums {
                 *sum = self.token.dot2(*sum, a, a);
             }
         }
+
         for sum in sums {
-            // SAFETY: as above.
+            // SAFETY: `token` proves AVX-512 F.
             std::hint::black_box(unsafe { _mm512_reduce_add_ps(sum) });
         }
     }

@@ -10,6 +10,11 @@ use crate::platform::isa::Level;
 use crate::platform::tokens::{Amx, Vnni};
 use crate::simd::tile::vnni::Dpbusd;
 
+/// Operations of one `vpdpbusd`: a multiply-add for each of 64 bytes.
+const OPERATIONS_PER_DOT: u64 = 2 * 64;
+/// Operations of one `tdpbsud`: 64 multiply-adds for each of 16 × 16 sums.
+const OPERATIONS_PER_TILE: u64 = 2 * 16 * 16 * 64;
+
 /// Keeps the dot-product unit busy; `None` below `CascadeLake`.
 pub(super) fn dots(level: Level, rounds: u64) -> Option<u64> {
     let token = match level {
@@ -18,22 +23,22 @@ pub(super) fn dots(level: Level, rounds: u64) -> Option<u64> {
         Level::Amx(_, amx) => amx.ice_lake().vnni(),
         _ => return None,
     };
-    token.vectorize(Dots { token, rounds });
-    Some(2 * 64 * SUMS as u64 * rounds)
+    token.vectorize(VnniLoop { token, rounds });
+    Some(OPERATIONS_PER_DOT * SUMS as u64 * rounds)
 }
 
 /// Keeps the tile unit busy; `None` below `Amx`.
 pub(super) fn tiles(level: Level, rounds: u64) -> Option<u64> {
     let Level::Amx(_, amx) = level else { return None };
-    Some(2 * 16 * 16 * 64 * multiply_tiles(amx, rounds))
+    Some(OPERATIONS_PER_TILE * multiply_tiles(amx, rounds))
 }
 
-struct Dots {
+struct VnniLoop {
     token: Vnni,
     rounds: u64,
 }
 
-impl pulp::NullaryFnOnce for Dots {
+impl pulp::NullaryFnOnce for VnniLoop {
     type Output = ();
 
     #[inline(always)]

@@ -54,7 +54,8 @@ pub fn arithmetic(isa: Isa, unit: Unit, rounds: u64) -> Option<u64> {
 /// Reads every word once, and returns their XOR so that no read is optimised away.
 #[must_use]
 pub fn read(isa: Isa, words: &[u32]) -> Option<u32> {
-    Some(Level::open(isa)?.dispatch(Read { words }))
+    let level = Level::open(isa)?;
+    Some(level.dispatch(Read { words }))
 }
 
 /// Bits that two slices have in common, over the shorter length: load, and, count.
@@ -81,13 +82,16 @@ impl WithSimd for MultiplyAdd {
         // Factors that keep every sum finite, hidden from the compiler.
         let a = std::hint::black_box(0.999);
         let b = std::hint::black_box(0.001);
-        let (a, b) = (simd.splat_f32s(a), simd.splat_f32s(b));
+        let a = simd.splat_f32s(a);
+        let b = simd.splat_f32s(b);
+
         let mut sums = [b; SUMS];
         for _ in 0..self.rounds {
             for sum in &mut sums {
                 *sum = simd.mul_add_f32s(*sum, a, b);
             }
         }
+
         let total = sums.into_iter().fold(b, |x, y| simd.add_f32s(x, y));
         std::hint::black_box(simd.reduce_sum_f32s(total));
         2 * SUMS as u64 * S::F32_LANES as u64 * self.rounds
@@ -114,6 +118,7 @@ impl WithSimd for Read<'_> {
         for &vector in groups.remainder() {
             sums[0] = simd.xor_u32s(sums[0], vector);
         }
+
         let total = sums.into_iter().fold(simd.splat_u32s(0), |x, y| simd.xor_u32s(x, y));
         let lanes: &[u32] = bytemuck::cast_slice(std::slice::from_ref(&total));
         lanes.iter().chain(rest).fold(0, |x, y| x ^ y)
@@ -125,7 +130,7 @@ struct CommonBits<'a> {
     right: &'a [u64],
 }
 
-// By way of pulp's own blanket this serves every level, the ones with a vector bit count among them.
+// pulp's blanket implementation of `WithSimd` lets this serve every level, including those with a vector bit count.
 impl pulp::NullaryFnOnce for CommonBits<'_> {
     type Output = u64;
 

@@ -21,19 +21,15 @@ const HEIGHT: usize = 16;
 impl Amx {
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
     pub(crate) fn configure(self) -> Configured {
-        let held = HELD.get();
-        HELD.set(held + 1);
-        if held > 0 {
+        let guards = GUARDS.get();
+        GUARDS.set(guards + 1);
+        if guards > 0 {
             return Configured(PhantomData);
         }
-        let mut shapes = Shapes([0; 64]);
-        shapes.0[0] = 1; // palette
-        for tile in 0..8 {
-            shapes.0[16 + 2 * tile] = 64; // bytes of a row, low byte of 16 bits
-            shapes.0[48 + tile] = 16; // rows
-        }
+
+        let config = TileConfig::full_tiles();
         // SAFETY: `self` proves that the instruction exists and is allowed; it reads 64 bytes.
-        unsafe { asm!("ldtilecfg [{}]", in(reg) shapes.0.as_ptr(), options(nostack, readonly)) };
+        unsafe { asm!("ldtilecfg [{}]", in(reg) config.0.as_ptr(), options(nostack, readonly)) };
         Configured(PhantomData)
     }
 
@@ -94,22 +90,42 @@ impl Amx {
     }
 }
 
+/// The operand of `ldtilecfg`.
 #[repr(align(64))]
-struct Shapes([u8; 64]);
+struct TileConfig([u8; 64]);
+
+impl TileConfig {
+    const PALETTE_OFFSET: usize = 0;
+    /// The bytes of a row of each tile, in 16 bits with the low byte first.
+    const WIDTHS_OFFSET: usize = 16;
+    /// The rows of each tile, in one byte.
+    const HEIGHTS_OFFSET: usize = 48;
+
+    /// All eight registers at their full size.
+    fn full_tiles() -> Self {
+        let mut bytes = [0; 64];
+        bytes[Self::PALETTE_OFFSET] = 1;
+        for tile in 0..8 {
+            bytes[Self::WIDTHS_OFFSET + 2 * tile] = WIDTH as u8;
+            bytes[Self::HEIGHTS_OFFSET + tile] = HEIGHT as u8;
+        }
+        Self(bytes)
+    }
+}
 
 /// Holds this thread's tile configuration; not to be sent to another thread.
 pub(crate) struct Configured(PhantomData<*const ()>);
 
 thread_local! {
     /// Guards of this thread.
-    static HELD: Cell<u32> = const { Cell::new(0) };
+    static GUARDS: Cell<u32> = const { Cell::new(0) };
 }
 
 impl Drop for Configured {
     fn drop(&mut self) {
-        let held = HELD.get() - 1;
-        HELD.set(held);
-        if held > 0 {
+        let guards = GUARDS.get() - 1;
+        GUARDS.set(guards);
+        if guards > 0 {
             return;
         }
         // SAFETY: the value only exists where AMX does. Released tiles make context switches cheap again.

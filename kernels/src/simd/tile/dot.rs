@@ -127,11 +127,13 @@ impl<I: Instruction> Times<'_, I> {
         let steps: &[[[uint8x16_t; VECTORS]; 4]] = cast_slice(self.panel);
         let rows = self.left.words::<R>(first, 4 * steps.len());
         let rows = rows.map(|words| &cast_slice::<_, int8x16_t>(words)[..steps.len()]);
+
         for part in 0..VECTORS / V {
             let mut sums = [[int32x4_t::zeroed(); V]; R];
             for r in 0..R {
                 sums[r] = [cast([I::start(self.left.starts[first + r][0]); 4]); V];
             }
+
             for (step, quads) in steps.iter().enumerate() {
                 let mut codes = [int8x16_t::zeroed(); R];
                 for r in 0..R {
@@ -142,6 +144,7 @@ impl<I: Instruction> Times<'_, I> {
                 self.add::<R, V, 2>(&mut sums, &quads[2].as_chunks().0[part], &codes);
                 self.add::<R, V, 3>(&mut sums, &quads[3].as_chunks().0[part], &codes);
             }
+
             for r in 0..R {
                 for v in 0..V {
                     self.dots[first + r].as_chunks_mut::<4>().0[part * V + v] = cast(sums[r][v]);

@@ -4,7 +4,17 @@
 //! The corpus lies in [`BytePanels`]: 32 rows side by side, dimension outermost, so that a lane is a row and
 //! no sum ever crosses lanes. The other side, [`ByteRows`], passes over each panel in blocks of 32 rows. The
 //! products are integers, the same on every level; what the caller makes of a finished block (a top-k, a
-//! class, a nearest row) is its [`Sink`], which runs while the block is still in the nearest cache.
+//! class, a nearest row) is its [`Sink`], which runs while the block is still in the first-level cache.
+//!
+//! [`pack`] lays out both sides, [`products`] loops over blocks and panels, and [`Block::times`] picks the inner loop:
+//!
+//! | level | module | instruction |
+//! |---|---|---|
+//! | AMX | `amx`, or `vnni` for a few rows | `tdpbsud` |
+//! | AVX-512 VNNI, AVX-VNNI | `vnni` | `vpdpbusd` |
+//! | AVX-512, AVX2 | `split`, or `widen` for a block that does not suit it | `vpmaddubsw`, `vpmaddwd` |
+//! | NEON with dot products | `dot` | `sdot`, `usdot` |
+//! | NEON | `plain` | the compiler's choice |
 
 #[cfg(target_arch = "x86_64")]
 mod amx;
@@ -12,8 +22,6 @@ mod amx;
 pub(crate) mod dot;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod madd;
-#[cfg(target_arch = "x86_64")]
-mod narrow;
 mod pack;
 #[cfg(not(target_arch = "x86_64"))]
 mod plain;
@@ -21,6 +29,8 @@ mod plain;
 mod split;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod vnni;
+#[cfg(target_arch = "x86_64")]
+mod widen;
 
 use std::ops::Range;
 #[cfg(target_arch = "x86_64")]
@@ -44,13 +54,13 @@ pub(crate) const SEVEN_BITS: u8 = 64;
 /// Up to this many rows a 32 × 32 tile product costs more than one by rows: half-empty tiles take as long as
 /// full ones (one row against 100,000 × 768: 5.8 ms by tiles, 4.2 ms by rows).
 #[cfg(target_arch = "x86_64")]
-const FEW: usize = 4;
+const MAX_ROWS_WITHOUT_AMX: usize = 4;
 /// Bytes ahead at which panels are prefetched: a few rows would leave the processor waiting for memory.
 #[cfg(target_arch = "x86_64")]
 pub(crate) const AHEAD: usize = 4096;
 
 /// The dot products of a block of rows with a panel: `dots[i][j]` belongs to the `i`-th row of the block
-/// and the `j`-th row of the panel. Rows and lanes behind the last ones hold nothing of meaning.
+/// and the `j`-th row of the panel. Rows and lanes behind the last ones are unspecified.
 pub(crate) type Dots = [[i32; SIDE]; SIDE];
 
 /// The consumer of each finished block.
@@ -84,7 +94,7 @@ pub(crate) type Prepared = Option<amx::Configured>;
 #[cfg(not(target_arch = "x86_64"))]
 pub(crate) struct Prepared;
 
-/// What multiplying blocks needs.
+/// Prepares this thread for multiplying blocks.
 #[cfg(target_arch = "x86_64")]
 pub(crate) fn prepare(level: Level) -> Prepared {
     match level {
@@ -118,10 +128,10 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
             let left = self.rows.block(block);
             // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a
             // single row, and those without VNNI, do so themselves.
-            let fetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
+            let prefetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
             let mut following = self.panels.clone().skip(1);
             for panel in self.panels.clone() {
-                if fetches && let Some(next) = following.next() {
+                if prefetches && let Some(next) = following.next() {
                     for line in self.corpus.panel(next).as_chunks::<64>().0 {
                         prefetch(line, 0);
                     }
@@ -148,7 +158,7 @@ pub(crate) struct Block<'a> {
     /// For each row −128 · Σ codes, sixteen times: the value from which its sums start, because panels hold
     /// `code + 128`.
     pub(crate) starts: &'a [[i32; 16]; SIDE],
-    /// Rows that count.
+    /// Rows without the padding.
     pub(crate) rows: usize,
     #[cfg(target_arch = "x86_64")]
     dim: usize,
@@ -164,7 +174,7 @@ impl Block<'_> {
     pub(crate) fn times(self, level: Level, panel: &[u8], dots: &mut Dots) {
         match level {
             #[cfg(target_arch = "x86_64")]
-            Level::Amx(_, amx) if self.rows > FEW => amx.times(self, panel, dots),
+            Level::Amx(_, amx) if self.rows > MAX_ROWS_WITHOUT_AMX => amx.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
             Level::Amx(_, amx) => amx.ice_lake().vnni().times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
@@ -174,9 +184,9 @@ impl Block<'_> {
             #[cfg(target_arch = "x86_64")]
             Level::AvxVnni(_, token) => token.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx512(token) => token.vectorize(split::Times(token, self, panel, dots)),
+            Level::Avx512(simd) => simd.vectorize(split::SplitProduct { simd, left: self, panel, dots }),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx2(token) => token.vectorize(split::Times(token, self, panel, dots)),
+            Level::Avx2(simd) => simd.vectorize(split::SplitProduct { simd, left: self, panel, dots }),
             #[cfg(target_arch = "aarch64")]
             Level::Neon(_) => plain::times(self, panel, dots),
             #[cfg(target_arch = "aarch64")]

@@ -61,13 +61,13 @@ impl ByteRows {
         start: Option<i32>,
     ) {
         let codes = &mut self.codes[row * self.stride..][..self.stride];
-        codes
-            .as_chunks_mut::<DEPTH>()
-            .0
-            .iter_mut()
-            .zip(lines)
-            .for_each(|(out, line)| *out = bytemuck::cast(line));
-        self.starts[row] = start.map_or_else(|| start_of(codes), |start| [start; 16]);
+        let (out, _) = codes.as_chunks_mut::<DEPTH>();
+        out.iter_mut().zip(lines).for_each(|(out, line)| *out = bytemuck::cast(line));
+
+        self.starts[row] = match start {
+            Some(start) => [start; 16],
+            None => start_of(codes),
+        };
         #[cfg(target_arch = "x86_64")]
         self.splits[row / SIDE].take();
     }
@@ -129,9 +129,8 @@ impl BytePanels {
         Self::pack_panels(rows, dim, fill).0
     }
 
-    /// Packs `rows` rows of `dim` codes, a panel at a time and panels in parallel, and collects what `fill` says of
-    /// each panel. `fill` gets the panel's rows, room for their codes and the distance from row to row in it;
-    /// what it leaves behind the dimension must stay zero.
+    /// Packs `rows` rows of `dim` codes, a panel at a time and panels in parallel, and collects what `fill` returns.
+    /// `fill` gets the panel's rows, a buffer for their codes and its row stride. It must leave the padding zero.
     pub(crate) fn pack_panels<T: Send>(
         rows: usize,
         dim: usize,
@@ -140,20 +139,21 @@ impl BytePanels {
         assert!(dim < DIM_LIMIT, "a dot product must fit 32 bits");
         let depth = dim.next_multiple_of(DEPTH);
         let mut codes = AlignedBuf::<u8>::zeroed(rows.div_ceil(SIDE) * SIDE * depth);
+
         let panels = codes.par_chunks_exact_mut((SIDE * depth).max(1)).enumerate();
-        let said = panels.map_init(
+        let results = panels.map_init(
             || vec![0i8; SIDE * depth],
             |scratch, (panel, out)| {
                 let panel = panel * SIDE..((panel + 1) * SIDE).min(rows);
                 let (used, rest) = scratch.split_at_mut(panel.len() * depth);
                 rest.fill(0);
-                let said = fill(panel, used, depth);
+                let result = fill(panel, used, depth);
                 interleave(scratch, depth, out);
-                said
+                result
             },
         );
-        let said = said.collect();
-        (Self { rows, dim, depth, codes }, said)
+        let results = results.collect();
+        (Self { rows, dim, depth, codes }, results)
     }
 
     /// `rows` rows of zeros.
@@ -190,8 +190,8 @@ impl BytePanels {
 }
 
 /// Both sides of the products of rows with themselves, in `digits` layers: layer d of rows 32b… is block, and panel,
-/// `digits · b + d`. `fill` writes the codes of up to 32 rows, all their layers, and may leave something for them; it
-/// gets the rows, room for 32 in each layer and the distance from row to row in it. What it leaves out stays zero.
+/// `digits · b + d`. `fill` writes the codes of up to 32 rows, all their layers, and its results are collected. It
+/// gets the rows, a buffer for 32 in each layer and its row stride. What it does not write stays zero.
 /// Blocks are packed in parallel.
 pub(crate) fn pack_both_sides<T: Send>(
     rows: usize,
@@ -202,28 +202,30 @@ pub(crate) fn pack_both_sides<T: Send>(
     let padded = rows.div_ceil(SIDE) * SIDE * digits;
     let mut left = ByteRows::zeroed(padded, dim);
     let mut right = BytePanels::zeroed(padded, dim);
+
     let depth = left.stride;
-    let together = (SIDE * digits).max(1);
-    let bytes = (together * depth).max(1);
-    let blocks = left.codes.par_chunks_exact_mut(bytes).zip(left.starts.par_chunks_exact_mut(together));
+    let rows_per_task = (SIDE * digits).max(1);
+    let bytes = (rows_per_task * depth).max(1);
+    let blocks = left.codes.par_chunks_exact_mut(bytes).zip(left.starts.par_chunks_exact_mut(rows_per_task));
     let blocks = blocks.zip(right.codes.par_chunks_exact_mut(bytes)).enumerate();
-    let said = blocks.map(|(block, ((codes, starts), out))| {
-        let said = fill(block * SIDE..((block + 1) * SIDE).min(rows), codes, depth);
+    let results = blocks.map(|(block, ((codes, starts), out))| {
+        let result = fill(block * SIDE..((block + 1) * SIDE).min(rows), codes, depth);
         for (start, codes) in starts.iter_mut().zip(codes.chunks_exact(depth)) {
             *start = start_of(codes);
         }
         for (codes, out) in codes.chunks_exact(SIDE * depth).zip(out.chunks_exact_mut(SIDE * depth)) {
             interleave(codes, depth, out);
         }
-        said
+        result
     });
-    let said = said.collect();
-    (left, right, said)
+    let results = results.collect();
+    (left, right, results)
 }
 
 /// From where the sums of a row start, because panels hold `code + 128`.
 fn start_of(codes: &[i8]) -> [i32; 16] {
-    [-128 * codes.iter().map(|&code| i32::from(code)).sum::<i32>(); 16]
+    let sum: i32 = codes.iter().map(|&code| i32::from(code)).sum();
+    [-128 * sum; 16]
 }
 
 /// Writes 32 rows of `depth` codes into a panel, adding 128 to each.

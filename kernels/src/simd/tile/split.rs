@@ -1,7 +1,7 @@
 //! Tile products without VNNI, on bytes that need no widening.
 //!
 //! `pmaddubsw` multiplies unsigned by signed bytes and adds pairs in 16 bits with saturation. It makes four products in
-//! three instructions, where [`narrow`] takes four. A pair of codes with |a + b| ≤ 128 cannot saturate, because
+//! three instructions, where [`widen`] takes four. A pair of codes with |a + b| ≤ 128 cannot saturate, because
 //! 255 · 128 < 2¹⁵, and quantised rows have few others. So each block is [`Split`] once into such pairs and a sparse
 //! rest, whose products are added afterwards.
 //!
@@ -11,7 +11,7 @@
 use bytemuck::Zeroable;
 
 use super::madd::{Madd, load, store};
-use super::{AHEAD, Block, Dots, SIDE, narrow};
+use super::{AHEAD, Block, Dots, SIDE, widen};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::prefetch::prefetch;
 
@@ -32,7 +32,7 @@ pub(super) struct Split {
     /// By word and then by row, so that an addition rarely waits for the one before.
     rests: Vec<Rest>,
     /// Whether the products of two words may be added in 16 bits.
-    is_by_twos: bool,
+    adds_two_words: bool,
 }
 
 /// Four codes to be added to one word of one row.
@@ -53,63 +53,72 @@ impl Split {
             let kept = (i16::from(a) + i16::from(b)).clamp(-128, 128) - i16::from(a);
             *out = [a, kept as i8];
         }
+
+        // First try the faster form, in which two words are added in 16 bits.
         let mut by_twos = codes.clone();
         for halves in by_twos.as_chunks_mut::<2>().0.as_chunks_mut::<4>().0 {
-            *halves = [halves[0], halves[1], beside(halves[0], halves[2]), beside(halves[1], halves[3])];
+            let [a, b, c, d] = *halves;
+            *halves = [a, b, addable_part(a, c), addable_part(b, d)];
         }
-        Self::with(block, by_twos, true).or_else(|| Self::with(block, codes, false))
+        if let Some(split) = Self::with_rests(block, by_twos, true) {
+            return Some(split);
+        }
+        Self::with_rests(block, codes, false)
     }
 
-    /// These codes, and what they lack of the block.
-    fn with(block: Block<'_>, codes: AlignedBuf<i8>, is_by_twos: bool) -> Option<Self> {
+    /// These codes, and what they lack of the block. `None` if the rests are too many, or one could saturate.
+    fn with_rests(block: Block<'_>, codes: AlignedBuf<i8>, adds_two_words: bool) -> Option<Self> {
         let whole = block.codes.as_chunks::<4>().0;
         let kept = codes.as_chunks::<4>().0;
         let words = block.dim.div_ceil(4);
+        let words_per_rest = if adds_two_words { WORDS_PER_REST_OF_TWO } else { WORDS_PER_REST };
+        let max_rests = block.rows * words / words_per_rest;
+
         let mut rests = Vec::new();
-        let most = block.rows * words / if is_by_twos { WORDS_PER_REST_OF_TWO } else { WORDS_PER_REST };
         for word in 0..words {
             for row in 0..block.rows {
                 let at = row * block.stride / 4 + word;
                 if whole[at] != kept[at] {
                     let rest: [i8; 4] = std::array::from_fn(|i| whole[at][i] - kept[at][i]);
                     let saturates = |&[a, b]: &[i8; 2]| (i16::from(a) + i16::from(b)).abs() > 128;
-                    if rests.len() == most || rest.as_chunks().0.iter().any(saturates) {
+                    if rests.len() == max_rests || rest.as_chunks().0.iter().any(saturates) {
                         return None;
                     }
                     rests.push(Rest { row: row as u8, word: word as u16, codes: bytemuck::cast(rest) });
                 }
             }
         }
-        Some(Self { codes, rests, is_by_twos })
+        Some(Self { codes, rests, adds_two_words })
     }
 }
 
 /// As much of the second pair as may be added to the first in 16 bits.
 #[inline(always)]
-fn beside(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
+fn addable_part(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
     let [a, b] = first.map(i16::from);
     let [c, d] = second.map(i16::from);
     let low = -128 - a.min(0) - b.min(0);
     let high = 128 - a.max(0) - b.max(0);
     let c = c.max(low).min(high);
-    [c as i8, d.max(low - c.min(0)).min(high - c.max(0)) as i8]
+    let d = d.max(low - c.min(0)).min(high - c.max(0));
+    [c as i8, d as i8]
 }
 
 /// The arguments of [`times`], for a token's `vectorize`. As that is a call, the loops are compiled once for each level
 /// and not for each sink. A closure might be compiled without the instruction set.
-pub(super) struct Times<'a, S>(
-    pub(super) S,
-    pub(super) Block<'a>,
-    pub(super) &'a [u8],
-    pub(super) &'a mut Dots,
-);
+pub(super) struct SplitProduct<'a, S> {
+    pub(super) simd: S,
+    pub(super) left: Block<'a>,
+    pub(super) panel: &'a [u8],
+    pub(super) dots: &'a mut Dots,
+}
 
-impl<S: Madd> pulp::NullaryFnOnce for Times<'_, S> {
+impl<S: Madd> pulp::NullaryFnOnce for SplitProduct<'_, S> {
     type Output = ();
 
     #[inline(always)]
     fn call(self) {
-        times(self.0, self.1, self.2, self.3);
+        times(self.simd, self.left, self.panel, self.dots);
     }
 }
 
@@ -118,19 +127,22 @@ impl<S: Madd> pulp::NullaryFnOnce for Times<'_, S> {
 pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
     // A single row waits for memory either way.
     let split = if left.rows > 1 { left.split.get_or_init(|| Split::of(left)).as_ref() } else { None };
-    let Some(Split { codes, rests, is_by_twos }) = split else {
-        return narrow::times(simd, left, panel, dots);
+    let Some(Split { codes, rests, adds_two_words }) = split else {
+        return widen::times(simd, left, panel, dots);
     };
+
+    let columns = left.dim.next_multiple_of(if *adds_two_words { 8 } else { 4 });
     // Panels start on a cache line, so they can be read as vectors in place.
-    let vectors: &[[S::Words; 2]] =
-        bytemuck::cast_slice(&panel[..left.dim.next_multiple_of(if *is_by_twos { 8 } else { 4 }) * SIDE]);
+    let vectors: &[[S::Words; 2]] = bytemuck::cast_slice(&panel[..columns * SIDE]);
     // As many rows at a time as leave their sums in registers.
-    match (S::LANES, is_by_twos) {
+    match (S::LANES, adds_two_words) {
         (8, false) => in_steps::<S, 4, 1>(simd, Block { codes, ..left }, vectors, dots),
         (8, true) => in_steps::<S, 4, 2>(simd, Block { codes, ..left }, vectors, dots),
         (_, false) => in_steps::<S, 8, 1>(simd, Block { codes, ..left }, vectors, dots),
         (_, true) => in_steps::<S, 8, 2>(simd, Block { codes, ..left }, vectors, dots),
     }
+
+    // Add the products of the sparse rest.
     let words: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
     for rest in rests {
         let dots = &mut dots[usize::from(rest.row) % SIDE];
@@ -153,11 +165,11 @@ fn in_steps<S: Madd, const R: usize, const W: usize>(
     let steps = left.rows.div_ceil(R);
     let bytes = size_of_val(vectors);
     for (number, first) in (0..left.rows).step_by(R).enumerate() {
-        // With few rows memory sets the pace, so every step fetches its share of the next panel.
+        // With few rows memory is the bottleneck, so every step fetches its share of the next panel.
         let ahead = if (2..=4).contains(&steps) {
-            Ahead { start: bytes + number * bytes / steps, pace: QUAD_BYTES / steps }
+            Prefetch { start: bytes + number * bytes / steps, stride: QUAD_BYTES / steps }
         } else {
-            Ahead { start: AHEAD, pace: QUAD_BYTES }
+            Prefetch { start: AHEAD, stride: QUAD_BYTES }
         };
         match left.rows - first {
             1 => step::<S, 1, W>(simd, left, first, vectors, ahead, dots),
@@ -168,11 +180,11 @@ fn in_steps<S: Madd, const R: usize, const W: usize>(
     }
 }
 
-/// What a step prefetches: `pace` bytes for each four columns, from `start` bytes after the beginning of the panel.
+/// What a step prefetches: `stride` bytes for each four columns, from `start` bytes after the beginning of the panel.
 #[derive(Clone, Copy)]
-struct Ahead {
+struct Prefetch {
     start: usize,
-    pace: usize,
+    stride: usize,
 }
 
 /// `R` rows from `first` on, with two vectors of `W` words of the panel at a time. Rows after the last are the block's
@@ -184,7 +196,7 @@ fn step<S: Madd, const R: usize, const W: usize>(
     left: Block<'_>,
     first: usize,
     vectors: &[[S::Words; 2]],
-    ahead: Ahead,
+    ahead: Prefetch,
     dots: &mut Dots,
 ) {
     let parts = SIDE / (2 * S::LANES);
@@ -193,21 +205,23 @@ fn step<S: Madd, const R: usize, const W: usize>(
     for (row, words) in rows.iter_mut().zip(left.words::<R>(first, vectors.len() / parts)) {
         *row = &words.as_chunks().0[..steps.len()];
     }
+
     for part in 0..parts {
         let mut sums = [[S::Words::zeroed(); 2]; R];
         for r in 0..R {
             sums[r] = [load::<S>(&left.starts[first + r], 0); 2];
         }
-        let mut wanted = ahead.start + part * ahead.pace / 2;
+
+        let mut prefetch_at = ahead.start + part * ahead.stride / 2;
         for (q, quads) in (0..steps.len()).zip(steps.clone()) {
             let mut panel = [[S::Words::zeroed(); 2]; W];
             for w in 0..W {
                 panel[w] = quads[w * parts + part];
-                prefetch(&vectors[0], wanted);
+                prefetch(&vectors[0], prefetch_at);
                 if S::LANES == 16 {
-                    prefetch(&vectors[0], wanted + ahead.pace / 2);
+                    prefetch(&vectors[0], prefetch_at + ahead.stride / 2);
                 }
-                wanted += ahead.pace;
+                prefetch_at += ahead.stride;
             }
             for r in 0..R {
                 for v in 0..2 {
@@ -219,6 +233,7 @@ fn step<S: Madd, const R: usize, const W: usize>(
                 }
             }
         }
+
         for r in 0..R {
             for v in 0..2 {
                 store::<S>(&mut dots[first + r], 2 * part + v, sums[r][v]);

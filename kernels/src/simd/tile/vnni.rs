@@ -119,11 +119,12 @@ fn multiply<S: Dpbusd, const R: usize, const V: usize>(
     first: usize,
     dots: &mut Dots,
 ) -> usize {
-    simd.run(Rows::<S, R, V> { simd, left, panel, first, dots });
+    simd.run(RowsProduct::<S, R, V> { simd, left, panel, first, dots });
     R
 }
 
-struct Rows<'a, S, const R: usize, const V: usize> {
+/// The arguments of [`multiply`], for [`Dpbusd::run`].
+struct RowsProduct<'a, S, const R: usize, const V: usize> {
     simd: S,
     left: Block<'a>,
     panel: &'a [u8],
@@ -131,7 +132,7 @@ struct Rows<'a, S, const R: usize, const V: usize> {
     dots: &'a mut Dots,
 }
 
-impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_, S, R, V> {
+impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for RowsProduct<'_, S, R, V> {
     type Output = ();
 
     #[inline(always)]
@@ -140,11 +141,13 @@ impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_,
         let Self { simd, left, panel, first, dots } = self;
         let quads: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
         let rows = left.words::<R>(first, quads.len());
+
         for part in 0..SIDE / (V * S::LANES) {
             let mut sums = [[simd.splat(0); V]; R];
             for r in 0..R {
                 sums[r] = [simd.splat(left.starts[first + r][0]); V];
             }
+
             for (q, quad) in quads.iter().enumerate() {
                 let mut vectors = [simd.splat(0); V];
                 for v in 0..V {
@@ -163,6 +166,7 @@ impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_,
                     }
                 }
             }
+
             for (dots, sums) in dots[first..].iter_mut().zip(sums) {
                 dots[part * V * S::LANES..][..V * S::LANES].copy_from_slice(bytemuck::cast_slice(&sums));
             }

@@ -5,14 +5,15 @@
 //! is too quick for that to pay. The constants are rough nanoseconds on the scale of the scan's model. The choice
 //! depends on the input alone, and no answer depends on it.
 
-use super::judge::wants;
 use super::prefix::PrefixFilter;
 use super::probe::Probe;
 use super::signatures::{SignatureFilter, SignatureProbe};
+use super::verify::wants;
 use crate::exact::{Comparison, ExactRows};
 use crate::platform::isa::Level;
 use crate::sparse::columns::Vocabulary;
-use crate::sparse::scan::{Index, LANES, Side};
+use crate::sparse::max_row_len;
+use crate::sparse::scan::{LANES, ScanIndex, ScanSide};
 use crate::sparse::sets::Planes;
 use crate::sparse::variant::{Explanation, Wants};
 use crate::types::{
@@ -32,29 +33,50 @@ const TERM_NS: f64 = 1.0;
 const CANDIDATE_NS: f64 = 20.0;
 /// One entry of a candidate.
 const SCORE_NS: f64 = 1.0;
-/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if
-/// it is unused.
-const LEAST_GAIN: f64 = 4.0;
-/// The sample is one left row in 32, up to this many.
-const SAMPLE_ROWS: usize = 256;
-/// With signatures: a posting, a comparison of two signatures, and an entry of two rows that are merged.
+
+/// Reading a posting of the signature filter.
 const POSTING_NS: f64 = 1.0;
+/// Comparing two signatures.
 const SIGNATURE_NS: f64 = 12.0;
+/// One entry of two rows that are merged.
 const MERGE_NS: f64 = 2.0;
 /// The least that the other methods spend on an entry where there are too many columns for the cache.
 const NUMBERING_NS: f64 = 40.0;
 /// The least mean size of the sets for which signatures are tried.
 const LONG_SET: usize = 16;
 
+/// With more columns, the planes of a block no longer fit the second-level cache.
+const MAX_CACHED_PLANES: usize = 4_096;
+/// Factors of [`Planes::counting_ns`] for planes that fit that cache, and for those that do not.
+const CACHED_PLANES_FACTOR: f64 = 0.8;
+const UNCACHED_PLANES_FACTOR: f64 = 1.5;
+/// Lowers the ratio of sizes that a threshold demands, because a block holds rows of several sizes.
+const SIZE_RATIO_SLACK: f64 = 0.9;
+
+/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if
+/// it is unused.
+const MIN_GAIN: f64 = 4.0;
+/// The gain that is demanded over bit planes is 1 at a threshold of 1, and rises with this slope as that falls.
+const GAIN_SLOPE: f64 = 10.0;
+
+/// One left row in this many is sampled, up to [`MAX_SAMPLE_ROWS`].
+const SAMPLE_ONE_IN: usize = 32;
+const MAX_SAMPLE_ROWS: usize = 256;
+/// About the most entries in a sample of the columns.
+const SAMPLE_ENTRIES: usize = 1 << 20;
+/// 1/φ, and a prime near 2³²/φ. Their multiples spread evenly.
+const GOLDEN_RATIO: f64 = 0.618_033_988_749_895;
+const GOLDEN_RATIO_U32: u32 = 0x9E37_79B1;
+
 /// A method, with what choosing it has built.
-pub(super) enum Choice<'a> {
+pub(super) enum JoinChoice<'a> {
     Scan,
     Prefix(PrefixFilter<'a>),
     Signatures(Box<SignatureFilter<'a>>),
     Planes(Vocabulary),
 }
 
-/// Of the methods that were considered.
+/// The estimates of the methods that were considered.
 #[derive(Default)]
 pub(super) struct Estimates {
     scan: Option<Explanation>,
@@ -72,13 +94,12 @@ pub(crate) fn check_method(pairs: &Pairs<'_>, options: &SparseJoinOptions) -> Re
             got: Metric::Cosine,
         }),
         (Some(BitPlanes), _) => {
-            let got = Vocabulary::of(pairs.right()).len().max(longest(pairs.left()));
+            let got = Vocabulary::of(pairs.right()).len().max(max_row_len(pairs.left()));
             let limit = Planes::MAX_COLUMNS;
-            if got <= limit {
-                Ok(())
-            } else {
-                Err(KernelError::TooLarge { what: "columns of bit planes", got, limit })
+            if got > limit {
+                return Err(KernelError::TooLarge { what: "columns of bit planes", got, limit });
             }
+            Ok(())
         }
         _ => Ok(()),
     }
@@ -91,46 +112,62 @@ pub(super) fn choose<'a>(
     options: &SparseJoinOptions,
     at_least: Decimal,
     cancellation: &Cancellation,
-) -> (Choice<'a>, Estimates) {
+) -> (JoinChoice<'a>, Estimates) {
     let right = pairs.right();
-    let entries = pairs.size().1;
-    let considers = |method, may_win: bool| options.method.map_or(may_win, |requested| requested == method);
+    let (_, entries) = pairs.size();
+    let considers = |method, may_win: bool| match options.method {
+        Some(requested) => requested == method,
+        None => may_win,
+    };
     let is_jaccard = options.similarity == Similarity::Jaccard;
-    let mut best = Choice::Scan;
+
+    let mut best = JoinChoice::Scan;
     let mut best_ns = f64::INFINITY;
     let mut estimates = Estimates::default();
 
     let are_long_sets = right.dim() as usize > Planes::MAX_COLUMNS && right.nnz() >= LONG_SET * right.rows();
     if considers(SparseJoinMethod::Signatures, is_jaccard && are_long_sets) {
         let filter = Box::new(SignatureFilter::new(level, pairs, at_least, cancellation));
-        best_ns = estimates.signatures.insert(estimate_signatures(level, pairs, &filter, cancellation)).ns;
-        best = Choice::Signatures(filter);
+        let work = estimate_signatures(level, pairs, &filter, cancellation);
+        best = JoinChoice::Signatures(filter);
         // The other methods have yet to number the columns.
-        best_ns -= NUMBERING_NS * entries as f64;
+        best_ns = work.ns - NUMBERING_NS * entries as f64;
+        estimates.signatures = Some(work);
         if best_ns < 0.0 || options.method.is_some() {
             return (best, estimates);
         }
     }
+
     let scan = estimates.scan.insert(explain_scan(level, pairs, options.similarity));
-    if considers(SparseJoinMethod::Scan, expected_ns(scan) < best_ns) {
-        (best, best_ns) = (Choice::Scan, expected_ns(scan));
+    let scan_ns = expected_ns(scan);
+    if considers(SparseJoinMethod::Scan, scan_ns < best_ns) {
+        best = JoinChoice::Scan;
+        best_ns = scan_ns;
     }
-    let fits_planes = || scan.dimensions.max(longest(pairs.left())) <= Planes::MAX_COLUMNS;
+
+    let fits_planes = || scan.dimensions.max(max_row_len(pairs.left())) <= Planes::MAX_COLUMNS;
     if considers(SparseJoinMethod::BitPlanes, is_jaccard && fits_planes()) {
-        let ns = *estimates.bit_planes_ns.insert(estimate_planes(pairs, scan.dimensions, at_least.to_f64()));
-        let is_usable = |vocabulary: &_| options.method.is_some() || Planes::are_compact(right, vocabulary);
-        if let Some(vocabulary) = (ns < best_ns).then(|| Vocabulary::of(right)).filter(is_usable) {
-            (best, best_ns) = (Choice::Planes(vocabulary), ns);
+        let ns = estimate_planes(pairs, scan.dimensions, at_least.to_f64());
+        estimates.bit_planes_ns = Some(ns);
+        if ns < best_ns {
+            let vocabulary = Vocabulary::of(right);
+            if options.method.is_some() || Planes::are_compact(right, &vocabulary) {
+                best = JoinChoice::Planes(vocabulary);
+                best_ns = ns;
+            }
         }
     }
+
     // Near a threshold of 1, a filter costs little more than building it, so it is tried against quick planes too.
-    let gain = LEAST_GAIN.min(1.0 + 10.0 * (1.0 - at_least.to_f64()));
-    let may_win = may_pay(expected_ns(scan), entries) && best_ns > gain * ENTRY_NS * entries as f64;
+    let gain = MIN_GAIN.min(1.0 + GAIN_SLOPE * (1.0 - at_least.to_f64()));
+    let may_win = may_pay(scan_ns, entries) && best_ns > gain * ENTRY_NS * entries as f64;
     if considers(SparseJoinMethod::PrefixFilter, may_win) {
         let filter = PrefixFilter::new(&comparison(pairs), options.similarity, at_least, cancellation);
-        if estimates.prefix_filter.insert(estimate(level, &filter, cancellation)).ns < best_ns {
-            best = Choice::Prefix(filter);
+        let work = estimate(level, &filter, cancellation);
+        if work.ns < best_ns {
+            best = JoinChoice::Prefix(filter);
         }
+        estimates.prefix_filter = Some(work);
     }
     (best, estimates)
 }
@@ -143,15 +180,19 @@ pub(crate) fn explain(
     at_least: Decimal,
     cancellation: &Cancellation,
 ) -> SparseJoinExplanation {
-    let (choice, Estimates { scan, prefix_filter, signatures, bit_planes_ns }) =
-        choose(level, pairs, options, at_least, cancellation);
-    let (scan, factor) = scan.map_or_else(|| sample_scan(level, pairs), |scan| (scan, 1));
+    let (choice, estimates) = choose(level, pairs, options, at_least, cancellation);
+    let Estimates { scan, prefix_filter, signatures, bit_planes_ns } = estimates;
+    let (scan, factor) = match scan {
+        Some(scan) => (scan, 1),
+        None => sample_scan(level, pairs),
+    };
+
     SparseJoinExplanation {
         method: match choice {
-            Choice::Scan => SparseJoinMethod::Scan,
-            Choice::Prefix(_) => SparseJoinMethod::PrefixFilter,
-            Choice::Signatures(_) => SparseJoinMethod::Signatures,
-            Choice::Planes(_) => SparseJoinMethod::BitPlanes,
+            JoinChoice::Scan => SparseJoinMethod::Scan,
+            JoinChoice::Prefix(_) => SparseJoinMethod::PrefixFilter,
+            JoinChoice::Signatures(_) => SparseJoinMethod::Signatures,
+            JoinChoice::Planes(_) => SparseJoinMethod::BitPlanes,
         },
         scan_variant: scan.variant.name(),
         scan_products: scan.meetings.saturating_mul(factor.into()),
@@ -164,32 +205,39 @@ pub(crate) fn explain(
 
 /// The scan of one column in this many. Numbering all columns would take far longer than a join by signatures.
 fn sample_scan(level: Level, pairs: &Pairs<'_>) -> (Explanation, u32) {
-    let factor = (pairs.size().1 >> 20) as u32 + 1;
+    let (_, entries) = pairs.size();
+    let factor = (entries / SAMPLE_ENTRIES) as u32 + 1;
+    let max_hash = u32::MAX / factor;
+    let is_sampled = |column: &&u32| column.wrapping_mul(GOLDEN_RATIO_U32) <= max_hash;
     let sample = |rows: &SparseBatch<'_>| {
         let mut indptr = vec![0];
         let mut indices = Vec::new();
-        let last = u32::MAX / factor;
         for row in 0..rows.rows() {
-            indices.extend(rows.row(row).0.iter().filter(|column| column.wrapping_mul(0x9E37_79B1) <= last));
+            indices.extend(rows.row(row).0.iter().filter(is_sampled));
             indptr.push(indices.len());
         }
         (indptr, indices)
     };
-    let left = sample(pairs.left());
-    let right = (!pairs.is_triangle()).then(|| sample(pairs.right()));
-    let right = right.as_ref().map(|(indptr, indices)| Side { indptr, indices, units: Vec::new() });
-    let left = Side { indptr: &left.0, indices: &left.1, units: Vec::new() };
-    (Index::explain(level, wants(Similarity::Jaccard), &left, right.as_ref()), factor)
-}
 
-fn longest(rows: &SparseBatch<'_>) -> usize {
-    rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0)
+    let (left_indptr, left_indices) = sample(pairs.left());
+    let left = ScanSide::without_values(&left_indptr, &left_indices);
+    let right = (!pairs.is_triangle()).then(|| sample(pairs.right()));
+    let right = right.as_ref().map(|(indptr, indices)| ScanSide::without_values(indptr, indices));
+    (ScanIndex::explain(level, wants(Similarity::Jaccard), &left, right.as_ref()), factor)
 }
 
 /// Multiples of the golden ratio spread evenly and follow no period of the rows.
 fn sample(rows: usize) -> impl ExactSizeIterator<Item = usize> {
-    (0..rows.div_ceil(32).min(SAMPLE_ROWS))
-        .map(move |n| (((n + 1) as f64 * 0.618_033_988_749_895).fract() * rows as f64) as usize)
+    let len = rows.div_ceil(SAMPLE_ONE_IN).min(MAX_SAMPLE_ROWS);
+    (0..len).map(move |n| {
+        let fraction = ((n + 1) as f64 * GOLDEN_RATIO).fract();
+        (fraction * rows as f64) as usize
+    })
+}
+
+/// Scales a count in the [`sample`] of this many rows to all of them.
+fn extrapolate(count: usize, rows: usize) -> f64 {
+    count as f64 * rows as f64 / sample(rows).len().max(1) as f64
 }
 
 /// Planes count the pairs whose sizes allow the threshold, and those in the same blocks.
@@ -198,14 +246,15 @@ fn estimate_planes(pairs: &Pairs<'_>, columns: usize, at_least: f64) -> f64 {
         |rows: &SparseBatch<'_>| Vec::from_iter(sample(rows.rows()).map(|row| rows.row_len(row) as f64));
     let left = sizes(pairs.left());
     let right = sizes(pairs.right());
+
     let rows = pairs.right().rows();
     let of_row = |&a: &f64| {
-        let near = right.iter().filter(|&&b| a.min(b) >= 0.9 * at_least * a.max(b)).count();
+        let near = right.iter().filter(|&&b| a.min(b) >= SIZE_RATIO_SLACK * at_least * a.max(b)).count();
         Planes::counting_ns(rows * near / right.len().max(1), a)
     };
     let mean = left.iter().map(of_row).sum::<f64>() / left.len().max(1) as f64;
-    // With many columns, the planes of a block no longer fit the second-level cache.
-    let scale = if columns <= 4_096 { 0.8 } else { 1.5 };
+
+    let scale = if columns <= MAX_CACHED_PLANES { CACHED_PLANES_FACTOR } else { UNCACHED_PLANES_FACTOR };
     Planes::building_ns(pairs.right()) + scale * mean * pairs.count() as f64 / rows.max(1) as f64
 }
 
@@ -221,9 +270,11 @@ fn estimate_signatures(
     let mut merged = 0;
     for i in sample(left.rows()).take_while(|_| !cancellation.is_cancelled()) {
         let found = filter.candidates(level, &mut probe, i).len();
-        (candidates, merged) = (candidates + found, merged + found * left.row_len(i));
+        candidates += found;
+        merged += found * left.row_len(i);
     }
-    let all = |count: usize| count as f64 * left.rows() as f64 / sample(left.rows()).len().max(1) as f64;
+
+    let all = |count| extrapolate(count, left.rows());
     PrefixFilterEstimate {
         postings: all(probe.lookup.postings) as u64,
         candidates: all(candidates) as u64,
@@ -240,17 +291,19 @@ pub(crate) fn explain_scan(level: Level, pairs: &Pairs<'_>, similarity: Similari
 
 /// The same for any rows. It reads no values.
 pub(crate) fn survey<'a, B: ExactRows>(level: Level, job: &Comparison<'a, B>, wants: Wants) -> Explanation {
-    let side = |rows: &'a B| Side { indptr: rows.indptr(), indices: rows.indices(), units: Vec::new() };
-    Index::explain(level, wants, &side(job.left), (!job.triangle).then(|| side(job.right)).as_ref())
+    let side = |rows: &'a B| ScanSide::without_values(rows.indptr(), rows.indices());
+    let right = if job.triangle { None } else { Some(side(job.right)) };
+    ScanIndex::explain(level, wants, &side(job.left), right.as_ref())
 }
 
+/// The time of the scan's fastest variant.
 pub(crate) fn expected_ns(scan: &Explanation) -> f64 {
     scan.expected_ns.iter().fold(f64::INFINITY, |least, &(_, ns)| least.min(ns))
 }
 
 /// Whether to build filters over this many entries.
 pub(crate) fn may_pay(scan_ns: f64, entries: usize) -> bool {
-    scan_ns > LEAST_GAIN * ENTRY_NS * entries as f64
+    scan_ns > MIN_GAIN * ENTRY_NS * entries as f64
 }
 
 /// The work of probing all left rows and scoring their candidates.
@@ -270,7 +323,8 @@ pub(crate) fn estimate(
         candidates += found.len();
         scored += found.iter().map(|&j| filter.right.row_len(j as usize)).sum::<usize>();
     }
-    let all = |count: usize| count as f64 * rows as f64 / sample(rows).len().max(1) as f64;
+
+    let all = |count| extrapolate(count, rows);
     let work = probe.work;
     let probing = all(entries) * ENTRY_NS
         + all(work.lists) * LIST_NS

@@ -6,12 +6,13 @@ use std::ops::{ControlFlow, Range};
 
 use rayon::ThreadPool;
 
-use super::Join;
+use super::SparseJoin;
 use crate::exact::SetThreshold;
 use crate::platform::isa::Level;
 use crate::platform::pool::install;
 use crate::sparse::scan::Tasks;
-use crate::sparse::sets::{Goal, packed};
+use crate::sparse::sets::SetGoal;
+use crate::sparse::sets::packed::PackedSearch;
 use crate::types::{BitPairs, Cancellation, Decimal, Pairs, ScoredPair, SparseJoinOptions};
 
 /// Pairs that a chunk aims at: 4 MiB.
@@ -21,7 +22,7 @@ const MAX_TASKS_PER_THREAD: usize = 32;
 /// Takes the next pairs in ascending order, and may stop the join.
 type ChunkSink<'a> = &'a mut dyn FnMut(Vec<ScoredPair>) -> ControlFlow<()>;
 
-/// Passes the pairs of sparse rows that score `at_least` to `give`.
+/// Passes the pairs of sparse rows that score `at_least` to `sink`.
 pub(crate) fn sparse_join(
     level: Level,
     pool: &ThreadPool,
@@ -29,36 +30,36 @@ pub(crate) fn sparse_join(
     options: &SparseJoinOptions,
     at_least: Decimal,
     cancellation: &Cancellation,
-    give: ChunkSink<'_>,
+    sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
-    let join = install(pool, || Join::new(level, pairs, options, at_least, cancellation));
-    in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), give)
+    let join = install(pool, || SparseJoin::new(level, pairs, options, at_least, cancellation));
+    in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), sink)
 }
 
-/// Passes the pairs of packed rows that meet the threshold to `give`.
+/// Passes the pairs of packed rows that meet the threshold to `sink`.
 pub(crate) fn bit_join(
     level: Option<Level>,
     pool: &ThreadPool,
     pairs: BitPairs<'_>,
     threshold: SetThreshold,
     cancellation: &Cancellation,
-    give: ChunkSink<'_>,
+    sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
     let BitPairs { left, right, triangle, skip_empty_rows } = pairs;
-    let goal = Goal::join(threshold, triangle);
-    let search = install(pool, || packed::Search::new(level, right, left, goal, cancellation));
+    let goal = SetGoal::join(threshold, triangle);
+    let search = install(pool, || PackedSearch::new(level, right, left, goal, cancellation));
 
     let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, cancellation);
     let run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
-    in_chunks(pool, tasks.count(), &run, give)
+    in_chunks(pool, tasks.count(), &run, sink)
 }
 
-/// Runs this many tasks of a join, a few at a time, and passes their pairs to `give`.
+/// Runs this many tasks of a join, a few at a time, and passes their pairs to `sink`.
 fn in_chunks(
     pool: &ThreadPool,
     count: usize,
     run: &(dyn Fn(Range<usize>) -> Vec<ScoredPair> + Sync),
-    give: ChunkSink<'_>,
+    sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
     let mut first = 0;
     let mut tasks_per_thread = 1;
@@ -66,12 +67,13 @@ fn in_chunks(
         let tasks = first..count.min(first + tasks_per_thread * pool.current_num_threads());
         first = tasks.end;
         let chunk = install(pool, || run(tasks));
+
         // Larger chunks keep the threads busier, and smaller ones need less memory.
         tasks_per_thread = match chunk.len() {
             ..CHUNK_PAIRS => (tasks_per_thread * 2).min(MAX_TASKS_PER_THREAD),
             _ => tasks_per_thread.div_ceil(2),
         };
-        give(chunk)?;
+        sink(chunk)?;
     }
     ControlFlow::Continue(())
 }

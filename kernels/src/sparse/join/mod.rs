@@ -1,33 +1,37 @@
-//! Pairs of sparse rows above a threshold, by the method that `choice.rs` expects to be fastest.
+//! Pairs of sparse rows above a threshold.
 //!
-//! Three methods only propose candidates, which `judge.rs` decides and scores: the scan of `sparse/scan`, the prefix
-//! filter that `prefix.rs` builds and `probe.rs` reads, and for long sets `signatures.rs`. The bit planes of
-//! `sparse/sets` find Jaccard indices by themselves.
+//! 1. [`choice`] picks the method that it expects to be fastest.
+//! 2. The method proposes candidates for each left row: the all-pairs [`scan`](super::scan), the prefix filter that
+//!    [`prefix`] builds and [`probe`] reads, or for long sets [`signatures`].
+//! 3. [`verify`] decides each candidate exactly, and scores it.
+//! 4. [`chunks`] passes the pairs on, a few tasks at a time.
+//!
+//! A fourth method, the bit planes of [`sets`](super::sets), finds exact Jaccard indices and needs no verification.
 
 pub(crate) mod choice;
 mod chunks;
-mod judge;
 pub(crate) mod prefix;
 mod prefix_table;
 pub(crate) mod probe;
 mod signatures;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod verify;
 
 use std::ops::Range;
 
 use rayon::prelude::*;
 
-use self::choice::{Choice, choose};
+use self::choice::{JoinChoice, choose};
 pub(crate) use self::choice::{check_method, explain, explain_scan};
 pub(crate) use self::chunks::{bit_join, sparse_join};
-use self::judge::{Cosines, Filter, Found, Jaccards, Spread};
 use self::prefix::PrefixFilter;
 use self::probe::Probe;
 use self::signatures::{SignatureFilter, SignatureProbe};
+use self::verify::{CosineVerifier, JaccardVerifier, ScatteredRow, VerifiedPairs, Verifier};
 use super::columns::Vocabulary;
-use super::scan::{Index, Scratch, Tasks, index, is_small, walk};
-use super::sets::{Goal, Planes, SparseQueries};
+use super::scan::{ScanIndex, ScanScratch, Tasks, index, is_small, walk};
+use super::sets::{NearestSets, Planes, SetGoal, SparseQueries};
 use crate::exact::SetThreshold;
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
@@ -36,43 +40,71 @@ use crate::types::{
 };
 
 /// A prepared join. Its tasks are consecutive left rows, and can be run a few at a time.
-pub(crate) struct Join<'a> {
+pub(crate) struct SparseJoin<'a> {
     level: Level,
     pairs: &'a Pairs<'a>,
-    method: Method<'a>,
+    method: JoinMethod<'a>,
     /// The empty right rows, if they are to be paired with empty left rows.
     empty_rows: Vec<u32>,
     tasks: Tasks,
     cancellation: &'a Cancellation,
 }
 
-enum Method<'a> {
-    Filter(Box<Source<'a>>, Judge<'a>),
-    Planes(Planes, Vocabulary, SetThreshold),
+enum JoinMethod<'a> {
+    Filtered { source: Box<CandidateSource<'a>>, verifier: AnyVerifier<'a> },
+    Planes { planes: Planes, vocabulary: Vocabulary, threshold: SetThreshold },
+}
+
+impl<'a> JoinMethod<'a> {
+    /// Builds what the chosen method still lacks.
+    fn new(
+        level: Level,
+        choice: JoinChoice<'a>,
+        pairs: &'a Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        cancellation: &Cancellation,
+    ) -> Self {
+        let source = match choice {
+            JoinChoice::Scan => CandidateSource::Scan(index(level, pairs, verify::wants(similarity))),
+            JoinChoice::Prefix(filter) => CandidateSource::Prefix(filter),
+            JoinChoice::Signatures(filter) => CandidateSource::Signatures(filter),
+            JoinChoice::Planes(vocabulary) => {
+                let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), cancellation);
+                let threshold = SetThreshold::new(BitMetric::Jaccard, Some(at_least.into()));
+                return Self::Planes { planes, vocabulary, threshold };
+            }
+        };
+        let verifier = match similarity {
+            Similarity::Cosine => AnyVerifier::Cosine(CosineVerifier::new(pairs, at_least)),
+            Similarity::Jaccard => AnyVerifier::Jaccard(JaccardVerifier::new(pairs, at_least)),
+        };
+        Self::Filtered { source: Box::new(source), verifier }
+    }
 }
 
 /// Where candidates come from.
-enum Source<'a> {
-    Scan(Index),
+enum CandidateSource<'a> {
+    Scan(ScanIndex),
     Prefix(PrefixFilter<'a>),
     Signatures(Box<SignatureFilter<'a>>),
 }
 
-enum Judge<'a> {
-    Cosines(Cosines<'a>),
-    Jaccards(Jaccards<'a>),
+enum AnyVerifier<'a> {
+    Cosine(CosineVerifier<'a>),
+    Jaccard(JaccardVerifier<'a>),
 }
 
 /// Buffers that the tasks of one thread reuse.
 #[derive(Default)]
-struct Buffers {
-    scan: Scratch,
+struct JoinBuffers {
+    scan: ScanScratch,
     probe: Probe,
     signatures: SignatureProbe,
-    spread: Spread,
+    scattered: ScatteredRow,
 }
 
-impl<'a> Join<'a> {
+impl<'a> SparseJoin<'a> {
     /// `at_least` stands in for the threshold of the options.
     pub(crate) fn new(
         level: Level,
@@ -83,34 +115,18 @@ impl<'a> Join<'a> {
     ) -> Self {
         let (rows, entries) = pairs.size();
         // Small joins run on the caller's thread, and choosing would take as long as the scan.
-        let is_scan = options.method.is_none() && is_small(rows, entries);
-        let judged = |source| {
-            let judge = match options.similarity {
-                Similarity::Cosine => Judge::Cosines(Cosines::new(pairs, at_least)),
-                Similarity::Jaccard => Judge::Jaccards(Jaccards::new(pairs, at_least)),
-            };
-            Method::Filter(Box::new(source), judge)
-        };
-        let method = match if is_scan {
-            Choice::Scan
+        let choice = if options.method.is_none() && is_small(rows, entries) {
+            JoinChoice::Scan
         } else {
             choose(level, pairs, options, at_least, cancellation).0
-        } {
-            Choice::Scan => judged(Source::Scan(index(level, pairs, judge::wants(options.similarity)))),
-            Choice::Prefix(filter) => judged(Source::Prefix(filter)),
-            Choice::Signatures(filter) => judged(Source::Signatures(filter)),
-            Choice::Planes(vocabulary) => {
-                let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), cancellation);
-                Method::Planes(
-                    planes,
-                    vocabulary,
-                    SetThreshold::new(BitMetric::Jaccard, Some(at_least.into())),
-                )
-            }
         };
-        let pairs_empty_rows = options.similarity == Similarity::Jaccard && !options.skip_empty_rows;
-        let empty_rows =
-            empty_rows(pairs.right(), 0..if pairs_empty_rows { pairs.right().rows() } else { 0 }).collect();
+        let method = JoinMethod::new(level, choice, pairs, options.similarity, at_least, cancellation);
+
+        let empty_rows = if options.similarity == Similarity::Jaccard && !options.skip_empty_rows {
+            empty_rows(pairs.right(), 0..pairs.right().rows()).collect()
+        } else {
+            Vec::new()
+        };
         let tasks = Tasks::begin(rows, entries, pairs.is_triangle(), cancellation);
         Self { level, pairs, method, empty_rows, tasks, cancellation }
     }
@@ -123,63 +139,86 @@ impl<'a> Join<'a> {
     /// The pairs of some tasks, ascending.
     pub(crate) fn run(&self, tasks: Range<usize>) -> Vec<ScoredPair> {
         match &self.method {
-            Method::Filter(source, judge) => self.filter(source, judge, tasks),
-            Method::Planes(planes, vocabulary, threshold) => {
-                self.tasks.together(tasks, self.cancellation, |rows| {
-                    let left = self.pairs.left();
-                    let goal = Goal::join(*threshold, self.pairs.is_triangle());
-                    let has_partners =
-                        |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
-                    let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();
-                    let queries = SparseQueries(left, vocabulary);
-                    planes
-                        .search(Some(self.level), (&queries, &chosen), goal, self.cancellation, |found| {
-                            found.into_pairs()
-                        })
-                        .concat()
-                })
+            JoinMethod::Filtered { source, verifier } => self.run_filtered(source, verifier, tasks),
+            JoinMethod::Planes { planes, vocabulary, threshold } => {
+                let run = |rows| self.find_in_planes(planes, vocabulary, *threshold, rows);
+                self.tasks.together(tasks, self.cancellation, run)
             }
         }
     }
 
-    fn filter(&self, source: &Source<'_>, judge: &Judge<'_>, tasks: Range<usize>) -> Vec<ScoredPair> {
-        let run = |buffers: &mut Buffers, task: usize| {
+    /// The pairs of some left rows, ascending.
+    fn find_in_planes(
+        &self,
+        planes: &Planes,
+        vocabulary: &Vocabulary,
+        threshold: SetThreshold,
+        rows: Range<usize>,
+    ) -> Vec<ScoredPair> {
+        let left = self.pairs.left();
+        let has_partners = |&row: &usize| !left.row(row).0.is_empty() || !self.empty_rows.is_empty();
+        let chosen: Vec<u32> = rows.filter(has_partners).map(|row| row as u32).collect();
+
+        let queries = SparseQueries { rows: left, vocabulary };
+        let goal = SetGoal::join(threshold, self.pairs.is_triangle());
+        let found = planes.search(
+            Some(self.level),
+            &queries,
+            &chosen,
+            goal,
+            self.cancellation,
+            NearestSets::into_pairs,
+        );
+        found.concat()
+    }
+
+    fn run_filtered(
+        &self,
+        source: &CandidateSource<'_>,
+        verifier: &AnyVerifier<'_>,
+        tasks: Range<usize>,
+    ) -> Vec<ScoredPair> {
+        let run = |buffers: &mut JoinBuffers, task: usize| {
             let rows = self.tasks.rows(task);
-            let mut found = match judge {
-                Judge::Cosines(judge) => self.find(source, judge, rows.clone(), buffers),
-                Judge::Jaccards(judge) => self.find(source, judge, rows.clone(), buffers),
+            let mut found = match verifier {
+                AnyVerifier::Cosine(verifier) => self.find(source, verifier, rows.clone(), buffers),
+                AnyVerifier::Jaccard(verifier) => self.find(source, verifier, rows.clone(), buffers),
             };
             self.add_empty_rows(rows, &mut found);
             found.sort_by_key(|pair| (pair.left, pair.right));
             self.tasks.finish(task, self.cancellation);
             found
         };
+
         match tasks.len() {
             0 => Vec::new(),
-            1 => run(&mut Buffers::default(), tasks.start),
-            _ => tasks.into_par_iter().map_init(Buffers::default, run).collect::<Vec<_>>().concat(),
+            1 => run(&mut JoinBuffers::default(), tasks.start),
+            _ => tasks.into_par_iter().map_init(JoinBuffers::default, run).collect::<Vec<_>>().concat(),
         }
     }
 
-    fn find<F: Filter>(
+    /// The pairs of some left rows that share a column, in no particular order.
+    fn find<V: Verifier>(
         &self,
-        source: &Source<'_>,
-        judge: &F,
+        source: &CandidateSource<'_>,
+        verifier: &V,
         rows: Range<usize>,
-        buffers: &mut Buffers,
+        buffers: &mut JoinBuffers,
     ) -> Vec<ScoredPair> {
-        let mut found = Found::new(judge, &mut buffers.spread);
+        let mut found = VerifiedPairs::new(verifier, &mut buffers.scattered);
         match source {
-            Source::Scan(index) => {
+            CandidateSource::Scan(index) => {
                 walk(self.level, index, rows, self.cancellation, &mut buffers.scan, &mut found)
             }
-            Source::Signatures(filter) => {
+            CandidateSource::Signatures(filter) => {
                 for i in rows.take_while(|_| !self.cancellation.is_cancelled()) {
                     let candidates = filter.candidates(self.level, &mut buffers.signatures, i);
-                    candidates.iter().for_each(|&j| found.judge(i, j as usize, None));
+                    for &j in candidates {
+                        found.verify(i, j as usize, None);
+                    }
                 }
             }
-            Source::Prefix(filter) => {
+            CandidateSource::Prefix(filter) => {
                 let right = self.pairs.right();
                 for i in rows.take_while(|_| !self.cancellation.is_cancelled()) {
                     let candidates = buffers.probe.candidates(self.level, filter, i);
@@ -189,7 +228,9 @@ impl<'a> Join<'a> {
                         prefetch(&right.indices()[start], 0);
                         prefetch(&right.values()[start], 0);
                     }
-                    candidates.iter().for_each(|&j| found.judge(i, j as usize, None));
+                    for &j in candidates {
+                        found.verify(i, j as usize, None);
+                    }
                 }
             }
         }

@@ -14,13 +14,17 @@ use crate::platform::prefetch::prefetch;
 use crate::types::{Cancellation, Decimal, Pairs, SparseBatch};
 
 /// One row in this many is sampled.
-const SAMPLE: usize = 16;
+const SAMPLE_ONE_IN: usize = 16;
 /// A column is frequent if the sample has it so often.
 const FREQUENT: u8 = 4;
 /// Bits of a signature for each column in which similar sets may differ. With fewer, too many flips would cancel.
 const BITS_PER_DIFFERENCE: usize = 4;
+/// Words of a signature that are compared at once, and the fewest that it has.
+const STEP_WORDS: usize = 4;
+/// 2⁶⁴/φ, for Fibonacci hashing.
+const HASH_FACTOR: u64 = 0x9E37_79B9_7F4A_7C15;
 /// Rows of one task.
-const PART: usize = 256;
+const ROWS_PER_TASK: usize = 256;
 /// A threshold of 1, in the units of a [`Decimal`].
 const ONE: u64 = 10_000;
 
@@ -30,7 +34,8 @@ struct AtLeast(u64);
 
 impl AtLeast {
     fn prefix_len(self, size: usize) -> usize {
-        (size + 1 - (size as u64 * self.0).div_ceil(ONE) as usize).min(size)
+        let min_shared = (size as u64 * self.0).div_ceil(ONE) as usize;
+        (size + 1 - min_shared).min(size)
     }
 
     /// Whether two sets with `sizes` elements in total reach the threshold if they differ in `differing` elements.
@@ -42,7 +47,7 @@ impl AtLeast {
     /// A power of two, so that a longer signature folds into a shorter one.
     fn signature_words(self, size: usize) -> usize {
         let differing = (2 * size as u64 * (ONE - self.0) / (ONE + self.0)) as usize;
-        (BITS_PER_DIFFERENCE * differing / 64 + 1).next_power_of_two().max(4)
+        (BITS_PER_DIFFERENCE * differing / 64 + 1).next_power_of_two().max(STEP_WORDS)
     }
 }
 
@@ -51,9 +56,9 @@ struct Frequencies(Vec<u8>);
 
 impl Frequencies {
     fn of(rows: &SparseBatch<'_>) -> Self {
-        let len = 2 * rows.nnz() / SAMPLE + 1;
+        let len = 2 * rows.nnz() / SAMPLE_ONE_IN + 1;
         let mut counts = vec![0_u8; len];
-        for row in (0..rows.rows()).filter(|&row| hash(row as u32, SAMPLE) == 0) {
+        for row in (0..rows.rows()).filter(|&row| hash(row as u32, SAMPLE_ONE_IN) == 0) {
             for &column in rows.row(row).0 {
                 let count = &mut counts[hash(column, len) as usize];
                 *count = count.saturating_add(1);
@@ -71,22 +76,26 @@ impl Frequencies {
             *next = column;
             len += usize::from(count(column) < FREQUENT);
         }
-        if let Some(last) = prefix[len..].len().checked_sub(1) {
+
+        let missing = prefix.len() - len;
+        if missing > 0 {
             let keys = columns.iter().map(|&column| u64::from(count(column)) << 32 | u64::from(column));
             let mut frequent: Vec<u64> = keys.filter(|key| key >> 32 >= FREQUENT.into()).collect();
-            frequent.select_nth_unstable(last);
-            prefix[len..].iter_mut().zip(frequent).for_each(|(next, key)| *next = key as u32);
+            frequent.select_nth_unstable(missing - 1);
+            for (next, key) in prefix[len..].iter_mut().zip(frequent) {
+                *next = key as u32;
+            }
         }
     }
 }
 
 /// A slice for each row.
-struct Ragged<T> {
+struct RowSlices<T> {
     starts: Vec<usize>,
     items: AlignedBuf<T>,
 }
 
-impl<T: bytemuck::Pod + Send> Ragged<T> {
+impl<T: bytemuck::Pod + Send> RowSlices<T> {
     /// `fill` is given the columns of a row, and `len(columns)` zeros.
     fn of(
         rows: &SparseBatch<'_>,
@@ -95,14 +104,19 @@ impl<T: bytemuck::Pod + Send> Ragged<T> {
         cancellation: &Cancellation,
     ) -> Self {
         let mut starts = vec![0; rows.rows() + 1];
-        (0..rows.rows()).for_each(|row| starts[row + 1] = starts[row] + len(rows.row(row).0.len()));
+        for row in 0..rows.rows() {
+            starts[row + 1] = starts[row] + len(rows.row(row).0.len());
+        }
+
         let mut items = AlignedBuf::zeroed(starts[rows.rows()]);
         let mut rest = &mut items[..];
         let slices: Vec<_> =
             starts.windows(2).filter_map(|row| rest.split_off_mut(..row[1] - row[0])).collect();
-        let slices =
-            slices.into_par_iter().enumerate().with_min_len(PART).filter(|_| !cancellation.is_cancelled());
-        slices.for_each(|(row, slice)| fill(rows.row(row).0, slice));
+        slices.into_par_iter().enumerate().with_min_len(ROWS_PER_TASK).for_each(|(row, slice)| {
+            if !cancellation.is_cancelled() {
+                fill(rows.row(row).0, slice);
+            }
+        });
         Self { starts, items }
     }
 
@@ -121,27 +135,31 @@ impl<T: bytemuck::Pod + Send> Ragged<T> {
 
 /// The prefix and the signature of each row.
 struct Sketches {
-    prefixes: Ragged<u32>,
-    signatures: Ragged<u64>,
+    prefixes: RowSlices<u32>,
+    signatures: RowSlices<u64>,
 }
 
 fn write_signature(columns: &[u32], signature: &mut [u64]) {
     let last_word = signature.len() - 1;
     for &column in columns {
-        let hash = u64::from(column).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let hash = u64::from(column).wrapping_mul(HASH_FACTOR);
         signature[(hash >> 32) as usize & last_word] ^= 1 << (hash >> 58);
     }
 }
 
+/// The Hamming distance of two signatures, with the longer one folded to the length of the shorter.
 #[inline(always)]
 fn differing_bits(a: &[u64], b: &[u64]) -> usize {
     let (short, long) = if a.len() <= b.len() { (a, b) } else { (b, a) };
-    let short = short.as_chunks::<4>().0;
-    let long = long.as_chunks::<4>().0;
+    let short = short.as_chunks::<STEP_WORDS>().0;
+    let long = long.as_chunks::<STEP_WORDS>().0;
+
     let mut count = 0;
     for (mut at, mut words) in short.iter().copied().enumerate() {
         while let Some(others) = long.get(at) {
-            words.iter_mut().zip(others).for_each(|(word, other)| *word ^= other);
+            for (word, other) in words.iter_mut().zip(others) {
+                *word ^= other;
+            }
             at += short.len();
         }
         count += words.iter().map(|word| word.count_ones() as usize).sum::<usize>();
@@ -183,9 +201,10 @@ impl<'a> SignatureFilter<'a> {
             )
         };
         let sketches = |rows| Sketches {
-            prefixes: Ragged::of(rows, |size| at_least.prefix_len(size), prefix, cancellation),
-            signatures: Ragged::of(rows, |size| at_least.signature_words(size), signature, cancellation),
+            prefixes: RowSlices::of(rows, |size| at_least.prefix_len(size), prefix, cancellation),
+            signatures: RowSlices::of(rows, |size| at_least.signature_words(size), signature, cancellation),
         };
+
         let left = (!pairs.is_triangle()).then(|| sketches(pairs.left()));
         let right = sketches(pairs.right());
         let table = PrefixTable::new(&right.prefixes.items, &right.prefixes.starts, cancellation);
@@ -197,12 +216,17 @@ impl<'a> SignatureFilter<'a> {
         let left = self.left.as_ref().unwrap_or(&self.right);
         let candidates =
             self.table.sharing_rows(&mut probe.lookup, left.prefixes.row(i), self.pairs.first_partner(i));
+
         let size = self.pairs.left().row(i).0.len();
         let signature = left.signatures.row(i);
-        let mut kept = 0;
         let starts = self.pairs.right().indptr();
         let signatures = self.right.signatures.rows();
-        candidates.iter().for_each(|&j| prefetch(signatures(j as usize), 0));
+        for &j in candidates.iter() {
+            prefetch(signatures(j as usize), 0);
+        }
+
+        // Keep those whose size and signature both allow the threshold.
+        let mut kept = 0;
         compiled_for(
             Some(level),
             #[inline(always)]
@@ -218,6 +242,7 @@ impl<'a> SignatureFilter<'a> {
                 }
             },
         );
+
         probe.signatures += candidates.len();
         &candidates[..kept]
     }

@@ -3,15 +3,12 @@
 use std::ops::ControlFlow;
 
 use super::*;
-use crate::exact::Comparison;
 use crate::types::SparseJoinMethod::{BitPlanes, PrefixFilter as Prefix, Scan, Signatures};
-use crate::{
-    ConflictClass, ConflictInput, Control, Isa, KernelError, Kernels, Threads, Threshold, Thresholds,
-};
+use crate::{Control, Isa, KernelError, Kernels, Threads, Threshold};
 
 /// Rows of up to `longest` small integers of both signs. Low columns are common, and half of the rows are edited copies
 /// of earlier ones, this many scores are high and some lie exactly on a round threshold.
-fn rows(count: usize, longest: u64, columns: u64, stride: u32) -> SparseBatch<'static> {
+pub(crate) fn rows(count: usize, longest: u64, columns: u64, stride: u32) -> SparseBatch<'static> {
     let mut state = 1u64;
     let mut below = |n: u64| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -70,7 +67,7 @@ fn options(similarity: Similarity, at_least: &str) -> SparseJoinOptions {
     SparseJoinOptions::new(similarity, at_least.parse::<Threshold>().unwrap())
 }
 
-fn every_backend() -> Vec<Kernels> {
+pub(crate) fn every_backend() -> Vec<Kernels> {
     let on = |isa| [1, 3].map(|threads| Kernels::new(isa, Threads::from_count(threads)).unwrap());
     Isa::available().into_iter().flat_map(on).collect()
 }
@@ -224,30 +221,4 @@ fn a_method_that_cannot_join_the_rows_is_refused() {
     };
     assert!(error(Similarity::Cosine, Signatures).ends_with("not defined for the metric cosine"));
     assert!(error(Similarity::Jaccard, BitPlanes).ends_with("exceeds the limit 65535"));
-}
-
-#[test]
-fn conflicting_pairs_are_those_of_the_conflict_matrix() {
-    let batch = rows(200, 6, 60, 1);
-    let thresholds = Thresholds::default();
-    let job = Comparison { left: &batch, right: &batch, triangle: true, keys: None };
-    let mut expected =
-        crate::conflict::reference::matrix::conflict_matrix(&job, &thresholds, Cancellation::NONE)
-            .pairs()
-            .to_vec();
-    expected.retain(|pair| pair.class == ConflictClass::Conflicting);
-    let rules: std::collections::BTreeSet<_> = expected.iter().map(|pair| pair.rule.number()).collect();
-    assert_eq!(Vec::from_iter(rules), [4, 5, 7]);
-    let input = ConflictInput::all_pairs((&batch).into(), None).unwrap();
-    let cancellation = Cancellation::default();
-    for kernels in every_backend() {
-        assert!(kernels.conflicting_pairs(&input, &thresholds).unwrap().value == expected, "{kernels:?}");
-        if let Some(level) = Level::open(kernels.isa()) {
-            let filters = crate::conflict::join::filters(&job, &thresholds, &cancellation);
-            let found = kernels.install(|| {
-                crate::conflict::join::classify(level, &job, &thresholds, &filters, &cancellation)
-            });
-            assert!(found == expected, "{kernels:?}");
-        }
-    }
 }

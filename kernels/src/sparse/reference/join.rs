@@ -6,19 +6,19 @@ use crate::exact::{FloatPair, PairView, SquaredNorm, jaccard_at_least};
 use crate::types::sparse_score::{intersect, score};
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
 
-/// Passes the pairs that score `at_least` to `give`, one left row at a time.
+/// Passes the pairs that score `at_least` to `sink`, one left row at a time.
 pub(crate) fn sparse_join(
     pairs: &Pairs<'_>,
     options: &SparseJoinOptions,
     at_least: Decimal,
     cancellation: &Cancellation,
-    give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
+    sink: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
     for row in cancellation.rows(pairs.left().rows()) {
         if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
             continue;
         }
-        give(of_row(pairs, row, options.similarity, at_least))?;
+        sink(of_row(pairs, row, options.similarity, at_least))?;
     }
     ControlFlow::Continue(())
 }
@@ -44,7 +44,7 @@ pub(crate) fn scored(
 ) -> Option<ScoredPair> {
     let (a, b) = (pairs.left().row(i), pairs.right().row(j));
     let matches = intersect(a.0, b.0);
-    let listed = match similarity {
+    let passes = match similarity {
         _ if a.0.is_empty() || b.0.is_empty() => {
             // Two zero rows have the Jaccard index 1; any other score of a zero row is 0.
             similarity == Similarity::Jaccard && a.0.len() == b.0.len()
@@ -60,7 +60,11 @@ pub(crate) fn scored(
             jaccard_at_least(shared, (a.0.len() + b.0.len()) as u64 - shared, at_least)
         }
     };
+    if !passes {
+        return None;
+    }
+
     #[expect(clippy::cast_possible_truncation, reason = "batches have at most u32::MAX rows")]
     let (left, right) = (i as u32, j as u32);
-    listed.then(|| ScoredPair { left, right, score: score(similarity.into(), a, b, matches) })
+    Some(ScoredPair { left, right, score: score(similarity.into(), a, b, matches) })
 }

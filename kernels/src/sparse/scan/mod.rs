@@ -1,8 +1,13 @@
-//! All pairs of sparse rows: what `all_pairs`, `all_pairs_scores` and `conflict_matrix` share.
+//! All pairs of sparse rows: what joins, `all_pairs_scores` and `conflict_matrix` share.
 //!
-//! `batches.rs` and `index.rs` prepare the right rows once; `sums.rs` computes dot products and shared positions of one
-//! left row with a block of right rows; `walk.rs` walks the left rows and hands what was computed to a
-//! [`Consumer`]. Sums are in f32 and only ever a filter, or a score with a stated bound; counts are exact.
+//! 1. [`batches`] scales the rows to unit length. `index::build` makes their [`index`](mod@index) in the form that
+//!    [`variant`](super::variant) chooses; [`direct`] is a shortcut for a few rows of small dimension.
+//! 2. [`tasks`] divides the left rows, and [`walk`](mod@walk) takes each task through the blocks of right rows.
+//! 3. For a left row and a block, [`sums`] computes the dot products and shared positions of the dense dimensions, and
+//!    [`lists`] adds those of the others.
+//! 4. A [`Consumer`] receives them.
+//!
+//! Sums are in f32 and only ever a filter, or a score within [`cosine_error`]. Counts are exact.
 
 mod batches;
 mod direct;
@@ -13,9 +18,9 @@ mod tasks;
 mod walk;
 
 pub(crate) use batches::{index, row_lens};
-pub(crate) use index::{Index, Side};
+pub(crate) use index::{ScanIndex, ScanSide};
 pub(crate) use tasks::{Tasks, is_small};
-pub(crate) use walk::{Consumer, Scratch, scan, walk};
+pub(crate) use walk::{Consumer, ScanScratch, scan, walk};
 
 use super::variant::Wants;
 
@@ -25,7 +30,9 @@ const CHUNK: usize = 64;
 const WORD: usize = 64;
 
 /// Unit roundoff of f32.
-const UNIT: f64 = 1.0 / (1u64 << 24) as f64;
+const UNIT_ROUNDOFF: f64 = 1.0 / (1u64 << 24) as f64;
+/// From this many shared positions on, an f32 sum has no useful bound.
+const UNBOUNDED_FROM: usize = 1 << 23;
 
 /// A bound on |computed − exact| for a cosine computed from `shared` positions at most.
 ///
@@ -37,8 +44,8 @@ const UNIT: f64 = 1.0 / (1u64 << 24) as f64;
 /// ≤ γₘ₊₄. Infinite from 2²³ positions on: nothing is known then.
 pub(crate) fn cosine_error(shared: usize) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "below 2^23 + 4 where it is used")]
-    let n = (shared.min(1 << 23) + 4) as f64 * UNIT;
-    if shared < 1 << 23 { n / (1.0 - n) } else { f64::INFINITY }
+    let n = (shared.min(UNBOUNDED_FROM) + 4) as f64 * UNIT_ROUNDOFF;
+    if shared < UNBOUNDED_FROM { n / (1.0 - n) } else { f64::INFINITY }
 }
 
 /// Each row times the reciprocal of its norm, in f64, rounded once.
@@ -55,13 +62,14 @@ pub(crate) fn units(indptr: &[usize], values: &[f32], roots: impl IntoIterator<I
 /// Pairs decided at once.
 pub(crate) const LANES: usize = 16;
 
-/// The next values, filled up with zeros.
+/// The next values, padded with zeros.
 #[inline(always)]
 pub(crate) fn take<T: Copy + Default>(rest: &mut &[T]) -> [T; LANES] {
     if let Some((group, after)) = rest.split_first_chunk() {
         *rest = after;
         return *group;
     }
+
     let mut group = [T::default(); LANES];
     group[..rest.len()].copy_from_slice(rest);
     *rest = &[];

@@ -1,14 +1,14 @@
-//! Dot products and shared positions of one left row with one block of right rows: dense dimensions
-//! from the tile and the masks, the others by inverted lists.
+//! Dot products and shared positions of left rows with a block of right rows in the dense dimensions, from the tile and
+//! the masks.
 
 use pulp::Simd;
 
 use super::CHUNK;
-use super::index::Block;
+use super::index::ScanBlock;
 use crate::platform::isa::Level;
 
 /// Right rows whose counts are in registers at once.
-const COUNTED: usize = 32;
+const ROWS_IN_REGISTERS: usize = 32;
 
 /// One chunk of dot products over the dense dimensions: Σ weight · column.
 #[inline(always)]
@@ -30,6 +30,7 @@ fn tile_in_registers<S: Simd, const SUMS: usize>(
     let width = CHUNK / S::F32_LANES;
     let (columns, _) = S::as_simd_f32s(chunk);
     let (dots, _) = S::as_mut_simd_f32s(&mut dots[..]);
+
     for (part, dots) in dots.as_chunks_mut::<SUMS>().0.iter_mut().enumerate() {
         let mut sums = [simd.splat_f32s(0.0); SUMS];
         for &(place, weight) in dense {
@@ -46,7 +47,13 @@ fn tile_in_registers<S: Simd, const SUMS: usize>(
 /// Shared dense positions of several left rows with a block, from chunk `first` on.
 ///
 /// The counts of each row stand `stride` apart.
-pub(super) fn count_masks(level: Level, masks: &[&[u64]], block: &Block, first: usize, counts: &mut [u32]) {
+pub(super) fn count_masks(
+    level: Level,
+    masks: &[&[u64]],
+    block: &ScanBlock,
+    first: usize,
+    counts: &mut [u32],
+) {
     let count = CountMasks { masks, block, first, counts };
     match level {
         #[cfg(target_arch = "x86_64")]
@@ -59,7 +66,7 @@ pub(super) fn count_masks(level: Level, masks: &[&[u64]], block: &Block, first: 
 
 struct CountMasks<'a> {
     masks: &'a [&'a [u64]],
-    block: &'a Block,
+    block: &'a ScanBlock,
     first: usize,
     counts: &'a mut [u32],
 }
@@ -70,19 +77,20 @@ impl CountMasks<'_> {
         let Self { masks, block, first, counts } = self;
         let words = masks.first().map_or(1, |mask| mask.len());
         let stride = block.stride();
+
         for (number, chunk) in block.masks.chunks_exact(words * CHUNK).enumerate().skip(first) {
             let (chunk, _) = chunk.as_chunks::<CHUNK>();
             for (row, mask) in masks.iter().enumerate() {
                 let counts = &mut counts[row * stride + number * CHUNK..][..CHUNK];
-                for (half, counts) in counts.as_chunks_mut::<COUNTED>().0.iter_mut().enumerate() {
-                    let mut sums = [0u64; COUNTED];
+                for (half, counts) in counts.as_chunks_mut::<ROWS_IN_REGISTERS>().0.iter_mut().enumerate() {
+                    let mut sums = [0u64; ROWS_IN_REGISTERS];
                     for (&word, right) in mask.iter().zip(chunk) {
-                        let right = &right[half * COUNTED..][..COUNTED];
-                        for lane in 0..COUNTED {
+                        let right = &right[half * ROWS_IN_REGISTERS..][..ROWS_IN_REGISTERS];
+                        for lane in 0..ROWS_IN_REGISTERS {
                             sums[lane] += u64::from((word & right[lane]).count_ones());
                         }
                     }
-                    for lane in 0..COUNTED {
+                    for lane in 0..ROWS_IN_REGISTERS {
                         #[expect(clippy::cast_possible_truncation, reason = "at most the dense dimensions")]
                         {
                             counts[lane] = sums[lane] as u32;

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::types::Cancellation;
 
-/// Most left rows of one task, and least.
-const ROWS_PER_TASK: (usize, usize) = (128, 8);
+const MIN_ROWS_PER_TASK: usize = 8;
+const MAX_ROWS_PER_TASK: usize = 128;
 /// Tasks that a batch is cut into where its rows are few: by its size alone, never by the number of threads.
 const TASKS: usize = 64;
 /// Entries of a batch that is not worth a second thread.
@@ -13,7 +13,7 @@ const FEW_ENTRIES: usize = 32_768;
 
 /// Whether a batch is one task, which runs on the caller's thread: waking another would take longer.
 pub(crate) fn is_small(left_rows: usize, entries: usize) -> bool {
-    left_rows <= ROWS_PER_TASK.0 && entries <= FEW_ENTRIES
+    left_rows <= MAX_ROWS_PER_TASK && entries <= FEW_ENTRIES
 }
 
 /// Ranges of consecutive left rows.
@@ -27,9 +27,9 @@ impl Tasks {
     /// Also restarts the progress.
     pub(crate) fn begin(rows: usize, entries: usize, triangle: bool, cancellation: &Cancellation) -> Self {
         let step = if is_small(rows, entries) {
-            ROWS_PER_TASK.0
+            MAX_ROWS_PER_TASK
         } else {
-            rows.div_ceil(TASKS).clamp(ROWS_PER_TASK.1, ROWS_PER_TASK.0)
+            rows.div_ceil(TASKS).clamp(MIN_ROWS_PER_TASK, MAX_ROWS_PER_TASK)
         };
         let tasks = Self { rows, step, triangle };
         cancellation.begin(tasks.work_from(0));
@@ -60,12 +60,15 @@ impl Tasks {
         run: impl FnOnce(Range<usize>) -> T,
     ) -> T {
         let result = run(tasks.start * self.step..(tasks.end * self.step).min(self.rows));
-        tasks.for_each(|task| self.finish(task, cancellation));
+        for task in tasks {
+            self.finish(task, cancellation);
+        }
         result
     }
 
     /// Progress counts rows, weighted in a triangle by the partners that they have.
     fn work_from(&self, row: usize) -> u64 {
-        ((self.rows - row) as u64).pow(if self.triangle { 2 } else { 1 })
+        let remaining = (self.rows - row) as u64;
+        if self.triangle { remaining.pow(2) } else { remaining }
     }
 }

@@ -4,16 +4,16 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-use super::index::{Block, Index};
+use super::index::{ScanBlock, ScanIndex};
 use super::{CHUNK, Tasks, Wants, lists, sums};
 use crate::platform::isa::Level;
 use crate::sparse::variant::Variant;
 use crate::types::Cancellation;
 
 /// Accumulators of the left rows that share a pass over the tile and the masks of a block.
-const GROUP: usize = 65_536;
+const GROUP_ACCUMULATORS: usize = 65_536;
 
-/// What becomes of dot products (of unit rows) and shared positions.
+/// Receives the dot products (of unit rows) and shared positions.
 pub(crate) trait Consumer {
     /// What is computed; the slices of what is not are empty.
     const WANTS: Wants;
@@ -29,13 +29,13 @@ pub(crate) trait Consumer {
     );
 
     /// Left row `i` with right row `j`, which share `count` ≥ 1 positions; `j` ascends. Other right rows share none,
-    /// and are not handed on. Never called where every pair is wanted.
+    /// and are not passed on. Never called where every pair is wanted.
     fn touched(&mut self, _i: usize, _j: usize, _dot: f32, _count: u32) {}
 }
 
 /// Accumulators of one task.
 #[derive(Default)]
-pub(crate) struct Scratch {
+pub(crate) struct ScanScratch {
     dots: Vec<f32>,
     counts: Vec<u32>,
     touched: Vec<u32>,
@@ -45,10 +45,10 @@ pub(crate) struct Scratch {
 /// order; an error ends the walk early. `start` is given the rows of the task and whatever `parts` holds for it.
 pub(crate) fn scan<C, P, R, E>(
     level: Level,
-    index: &Index,
+    index: &ScanIndex,
     rows: usize,
     cancellation: &Cancellation,
-    parts: impl FnMut(Range<usize>) -> P,
+    mut parts: impl FnMut(Range<usize>) -> P,
     start: impl Fn(Range<usize>, P) -> C + Sync,
     finish: impl Fn(C) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E>
@@ -58,43 +58,43 @@ where
     R: Send,
     E: Send,
 {
-    let cut = Tasks::begin(rows, index.entries, index.triangle, cancellation);
-    let mut parts = parts;
-    let tasks: Vec<_> = (0..cut.count()).map(|task| (task, parts(cut.rows(task)))).collect();
-    let run = |scratch: &mut Scratch, (task, part): (usize, P)| {
-        let mut consumer = start(cut.rows(task), part);
-        walk(level, index, cut.rows(task), cancellation, scratch, &mut consumer);
-        cut.finish(task, cancellation);
+    let tasks = Tasks::begin(rows, index.entries, index.triangle, cancellation);
+    let jobs: Vec<_> = (0..tasks.count()).map(|task| (task, parts(tasks.rows(task)))).collect();
+    let run = |scratch: &mut ScanScratch, (task, part): (usize, P)| {
+        let mut consumer = start(tasks.rows(task), part);
+        walk(level, index, tasks.rows(task), cancellation, scratch, &mut consumer);
+        tasks.finish(task, cancellation);
         finish(consumer)
     };
-    if tasks.len() <= 1 {
-        return tasks.into_iter().map(|task| run(&mut Scratch::default(), task)).collect();
+
+    if jobs.len() <= 1 {
+        return jobs.into_iter().map(|task| run(&mut ScanScratch::default(), task)).collect();
     }
-    tasks.into_par_iter().map_init(Scratch::default, run).collect()
+    jobs.into_par_iter().map_init(ScanScratch::default, run).collect()
 }
 
 /// Walks the left rows of one task.
 pub(crate) fn walk(
     level: Level,
-    index: &Index,
+    index: &ScanIndex,
     rows: Range<usize>,
     cancellation: &Cancellation,
-    scratch: &mut Scratch,
+    scratch: &mut ScanScratch,
     consumer: &mut impl Consumer,
 ) {
-    level.dispatch(Task { level, index, rows, scratch, consumer, cancellation });
+    level.dispatch(ScanTask { level, index, rows, scratch, consumer, cancellation });
 }
 
-struct Task<'a, C> {
+struct ScanTask<'a, C> {
     level: Level,
-    index: &'a Index,
+    index: &'a ScanIndex,
     rows: Range<usize>,
-    scratch: &'a mut Scratch,
+    scratch: &'a mut ScanScratch,
     consumer: &'a mut C,
     cancellation: &'a Cancellation,
 }
 
-impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
+impl<C: Consumer> pulp::WithSimd for ScanTask<'_, C> {
     type Output = ();
 
     #[inline(always)]
@@ -108,35 +108,38 @@ impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
                 continue;
             }
             if index.variant == Variant::TouchedLists {
-                self.touch(block);
+                self.scan_touched(block);
             } else {
-                self.block(simd, block);
+                self.scan_block(simd, block);
             }
         }
     }
 }
 
-impl<C: Consumer> Task<'_, C> {
+impl<C: Consumer> ScanTask<'_, C> {
     /// The first row of a block that row `i` is paired with, counted from the block's first.
     #[inline(always)]
-    fn first_partner(&self, i: usize, block: &Block) -> usize {
+    fn first_partner(&self, i: usize, block: &ScanBlock) -> usize {
         if self.index.triangle { (i + 1).saturating_sub(block.first()) } else { 0 }
     }
 
     #[inline(always)]
-    fn is_own(&self, i: usize, block: &Block) -> bool {
+    fn is_own(&self, i: usize, block: &ScanBlock) -> bool {
         self.index.triangle && (block.first()..block.first() + block.rows()).contains(&i)
     }
 
+    /// Passes on the sums of every left row with every row of a block.
     #[inline(always)]
-    fn block<S: pulp::Simd>(&mut self, simd: S, block: &Block) {
+    fn scan_block<S: pulp::Simd>(&mut self, simd: S, block: &ScanBlock) {
         let stride = block.stride();
         let dense = !block.tile.is_empty() || !block.masks.is_empty();
-        let group = if dense { (GROUP / stride).max(1) } else { 1 };
-        let scratch = group.min(self.rows.len()) * stride;
-        let grow = |wanted: bool, len: usize| if wanted { len.max(scratch) } else { 0 };
+        let group = if dense { (GROUP_ACCUMULATORS / stride).max(1) } else { 1 };
+
+        let needed = group.min(self.rows.len()) * stride;
+        let grow = |wanted: bool, len: usize| if wanted { len.max(needed) } else { 0 };
         self.scratch.dots.resize(grow(C::WANTS.dots, self.scratch.dots.len()), 0.0);
         self.scratch.counts.resize(grow(C::WANTS.counts, self.scratch.counts.len()), 0);
+
         let mut start = self.rows.start;
         while start < self.rows.end {
             let rows = start..(start + group).min(self.rows.end);
@@ -144,13 +147,14 @@ impl<C: Consumer> Task<'_, C> {
             if self.first_partner(rows.start, block) >= block.rows() {
                 continue;
             }
+
             if dense {
-                self.dense(simd, rows.clone(), block);
+                self.fill_dense(simd, rows.clone(), block);
             }
             for (place, i) in rows.enumerate() {
                 let first = self.first_partner(i, block);
                 if first < block.rows() {
-                    self.row(simd, i, block, place * stride, first, dense);
+                    self.finish_row(simd, i, block, place * stride, first, dense);
                 }
             }
         }
@@ -158,7 +162,7 @@ impl<C: Consumer> Task<'_, C> {
 
     /// Fills the accumulators of a group of rows with what the dense dimensions give.
     #[inline(always)]
-    fn dense<S: pulp::Simd>(&mut self, simd: S, rows: Range<usize>, block: &Block) {
+    fn fill_dense<S: pulp::Simd>(&mut self, simd: S, rows: Range<usize>, block: &ScanBlock) {
         let index = self.index;
         let stride = block.stride();
         let first = self.first_partner(rows.start, block) / CHUNK;
@@ -179,10 +183,19 @@ impl<C: Consumer> Task<'_, C> {
         }
     }
 
+    /// Adds the lists of row `i` to its accumulators, which begin at `at`, and passes them on from `first`.
     #[inline(always)]
-    fn row<S: pulp::Simd>(&mut self, simd: S, i: usize, block: &Block, at: usize, first: usize, dense: bool) {
+    fn finish_row<S: pulp::Simd>(
+        &mut self,
+        simd: S,
+        i: usize,
+        block: &ScanBlock,
+        at: usize,
+        first: usize,
+        dense: bool,
+    ) {
         let own = self.is_own(i, block);
-        let Scratch { dots, counts, .. } = &mut *self.scratch;
+        let ScanScratch { dots, counts, .. } = &mut *self.scratch;
         let mut dots = &mut dots[..];
         let mut counts = &mut counts[..];
         if C::WANTS.dots {
@@ -191,6 +204,8 @@ impl<C: Consumer> Task<'_, C> {
         if C::WANTS.counts {
             counts = &mut counts[at..at + block.stride()];
         }
+
+        // With dense dimensions, `fill_dense` has already initialised the accumulators.
         if !dense {
             if C::WANTS.dots {
                 dots[first..].fill(0.0);
@@ -199,30 +214,35 @@ impl<C: Consumer> Task<'_, C> {
                 counts[first..].fill(0);
             }
         }
-        let walks = self.index.walks(i);
+
+        let lookups = self.index.lookups(i);
         match (C::WANTS.dots, C::WANTS.counts) {
-            (true, true) => lists::add::<true, true>(block, walks, own, dots, counts),
-            (true, false) => lists::add::<true, false>(block, walks, own, dots, counts),
-            _ => lists::add::<false, true>(block, walks, own, dots, counts),
+            (true, true) => lists::add::<true, true>(block, lookups, own, dots, counts),
+            (true, false) => lists::add::<true, false>(block, lookups, own, dots, counts),
+            _ => lists::add::<false, true>(block, lookups, own, dots, counts),
         }
+
         let dots = if C::WANTS.dots { &mut dots[first..block.rows()] } else { dots };
         let counts = if C::WANTS.counts { &mut counts[first..block.rows()] } else { counts };
         self.consumer.segment(simd, i, block.first() + first, dots, counts);
     }
 
+    /// Passes on only the pairs that share a position.
     #[inline(always)]
-    fn touch(&mut self, block: &Block) {
-        let Scratch { dots, counts, touched } = &mut *self.scratch;
+    fn scan_touched(&mut self, block: &ScanBlock) {
+        let ScanScratch { dots, counts, touched } = &mut *self.scratch;
         dots.resize(if C::WANTS.dots { block.rows() } else { 0 }, 0.0);
         counts.resize(block.rows(), 0);
+
         for i in self.rows.clone() {
             let own = self.index.triangle && (block.first()..block.first() + block.rows()).contains(&i);
-            let walks = self.index.walks(i);
+            let lookups = self.index.lookups(i);
             if C::WANTS.dots {
-                lists::touch::<true>(block, walks, own, (dots, counts), touched);
+                lists::touch::<true>(block, lookups, own, dots, counts, touched);
             } else {
-                lists::touch::<false>(block, walks, own, (dots, counts), touched);
+                lists::touch::<false>(block, lookups, own, dots, counts, touched);
             }
+
             touched.sort_unstable();
             for &j in &*touched {
                 let dot = dots.get_mut(j as usize).map_or(0.0, std::mem::take);

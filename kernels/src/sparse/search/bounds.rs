@@ -25,6 +25,10 @@ use crate::types::{SparseMetric, Threshold};
 pub(super) const MAX_QUERY_LEN: usize = 1 << 28;
 pub(super) const FRACTION_BITS: u32 = 29;
 const ONE: f64 = (1 << FRACTION_BITS) as f64;
+/// Shrinks a [budget](Bounds::budget) by 1 %, which covers all rounding.
+const BUDGET_MARGIN: f64 = 0.99;
+/// The share of a threshold's budget that is skipped from the start. Using only a part keeps the intervals narrow.
+pub(super) const INITIAL_BUDGET_SHARE: f64 = 0.25;
 
 /// A value over the norm of its row, in fixed point.
 pub(super) fn fixed(value: f32, norm: f64) -> i32 {
@@ -66,16 +70,11 @@ impl Slack {
 
 impl<'a> Bounds<'a> {
     pub(super) fn new(corpus: &'a SparseCorpus<'a>, query: Row<'_>, metric: SparseMetric) -> Self {
-        let epsilon = 2.0 * f64::EPSILON * (corpus.max_len.max(query.0.len()) as f64 + 16.0)
-            + 3.0 * query.0.len() as f64 / ONE;
-        Self {
-            corpus,
-            norms: corpus.norms(),
-            metric,
-            len: query.0.len() as f64,
-            norm: magnitude(query.1),
-            epsilon,
-        }
+        let len = query.0.len();
+        let float_error = 2.0 * f64::EPSILON * (corpus.max_len.max(len) as f64 + 16.0);
+        let fixed_point_error = 3.0 * len as f64 / ONE;
+        let epsilon = float_error + fixed_point_error;
+        Self { corpus, norms: corpus.norms(), metric, len: len as f64, norm: magnitude(query.1), epsilon }
     }
 
     /// A row whose upper bound is below this does not meet the threshold.
@@ -100,13 +99,14 @@ impl<'a> Bounds<'a> {
     /// a Jaccard index of at most skipped / len. A margin of 1 % covers all rounding.
     pub(super) fn budget(&self, cutoff: f64) -> f64 {
         let square = self.norm * self.norm;
-        0.99 * match self.metric {
-            SparseMetric::L2 if -cutoff < 0.99 * square => square + cutoff,
+        let weight = match self.metric {
+            SparseMetric::L2 if -cutoff < BUDGET_MARGIN * square => square + cutoff,
             SparseMetric::Cosine if cutoff > 0.0 => cutoff * cutoff * square,
             SparseMetric::Dot if cutoff > 0.0 => (cutoff / self.norms.greatest).powi(2),
             SparseMetric::Jaccard if cutoff > 0.0 => cutoff * self.len,
             _ => 0.0,
-        }
+        };
+        BUDGET_MARGIN * weight
     }
 
     /// A row whose whole sum is below this cannot reach the cutoff, whatever its size. The argument is that of
@@ -132,7 +132,8 @@ impl<'a> Bounds<'a> {
     /// Lower and upper bound for a row with this whole sum. A greater sum gives greater bounds.
     #[inline]
     pub(super) fn interval(&self, row: u32, sum: i64) -> (f64, f64) {
-        self.around(row, if self.metric == SparseMetric::Jaccard { sum as f64 } else { sum as f64 / ONE })
+        let estimate = if self.metric == SparseMetric::Jaccard { sum as f64 } else { sum as f64 / ONE };
+        self.around(row, estimate)
     }
 
     /// The interval of a touched row, computed from the row itself instead of the lists.
@@ -142,8 +143,9 @@ impl<'a> Bounds<'a> {
         if self.metric == SparseMetric::Jaccard {
             return self.around(row, shared.count() as f64);
         }
-        let dot: f64 =
-            shared.map(|(i, j)| f64::from(query.1[i as usize]) * f64::from(values[j as usize])).sum();
+
+        let product = |(i, j): (u32, u32)| f64::from(query.1[i as usize]) * f64::from(values[j as usize]);
+        let dot: f64 = shared.map(product).sum();
         self.around(row, dot / (self.norm * self.norms.of_rows[row as usize]))
     }
 

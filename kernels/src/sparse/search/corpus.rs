@@ -6,9 +6,10 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::accumulator::Accumulator;
 use super::lists::InvertedLists;
-use super::sweep::{Sums, SweepIndex};
+use super::sweep::{SweepIndex, SweepSums};
 use crate::exact::SparseRefiner;
 use crate::sparse::columns::Vocabulary;
+use crate::sparse::max_row_len;
 use crate::sparse::sets::Planes;
 use crate::types::sparse_score::magnitude;
 use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
@@ -32,8 +33,8 @@ pub struct SparseCorpus<'a> {
     /// For dot products and for cosines.
     sweeps: [OnceLock<SweepIndex>; 2],
     planes: OnceLock<Planes>,
-    pub(super) accumulators: Buffers<Accumulator>,
-    pub(super) sums: Buffers<Box<Sums>>,
+    pub(super) accumulators: BufferPool<Accumulator>,
+    pub(super) sums: BufferPool<Box<SweepSums>>,
 }
 
 pub(super) struct Norms {
@@ -46,7 +47,7 @@ impl<'a> SparseCorpus<'a> {
         let vocabulary = Vocabulary::of(rows);
         Self {
             rows,
-            max_len: rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0),
+            max_len: max_row_len(rows),
             has_compact_planes: Planes::are_compact(rows, &vocabulary),
             vocabulary,
             lost_ns: AtomicU64::new(0),
@@ -55,8 +56,8 @@ impl<'a> SparseCorpus<'a> {
             lists: OnceLock::new(),
             sweeps: Default::default(),
             planes: OnceLock::new(),
-            accumulators: Buffers(Mutex::default()),
-            sums: Buffers(Mutex::default()),
+            accumulators: BufferPool(Mutex::default()),
+            sums: BufferPool(Mutex::default()),
         }
     }
 
@@ -98,7 +99,8 @@ impl<'a> SparseCorpus<'a> {
     pub(super) fn planes(&self, cancellation: &Cancellation) -> Result<&Planes, KernelError> {
         get_or_build(&self.planes, || {
             let planes = Planes::of_sparse(self.rows, &self.vocabulary, false, cancellation);
-            cancellation.check().map(|()| planes)
+            cancellation.check()?;
+            Ok(planes)
         })
     }
 
@@ -116,12 +118,17 @@ impl<'a> SparseCorpus<'a> {
     /// The methods that searches have used so far, for reports: "bit planes", "16-bit sweep" or "inverted index".
     #[must_use]
     pub fn methods_used(&self) -> Vec<&'static str> {
-        let methods = [
-            self.planes.get().map(|_| "bit planes"),
-            self.sweeps.iter().find_map(OnceLock::get).map(|_| "16-bit sweep"),
-            self.lists.get().map(|_| "inverted index"),
-        ];
-        methods.into_iter().flatten().collect()
+        let mut methods = Vec::new();
+        if self.planes.get().is_some() {
+            methods.push("bit planes");
+        }
+        if self.sweeps.iter().any(|index| index.get().is_some()) {
+            methods.push("16-bit sweep");
+        }
+        if self.has_lists() {
+            methods.push("inverted index");
+        }
+        methods
     }
 }
 
@@ -130,13 +137,17 @@ fn get_or_build<T>(
     slot: &OnceLock<T>,
     build: impl FnOnce() -> Result<T, KernelError>,
 ) -> Result<&T, KernelError> {
-    slot.get().map_or_else(|| build().map(|built| slot.get_or_init(|| built)), Ok)
+    if let Some(index) = slot.get() {
+        return Ok(index);
+    }
+    let built = build()?;
+    Ok(slot.get_or_init(|| built))
 }
 
 /// Idle buffers, kept so that a call does not pay for clearing them.
-pub(super) struct Buffers<B>(Mutex<Vec<B>>);
+pub(super) struct BufferPool<B>(Mutex<Vec<B>>);
 
-impl<B> Buffers<B> {
+impl<B> BufferPool<B> {
     /// Lends one, which `work` must leave cleared.
     pub(super) fn lend<T>(&self, new: impl FnOnce() -> B, work: impl FnOnce(&mut B) -> T) -> T {
         let idle = || self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,7 +4,8 @@
 //! * [`sweep`] computes a rough cosine or dot product of every row, which is faster where the lists are long.
 //! * [`Planes`](sets::Planes) count what every row shares with the query, for the Jaccard index.
 //!
-//! The first two are filters with proved bounds, and [`SparseRefiner`] ranks the rows that they leave.
+//! The first two are filters with proved bounds, and [`SparseRefiner`] ranks the rows that they leave. The [`corpus`]
+//! builds the index of a method when it is first used.
 
 mod accumulator;
 mod bounds;
@@ -24,8 +25,8 @@ use rayon::prelude::*;
 use self::accumulator::Accumulator;
 use self::bounds::MAX_QUERY_LEN;
 pub use self::corpus::SparseCorpus;
-use self::scan::Scan;
-use self::sweep::{Sums, Sweep};
+use self::scan::ListScan;
+use self::sweep::{Sweep, SweepSums};
 use super::{sets, task_len};
 use crate::exact::{SetThreshold, SparseRefiner};
 use crate::platform::isa::Level;
@@ -36,20 +37,23 @@ use crate::types::{
     BitMetric, Cancellation, KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold,
 };
 
-/// The most queries in one task.
-const SCANNED: usize = 16;
-const SWEPT: usize = 512;
+/// Queries in one task of the scan.
+const SCAN_TASK_QUERIES: usize = 16;
+/// The most queries in one task of a sweep.
+const SWEEP_TASK_QUERIES: usize = 512;
+/// The most candidates of a query that are prefetched.
+const PREFETCHED_ROWS: usize = 64;
 
 /// What a search wants: the `k` nearest rows that meet the threshold and are in the mask.
 #[derive(Clone, Copy)]
-pub(crate) struct Goal<'a> {
+pub(crate) struct SparseGoal<'a> {
     pub(crate) metric: SparseMetric,
     pub(crate) k: usize,
     pub(crate) threshold: Option<Threshold>,
     pub(crate) only: Option<&'a RowMask>,
 }
 
-impl Goal<'_> {
+impl SparseGoal<'_> {
     /// A search among all rows.
     pub(crate) fn new(metric: SparseMetric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
         Self { metric, k: k.unwrap_or(usize::MAX), threshold, only: None }
@@ -66,25 +70,34 @@ pub(crate) fn search(
     corpus: &SparseCorpus<'_>,
     queries: &SparseBatch<'_>,
     range: Range<usize>,
-    goal: Goal<'_>,
+    goal: SparseGoal<'_>,
     cancellation: &Cancellation,
 ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
-    if let Some(got) = range.clone().map(|query| queries.row(query).0.len()).find(|&len| len > MAX_QUERY_LEN)
-    {
+    let mut lens = range.clone().map(|query| queries.row(query).0.len());
+    if let Some(got) = lens.find(|&len| len > MAX_QUERY_LEN) {
         return Err(KernelError::TooLarge { what: "values in a query", got, limit: MAX_QUERY_LEN });
     }
     if goal.k == 0 || corpus.rows().rows() == 0 {
         return Ok(vec![Vec::new(); range.len()]);
     }
+
     cancellation.begin(range.len() as u64);
-    let search = Search { level, corpus, queries, goal, cancellation };
+    let search = SparseSearch { level, corpus, queries, goal, cancellation };
     let mut results = vec![None; range.len()];
+
     let chosen = plan::exhaustive_queries(corpus, queries, range.clone(), goal);
     if !chosen.is_empty() {
-        let found =
-            if goal.metric == SparseMetric::Jaccard { search.count(&chosen) } else { search.sweep(&chosen) };
-        chosen.iter().zip(found?).for_each(|(&query, found)| results[query as usize - range.start] = found);
+        let found = if goal.metric == SparseMetric::Jaccard {
+            search.count(&chosen)?
+        } else {
+            search.sweep(&chosen)?
+        };
+        for (&query, found) in chosen.iter().zip(found) {
+            results[query as usize - range.start] = found;
+        }
     }
+
+    // The scan answers the other queries, and those that a sweep gave up on.
     if results.contains(&None) {
         search.scan(range.start, &mut results)?;
     }
@@ -92,59 +105,63 @@ pub(crate) fn search(
 }
 
 /// The result of a query, or `None` while it is left to the scan.
-type Found = Option<Vec<Neighbor>>;
+type QueryResult = Option<Vec<Neighbor>>;
 
-struct Search<'a> {
+struct SparseSearch<'a> {
     level: Option<Level>,
     corpus: &'a SparseCorpus<'a>,
     queries: &'a SparseBatch<'a>,
-    goal: Goal<'a>,
+    goal: SparseGoal<'a>,
     cancellation: &'a Cancellation,
 }
 
-impl Search<'_> {
-    fn count(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
-        let Self { level, corpus, queries, goal: Goal { k, threshold, only, .. }, cancellation } = *self;
-        let goal = sets::Goal {
-            k,
-            threshold: SetThreshold::new(BitMetric::Jaccard, threshold),
-            only,
-            triangle: false,
-        };
-        let queries = sets::SparseQueries(queries, &corpus.vocabulary);
-        Ok(corpus.planes(cancellation)?.search(level, (&queries, chosen), goal, cancellation, |nearest| {
+impl SparseSearch<'_> {
+    /// Answers the chosen queries from bit planes.
+    fn count(&self, chosen: &[u32]) -> Result<Vec<QueryResult>, KernelError> {
+        let Self { level, corpus, queries, goal, cancellation } = *self;
+        let threshold = SetThreshold::new(BitMetric::Jaccard, goal.threshold);
+        let goal = sets::SetGoal { k: goal.k, threshold, only: goal.only, triangle: false };
+        let queries = sets::SparseQueries { rows: queries, vocabulary: &corpus.vocabulary };
+
+        let planes = corpus.planes(cancellation)?;
+        Ok(planes.search(level, &queries, chosen, goal, cancellation, |nearest| {
             cancellation.advance(1);
             Some(nearest.into_neighbors())
         }))
     }
 
-    fn sweep(&self, chosen: &[u32]) -> Result<Vec<Found>, KernelError> {
+    /// Answers those of the chosen queries for which 16 bits suffice.
+    fn sweep(&self, chosen: &[u32]) -> Result<Vec<QueryResult>, KernelError> {
         let Self { level, corpus, goal, cancellation, .. } = *self;
         let index = corpus.sweep_index(goal.metric, cancellation)?;
         let vocabulary = &corpus.vocabulary;
+
         let task = |chosen: &[u32]| {
             let queries: Vec<_> = chosen.iter().map(|&query| self.queries.row(query as usize)).collect();
-            let candidates = corpus.sums.lend(Sums::new, |sums| {
+            let candidates = corpus.sums.lend(SweepSums::new, |sums| {
                 Sweep { index, vocabulary, queries: &queries, goal, sums, cancellation }.run(level)
             });
             let open = queries.into_iter().zip(candidates).take_while(|_| !cancellation.is_cancelled());
-            open.map(|(query, rows)| Some(self.refine(query, &rows?)))
+            open.map(|(query, rows)| rows.map(|rows| self.refine(query, &rows)))
         };
-        let tasks = chosen.par_chunks(task_len(chosen.len(), SWEPT)).filter(|_| !cancellation.is_cancelled());
+        let tasks = chosen
+            .par_chunks(task_len(chosen.len(), SWEEP_TASK_QUERIES))
+            .filter(|_| !cancellation.is_cancelled());
         Ok(tasks.flat_map_iter(task).collect())
     }
 
     /// Fills in the missing results of the queries from `first` on.
-    fn scan(&self, first: usize, results: &mut [Found]) -> Result<(), KernelError> {
+    fn scan(&self, first: usize, results: &mut [QueryResult]) -> Result<(), KernelError> {
         let Self { corpus, queries, goal, cancellation, .. } = *self;
         let lists = corpus.lists(cancellation)?;
         let new = || Accumulator::new(corpus.rows().rows());
-        results.par_chunks_mut(SCANNED).enumerate().for_each(|(task, results)| {
+
+        results.par_chunks_mut(SCAN_TASK_QUERIES).enumerate().for_each(|(task, results)| {
             corpus.accumulators.lend(new, |accumulator| {
-                for (query, result) in (first + task * SCANNED..).zip(results) {
+                for (query, result) in (first + task * SCAN_TASK_QUERIES..).zip(results) {
                     if result.is_none() && !cancellation.is_cancelled() {
                         let query = queries.row(query);
-                        let rows = Scan::new(corpus, lists, accumulator, query, goal).candidates();
+                        let rows = ListScan::new(corpus, lists, accumulator, query, goal).candidates();
                         *result = Some(self.refine(query, &rows));
                     }
                 }
@@ -155,12 +172,13 @@ impl Search<'_> {
 
     fn refine(&self, query: Row<'_>, candidates: &[u32]) -> Vec<Neighbor> {
         let rows = self.corpus.rows();
-        let Goal { metric, k, threshold, .. } = self.goal;
+        let SparseGoal { metric, k, threshold, .. } = self.goal;
         // The rows are scattered, so fetch them together to overlap the cache misses.
-        for (columns, values) in candidates.iter().take(64).map(|&row| rows.row(row as usize)) {
+        for (columns, values) in candidates.iter().take(PREFETCHED_ROWS).map(|&row| rows.row(row as usize)) {
             prefetch_all(columns);
             prefetch_all(values);
         }
+
         self.cancellation.advance(1);
         SparseRefiner::new(metric, rows, query).nearest(candidates, k, threshold)
     }

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rayon::prelude::*;
 
-use super::bounds::Bounds;
+use super::bounds::{Bounds, INITIAL_BUDGET_SHARE};
 use super::sweep::is_common;
-use super::{Goal, SparseCorpus};
+use super::{SparseCorpus, SparseGoal};
 use crate::sparse::sets::Planes;
 use crate::types::sparse_score::Row;
 use crate::types::{SparseBatch, SparseMetric};
@@ -17,95 +17,148 @@ use crate::types::{SparseBatch, SparseMetric};
 const INDEX_NS: f64 = 8.0;
 /// A posting that the scan reads.
 const SCAN_NS: f64 = 4.0;
-/// In a sweep: a row, a posting, and a byte of a common column.
+/// A row of a sweep.
 const ROW_NS: f64 = 0.06;
+/// A posting that a sweep reads.
 const POSTING_NS: f64 = 0.6;
+/// A byte of a common column in a sweep.
 const BYTE_NS: f64 = 0.01;
+
 /// With more values in a query, the bound of a sweep grows too wide.
 const MAX_SWEPT_LEN: usize = 1_024;
+/// At most one row in this many is assumed to have a positive score.
+const POSITIVE_ONE_IN: usize = 4;
+/// From this `k` on, a scan by cosine is assumed to read all its postings; below, a share in proportion to `k`.
+const FULL_SCAN_K: usize = 8;
+/// The fewest queries that one task estimates.
+const MIN_TASK_QUERIES: usize = 1_024;
+
+/// The nanoseconds of a query, or of building an index, by either method.
+struct MethodCosts {
+    scan: f64,
+    exhaustive: f64,
+}
 
 /// The queries that should visit every row, in bit planes for Jaccard and otherwise in a sweep. The others are scanned.
 pub(super) fn exhaustive_queries(
     corpus: &SparseCorpus<'_>,
     queries: &SparseBatch<'_>,
     range: Range<usize>,
-    goal: Goal<'_>,
+    goal: SparseGoal<'_>,
 ) -> Vec<u32> {
     let allowed = goal.only.map_or(1.0, |mask| mask.count() as f64 / mask.rows() as f64);
     let cost = |query| {
         let query = queries.row(query);
-        (scan_ns(corpus, query, goal), exhaustive_ns(corpus, query, goal, allowed).unwrap_or(f64::INFINITY))
+        MethodCosts {
+            scan: scan_ns(corpus, query, goal),
+            exhaustive: exhaustive_ns(corpus, query, goal, allowed).unwrap_or(f64::INFINITY),
+        }
     };
-    let costs: Vec<_> = range.clone().into_par_iter().with_min_len(1_024).map(cost).collect();
+    let costs: Vec<_> = range.clone().into_par_iter().with_min_len(MIN_TASK_QUERIES).map(cost).collect();
+    let scan: f64 = costs.iter().map(|cost| cost.scan).sum();
+    let exhaustive: f64 = costs.iter().map(|cost| cost.exhaustive).sum();
+    let mixed: f64 = costs.iter().map(|cost| cost.scan.min(cost.exhaustive)).sum();
+
+    // Giving each query its faster method needs both indexes.
+    let building = building_ns(corpus, goal.metric);
+    let scan_total = building.scan + scan;
+    let exhaustive_total = building.exhaustive + exhaustive;
+    let mixed_total = building.scan + building.exhaustive + mixed;
+
     let all = range.start as u32..range.end as u32;
-    let total = |cost: fn(&(f64, f64)) -> f64| costs.iter().map(cost).sum::<f64>();
-    let only_scan = total(|c| c.0);
-    let no_scan = total(|c| c.1);
-    let mixed = total(|c| c.0.min(c.1));
-    let [lists, index] = building_ns(corpus, goal.metric);
-    if (lists + only_scan).min(index + no_scan) <= lists + index + mixed {
-        let scans = lists + only_scan <= index + no_scan;
-        corpus.lost_ns.fetch_add((if scans { only_scan } else { no_scan } - mixed) as u64, Relaxed);
-        return all.filter(|_| !scans).collect();
+    if mixed_total < scan_total.min(exhaustive_total) {
+        all.zip(costs).filter(|(_, cost)| cost.exhaustive < cost.scan).map(|(query, _)| query).collect()
+    } else if scan_total <= exhaustive_total {
+        corpus.lost_ns.fetch_add((scan - mixed) as u64, Relaxed);
+        Vec::new()
+    } else {
+        corpus.lost_ns.fetch_add((exhaustive - mixed) as u64, Relaxed);
+        all.collect()
     }
-    all.zip(costs).filter(|(_, (scan, exhaustive))| exhaustive < scan).map(|(query, _)| query).collect()
 }
 
 /// What the inverted lists and the metric's other index still cost. Any search may be the last, so an index is built
 /// only once doing without has cost as much (the ski rental rule).
-fn building_ns(corpus: &SparseCorpus<'_>, metric: SparseMetric) -> [f64; 2] {
+fn building_ns(corpus: &SparseCorpus<'_>, metric: SparseMetric) -> MethodCosts {
     let lists = INDEX_NS * corpus.rows().nnz() as f64;
     let lost = corpus.lost_ns.load(Relaxed) as f64;
     let index = if metric == SparseMetric::Jaccard { Planes::building_ns(corpus.rows()) } else { lists };
-    [(lists, corpus.has_lists()), (index, corpus.has_exhaustive_index(metric))]
-        .map(|(ns, is_built)| if is_built { 0.0 } else { (ns - lost).max(0.0) })
+    let remaining = |ns: f64, is_built: bool| if is_built { 0.0 } else { (ns - lost).max(0.0) };
+    MethodCosts {
+        scan: remaining(lists, corpus.has_lists()),
+        exhaustive: remaining(index, corpus.has_exhaustive_index(metric)),
+    }
 }
 
 /// `None` if only the scan can answer. `allowed` is the share of the rows that are in the mask.
 fn exhaustive_ns(
     corpus: &SparseCorpus<'_>,
     (columns, _): Row<'_>,
-    goal: Goal<'_>,
+    goal: SparseGoal<'_>,
     allowed: f64,
 ) -> Option<f64> {
-    let rows = corpus.rows().rows();
     match goal.metric {
         SparseMetric::L2 => None,
-        SparseMetric::Jaccard => (corpus.has_compact_planes && columns.len() <= Planes::MAX_QUERY_LEN)
-            .then(|| Planes::counting_ns(rows, columns.len() as f64)),
-        SparseMetric::Cosine | SparseMetric::Dot => {
-            let mut postings = 0;
-            let mut bytes = 0;
-            for count in columns.iter().map(|&column| corpus.vocabulary.count(column)) {
-                let is_common = usize::from(is_common(count, rows));
-                (postings, bytes) = (postings + (1 - is_common) * count, bytes + is_common * rows);
-            }
-            // A sweep finds only rows with a positive score.
-            let has_floor = goal.k as f64 <= allowed * (postings + bytes).min(rows / 4) as f64
-                || goal.threshold.is_some_and(|t| t.to_f64() > 0.0);
-            (has_floor && columns.len() <= MAX_SWEPT_LEN)
-                .then_some(ROW_NS * rows as f64 + POSTING_NS * postings as f64 + BYTE_NS * bytes as f64)
-        }
+        SparseMetric::Jaccard => planes_ns(corpus, columns),
+        SparseMetric::Cosine | SparseMetric::Dot => sweep_ns(corpus, columns, goal, allowed),
     }
+}
+
+fn planes_ns(corpus: &SparseCorpus<'_>, columns: &[u32]) -> Option<f64> {
+    if !corpus.has_compact_planes || columns.len() > Planes::MAX_QUERY_LEN {
+        return None;
+    }
+    Some(Planes::counting_ns(corpus.rows().rows(), columns.len() as f64))
+}
+
+fn sweep_ns(corpus: &SparseCorpus<'_>, columns: &[u32], goal: SparseGoal<'_>, allowed: f64) -> Option<f64> {
+    let rows = corpus.rows().rows();
+    let mut postings = 0;
+    let mut bytes = 0;
+    for &column in columns {
+        let count = corpus.vocabulary.count(column);
+        let is_common = usize::from(is_common(count, rows));
+        postings += (1 - is_common) * count;
+        bytes += is_common * rows;
+    }
+
+    // A sweep finds only rows with a positive score.
+    let positive_rows = allowed * (postings + bytes).min(rows / POSITIVE_ONE_IN) as f64;
+    let has_floor = goal.k as f64 <= positive_rows || goal.threshold.is_some_and(|t| t.to_f64() > 0.0);
+    if !has_floor || columns.len() > MAX_SWEPT_LEN {
+        return None;
+    }
+    Some(ROW_NS * rows as f64 + POSTING_NS * postings as f64 + BYTE_NS * bytes as f64)
 }
 
 /// The scan skips the longest lists as far as its cutoff allows: that of the threshold, or of the best rows if `k` is
 /// small.
-fn scan_ns(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: Goal<'_>) -> f64 {
+fn scan_ns(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: SparseGoal<'_>) -> f64 {
     let lists = query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.vocabulary.count(column), value));
     let postings: usize = if goal.threshold.is_some() {
         let bounds = Bounds::new(corpus, query, goal.metric);
         let mut lists = Vec::from_iter(lists);
-        let mut spare = bounds.budget(bounds.cutoff(goal.threshold)) / 4.0;
-        lists.sort_unstable_by_key(|list| Reverse(list.0));
-        let is_skipped = |list: &&(usize, f32)| {
-            spare -= bounds.weight(list.1);
-            spare >= 0.0
-        };
-        lists.iter().skip_while(is_skipped).map(|list| list.0).sum()
+        let mut spare = bounds.budget(bounds.cutoff(goal.threshold)) * INITIAL_BUDGET_SHARE;
+        lists.sort_unstable_by_key(|&(len, _)| Reverse(len));
+
+        let mut skipped = 0;
+        for &(_, value) in &lists {
+            spare -= bounds.weight(value);
+            if spare >= 0.0 {
+                skipped += 1;
+            } else {
+                break;
+            }
+        }
+        lists[skipped..].iter().map(|&(len, _)| len).sum()
     } else {
-        lists.map(|list| list.0).sum()
+        lists.map(|(len, _)| len).sum()
     };
-    let share_read = if goal.metric == SparseMetric::Cosine { goal.k.min(8) as f64 / 8.0 } else { 1.0 };
+
+    let share_read = if goal.metric == SparseMetric::Cosine {
+        goal.k.min(FULL_SCAN_K) as f64 / FULL_SCAN_K as f64
+    } else {
+        1.0
+    };
     SCAN_NS * share_read * postings as f64
 }

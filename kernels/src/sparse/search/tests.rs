@@ -24,7 +24,7 @@ fn text(rows: usize, factors: &[f32]) -> SparseBatch<'static> {
     SparseBatch::from_unsorted(DIM, indptr, columns, values).unwrap()
 }
 
-pub(super) fn ranked(rows: &SparseBatch<'_>, query: Row<'_>, goal: Goal<'_>) -> Vec<Neighbor> {
+pub(super) fn ranked(rows: &SparseBatch<'_>, query: Row<'_>, goal: SparseGoal<'_>) -> Vec<Neighbor> {
     let all: Vec<u32> = (0..rows.rows() as u32).filter(|&row| goal.allows(row)).collect();
     SparseRefiner::new(goal.metric, rows, query).nearest(&all, goal.k, goal.threshold)
 }
@@ -41,8 +41,8 @@ fn skipped_lists_lose_no_row() {
                 let threshold = (query % 3 == 0).then(|| threshold.parse().unwrap());
                 (query, [1, 3, 10, 2_000][query % 4], threshold, (query % 5 < 2).then_some(&mask))
             }) {
-                let goal = Goal { metric, k, threshold, only };
-                let search = Search {
+                let goal = SparseGoal { metric, k, threshold, only };
+                let search = SparseSearch {
                     level: None,
                     corpus: &corpus,
                     queries: &rows,
@@ -69,12 +69,12 @@ fn top_k_without_a_threshold_reads_a_fraction_of_the_postings() {
     let mut read = 0;
     let mut all = 0;
     for query in (0..100).map(|row| rows.row(row)) {
-        let mut scan = Scan::new(
+        let mut scan = ListScan::new(
             &corpus,
             corpus.lists(Cancellation::NONE).unwrap(),
             &mut accumulator,
             query,
-            Goal::new(SparseMetric::Cosine, Some(3), None),
+            SparseGoal::new(SparseMetric::Cosine, Some(3), None),
         );
         scan.candidates();
         read += scan.read;
@@ -94,13 +94,22 @@ fn sweeps_and_planes_lose_no_row() {
         for query in 0..120 {
             let (metric, threshold) = [(Cosine, "0.3"), (Dot, "20"), (Jaccard, "0.25")][query % 3];
             let threshold = (query % 8 >= 3).then(|| threshold.parse().unwrap());
-            let goal =
-                Goal { metric, k: [1, 10, 70, usize::MAX][query % 4], threshold, only: masks.get(query % 5) };
+            let goal = SparseGoal {
+                metric,
+                k: [1, 10, 70, usize::MAX][query % 4],
+                threshold,
+                only: masks.get(query % 5),
+            };
             let expected = ranked(&rows, rows.row(query), goal);
             for level in [None, Level::all().last()] {
-                let search =
-                    Search { level, corpus: &corpus, queries: &rows, goal, cancellation: Cancellation::NONE };
-                let method = if metric == Jaccard { Search::count } else { Search::sweep };
+                let search = SparseSearch {
+                    level,
+                    corpus: &corpus,
+                    queries: &rows,
+                    goal,
+                    cancellation: Cancellation::NONE,
+                };
+                let method = if metric == Jaccard { SparseSearch::count } else { SparseSearch::sweep };
                 if let Some(found) = &method(&search, &[0, query as u32]).unwrap()[1] {
                     assert_eq!(found, &expected, "{factors:?} {metric} query {query}");
                     answered[query % 3] += 1;
@@ -117,11 +126,11 @@ fn an_index_is_built_once_doing_without_has_cost_as_much() {
     let queries = SparseBatch::view(DIM, &[0, 0, 2], &[0, 1], &[1.0; 2]).unwrap();
     for (metric, method) in [(SparseMetric::Dot, "16-bit sweep"), (SparseMetric::Jaccard, "bit planes")] {
         let corpus = SparseCorpus::new(&rows);
-        let goal = Goal::new(metric, Some(10), None);
+        let goal = SparseGoal::new(metric, Some(10), None);
         let run = |query, goal| {
             search(None, &corpus, &queries, query..query + 1, goal, Cancellation::NONE).unwrap()
         };
-        run(0, Goal { metric: SparseMetric::L2, ..goal });
+        run(0, SparseGoal { metric: SparseMetric::L2, ..goal });
         let first = run(1, goal);
         assert_eq!(corpus.methods_used(), ["inverted index"]);
         (0..50).for_each(|_| assert_eq!(run(1, goal), first));
@@ -141,7 +150,7 @@ fn a_cancelled_search_keeps_no_partial_index() {
             &corpus,
             &rows,
             0..2_000,
-            Goal::new(metric, Some(10), None),
+            SparseGoal::new(metric, Some(10), None),
             &Cancellation::of(&control),
         );
         assert_eq!((found, corpus.methods_used()), (Err(KernelError::Cancelled), vec![]));

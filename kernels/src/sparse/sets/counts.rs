@@ -6,10 +6,20 @@ use crate::simd::plane::{Logic, Plane};
 
 /// Columns that are added in one step.
 pub(super) const STEP: usize = 8;
+/// The digits that the adders of a step write.
+const LOW_DIGITS: usize = 3;
+/// The digits that are always in use, so that loops over them are unrolled.
+const FIXED_DIGITS: usize = 5;
+/// In this many steps, a count carries out of the fixed digits at most once.
+const STEPS_PER_CARRY: usize = (1 << FIXED_DIGITS) / STEP;
+/// Most rows lack a third of the columns or more. So an early exit is first tried after this many columns for each
+/// that a row may miss, plus [`EXIT_MARGIN_COLUMNS`].
+const COLUMNS_PER_MISS: u32 = 3;
+const EXIT_MARGIN_COLUMNS: u32 = 16;
 
-pub(super) struct Counts {
+pub(super) struct SlicedCounts {
     digits: [Plane; u32::BITS as usize],
-    /// Digits in use. The first five always are, so that loops over them are unrolled.
+    /// Digits in use: at least [`FIXED_DIGITS`] after a count.
     len: usize,
 }
 
@@ -35,7 +45,7 @@ fn increment(logic: impl Logic, digits: &mut [Plane], mut carry: Plane) -> Plane
 #[inline(always)]
 fn add_eight<'p>(
     logic: impl Logic,
-    [ones, twos, fours]: &mut [Plane; 3],
+    [ones, twos, fours]: &mut [Plane; LOW_DIGITS],
     columns: &[u32; STEP],
     plane: impl Fn(u32) -> &'p Plane,
 ) -> Plane {
@@ -43,6 +53,7 @@ fn add_eight<'p>(
     for (found, &column) in planes.iter_mut().zip(columns) {
         *found = plane(column);
     }
+
     let a = full_add(logic, ones, *planes[0], *planes[1]);
     let b = full_add(logic, ones, *planes[2], *planes[3]);
     let first = full_add(logic, twos, a, b);
@@ -64,7 +75,7 @@ fn compare(logic: impl Logic, digits: &[Plane], least: &mut u32, mut at_least: P
     at_least
 }
 
-impl Counts {
+impl SlicedCounts {
     pub(super) const fn new() -> Self {
         Self { digits: [Plane::ZERO; _], len: 0 }
     }
@@ -80,37 +91,41 @@ impl Counts {
         needed: u32,
     ) -> Plane {
         let Some(may_miss) = ((STEP * columns.len()) as u32).checked_sub(needed) else { return Plane::ZERO };
-        let mut low = [Plane::ZERO; 3];
-        let mut middle = [Plane::ZERO; 2];
+
+        let mut low = [Plane::ZERO; LOW_DIGITS];
+        let mut middle = [Plane::ZERO; FIXED_DIGITS - LOW_DIGITS];
         let mut done = 0;
-        self.len = 5;
-        for steps in columns.chunks(4) {
-            // In four steps, a count passes a multiple of 32 at most once.
+        self.len = FIXED_DIGITS;
+        for steps in columns.chunks(STEPS_PER_CARRY) {
             let mut carry = Plane::ZERO;
             for step in steps {
                 let eights = add_eight(logic, &mut low, step, plane);
                 carry = logic.or(carry, increment(logic, &mut middle, eights));
             }
             done += (STEP * steps.len()) as u32;
-            self.digits[self.len] = increment(logic, &mut self.digits[5..self.len], carry);
+            self.digits[self.len] = increment(logic, &mut self.digits[FIXED_DIGITS..self.len], carry);
             self.len += (done >> self.len) as usize;
-            // Most rows lack a third of the columns or more. The last step always gets here.
-            if done >= (3 * may_miss + 16).min(needed + may_miss) {
-                self.digits[..3].copy_from_slice(&low);
-                self.digits[3..5].copy_from_slice(&middle);
+
+            // The last step always gets here.
+            if done >= (COLUMNS_PER_MISS * may_miss + EXIT_MARGIN_COLUMNS).min(needed + may_miss) {
+                self.digits[..LOW_DIGITS].copy_from_slice(&low);
+                self.digits[LOW_DIGITS..FIXED_DIGITS].copy_from_slice(&middle);
                 let found = self.at_least(logic, done - may_miss);
                 if done == needed + may_miss || found.is_zero() {
                     return found;
                 }
             }
         }
-        self.digits[..5].fill(Plane::ZERO);
+
+        // There are no columns, and none are needed.
+        self.digits[..FIXED_DIGITS].fill(Plane::ZERO);
         Plane::FULL
     }
 
+    /// The rows whose count is `least` or more.
     #[inline(always)]
     pub(super) fn at_least(&self, logic: impl Logic, mut least: u32) -> Plane {
-        let (low, high) = self.digits[..self.len].split_at(5);
+        let (low, high) = self.digits[..self.len].split_at(FIXED_DIGITS);
         let found = compare(logic, low, &mut least, Plane::FULL);
         let found = compare(logic, high, &mut least, found);
         if least == 0 { found } else { Plane::ZERO }
@@ -134,6 +149,7 @@ impl Counts {
         kth
     }
 
+    /// The count of the row at this bit of the planes.
     #[inline(always)]
     pub(super) fn of(&self, word: usize, bit: u32) -> u32 {
         self.digits[..self.len].iter().rfold(0, |count, digit| 2 * count + (digit.0[word] >> bit & 1) as u32)

@@ -7,7 +7,7 @@ use crate::types::{BitMetric, Neighbor, RowMask, ScoredPair};
 
 /// The `k` ≥ 1 nearest rows that meet the threshold and are in the mask.
 #[derive(Clone, Copy)]
-pub(crate) struct Goal<'a> {
+pub(crate) struct SetGoal<'a> {
     pub(crate) k: usize,
     pub(crate) threshold: SetThreshold,
     pub(crate) only: Option<&'a RowMask>,
@@ -15,7 +15,7 @@ pub(crate) struct Goal<'a> {
     pub(crate) triangle: bool,
 }
 
-impl Goal<'_> {
+impl SetGoal<'_> {
     pub(crate) const fn join(threshold: SetThreshold, triangle: bool) -> Self {
         Self { k: usize::MAX, threshold, only: None, triangle }
     }
@@ -26,10 +26,13 @@ impl Goal<'_> {
     }
 }
 
-/// 1 in the fixed point of [`Nearest::needed`].
-const ONE: i64 = 1 << 32;
+/// 1 in the fixed point of [`NearestSets::needed`].
+const ONE: i64 = 1 << FRACTION_BITS;
+const FRACTION_BITS: u32 = 32;
+/// Up to this `k`, the heap is allocated in advance.
+const MAX_RESERVED_K: usize = 128;
 
-pub(crate) struct Nearest {
+pub(crate) struct NearestSets {
     metric: BitMetric,
     k: usize,
     query: u32,
@@ -39,17 +42,18 @@ pub(crate) struct Nearest {
     pub(super) size: u32,
     /// The farthest score that is still of use.
     pub(super) limit: f64,
+    /// [`needed`](Self::needed) as a linear function of the size, in fixed point.
     slope: i64,
     intercept: i64,
     /// [Keys](Self::key) above their rows, so that the farthest is on top.
     heap: BinaryHeap<u128>,
 }
 
-impl Nearest {
-    pub(super) fn new(goal: Goal<'_>, query: u32, size: u32) -> Self {
+impl NearestSets {
+    pub(super) fn new(goal: SetGoal<'_>, query: u32, size: u32) -> Self {
         let metric = goal.threshold.metric();
         let first_row = if goal.triangle { query + 1 } else { 0 };
-        let heap = BinaryHeap::with_capacity(if goal.k <= 128 { goal.k } else { 0 });
+        let heap = BinaryHeap::with_capacity(if goal.k <= MAX_RESERVED_K { goal.k } else { 0 });
         let mut nearest =
             Self { metric, k: goal.k, query, first_row, size, limit: 0.0, slope: 0, intercept: 0, heap };
         nearest.set_limit(goal.threshold.limit());
@@ -63,16 +67,20 @@ impl Nearest {
     fn set_limit(&mut self, limit: f64) {
         let (slope, distance) = match self.metric {
             BitMetric::Hamming => (ONE / 2, limit as i64),
-            BitMetric::Jaccard => (((limit / (1.0 + limit) * ONE as f64) as i64 - 1).max(1), 0),
+            BitMetric::Jaccard => {
+                let slope = (limit / (1.0 + limit) * ONE as f64) as i64;
+                ((slope - 1).max(1), 0)
+            }
         };
-        (self.limit, self.slope, self.intercept) =
-            (limit, slope, (i64::from(self.size) - distance) * slope + ONE - 1);
+        self.limit = limit;
+        self.slope = slope;
+        self.intercept = (i64::from(self.size) - distance) * slope + ONE - 1;
     }
 
     /// A row of this size or more is of no use if it shares fewer elements.
     #[inline(always)]
     pub(super) fn needed(&self, size: u32) -> u32 {
-        ((self.intercept + self.slope * i64::from(size)) >> 32).max(0) as u32
+        ((self.intercept + self.slope * i64::from(size)) >> FRACTION_BITS).max(0) as u32
     }
 
     #[inline(always)]
@@ -109,35 +117,42 @@ impl Nearest {
         if !self.is_within_limit(score) {
             return;
         }
+
         let entry = u128::from(self.key(score.to_bits())) << 64 | u128::from(row);
         if self.heap.len() < self.k {
             self.heap.push(entry);
-        } else if let Some(mut farthest) = self.heap.peek_mut().filter(|farthest| entry < **farthest) {
+        } else if let Some(mut farthest) = self.heap.peek_mut()
+            && entry < *farthest
+        {
             *farthest = entry;
         }
-        if let Some(&farthest) = self.heap.peek().filter(|_| self.heap.len() == self.k) {
+
+        if self.heap.len() == self.k
+            && let Some(&farthest) = self.heap.peek()
+        {
             self.tighten(self.neighbor(farthest).score);
         }
     }
 
     /// Adds what the same query found among other rows.
     pub(super) fn merge(&mut self, other: &Self) {
-        other
-            .heap
-            .iter()
-            .map(|&entry| other.neighbor(entry))
-            .for_each(|near| self.offer(near.row, near.score));
+        for &entry in &other.heap {
+            let near = other.neighbor(entry);
+            self.offer(near.row, near.score);
+        }
     }
 
     /// Ends a search among this many rows. All that it passed over tie at a Jaccard index of 0, so the first ones fill
     /// the list.
-    pub(super) fn add_disjoint_rows(&mut self, goal: Goal<'_>, rows: usize) {
+    pub(super) fn add_disjoint_rows(&mut self, goal: SetGoal<'_>, rows: usize) {
         if self.metric == BitMetric::Jaccard && self.limit <= 0.0 {
             let mut found: Vec<u32> = self.heap.iter().map(|&entry| entry as u32).collect();
             found.sort_unstable();
             let others = (self.first_row..rows as u32)
                 .filter(|row| goal.allows(*row) && found.binary_search(row).is_err());
-            others.take(self.k - found.len()).for_each(|row| self.offer(row, 0.0));
+            for row in others.take(self.k - found.len()) {
+                self.offer(row, 0.0);
+            }
         }
     }
 

@@ -4,17 +4,18 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-use super::nearest::{Goal, Nearest};
+use super::nearest::{NearestSets, SetGoal};
 use super::planes::Planes;
 use super::popcount;
-use super::search::Queries;
+use super::search::SetQueries;
 use crate::platform::isa::Level;
 use crate::platform::memory;
 use crate::simd::bit_count::{count_ones, word_of};
 use crate::types::{BitMetric, BitView, Cancellation, Neighbor, ScoredPair};
 
-/// The fewest queries that repay making planes, and the fewest rows that fill them well enough.
+/// The fewest queries that repay making planes.
 const PLANE_QUERIES: usize = 40;
+/// The fewest rows that fill planes well enough.
 const PLANE_ROWS: usize = 256;
 /// What a row takes in planes besides its bits.
 const ROW_BYTES: usize = 16;
@@ -23,7 +24,7 @@ const PART_BYTES: usize = if cfg!(test) { 2 << 20 } else { 32 << 20 };
 /// Bytes of rows in one task without planes.
 const TASK_BYTES: usize = 4 << 20;
 
-impl Queries for BitView<'_> {
+impl SetQueries for BitView<'_> {
     fn size(&self, query: u32) -> u32 {
         count_ones(self.row(query as usize))
     }
@@ -55,21 +56,26 @@ pub(crate) fn search(
     level: Option<Level>,
     corpus: BitView<'_>,
     queries: BitView<'_>,
-    goal: Goal<'_>,
+    goal: SetGoal<'_>,
     cancellation: &Cancellation,
 ) -> Vec<Vec<Neighbor>> {
-    let part = (PART_BYTES / (corpus.width() + ROW_BYTES)).next_power_of_two();
-    let part = if queries.rows() < PLANE_QUERIES { usize::MAX } else { part };
+    let part_rows = if queries.rows() < PLANE_QUERIES {
+        usize::MAX
+    } else {
+        (PART_BYTES / (corpus.width() + ROW_BYTES)).next_power_of_two()
+    };
     let all = Vec::from_iter(0..queries.rows() as u32);
     let mut results = vec![Vec::new(); queries.rows()];
     let sign = if goal.threshold.metric() == BitMetric::Hamming { 1.0 } else { -1.0 };
-    cancellation.begin(queries.rows() as u64 * corpus.rows().div_ceil(part) as u64);
-    for first in (0..corpus.rows()).step_by(part).take_while(|_| !cancellation.is_cancelled()) {
-        let rows = corpus.slice(first..corpus.rows().min(first + part));
-        let found = Search::new(level, rows, queries, goal, cancellation).run(&all, |nearest| {
+
+    cancellation.begin(queries.rows() as u64 * corpus.rows().div_ceil(part_rows) as u64);
+    for first in (0..corpus.rows()).step_by(part_rows).take_while(|_| !cancellation.is_cancelled()) {
+        let rows = corpus.slice(first..corpus.rows().min(first + part_rows));
+        let found = PackedSearch::new(level, rows, queries, goal, cancellation).run(&all, |nearest| {
             cancellation.advance(1);
             nearest.into_neighbors()
         });
+
         for (result, found) in results.iter_mut().zip(found) {
             result.extend(found.iter().map(|near| Neighbor { row: first as u32 + near.row, ..*near }));
             // The stable sort merges the two runs, with ties in order of rows.
@@ -81,46 +87,52 @@ pub(crate) fn search(
 }
 
 /// Rows that are ready for their queries.
-pub(crate) struct Search<'a> {
+pub(crate) struct PackedSearch<'a> {
     level: Option<Level>,
     corpus: BitView<'a>,
     queries: BitView<'a>,
-    goal: Goal<'a>,
+    goal: SetGoal<'a>,
     planes: Option<Planes>,
     cancellation: &'a Cancellation,
 }
 
-impl<'a> Search<'a> {
+impl<'a> PackedSearch<'a> {
     pub(crate) fn new(
         level: Option<Level>,
         corpus: BitView<'a>,
         queries: BitView<'a>,
-        goal: Goal<'a>,
+        goal: SetGoal<'a>,
         cancellation: &'a Cancellation,
     ) -> Self {
-        let planes = uses_planes(corpus, queries.rows())
-            .then(|| Planes::of_bits(level, corpus, goal.triangle, cancellation));
+        let planes = if uses_planes(corpus, queries.rows()) {
+            Some(Planes::of_bits(level, corpus, goal.triangle, cancellation))
+        } else {
+            None
+        };
         Self { level, corpus, queries, goal, planes, cancellation }
     }
 
     /// The pairs of some queries, ascending.
     pub(crate) fn pairs(&self, queries: Range<usize>, skip_empty_rows: bool) -> Vec<ScoredPair> {
         let threshold = self.goal.threshold;
-        let metric = self.goal.threshold.metric();
+        let metric = threshold.metric();
         let mut chosen: Vec<u32> = (queries.start as u32..queries.end as u32).collect();
         if skip_empty_rows && metric == BitMetric::Jaccard && !threshold.admits(0.0) {
             chosen.retain(|&query| self.queries.size(query) > 0);
         }
-        let finish = |nearest: Nearest| {
+
+        let finish = |nearest: NearestSets| {
             let skips_equal_rows = skip_empty_rows && nearest.size == 0;
             let mut pairs = nearest.into_pairs();
-            pairs.retain(|pair| !skips_equal_rows || pair.score != metric.score(0, 0, 0));
+            if skips_equal_rows {
+                pairs.retain(|pair| pair.score != metric.score(0, 0, 0));
+            }
             pairs
         };
         self.run(&chosen, finish).concat()
     }
 
-    fn run<T: Send>(&self, chosen: &[u32], finish: impl Fn(Nearest) -> T + Sync) -> Vec<T> {
+    fn run<T: Send>(&self, chosen: &[u32], finish: impl Fn(NearestSets) -> T + Sync) -> Vec<T> {
         let scan = |chosen: &[u32]| {
             self.scan(chosen, 0..self.corpus.rows()).into_iter().map(|(_, mut nearest)| {
                 nearest.add_disjoint_rows(self.goal, self.corpus.rows());
@@ -129,7 +141,7 @@ impl<'a> Search<'a> {
         };
         match &self.planes {
             Some(planes) => {
-                planes.search(self.level, (&self.queries, chosen), self.goal, self.cancellation, &finish)
+                planes.search(self.level, &self.queries, chosen, self.goal, self.cancellation, &finish)
             }
             None if chosen.len() <= PLANE_QUERIES => scan(chosen).collect(),
             None => chosen.par_chunks(PLANE_QUERIES).flat_map_iter(scan).collect(),
@@ -137,19 +149,24 @@ impl<'a> Search<'a> {
     }
 
     /// Each query with its nearest among some rows; nothing if the call is cancelled.
-    fn scan(&self, chosen: &[u32], rows: Range<usize>) -> Vec<(&'a [u8], Nearest)> {
+    fn scan(&self, chosen: &[u32], rows: Range<usize>) -> Vec<(&'a [u8], NearestSets)> {
         if self.cancellation.is_cancelled() {
             return Vec::new();
         }
+
         if rows.len() * self.corpus.width() > TASK_BYTES {
             let middle = rows.start.midpoint(rows.end);
             let (mut first, second) =
                 rayon::join(|| self.scan(chosen, rows.start..middle), || self.scan(chosen, middle..rows.end));
-            first.iter_mut().zip(second).for_each(|(first, second)| first.1.merge(&second.1));
+            for ((_, nearest), (_, other)) in first.iter_mut().zip(second) {
+                nearest.merge(&other);
+            }
             return first;
         }
+
         let start = |&query: &u32| {
-            (self.queries.row(query as usize), Nearest::new(self.goal, query, self.queries.size(query)))
+            let nearest = NearestSets::new(self.goal, query, self.queries.size(query));
+            (self.queries.row(query as usize), nearest)
         };
         let mut queries: Vec<_> = chosen.iter().map(start).collect();
         popcount::scan(self.level, self.goal.threshold.metric(), self.corpus, rows, &mut queries);

@@ -13,13 +13,30 @@ use crate::types::{BitView, Cancellation, SparseBatch};
 
 /// Rows are sorted by size within segments of at most this many blocks, which are gathered from the cache.
 const SEGMENT_BLOCKS: usize = 128;
+/// The most that compact planes take for each entry of their rows.
+const MAX_BYTES_PER_ENTRY: usize = 48;
+/// A block with this many entries for each column gives every column its own plane.
+const DENSE_ENTRIES_PER_COLUMN: usize = 4;
+/// How many sets ahead a block prefetches while it is built.
+const PREFETCH_SETS: usize = 8;
+/// 2³²/φ, whose multiples spread evenly.
+const GOLDEN_RATIO_U32: u32 = 0x9E37_79B9;
+
+/// Setting the bit of one entry.
+const BUILD_ENTRY_NS: f64 = 3.0;
+/// Sorting one row into its block.
+const BUILD_ROW_NS: f64 = 20.0;
+/// One query's visit to a block, besides its planes.
+const COUNT_BLOCK_NS: f64 = 20.0;
+/// Adding one plane to the counts.
+const COUNT_PLANE_NS: f64 = 1.3;
 
 pub(crate) struct Planes {
     pub(super) rows: usize,
     /// The column after the last, which no row has.
     pub(super) padding: u32,
     /// In an order that mixes the sizes, so that a query soon meets some rows that are near.
-    pub(super) blocks: Vec<Block>,
+    pub(super) blocks: Vec<PlaneBlock>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -28,7 +45,7 @@ pub(super) struct Member {
     pub(super) size: u32,
 }
 
-pub(super) struct Block {
+pub(super) struct PlaneBlock {
     /// In ascending order of size; at least one.
     pub(super) members: Vec<Member>,
     pub(super) last_row: u32,
@@ -43,23 +60,24 @@ impl Planes {
     /// The most elements of a query.
     pub(crate) const MAX_QUERY_LEN: usize = SetThreshold::UNION_LIMIT / 2;
 
-    /// Whether the planes of sparse rows take at most 48 bytes for each entry, supposing that columns are spread
+    /// Whether the planes of sparse rows take at most [`MAX_BYTES_PER_ENTRY`], supposing that columns are spread
     /// evenly.
     pub(crate) fn are_compact(rows: &SparseBatch<'_>, vocabulary: &Vocabulary) -> bool {
         let blocks = rows.rows().div_ceil(Plane::ROWS);
-        let bytes = |&count: &u32| 2 * blocks + size_of::<Plane>() * blocks.min(count as usize);
+        let bytes =
+            |&count: &u32| size_of::<u16>() * blocks + size_of::<Plane>() * blocks.min(count as usize);
         vocabulary.len() <= Self::MAX_COLUMNS
-            && vocabulary.counts.iter().map(bytes).sum::<usize>() <= 48 * rows.nnz()
+            && vocabulary.counts.iter().map(bytes).sum::<usize>() <= MAX_BYTES_PER_ENTRY * rows.nnz()
     }
 
     /// Rough nanoseconds of [`of_sparse`](Self::of_sparse).
     pub(crate) fn building_ns(rows: &SparseBatch<'_>) -> f64 {
-        3.0 * rows.nnz() as f64 + 20.0 * rows.rows() as f64
+        BUILD_ENTRY_NS * rows.nnz() as f64 + BUILD_ROW_NS * rows.rows() as f64
     }
 
     /// Rough nanoseconds for a query of `len` elements against this many rows.
     pub(crate) fn counting_ns(rows: usize, len: f64) -> f64 {
-        rows.div_ceil(Plane::ROWS) as f64 * (20.0 + 1.3 * len)
+        rows.div_ceil(Plane::ROWS) as f64 * (COUNT_BLOCK_NS + COUNT_PLANE_NS * len)
     }
 
     /// The vocabulary must be within [`MAX_COLUMNS`](Self::MAX_COLUMNS).
@@ -75,9 +93,9 @@ impl Planes {
         let row = |row: usize| &entries[starts[row]..starts[row + 1]];
         let block = |members: &[Member]| {
             let sets: Vec<_> = members.iter().map(|member| row(member.row as usize)).collect();
-            Block::of_sparse(members, &sets, columns)
+            PlaneBlock::of_sparse(members, &sets, columns)
         };
-        Self::new((rows.rows(), columns), triangle, &|at| row(at).len() as u32, &block, cancellation)
+        Self::new(rows.rows(), columns, triangle, &|at| row(at).len() as u32, &block, cancellation)
     }
 
     pub(super) fn of_bits(
@@ -97,23 +115,25 @@ impl Planes {
             compiled_for(
                 level,
                 #[inline(always)]
-                || Block::of_bits(members, rows),
+                || PlaneBlock::of_bits(members, rows),
             )
         };
-        Self::new((rows.rows(), 8 * rows.width()), triangle, &size, &block, cancellation)
+        Self::new(rows.rows(), 8 * rows.width(), triangle, &size, &block, cancellation)
     }
 
     fn new(
-        (rows, columns): (usize, usize),
+        rows: usize,
+        columns: usize,
         triangle: bool,
         size: &(dyn Fn(usize) -> u32 + Sync),
-        block: &(dyn Fn(&[Member]) -> Block + Sync),
+        block: &(dyn Fn(&[Member]) -> PlaneBlock + Sync),
         cancellation: &Cancellation,
     ) -> Self {
         // A self-join skips the segments before a row's own, so it gains from having several.
         let blocks = if triangle { (2 * rows / Plane::ROWS).isqrt() } else { SEGMENT_BLOCKS };
         let segment = blocks.clamp(1, SEGMENT_BLOCKS) * Plane::ROWS;
-        let of_segment = |first: usize| -> Vec<Block> {
+
+        let of_segment = |first: usize| -> Vec<PlaneBlock> {
             let sizes: Vec<u32> = (first..rows).take(segment).map(size).collect();
             by_size(first as u32, &sizes)
                 .par_chunks(Plane::ROWS)
@@ -127,14 +147,17 @@ impl Planes {
             .filter(|_| !cancellation.is_cancelled())
             .map(of_segment)
             .collect();
+
+        // Mix the sizes, beginning with a middle one.
         let mut blocks: Vec<_> = segments.into_iter().flatten().enumerate().collect();
-        // Multiples of the golden ratio spread evenly.
         let middle = blocks.len().min(SEGMENT_BLOCKS) / 2;
-        blocks.sort_unstable_by_key(|(at, _)| (at.wrapping_sub(middle) as u32).wrapping_mul(0x9E37_79B9));
+        blocks
+            .sort_unstable_by_key(|(at, _)| (at.wrapping_sub(middle) as u32).wrapping_mul(GOLDEN_RATIO_U32));
         Self { rows, padding: columns as u32, blocks: blocks.into_iter().map(|(_, block)| block).collect() }
     }
 }
 
+/// Consecutive rows in ascending order of size, by a counting sort.
 fn by_size(first_row: u32, sizes: &[u32]) -> Vec<Member> {
     let largest = sizes.iter().copied().max().unwrap_or(0);
     let mut buckets = Buckets::of_keys(largest as usize + 1, sizes.iter().copied());
@@ -145,7 +168,7 @@ fn by_size(first_row: u32, sizes: &[u32]) -> Vec<Member> {
     members
 }
 
-impl Block {
+impl PlaneBlock {
     fn new(members: &[Member], planes: Vec<Plane>, slots: Option<Vec<u16>>) -> Self {
         let last_row = members.iter().map(|member| member.row).max().unwrap_or(0);
         Self { members: members.to_vec(), last_row, planes, slots }
@@ -153,15 +176,21 @@ impl Block {
 
     fn of_sparse(members: &[Member], sets: &[&[u32]], columns: usize) -> Self {
         let fetched = sets.iter().enumerate().map(|(at, &set)| {
-            sets.get(at + 8).inspect(|ahead| prefetch_all(ahead));
+            if let Some(ahead) = sets.get(at + PREFETCH_SETS) {
+                prefetch_all(ahead);
+            }
             set
         });
-        if 4 * columns <= sets.iter().map(|set| set.len()).sum() {
-            return Self::new(members, set_bits(fetched, columns + 1, |column| column as usize), None);
+        let entries: usize = sets.iter().map(|set| set.len()).sum();
+        if DENSE_ENTRIES_PER_COLUMN * columns <= entries {
+            let planes = set_bits(fetched, columns + 1, |column| column as usize);
+            return Self::new(members, planes, None);
         }
+
+        // Number the columns that occur from 1. The others share the empty plane 0.
         let mut slots = vec![0_u16; columns + 1];
-        let mut used = 0;
         fetched.flatten().for_each(|&column| slots[column as usize] = 1);
+        let mut used = 0;
         for slot in &mut slots {
             used += *slot;
             *slot *= used;
@@ -180,6 +209,8 @@ impl Block {
             *set = rows.row(member.row as usize);
             prefetch_all(set);
         }
+
+        // Copy the rows into squares of 64 rows by 64 columns, whose transposes are the planes.
         for at in 0..64 {
             for (word, square) in squares.iter_mut().enumerate() {
                 for (lane, bits) in square[at].0.iter_mut().enumerate() {
@@ -194,6 +225,7 @@ impl Block {
     }
 }
 
+/// `count` planes, with each set's bit in the `slot` of each of its columns.
 fn set_bits<'a>(
     sets: impl Iterator<Item = &'a [u32]>,
     count: usize,
@@ -201,7 +233,9 @@ fn set_bits<'a>(
 ) -> Vec<Plane> {
     let mut planes = vec![Plane::ZERO; count];
     for (at, set) in sets.enumerate() {
-        set.iter().for_each(|&column| planes[slot(column)].0[at / 64 % 8] |= 1 << (at % 64));
+        for &column in set {
+            planes[slot(column)].0[at / 64 % 8] |= 1 << (at % 64);
+        }
     }
     planes
 }
@@ -213,12 +247,15 @@ fn transpose(square: &mut [Plane; 64]) {
         let low_halves = u64::MAX / ((1 << half) + 1);
         for pair in 0..32 {
             let at = pair + (pair & !(half - 1));
-            let (mut upper, mut lower) = (square[at], square[at + half]);
+            let mut upper = square[at];
+            let mut lower = square[at + half];
             for (upper, lower) in upper.0.iter_mut().zip(&mut lower.0) {
                 let differing = (*upper >> half ^ *lower) & low_halves;
-                (*upper, *lower) = (*upper ^ differing << half, *lower ^ differing);
+                *upper ^= differing << half;
+                *lower ^= differing;
             }
-            (square[at], square[at + half]) = (upper, lower);
+            square[at] = upper;
+            square[at + half] = lower;
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::nearest::Nearest;
+use super::nearest::NearestSets;
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
 use crate::simd::bit_count::{count, count_four, count_ones};
@@ -10,6 +10,8 @@ use crate::types::{BitMetric, BitView};
 
 /// Bytes of rows that meet all queries from the first-level cache.
 const TILE_BYTES: usize = 16 << 10;
+/// How far ahead rows are prefetched.
+const PREFETCH_BYTES: usize = 2_048;
 
 /// Offers some rows of the corpus to each query.
 pub(super) fn scan(
@@ -17,7 +19,7 @@ pub(super) fn scan(
     metric: BitMetric,
     corpus: BitView<'_>,
     rows: Range<usize>,
-    queries: &mut [(&[u8], Nearest)],
+    queries: &mut [(&[u8], NearestSets)],
 ) {
     // Loops over the usual short widths are unrolled.
     let scan_tile = match corpus.width() {
@@ -30,6 +32,7 @@ pub(super) fn scan(
         128 => scan_tile::<128>,
         _ => scan_tile::<0>,
     };
+
     let step = TILE_BYTES.div_ceil(corpus.width().max(1)).next_multiple_of(4);
     for start in rows.clone().step_by(step) {
         let end = rows.end.min(start + step);
@@ -47,7 +50,7 @@ fn scan_tile<const WIDTH: usize>(
     tile: &[u8],
     first: u32,
     query: &[u8],
-    nearest: &mut Nearest,
+    nearest: &mut NearestSets,
 ) {
     compiled_for(
         level,
@@ -55,22 +58,30 @@ fn scan_tile<const WIDTH: usize>(
         move || {
             let query = if WIDTH == 0 { query } else { &query[..WIDTH] };
             let fours = tile.chunks_exact(4 * query.len());
-            let mut limit = nearest.limit as u32;
             let rest = fours.remainder();
+
+            let mut limit = nearest.limit as u32;
             let mut row = first;
             for four in fours {
                 // The hardware does not prefetch across pages.
-                four.as_chunks::<64>().0.iter().for_each(|line| prefetch(line, 2_048));
+                for line in four.as_chunks::<64>().0 {
+                    prefetch(line, PREFETCH_BYTES);
+                }
+
                 let distances = count_four::<true>(level, four, query);
                 let mut any_is_near = false;
                 if metric == BitMetric::Hamming {
-                    distances.into_iter().for_each(|distance| any_is_near |= distance <= limit);
+                    for distance in distances {
+                        any_is_near |= distance <= limit;
+                    }
                 } else {
-                    for (distance, size) in distances.into_iter().zip(count_four::<false>(level, four, query))
-                    {
-                        any_is_near |= (nearest.size + size - distance) / 2 >= nearest.needed(size);
+                    let sizes = count_four::<false>(level, four, query);
+                    for (distance, size) in distances.into_iter().zip(sizes) {
+                        let shared = (nearest.size + size - distance) / 2;
+                        any_is_near |= shared >= nearest.needed(size);
                     }
                 }
+
                 if any_is_near {
                     offer(level, four, row, query, nearest);
                     limit = nearest.limit as u32;
@@ -85,7 +96,7 @@ fn scan_tile<const WIDTH: usize>(
 /// Offers consecutive rows, one at a time.
 #[cold]
 #[inline(never)]
-fn offer(level: Option<Level>, rows: &[u8], first: u32, query: &[u8], nearest: &mut Nearest) {
+fn offer(level: Option<Level>, rows: &[u8], first: u32, query: &[u8], nearest: &mut NearestSets) {
     compiled_for(
         level,
         #[inline(always)]

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-use super::counts::{Counts, STEP};
-use super::nearest::{Goal, Nearest};
-use super::planes::{Block, Member, Planes};
+use super::counts::{STEP, SlicedCounts};
+use super::nearest::{NearestSets, SetGoal};
+use super::planes::{Member, PlaneBlock, Planes};
 use crate::platform::isa::Level;
 use crate::simd::plane::{Logic, Plane, WithLogic};
 use crate::sparse::columns::Vocabulary;
@@ -17,33 +17,38 @@ use crate::types::{Cancellation, SparseBatch};
 const TASK_QUERIES: usize = 2_048;
 const TASK_ELEMENTS: usize = 1 << 17;
 
-pub(crate) trait Queries: Sync {
+/// Sets to search for, by number.
+pub(crate) trait SetQueries: Sync {
+    /// The number of its elements.
     fn size(&self, query: u32) -> u32;
     /// Appends the columns of the planes that are elements of the query.
     fn append_columns(&self, query: u32, columns: &mut Vec<u32>);
 }
 
 /// Sparse rows as queries for the planes that were made with this vocabulary.
-pub(crate) struct SparseQueries<'a>(pub(crate) &'a SparseBatch<'a>, pub(crate) &'a Vocabulary);
+pub(crate) struct SparseQueries<'a> {
+    pub(crate) rows: &'a SparseBatch<'a>,
+    pub(crate) vocabulary: &'a Vocabulary,
+}
 
-impl Queries for SparseQueries<'_> {
+impl SetQueries for SparseQueries<'_> {
     fn size(&self, query: u32) -> u32 {
-        self.0.row(query as usize).0.len() as u32
+        self.rows.row(query as usize).0.len() as u32
     }
 
     fn append_columns(&self, query: u32, columns: &mut Vec<u32>) {
-        let numbers = self.1.numbers(self.0.row(query as usize).0);
-        let padding = self.1.len() as u32;
+        let numbers = self.vocabulary.numbers(self.rows.row(query as usize).0);
+        let padding = self.vocabulary.len() as u32;
         columns.extend(numbers.iter().map(|&number| number.min(padding)));
     }
 }
 
-struct Query {
+struct PlaneQuery {
     /// Its position in the task.
     place: usize,
     /// Its part of the task's columns, in steps.
     steps: Range<usize>,
-    nearest: Nearest,
+    nearest: NearestSets,
 }
 
 impl Planes {
@@ -51,47 +56,60 @@ impl Planes {
     pub(crate) fn search<T: Send>(
         &self,
         level: Option<Level>,
-        (queries, chosen): (&dyn Queries, &[u32]),
-        goal: Goal<'_>,
+        queries: &dyn SetQueries,
+        chosen: &[u32],
+        goal: SetGoal<'_>,
         cancellation: &Cancellation,
-        finish: impl Fn(Nearest) -> T + Sync,
+        finish: impl Fn(NearestSets) -> T + Sync,
     ) -> Vec<T> {
         let sized: Vec<_> = chosen.iter().map(|&query| (query, queries.size(query))).collect();
-        let mean_size = sized.iter().map(|query| query.1 as usize).sum::<usize>() / sized.len().max(1);
+        let mean_size = sized.iter().map(|&(_, size)| size as usize).sum::<usize>() / sized.len().max(1);
         let most = (TASK_ELEMENTS / (mean_size + 1)).clamp(1, TASK_QUERIES);
+
         let tasks = sized.par_chunks(task_len(sized.len(), most)).filter(|_| !cancellation.is_cancelled());
-        tasks
-            .flat_map_iter(|task| {
-                self.task(level, queries, task, goal, cancellation).into_iter().map(&finish)
-            })
-            .collect()
+        let run = |task| self.task(level, queries, task, goal, cancellation).into_iter().map(&finish);
+        tasks.flat_map_iter(run).collect()
     }
 
-    fn task(
+    /// The queries of a task, and all their columns, each query's padded to whole steps.
+    fn prepare(
         &self,
-        level: Option<Level>,
-        source: &dyn Queries,
+        source: &dyn SetQueries,
         sized: &[(u32, u32)],
-        goal: Goal<'_>,
-        cancellation: &Cancellation,
-    ) -> Vec<Nearest> {
+        goal: SetGoal<'_>,
+    ) -> (Vec<PlaneQuery>, Vec<u32>) {
         // In order of size, the lengths of all loops are predictable.
         let mut order: Vec<_> = sized.iter().copied().enumerate().collect();
         order.sort_unstable_by_key(|&(_, (_, size))| size);
-        let mut columns = Vec::with_capacity(sized.iter().map(|query| query.1 as usize + STEP).sum());
+
+        let mut columns = Vec::with_capacity(sized.iter().map(|&(_, size)| size as usize + STEP).sum());
         let prepare = |(place, (query, size))| {
             let start = columns.len();
             source.append_columns(query, &mut columns);
             columns.resize(columns.len().next_multiple_of(STEP), self.padding);
-            Query {
+            PlaneQuery {
                 place,
                 steps: start / STEP..columns.len() / STEP,
-                nearest: Nearest::new(goal, query, size),
+                nearest: NearestSets::new(goal, query, size),
             }
         };
-        let mut queries: Vec<Query> = order.into_iter().map(prepare).collect();
+        let queries = order.into_iter().map(prepare).collect();
+        (queries, columns)
+    }
+
+    /// The nearest rows of some queries, given by number and size; nothing if the call is cancelled.
+    fn task(
+        &self,
+        level: Option<Level>,
+        source: &dyn SetQueries,
+        sized: &[(u32, u32)],
+        goal: SetGoal<'_>,
+        cancellation: &Cancellation,
+    ) -> Vec<NearestSets> {
+        let (mut queries, columns) = self.prepare(source, sized, goal);
         let steps = columns.as_chunks().0;
-        let counts = &mut Counts::new();
+
+        let counts = &mut SlicedCounts::new();
         let first_row = queries.iter().map(|query| query.nearest.first_row).min().unwrap_or(0);
         for block in self.blocks.iter().filter(|block| block.last_row >= first_row) {
             if cancellation.is_cancelled() {
@@ -107,45 +125,53 @@ impl Planes {
                 Visit { block, plane, queries, steps, counts, goal }.run(level);
             }
         }
+
         queries.sort_by_cached_key(|query| query.place);
-        queries.iter_mut().for_each(|query| query.nearest.add_disjoint_rows(goal, self.rows));
+        for query in &mut queries {
+            query.nearest.add_disjoint_rows(goal, self.rows);
+        }
         queries.into_iter().map(|query| query.nearest).collect()
     }
 }
 
 /// All queries of a task against one block.
 struct Visit<'a, P> {
-    block: &'a Block,
+    block: &'a PlaneBlock,
     plane: P,
-    queries: &'a mut [Query],
+    queries: &'a mut [PlaneQuery],
     steps: &'a [[u32; STEP]],
-    counts: &'a mut Counts,
-    goal: Goal<'a>,
+    counts: &'a mut SlicedCounts,
+    goal: SetGoal<'a>,
 }
 
 impl<'p, P: Fn(u32) -> &'p Plane + Copy> WithLogic for Visit<'_, P> {
     #[inline(always)]
     fn with_logic(self, logic: impl Logic) {
-        let Self { block: Block { members, last_row, .. }, plane, queries, steps, counts, goal } = self;
+        let Self { block: PlaneBlock { members, last_row, .. }, plane, queries, steps, counts, goal } = self;
         let smallest = members[0].size;
         let largest = members[members.len() - 1].size;
         let all_compete = goal.only.is_none() && !goal.triangle && goal.k < members.len() / 2;
-        for Query { steps: own, nearest, .. } in queries {
+
+        for PlaneQuery { steps: own, nearest, .. } in queries {
             // A row is at least as large as what it shares.
             let mut needed = nearest.needed(smallest.max(nearest.needed(smallest)));
             if needed > nearest.size || nearest.needed(largest) > largest || nearest.first_row > *last_row {
                 continue;
             }
+
             let mut found = counts.count(logic, &steps[own.clone()], plane, needed);
             if found.is_zero() {
                 continue;
             }
+
+            // With many hits, tighten the limit from the counts before offering any row.
             if all_compete && found.count_ones() > 2 * goal.k {
-                nearest.tighten(nearest.score(counts.kth_greatest(logic, goal.k), largest));
+                let kth_count = counts.kth_greatest(logic, goal.k);
+                nearest.tighten(nearest.score(kth_count, largest));
                 needed = nearest.needed(smallest);
                 found = counts.at_least(logic, needed);
             }
-            offer(logic, members, counts, (found, needed), nearest, goal);
+            offer(logic, members, counts, found, needed, nearest, goal);
         }
     }
 }
@@ -155,10 +181,11 @@ impl<'p, P: Fn(u32) -> &'p Plane + Copy> WithLogic for Visit<'_, P> {
 fn offer(
     logic: impl Logic,
     members: &[Member],
-    counts: &Counts,
-    (mut found, mut needed): (Plane, u32),
-    nearest: &mut Nearest,
-    goal: Goal<'_>,
+    counts: &SlicedCounts,
+    mut found: Plane,
+    mut needed: u32,
+    nearest: &mut NearestSets,
+    goal: SetGoal<'_>,
 ) {
     let mut words = (0..8).fold(0_u8, |words, word| words | u8::from(found.0[word] != 0) << word);
     while words != 0 {
@@ -171,6 +198,7 @@ fn offer(
             if row < nearest.first_row || !goal.allows(row) {
                 continue;
             }
+
             let shared = counts.of(word, bit);
             needed = needed.max(nearest.needed(size));
             if shared >= needed {

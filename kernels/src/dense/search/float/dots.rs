@@ -38,6 +38,7 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
     for r in 0..R {
         elements[r] = &rows[r].as_chunks().0[..parts.len()];
     }
+
     for k in 0..parts.len() {
         for r in 0..R {
             let mut values = [0.0; PART];
@@ -50,13 +51,15 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
             }
         }
     }
+
     let mut both = [(0.0, 0.0); R];
     for r in 0..R {
         let mut square = 0.0;
         let mut dot = 0.0;
         for (&element, &q) in rows[r][parts.len() * PART..].iter().zip(tail) {
             let x = widen(element);
-            (square, dot) = (x.mul_add(x, square), x.mul_add(q, dot));
+            square = x.mul_add(x, square);
+            dot = x.mul_add(q, dot);
         }
         both[r] = (square + simd.reduce_sum_f32s(squares[r]), dot + simd.reduce_sum_f32s(dots[r]));
     }
@@ -76,11 +79,13 @@ pub(crate) fn dots_of_rows<S: Simd, const R: usize>(simd: S, rows: [&[f32]; R], 
         vectors[r] = &row[..query.len()];
         sums[r] = simd.mul_f32s(query_tail, simd.partial_load_f32s(tail));
     }
+
     for (k, &q) in query.iter().enumerate() {
         for r in 0..R {
             sums[r] = simd.mul_add_f32s(q, vectors[r][k], sums[r]);
         }
     }
+
     let mut dots = [0.0; R];
     for r in 0..R {
         dots[r] = simd.reduce_sum_f32s(sums[r]);
@@ -110,6 +115,7 @@ pub(crate) fn dots_of_bundle<S: Simd, const V: usize, const R: usize>(
                 }
             }
         }
+
         for (dots, sums) in dots.iter_mut().zip(&sums) {
             let (dots, _) = S::as_mut_simd_f32s(dots);
             for (dot, &sum) in dots.iter_mut().zip(sums) {

@@ -17,7 +17,7 @@ use pulp::Simd;
 use self::bounds::RowTerms;
 use self::dots::BUNDLE;
 use super::shortlist::{self, Shortlist};
-use super::{QueryRow, Search};
+use super::{DenseSearch, QueryRow};
 use crate::coding::fetch;
 use crate::coding::selection::spread;
 use crate::convert::half::{widen_bf16, widen_f16};
@@ -31,6 +31,8 @@ const GROUP: usize = 8 * BUNDLE;
 const BLOCK_BYTES: usize = 128 << 10;
 /// The most rows of a block: shortlists are cut back only between blocks.
 const BLOCK_ROWS: usize = 2_048;
+/// A block has a multiple of this many rows, which is whole tiles at every level.
+const BLOCK_STEP: usize = 24;
 /// Parts of a block that are read side by side: memory serves four streams a quarter faster than one.
 const STREAMS: usize = 4;
 /// Rows that are scored against one query at a time.
@@ -39,20 +41,22 @@ const ROWS_AT_ONCE: usize = 8;
 /// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of
 /// them pays for adding up the lanes, however short the rows are.
 pub(crate) fn unbundled(queries: usize, dim: usize) -> usize {
-    Some(queries % BUNDLE).filter(|&rest| rest < (4 + dim / 16).min(BUNDLE / 2 - 2)).unwrap_or(0)
+    let rest = queries % BUNDLE;
+    let fewest_bundled = (4 + dim / 16).min(BUNDLE / 2 - 2);
+    if rest < fewest_bundled { rest } else { 0 }
 }
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     pub(crate) fn by_floats(&self, queries: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
         self.in_batches(queries, BUNDLE..=GROUP, &|queries, shares| {
-            self.skipping_zeros(queries, |queries| Group::new(self, queries).search(shares))
+            self.skipping_zeros(queries, |queries| QueryGroup::new(self, queries).search(shares))
         })
     }
 }
 
 /// Queries that share one pass over the corpus.
-struct Group<'a> {
-    search: &'a Search<'a>,
+struct QueryGroup<'a> {
+    search: &'a DenseSearch<'a>,
     queries: &'a [QueryRow<'a>],
     /// For each query its norm and its first cutoff; padded with zeros to whole bundles.
     norms: Vec<f32>,
@@ -64,7 +68,7 @@ struct Group<'a> {
 }
 
 /// What one worker knows after some blocks.
-struct Progress {
+struct ScanState {
     shortlists: Vec<Shortlist>,
     /// The cutoff of each shortlist, padded to whole bundles.
     cutoffs: Vec<f32>,
@@ -74,19 +78,19 @@ struct Progress {
     last_dots: Vec<f32>,
 }
 
-impl<'a> Group<'a> {
-    fn new(search: &'a Search<'a>, queries: &'a [QueryRow<'a>]) -> Self {
+impl<'a> QueryGroup<'a> {
+    fn new(search: &'a DenseSearch<'a>, queries: &'a [QueryRow<'a>]) -> Self {
         let mut norms: Vec<f32> = queries.iter().map(|query| bounds::query_norm(query.square)).collect();
-        let cutoff = |query: &QueryRow<'_>| {
-            query
-                .limit
-                .map_or(f32::NEG_INFINITY, |limit| bounds::least_key(search.spec.metric, limit, query.square))
+        let cutoff = |query: &QueryRow<'_>| match query.limit {
+            Some(limit) => bounds::least_key(search.spec.metric, limit, query.square),
+            None => f32::NEG_INFINITY,
         };
         let mut cutoffs: Vec<f32> = queries.iter().map(cutoff).collect();
-        let in_bundles = queries.len() - unbundled(queries.len(), search.rows.dim());
         let padded = queries.len().next_multiple_of(BUNDLE);
         norms.resize(padded, 0.0);
         cutoffs.resize(padded, f32::INFINITY);
+
+        let in_bundles = queries.len() - unbundled(queries.len(), search.rows.dim());
         let bundles = queries[..in_bundles].chunks(BUNDLE).flat_map(|bundle| {
             let component = |query: &[f32], k: usize| query.get(k).copied().unwrap_or(0.0);
             (0..search.rows.dim()).map(move |k| {
@@ -97,47 +101,52 @@ impl<'a> Group<'a> {
     }
 
     fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
-        let &Search { level, rows: corpus, cancellation, .. } = self.search;
+        let &DenseSearch { level, rows: corpus, cancellation, .. } = self.search;
         let selection = self.search.selection();
-        let block = (BLOCK_BYTES / (4 * corpus.dim())).clamp(1, BLOCK_ROWS).next_multiple_of(24);
+        let row_bytes = size_of::<f32>() * corpus.dim();
+        let block = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS).next_multiple_of(BLOCK_STEP);
         let order = Vec::from_iter(spread(selection.len().div_ceil(block)));
         let next = AtomicUsize::new(0);
+
         let scan = |_| {
-            let mut progress = self.start();
+            let mut state = self.start();
             let mut scratch = Vec::new();
-            while let Some(index) =
-                order.get(next.fetch_add(1, Relaxed)).filter(|_| !cancellation.is_cancelled())
-            {
+            while let Some(index) = order.get(next.fetch_add(1, Relaxed)) {
+                if cancellation.is_cancelled() {
+                    break;
+                }
                 let rows = index * block..((index + 1) * block).min(selection.len());
                 cancellation.advance((self.queries.len() * rows.len()) as u64);
+
                 let shared = if self.queries.len() > 1 { rows.clone() } else { 0..0 };
                 let values = fetch::rows(level, corpus, selection.part(shared).iter(), &mut scratch);
-                level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
-                for (query, list) in self.queries.iter().zip(&mut progress.shortlists) {
+                level.dispatch(ScanBlock { group: self, rows, values: &values, state: &mut state });
+                for (query, list) in self.queries.iter().zip(&mut state.shortlists) {
                     self.search.settle_if_crowded(query, list);
                 }
             }
-            progress.shortlists
+            state.shortlists
         };
+
         let lists = shortlist::merge(map_tasks(shares, 0..shares.min(order.len()), scan));
         self.search.nearest_among(self.queries, lists.into_iter().map(Shortlist::into_rows))
     }
 
-    fn start(&self) -> Progress {
+    fn start(&self) -> ScanState {
         let shortlist = |cutoff: &f32| Shortlist::new(self.search.spec.goal.k, *cutoff);
         let shortlists = self.cutoffs[..self.queries.len()].iter().map(shortlist).collect();
-        Progress { shortlists, cutoffs: self.cutoffs.clone(), terms: Vec::new(), last_dots: Vec::new() }
+        ScanState { shortlists, cutoffs: self.cutoffs.clone(), terms: Vec::new(), last_dots: Vec::new() }
     }
 }
 
 /// Offers the rows of one block to every query.
 struct ScanBlock<'a> {
-    group: &'a Group<'a>,
+    group: &'a QueryGroup<'a>,
     /// Positions among the selected rows.
     rows: Range<usize>,
     /// Empty for a single query, which takes the rows straight from the corpus.
     values: &'a [&'a [f32]],
-    progress: &'a mut Progress,
+    state: &'a mut ScanState,
 }
 
 impl pulp::WithSimd for ScanBlock<'_> {
@@ -145,18 +154,23 @@ impl pulp::WithSimd for ScanBlock<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
-        let Group { search, queries, in_bundles, .. } = *self.group;
+        let QueryGroup { search, queries, in_bundles, .. } = *self.group;
         // The pass that fetches the rows from memory has time to spare for one query.
         let last = queries[in_bundles..].last();
         if !self.first_pass(simd, last) {
-            return search.met_non_finite.store(true, Relaxed);
+            search.met_non_finite.store(true, Relaxed);
+            return;
         }
-        for at in 0..if last.is_some() { self.rows.len() } else { 0 } {
-            self.compare(queries.len() - 1, self.rows.start + at, self.progress.last_dots[at]);
+
+        if last.is_some() {
+            for at in 0..self.rows.len() {
+                self.compare(queries.len() - 1, self.rows.start + at, self.state.last_dots[at]);
+            }
         }
         for query in in_bundles..queries.len() - 1 {
             self.one(simd, query);
         }
+
         // The registers hold the sums of R rows by one bundle of V vectors, with a few to spare.
         match S::F32_LANES {
             16 => self.bundles::<S, 2, 12>(simd),
@@ -170,29 +184,31 @@ impl ScanBlock<'_> {
     /// Writes the terms of the rows and their dot products with a query. Returns whether all rows are finite.
     #[inline(always)]
     fn first_pass<S: Simd>(&mut self, simd: S, query: Option<&QueryRow<'_>>) -> bool {
-        let Search { level, rows: corpus, spec, .. } = *self.group.search;
+        let DenseSearch { level, rows: corpus, spec, .. } = *self.group.search;
         let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
         let selection = self.group.search.selection().part(self.rows.clone());
         // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
         let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
-        let Progress { terms, last_dots, .. } = &mut *self.progress;
+
+        let ScanState { terms, last_dots, .. } = &mut *self.state;
         terms.resize(selection.len(), RowTerms::default());
         last_dots.resize(selection.len(), 0.0);
         let mut buffers = [(); STREAMS].map(|()| corpus.scratch());
         let apart = selection.len().div_ceil(STREAMS);
+
         // Plain loops: lane code inside a closure may be compiled without the level.
         for first in 0..apart {
-            let places: [usize; STREAMS] =
+            let positions: [usize; STREAMS] =
                 std::array::from_fn(|stream| (first + stream * apart).min(selection.len() - 1));
             let sums = if let (SearchRows::Half(half), [], Some(query)) = (corpus, self.values, query) {
-                let rows = places.map(|at| bytemuck::cast_slice(corpus.stored(selection.row(at))));
+                let rows = positions.map(|at| bytemuck::cast_slice(corpus.stored(selection.row(at))));
                 match half.kind() {
                     HalfKind::F16 => dots::squares_and_dots(simd, rows, widen_f16, query.values),
                     HalfKind::Bf16 => dots::squares_and_dots(simd, rows, widen_bf16, query.values),
                 }
             } else {
                 let mut rows = [&[][..]; STREAMS];
-                for ((row, at), scratch) in rows.iter_mut().zip(places).zip(&mut buffers) {
+                for ((row, at), scratch) in rows.iter_mut().zip(positions).zip(&mut buffers) {
                     *row = match self.values.get(at) {
                         Some(row) => row,
                         None => fetch::row(level, corpus, selection.row(at), scratch),
@@ -200,7 +216,8 @@ impl ScanBlock<'_> {
                 }
                 dots::squares_and_dots(simd, rows, identity, query.map_or(rows[0], |query| query.values))
             };
-            for (at, (square, dot)) in places.into_iter().zip(sums) {
+
+            for (at, (square, dot)) in positions.into_iter().zip(sums) {
                 if !shortlist::below(square, suspect) && !corpus.is_finite(selection.row(at)) {
                     return false;
                 }
@@ -210,7 +227,8 @@ impl ScanBlock<'_> {
                 } else {
                     &[]
                 };
-                (terms[at], last_dots[at]) = (bounds::row_terms(spec.metric, epsilon, square, row), dot);
+                terms[at] = bounds::row_terms(spec.metric, epsilon, square, row);
+                last_dots[at] = dot;
             }
         }
         true
@@ -219,8 +237,9 @@ impl ScanBlock<'_> {
     /// Offers the row at a position to one query, unless it is below the cutoff.
     #[inline(always)]
     fn compare(&mut self, query: usize, position: usize, dot: f32) {
-        let terms = self.progress.terms[position - self.rows.start];
-        if !shortlist::below(terms.bounds(dot, self.group.norms[query]).1, self.progress.cutoffs[query]) {
+        let terms = self.state.terms[position - self.rows.start];
+        let (_, upper) = terms.bounds(dot, self.group.norms[query]);
+        if !shortlist::below(upper, self.state.cutoffs[query]) {
             self.offer(query, position, dot);
         }
     }
@@ -229,11 +248,11 @@ impl ScanBlock<'_> {
     #[inline(always)] // without the level, the fused operations of the bounds would be calls
     fn offer(&mut self, query: usize, position: usize, dot: f32) {
         let row = self.group.search.selection().row(position);
-        let terms = self.progress.terms[position - self.rows.start];
-        let shortlist = &mut self.progress.shortlists[query];
+        let terms = self.state.terms[position - self.rows.start];
+        let shortlist = &mut self.state.shortlists[query];
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         shortlist.offer(row as u32, terms.bounds(dot, self.group.norms[query]));
-        self.progress.cutoffs[query] = shortlist.cutoff();
+        self.state.cutoffs[query] = shortlist.cutoff();
     }
 
     /// The `R` rows from `start` on; past the block's end its last row again.
@@ -265,14 +284,15 @@ impl ScanBlock<'_> {
                 let tile: [&[f32]; R] = self.tile(start);
                 let dots = dots::dots_of_bundle::<S, V, R>(simd, bundle, tile);
                 for (row, dots) in (start..self.rows.end).zip(&dots) {
-                    let terms = self.progress.terms[row - self.rows.start];
-                    let (cutoffs, _) = self.progress.cutoffs[queries.start..].as_chunks::<BUNDLE>();
+                    let terms = self.state.terms[row - self.rows.start];
+                    let (cutoffs, _) = self.state.cutoffs[queries.start..].as_chunks::<BUNDLE>();
                     // Bit i: query i cannot leave the row out.
                     let mut open = 0u32;
                     for lane in 0..BUNDLE {
                         let (_, upper) = terms.bounds(dots[lane], norms[0][lane]);
                         open |= u32::from(!shortlist::below(upper, cutoffs[0][lane])) << lane;
                     }
+
                     while open != 0 {
                         let lane = open.trailing_zeros() as usize;
                         open &= open - 1;

@@ -15,8 +15,8 @@ use crate::types::{Cancellation, HalfKind, Neighbor, SearchRows, SearchSpec, Sea
 
 /// Queries that share one pass over the corpus.
 const BATCH: usize = 64;
-/// Rows between two looks at the cancellation flag, and the fewest that get a thread of their own.
-const STRETCH: usize = 1_024;
+/// Rows between two checks for cancellation, and the fewest that get a thread of their own.
+const BLOCK_ROWS: usize = 1_024;
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each
 /// stage.
@@ -35,17 +35,21 @@ pub(crate) fn search(
         let stats = SearchStats::of(corpus.rows(), &answers);
         return (answers, stats);
     }
+
     let batches = queries.rows().div_ceil(BATCH);
     let parts = rayon::current_num_threads().div_ceil(batches.max(1));
     let answer = |batch: usize| {
         let first = batch * BATCH;
         let fill = |query, out: &mut [f32]| widen(queries, first + query, out);
         let queries = Padded::new(BATCH.min(queries.rows() - first), corpus.dim(), fill);
-        Batch { corpus, queries, spec, cancellation }.answer(parts)
+        QueryBatch { corpus, queries, spec, cancellation }.answer(parts)
     };
+
     let (answers, counts): (Vec<_>, Vec<_>) = (0..batches).into_par_iter().flat_map_iter(answer).unzip();
     let mut stats = SearchStats::of(corpus.rows(), &answers);
-    counts.into_iter().for_each(|counts| stats += counts);
+    for counts in counts {
+        stats += counts;
+    }
     (answers, stats)
 }
 
@@ -56,14 +60,22 @@ fn widen(rows: SearchRows<'_>, row: usize, out: &mut [f32]) {
         SearchRows::Half(half) => {
             let values = out.iter_mut().zip(&half.bits()[row * rows.dim()..]);
             match half.kind() {
-                HalfKind::F16 => values.for_each(|(out, &bits)| *out = widen_f16(bits)),
+                HalfKind::F16 => {
+                    for (out, &bits) in values {
+                        *out = widen_f16(bits);
+                    }
+                }
                 HalfKind::Bf16 => {
-                    values.for_each(|(out, &bits)| *out = f32::from_bits(u32::from(bits) << 16));
+                    for (out, &bits) in values {
+                        *out = f32::from_bits(u32::from(bits) << 16);
+                    }
                 }
             }
         }
         SearchRows::Bytes(bytes) if !bytes.has_scales() => {
-            out.iter_mut().zip(bytes.row(row)).for_each(|(out, &code)| *out = code.into());
+            for (out, &code) in out.iter_mut().zip(bytes.row(row)) {
+                *out = code.into();
+            }
         }
         SearchRows::Bytes(_) => _ = rows.row(row, out),
     }
@@ -85,18 +97,18 @@ fn offer(
     }
 }
 
-struct Batch<'a> {
+struct QueryBatch<'a> {
     corpus: SearchRows<'a>,
     queries: Padded<Product>,
     spec: SearchSpec<'a>,
     cancellation: &'a Cancellation,
 }
 
-impl Batch<'_> {
+impl QueryBatch<'_> {
     /// The result and the counts of each query. The corpus is scanned in at most `parts` parts at once.
     fn answer(&self, parts: usize) -> Vec<(Vec<Neighbor>, SearchStats)> {
         let rows = self.corpus.rows();
-        let part = rows.div_ceil(parts).max(STRETCH);
+        let part = rows.div_ceil(parts).max(BLOCK_ROWS);
         let scan = |first: usize| self.scan(first..(first + part).min(rows));
         let lists = merge((0..rows).into_par_iter().step_by(part).map(scan).collect());
         lists.into_iter().enumerate().map(|(query, list)| self.rank(query, &list.into_rows())).collect()
@@ -112,30 +124,40 @@ impl Batch<'_> {
             (query_norm(square), Shortlist::new(goal.k, cutoff))
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();
+
         let epsilon = epsilon(dim, depth(dim));
         let mut scratch = Padded::scratch(dim);
-        for first in rows.clone().step_by(STRETCH).take_while(|_| !self.cancellation.is_cancelled()) {
-            let stretch = first..(first + STRETCH).min(rows.end);
-            for first in stretch.clone().step_by(GROUP) {
-                let group = self.group(first..stretch.end, &mut scratch);
+        for first in rows.clone().step_by(BLOCK_ROWS) {
+            if self.cancellation.is_cancelled() {
+                break;
+            }
+            let block = first..(first + BLOCK_ROWS).min(rows.end);
+            for first in block.clone().step_by(GROUP) {
+                let group = self.group(first..block.end, &mut scratch);
                 let [squares, dots] = group.with_itself_and_first(&self.queries);
                 let mut terms = [None; GROUP];
-                for (lane, _) in (0..GROUP).zip(first..stretch.end).filter(|&(_, row)| self.spec.allows(row))
-                {
+                for (lane, row) in (0..GROUP).zip(first..block.end) {
+                    if !self.spec.allows(row) {
+                        continue;
+                    }
                     let square = squares.as_array()[lane];
                     let row = group.0[lane].as_flattened();
                     terms[lane] = Some(row_terms(metric, epsilon, square, row));
                 }
+
                 offer(&mut lists[0], first, &terms, dots, norms[0]);
                 group.with_each(&self.queries, 1, |query, dots| {
                     offer(&mut lists[query], first, &terms, dots, norms[query]);
                 });
             }
+
             // Ties pass every filter. Ranking them now bounds the memory.
-            for (query, list) in lists.iter_mut().enumerate().filter(|(_, list)| list.is_crowded()) {
-                list.settle(|rows| self.rank(query, &rows).0.iter().map(|near| near.row).collect());
+            for (query, list) in lists.iter_mut().enumerate() {
+                if list.is_crowded() {
+                    list.settle(|rows| self.rank(query, &rows).0.iter().map(|near| near.row).collect());
+                }
             }
-            self.cancellation.advance((stretch.len() * self.queries.rows()) as u64);
+            self.cancellation.advance((block.len() * self.queries.rows()) as u64);
         }
         lists
     }
@@ -155,9 +177,10 @@ impl Batch<'_> {
     fn rank(&self, query: usize, rows: &[u32]) -> (Vec<Neighbor>, SearchStats) {
         let refiner = Refiner::new(self.spec.metric, self.corpus, self.queries.row(query));
         let mut scratch = self.corpus.scratch();
-        let asked = rows.iter().take_while(|_| !self.cancellation.is_cancelled());
-        let nearest =
-            refiner.nearest(asked.map(|&row| refiner.candidate(row, &mut scratch)).collect(), self.spec.goal);
+        let until_cancelled = rows.iter().take_while(|_| !self.cancellation.is_cancelled());
+        let candidates = until_cancelled.map(|&row| refiner.candidate(row, &mut scratch)).collect();
+        let nearest = refiner.nearest(candidates, self.spec.goal);
+
         let scored = rows.len() as u64;
         let exact = refiner.exact_rows();
         (nearest, SearchStats { candidates: scored, scored, exact, f32_queries: 1, ..SearchStats::default() })

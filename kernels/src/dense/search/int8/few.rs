@@ -4,14 +4,15 @@
 use bytemuck::Zeroable;
 
 use super::select::{RowBatch, Selector};
-use super::{AHEAD, Chunk, FEW_QUERIES, Scan};
+use super::{AHEAD, Chunk, FEW_QUERIES, Int8Scan};
 use crate::coding::{Dots, SEGMENT, Segment};
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, EightRows, I32x8, bits};
 
+/// Parts of a chunk that are read side by side, since memory serves several streams faster than one.
 const STREAMS: usize = 2;
 
-impl Scan<'_> {
+impl Int8Scan<'_> {
     pub(super) fn multiply_few(&self, chunk: &Chunk, queries: &[Segment], selector: &mut Selector<'_>) {
         let (groups, rest) = chunk.slots().as_chunks();
         self.multiply_groups(chunk, &chunk.rows, groups, queries, selector);
@@ -35,23 +36,26 @@ impl Scan<'_> {
         let stride = self.basis.stride();
         let queries = Vec::from_iter(queries.chunks_exact(len));
         let ahead = AHEAD.div_ceil(8 * len * SEGMENT);
+
         cpu.run(
             #[inline(always)]
             move || {
-                let codes = Listed::new(segments, len, groups);
-                let row_terms = Listed::new(terms, stride, groups);
+                let codes = RowGroups::new(segments, len, groups);
+                let row_terms = RowGroups::new(terms, stride, groups);
                 let mut products = [[0; 8]; FEW_QUERIES];
                 let mut uppers = Zeroable::zeroed();
-                // Memory serves several streams faster than one.
+
                 let part = groups.len().div_ceil(STREAMS);
                 for group in (0..STREAMS * part).map(|step| step % STREAMS * part + step / STREAMS) {
                     let Some(slots) = groups.get(group) else { continue };
                     let next = (group + ahead).min(groups.len() - 1);
-                    let mut passing = 0;
+                    // The prefetches of `multiply` cover only rows that lie together.
                     if groups[next][7] - groups[next][0] > 8 {
                         codes.prefetch(next);
                         row_terms.prefetch(next);
                     }
+
+                    let mut passing = 0;
                     for (lane, (query, products)) in queries.iter().zip(&mut products).enumerate() {
                         // Rows of one segment get code without a loop.
                         let dots = match (query, &codes.row(next, 0)[0]) {
@@ -61,25 +65,18 @@ impl Scan<'_> {
                             (_, next) => multiply(cpu, query, codes, group, next),
                         };
                         *products = dots.to_array();
-                        passing |= selector.passing(
-                            cpu,
-                            lane,
-                            &EightRows::new(stride, |at| row_terms.row(group, at)),
-                            stride,
-                            dots,
-                        );
+                        let group_terms = EightRows::new(stride, |at| row_terms.row(group, at));
+                        passing |= selector.passing(cpu, lane, &group_terms, stride, dots);
                     }
                     prefetch(row_terms.row(next, 0), 256);
                     prefetch(row_terms.row(next, 0), 320);
+
                     for at in bits(passing).filter(|at| 8 * group + at < rows.len()) {
                         let dots: Dots =
                             std::array::from_fn(|lane| products.get(lane).map_or(0, |products| products[at]));
-                        selector.add(
-                            cpu,
-                            RowBatch { rows: &rows[8 * group + at..], slots: &slots[at..], terms, stride },
-                            &[dots],
-                            &mut uppers,
-                        );
+                        let batch =
+                            RowBatch { rows: &rows[8 * group + at..], slots: &slots[at..], terms, stride };
+                        selector.add(cpu, batch, &[dots], &mut uppers);
                     }
                 }
             },
@@ -89,7 +86,13 @@ impl Scan<'_> {
 
 /// The products of a query with a group of rows. Meanwhile it prefetches as many bytes from `next` on.
 #[inline(always)]
-fn multiply(cpu: Cpu, query: &[Segment], codes: Listed<'_, Segment>, group: usize, next: &Segment) -> I32x8 {
+fn multiply(
+    cpu: Cpu,
+    query: &[Segment],
+    codes: RowGroups<'_, Segment>,
+    group: usize,
+    next: &Segment,
+) -> I32x8 {
     let mut sums = [cpu.splat_word(0); 8];
     for (row, sum) in sums.iter_mut().enumerate() {
         for (at, (query, own)) in query.iter().zip(codes.row(group, row)).enumerate() {
@@ -104,19 +107,17 @@ fn multiply(cpu: Cpu, query: &[Segment], codes: Listed<'_, Segment>, group: usiz
 /// Listed rows of a matrix, in groups of eight. Their bounds are checked once, which for short rows would otherwise
 /// take longer than their products.
 #[derive(Clone, Copy)]
-struct Listed<'a, T> {
+struct RowGroups<'a, T> {
     values: &'a [T],
     len: usize,
     groups: &'a [[u32; 8]],
 }
 
-impl<'a, T> Listed<'a, T> {
+impl<'a, T> RowGroups<'a, T> {
     #[inline(always)]
     fn new(values: &'a [T], len: usize, groups: &'a [[u32; 8]]) -> Self {
-        assert!(
-            (groups.as_flattened().iter().fold(0, |most, &row| row.max(most)) as usize) < values.len() / len,
-            "the listed rows exist"
-        );
+        let last_row = groups.as_flattened().iter().fold(0, |most, &row| row.max(most));
+        assert!((last_row as usize) < values.len() / len, "the listed rows exist");
         Self { values, len, groups }
     }
 
@@ -131,7 +132,9 @@ impl<'a, T> Listed<'a, T> {
     #[inline(always)]
     fn prefetch(&self, group: usize) {
         for at in 0..8 {
-            (0..=self.len * size_of::<T>() / 64).for_each(|line| prefetch(self.row(group, at), 64 * line));
+            for line in 0..self.len * size_of::<T>() / 64 + 1 {
+                prefetch(self.row(group, at), 64 * line);
+            }
         }
     }
 }

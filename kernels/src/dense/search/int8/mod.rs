@@ -3,6 +3,8 @@
 //! [`packed`] codes rows and queries, [`terms`] turns their integer products into bounds, and [`select`] keeps the
 //! pairs that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the
 //! cache.
+//!
+//! A [`few`] queries are multiplied along the rows instead. For a large `k`, a [`pilot`] scan guesses the cutoffs.
 
 mod few;
 mod packed;
@@ -11,16 +13,17 @@ mod select;
 mod terms;
 
 use std::mem::take;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytemuck::Zeroable;
 
-use self::packed::Encoder;
 pub(crate) use self::packed::PackedRows;
-use self::select::{RowBatch, Selector};
+use self::packed::TailEncoder;
+use self::select::{RowBatch, Selector, SkippedLists};
 use self::terms::{Basis, QueryTerms};
 use super::rerank::Candidates;
-use super::{QueryRow, Search};
+use super::{DenseSearch, QueryRow};
 use crate::coding::heads::HeadFrame;
 use crate::coding::selection::{RowSelection, spread};
 use crate::coding::{BATCH, Multiplier, PANEL, Panels, SEGMENT, Segment, fetch};
@@ -37,6 +40,12 @@ pub(crate) const FEW_QUERIES: usize = 3;
 /// Prefetch distance, in bytes.
 const AHEAD: usize = 3 << 10;
 
+/// Queries of a batch. Each batch fetches all rows, and codes them unless they are packed.
+const PACKED_BATCH: RangeInclusive<usize> = 64..=512;
+const UNPACKED_BATCH: RangeInclusive<usize> = 1_024..=4_096;
+/// The same where there are too few rows to divide among the threads.
+const FEW_ROWS_BATCH: RangeInclusive<usize> = PANEL..=1_024;
+
 /// Restricts each query to the rows of its IVF lists.
 #[derive(Clone, Copy)]
 pub(crate) struct WithinLists<'a> {
@@ -46,7 +55,7 @@ pub(crate) struct WithinLists<'a> {
     pub(crate) lists: usize,
 }
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     pub(crate) fn by_int8(
         &self,
         queries: SearchRows<'_>,
@@ -60,18 +69,23 @@ impl Search<'_> {
             own = HeadFrame::find(self.level, self.rows, self.selection());
             &own
         };
+
         // Codes with and without VNNI differ, and a level that has packed rows exists on this machine.
-        let level =
-            packed.map(|packed| packed.level).filter(|level| level.lacks_vnni() != self.level.lacks_vnni());
-        let level = level.unwrap_or(self.level);
+        let level = match packed {
+            Some(packed) if packed.level.lacks_vnni() != self.level.lacks_vnni() => packed.level,
+            _ => self.level,
+        };
         let basis = &Basis::new(frame, self.rows.dim(), self.spec.metric);
         let packed = packed.map(|packed| (&packed.segments[..], packed.terms(self, basis)));
-        let scan = Scan { search: self, level, frame, basis, packed, within };
-        // Each batch fetches all rows, and codes them unless they are packed.
-        let sizes = match packed {
-            _ if self.selection().len() < 4 * self.threads * scan.cached_rows() => PANEL..=1_024,
-            Some(_) => 64..=512,
-            None => 1_024..=4_096,
+        let scan = Int8Scan { search: self, level, frame, basis, packed, within };
+
+        let has_few_rows = self.selection().len() < 4 * self.threads * scan.cached_rows();
+        let sizes = if has_few_rows {
+            FEW_ROWS_BATCH
+        } else if packed.is_some() {
+            PACKED_BATCH
+        } else {
+            UNPACKED_BATCH
         };
         self.in_batches(queries, sizes, &|queries, shares| match within {
             Some(_) => scan.answer(queries, shares),
@@ -80,8 +94,8 @@ impl Search<'_> {
     }
 }
 
-struct Scan<'a> {
-    search: &'a Search<'a>,
+struct Int8Scan<'a> {
+    search: &'a DenseSearch<'a>,
     level: Level,
     frame: &'a HeadFrame,
     basis: &'a Basis,
@@ -99,7 +113,7 @@ struct CodedQueries {
     terms: Vec<QueryTerms>,
 }
 
-impl Scan<'_> {
+impl Int8Scan<'_> {
     /// Segments of a row.
     const fn stride(&self) -> usize {
         self.search.rows.dim().div_ceil(SEGMENT)
@@ -112,11 +126,12 @@ impl Scan<'_> {
     fn code(&self, queries: &[QueryRow<'_>]) -> CodedQueries {
         let rows = self.search.rows;
         let are_few = queries.len() <= FEW_QUERIES;
-        let mut encoder = Encoder::new(self.level, self.frame, rows);
+        let mut encoder = TailEncoder::new(self.level, self.frame, rows);
         let mut segments = vec![Segment::zeroed(); self.stride()];
         let mut few = Vec::new();
         let mut panels = Panels::zeroed(if are_few { 0 } else { queries.len() }, rows.dim());
         let mut terms = vec![QueryTerms::default(); queries.len().div_ceil(PANEL)];
+
         for (at, query) in queries.iter().enumerate() {
             let (head, coded) = encoder.encode(rows.view_of(query.values).into(), 0, &mut segments);
             terms[at / PANEL].set(at % PANEL, self.basis, &head, coded);
@@ -126,25 +141,30 @@ impl Scan<'_> {
         CodedQueries { few, panels, terms }
     }
 
-    /// By list, a bit for each query of a panel that does not probe it.
-    fn skipped_lists(&self, queries: &[QueryRow<'_>]) -> Option<(&[u32], Vec<u16>)> {
+    /// The lists that the queries of a panel do not probe, in an approximate search.
+    fn skipped_lists(&self, queries: &[QueryRow<'_>]) -> Option<SkippedLists<'_>> {
         let WithinLists { probed, list_of_row, lists } = self.within?;
-        let mut skipped = vec![u16::MAX; lists];
+        let mut by_list = vec![u16::MAX; lists];
         for (lane, query) in queries.iter().enumerate() {
-            probed[query.index].iter().for_each(|&list| skipped[list as usize] &= !(1 << lane));
+            for &list in probed[query.index] {
+                by_list[list as usize] &= !(1 << lane);
+            }
         }
-        Some((list_of_row, skipped))
+        Some(SkippedLists { list_of_row, by_list })
     }
 
     fn answer(&self, queries: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
         let coded = self.code(queries);
         let mut selectors = self.select(queries, &coded, shares);
+
         let panels = selectors.len().div_ceil(shares);
         let tasks = selectors.chunks_mut(panels).zip(queries.chunks(panels * PANEL));
         let answers = map_tasks(shares, tasks, |(selectors, queries)| {
             let mut candidates = Candidates::default();
             let mut rankings = Vec::with_capacity(queries.len());
-            selectors.iter_mut().for_each(|selector| selector.finish(&mut candidates, &mut rankings));
+            for selector in selectors {
+                selector.finish(&mut candidates, &mut rankings);
+            }
             self.search.rerank(queries, candidates, rankings)
         });
         answers.into_iter().flatten().collect()
@@ -160,8 +180,10 @@ impl Scan<'_> {
         let search = self.search;
         let next = AtomicUsize::new(0);
         // With one panel no packed row is read twice, and memory is fastest in long runs.
-        let len = self.cached_rows() * if queries.len() <= PANEL && self.packed.is_some() { 8 } else { 1 };
+        let is_read_once = queries.len() <= PANEL && self.packed.is_some();
+        let len = self.cached_rows() * if is_read_once { 8 } else { 1 };
         let chunks = Vec::from_iter(spread(search.selection().len().div_ceil(len)));
+
         // Each thread takes the next free chunk. Which one it gets decides how early it can drop rows, not the result.
         let mut threads = map_tasks(shares, 0..shares.min(chunks.len()), |_| {
             let selector =
@@ -169,9 +191,11 @@ impl Scan<'_> {
             let mut selectors = Vec::from_iter(queries.chunks(PANEL).zip(&coded.terms).map(selector));
             let mut multiplier = Multiplier::new(self.level, &coded.panels);
             let mut chunk = Chunk::default();
-            while let Some(&number) =
-                chunks.get(next.fetch_add(1, Relaxed)).filter(|_| !search.cancellation.is_cancelled())
-            {
+
+            while let Some(&number) = chunks.get(next.fetch_add(1, Relaxed)) {
+                if search.cancellation.is_cancelled() {
+                    break;
+                }
                 self.load(search.selection().part(number * len..(number + 1) * len), &mut chunk);
                 match &coded.few[..] {
                     [] => self.multiply(&chunk, &mut multiplier, &mut selectors),
@@ -181,9 +205,12 @@ impl Scan<'_> {
             }
             selectors
         });
+
         let mut selectors = threads.pop().unwrap_or_default();
         for others in threads {
-            selectors.iter_mut().zip(others).for_each(|(selector, other)| selector.merge(other));
+            for (selector, other) in selectors.iter_mut().zip(others) {
+                selector.merge(other);
+            }
         }
         selectors
     }
@@ -200,16 +227,18 @@ impl Scan<'_> {
         if self.packed.is_some() {
             return;
         }
+
         chunk.slots.extend(0..chunk.rows.len() as u32);
         chunk.segments.resize(chunk.rows.len() * self.stride(), Segment::zeroed());
         chunk.terms.resize(chunk.rows.len() * self.basis.stride(), 0.0);
-        let outs = chunk
-            .segments
-            .chunks_exact_mut(self.stride())
-            .zip(chunk.terms.chunks_exact_mut(self.basis.stride()));
-        let mut encoder = Encoder::new(self.level, self.frame, rows);
-        for (at, (segments, terms)) in outs.enumerate() {
-            if let Some(&next) = chunk.rows.get(at + 1).filter(|&&next| next > chunk.rows[at] + 1) {
+        let segments = chunk.segments.chunks_exact_mut(self.stride());
+        let terms = chunk.terms.chunks_exact_mut(self.basis.stride());
+
+        let mut encoder = TailEncoder::new(self.level, self.frame, rows);
+        for (at, (segments, terms)) in segments.zip(terms).enumerate() {
+            if let Some(&next) = chunk.rows.get(at + 1)
+                && next > chunk.rows[at] + 1
+            {
                 fetch::prefetch_row(rows, next as usize);
             }
             let (head, coded) = encoder.encode(rows, chunk.rows[at] as usize, segments);
@@ -224,24 +253,24 @@ impl Scan<'_> {
         let group = self.cached_rows() / PANEL;
         let ahead = 4 + AHEAD / (self.stride() * SEGMENT);
         let mut uppers = Zeroable::zeroed();
+
         cpu.run(
             #[inline(always)]
             || {
                 for (first_panel, selectors) in (0..).step_by(group).zip(selectors.chunks_mut(group)) {
-                    for (number, (rows, slots)) in
-                        chunk.rows.chunks(BATCH).zip(chunk.slots().chunks(BATCH)).enumerate()
-                    {
+                    let batches = chunk.rows.chunks(BATCH).zip(chunk.slots().chunks(BATCH));
+                    for (number, (rows, slots)) in batches.enumerate() {
                         let batch = RowBatch { rows, slots, terms, stride: self.basis.stride() };
                         let mut upcoming = chunk.slots().get(number * BATCH + ahead..).unwrap_or_default();
-                        slots.iter().for_each(|&slot| prefetch(terms, 4 * slot as usize * batch.stride));
+                        for &slot in slots {
+                            prefetch(terms, size_of::<f32>() * slot as usize * batch.stride);
+                        }
+
                         for (at, selector) in selectors.iter_mut().enumerate() {
-                            let dots = multiplier.times_segments(
-                                segments,
-                                slots,
-                                take(&mut upcoming),
-                                first_panel + at,
-                                at > 0,
-                            );
+                            // Only the first panel prefetches.
+                            let upcoming = take(&mut upcoming);
+                            let panel = first_panel + at;
+                            let dots = multiplier.times_segments(segments, slots, upcoming, panel, at > 0);
                             selector.add(cpu, batch, dots, &mut uppers);
                         }
                     }

@@ -12,7 +12,7 @@ use super::terms::Basis;
 use crate::coding::heads::{Head, HeadFrame};
 use crate::coding::selection::RowSelection;
 use crate::coding::{Quantized, Quantizer, SEGMENT, Segment, fetch, wide};
-use crate::dense::search::Search;
+use crate::dense::search::DenseSearch;
 use crate::dense::search::float::bounds;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -21,10 +21,12 @@ use crate::types::{Cancellation, Metric, SearchRows};
 
 /// Values that one task codes.
 const TASK_VALUES: usize = 1 << 17;
+/// Shorter rows are squared faster than a kept square is fetched.
+const MIN_KEPT_SQUARE_DIM: usize = 192;
 
 /// What is known of a coded tail t.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Coded {
+pub(super) struct CodedTail {
     /// The value of one code step; NaN if the tail is outside the range of the error bounds (see [`bounds`]).
     pub(super) scale: f32,
     /// At least ‖t / scale − codes‖.
@@ -33,7 +35,7 @@ pub(super) struct Coded {
     pub(super) length: f32,
 }
 
-impl Coded {
+impl CodedTail {
     const UNKNOWN: Self = Self { scale: f32::NAN, rest: 0.0, length: 0.0 };
 }
 
@@ -44,8 +46,8 @@ pub(crate) struct PackedRows {
     pub(super) level: Level,
     pub(super) frame: HeadFrame,
     pub(super) segments: AlignedBuf<Segment>,
-    coded: Vec<Coded>,
-    /// [`Search::squares`].
+    coded: Vec<CodedTail>,
+    /// [`DenseSearch::squares`].
     pub(crate) squares: Vec<AtomicU64>,
     /// By metric and row; computed by the first search with that metric.
     terms: [OnceLock<Vec<f32>>; 3],
@@ -63,31 +65,30 @@ impl PackedRows {
         let len = TASK_VALUES.div_ceil(rows.dim());
         let mut segments = AlignedBuf::try_zeroed(rows.rows() * stride)?;
         let frame = HeadFrame::find(level, rows, RowSelection::all(rows.rows()));
-        let mut coded = vec![Coded::UNKNOWN; rows.rows()];
+        let mut coded = vec![CodedTail::UNKNOWN; rows.rows()];
+
         cancellation.begin(rows.rows() as u64);
         let tasks = segments.chunks_mut(len * stride).zip(coded.chunks_mut(len)).enumerate();
         map_tasks(threads, tasks, |(task, (segments, coded))| {
-            let mut encoder = Encoder::new(level, &frame, rows);
-            let outs = segments
-                .chunks_exact_mut(stride)
-                .zip(&mut *coded)
-                .take_while(|_| !cancellation.is_cancelled());
-            (task * len..)
-                .zip(outs)
-                .for_each(|(row, (out, coded))| *coded = encoder.encode(rows, row, out).1);
+            let mut encoder = TailEncoder::new(level, &frame, rows);
+            let outs = segments.chunks_exact_mut(stride).zip(&mut *coded);
+            for (row, (out, coded)) in (task * len..).zip(outs) {
+                if cancellation.is_cancelled() {
+                    break;
+                }
+                *coded = encoder.encode(rows, row, out).1;
+            }
             cancellation.advance(coded.len() as u64);
         });
-        // Short rows are squared faster than a square is fetched, and the values of bytes depend on the metric.
-        let kept = if rows.dim() < 192 || matches!(rows, SearchRows::Bytes(_)) { 0 } else { rows.rows() };
+        if cancellation.is_cancelled() {
+            return None;
+        }
+
+        // The values of bytes depend on the metric.
+        let keeps_squares = rows.dim() >= MIN_KEPT_SQUARE_DIM && !matches!(rows, SearchRows::Bytes(_));
+        let kept = if keeps_squares { rows.rows() } else { 0 };
         let squares = (0..kept).map(|_| AtomicU64::new(0)).collect();
-        (!cancellation.is_cancelled()).then(|| Self {
-            level,
-            frame,
-            segments,
-            coded,
-            squares,
-            terms: Default::default(),
-        })
+        Some(Self { level, frame, segments, coded, squares, terms: Default::default() })
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -102,17 +103,18 @@ impl PackedRows {
 
     /// The [terms](super::terms) of all rows. Their heads are computed again for each metric, because storing them in
     /// f64 would take more memory than all other terms together.
-    pub(super) fn terms(&self, search: &Search<'_>, basis: &Basis) -> &[f32] {
+    pub(super) fn terms(&self, search: &DenseSearch<'_>, basis: &Basis) -> &[f32] {
         let slot = &self.terms[search.spec.metric as usize];
         let rows = search.rows;
         if let Some(known) = slot.get() {
             return known;
         }
+
         let mut terms = vec![0.0; rows.rows() * basis.stride()];
         let len = TASK_VALUES.div_ceil(rows.dim());
         // Not under the lock: a thread that waits for its part of the work may take up another search of this corpus.
         map_tasks(search.threads, terms.chunks_mut(len * basis.stride()).enumerate(), |(task, terms)| {
-            let mut encoder = Encoder::new(self.level, &self.frame, rows);
+            let mut encoder = TailEncoder::new(self.level, &self.frame, rows);
             for (row, out) in (task * len..).zip(terms.chunks_exact_mut(basis.stride())) {
                 let head = if self.frame.len() == 0 {
                     Head::default()
@@ -127,7 +129,7 @@ impl PackedRows {
 }
 
 /// Splits vectors and codes their tails, on one thread.
-pub(super) struct Encoder<'a> {
+pub(super) struct TailEncoder<'a> {
     level: Level,
     frame: &'a HeadFrame,
     quantizer: Quantizer,
@@ -135,7 +137,7 @@ pub(super) struct Encoder<'a> {
     scratch: Vec<f32>,
 }
 
-impl<'a> Encoder<'a> {
+impl<'a> TailEncoder<'a> {
     pub(super) fn new(level: Level, frame: &'a HeadFrame, rows: SearchRows<'_>) -> Self {
         let vector = wide::vector(if frame.len() == 0 { 0 } else { rows.dim() });
         Self { level, frame, quantizer: Quantizer::new(level, rows.dim()), vector, scratch: rows.scratch() }
@@ -143,28 +145,33 @@ impl<'a> Encoder<'a> {
 
     /// Writes the codes of a row's tail, and returns its head with what is known of the codes. If `out` is empty, only
     /// the head is computed.
-    pub(super) fn encode(&mut self, rows: SearchRows<'_>, row: usize, out: &mut [Segment]) -> (Head, Coded) {
+    pub(super) fn encode(
+        &mut self,
+        rows: SearchRows<'_>,
+        row: usize,
+        out: &mut [Segment],
+    ) -> (Head, CodedTail) {
         self.level.dispatch(Encode { encoder: self, rows, row, out })
     }
 }
 
 struct Encode<'a, 'f> {
-    encoder: &'a mut Encoder<'f>,
+    encoder: &'a mut TailEncoder<'f>,
     rows: SearchRows<'a>,
     row: usize,
     out: &'a mut [Segment],
 }
 
 impl WithSimd for Encode<'_, '_> {
-    type Output = (Head, Coded);
+    type Output = (Head, CodedTail);
 
     /// # Error bound
     /// Each rest x − scale · code is one fused operation, so it is off by at most u of itself. The sum of their squares
     /// is off by a relative γ as in [`bounds`], and by at most dim · 2⁻¹⁴⁹ where squares underflow. The factor
     /// 1 + 2(dim + 32)u and the term 2⁻⁷⁴ · √dim cover both, and the division by the scale, for dim below 2¹⁷.
     #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) -> (Head, Coded) {
-        let Encoder { level, frame, quantizer, vector, scratch } = self.encoder;
+    fn with_simd<S: Simd>(self, simd: S) -> (Head, CodedTail) {
+        let TailEncoder { level, frame, quantizer, vector, scratch } = self.encoder;
         let values = fetch::row(*level, self.rows, self.row, scratch);
         let (head, precise_square) = if frame.len() == 0 {
             quantizer.values()[..values.len()].copy_from_slice(values);
@@ -172,25 +179,29 @@ impl WithSimd for Encode<'_, '_> {
         } else {
             wide::widen(values, vector);
             if self.out.is_empty() {
-                return (frame.head(simd, vector), Coded::UNKNOWN);
+                return (frame.head(simd, vector), CodedTail::UNKNOWN);
             }
             let (head, square) = frame.split(simd, vector);
             if square == 0.0 {
-                return (head, Coded::default());
+                return (head, CodedTail::default());
             }
             for (out, &value) in quantizer.values().iter_mut().zip(&vector[..]) {
                 *out = value as f32;
             }
             (head, Some(square))
         };
-        let Quantized { step: scale, square, lost } =
+
+        let Quantized { step: scale, square, squared_error } =
             quantizer.quantize(self.rows.stored(self.row), self.out);
         if !bounds::is_ordinary(square) {
-            return (head, if values.iter().all(|&x| x == 0.0) { Coded::default() } else { Coded::UNKNOWN });
+            let is_zero = values.iter().all(|&x| x == 0.0);
+            return (head, if is_zero { CodedTail::default() } else { CodedTail::UNKNOWN });
         }
+
         let dim = values.len() as f32;
-        let rest = lost.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
+        let rest =
+            squared_error.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
         let length = precise_square.unwrap_or(square.into()).sqrt() / f64::from(scale);
-        (head, Coded { scale, rest: (rest / scale).next_up(), length: length as f32 })
+        (head, CodedTail { scale, rest: (rest / scale).next_up(), length: length as f32 })
     }
 }

@@ -3,9 +3,9 @@
 //! A guaranteed cutoff rises so slowly that most rows that pass it are dropped later. A guessed cutoff is confirmed if
 //! the query's results reach it. Otherwise that query is scanned again.
 
-use super::{FEW_QUERIES, Scan};
+use super::{FEW_QUERIES, Int8Scan};
 use crate::coding::sample;
-use crate::dense::search::{QueryRow, Search};
+use crate::dense::search::{DenseSearch, QueryRow};
 use crate::exact::ScoreError;
 use crate::simd::vectors::greatest_magnitude;
 use crate::types::{Metric, Neighbor, RowMask, SearchSpec};
@@ -16,28 +16,56 @@ const MIN_ROWS: usize = 2_048;
 /// One row in this many is in the sample.
 const STRIDE: usize = 20;
 
-impl Scan<'_> {
+impl Int8Scan<'_> {
     pub(super) fn answer_with_pilot(&self, queries: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
-        let &Search { level, rows, spec, threads, .. } = self.search;
-        let selection = self.search.selection();
-        let is_large = |k: &usize| {
-            (MIN_K..selection.len() / 4).contains(k)
-                && selection.len() >= MIN_ROWS
-                && queries.len() > FEW_QUERIES
-                && queries.iter().all(|query| query.limit.is_none())
+        let k = match self.search.spec.goal.k {
+            Some(k) if self.pilot_pays(queries, k) => k,
+            _ => return self.answer(queries, shares),
         };
-        let Some(k) = spec.goal.k.filter(is_large) else { return self.answer(queries, shares) };
+
+        let guessing = self.with_guessed_limits(queries, k, shares);
+        let mut answers = self.answer(&guessing, shares);
+
+        let wrong = self.wrong_guesses(&guessing, &answers, k);
+        if !wrong.is_empty() {
+            let repeated = Vec::from_iter(wrong.iter().map(|&at| queries[at]));
+            for (at, answer) in wrong.into_iter().zip(self.answer(&repeated, shares)) {
+                answers[at] = answer;
+            }
+        }
+        answers
+    }
+
+    fn pilot_pays(&self, queries: &[QueryRow<'_>], k: usize) -> bool {
+        let rows = self.search.selection().len();
+        (MIN_K..rows / 4).contains(&k)
+            && rows >= MIN_ROWS
+            && queries.len() > FEW_QUERIES
+            && queries.iter().all(|query| query.limit.is_none())
+    }
+
+    /// Scans a sample, and gives each query a limit that its `k` nearest rows probably reach.
+    fn with_guessed_limits<'q>(
+        &self,
+        queries: &[QueryRow<'q>],
+        k: usize,
+        shares: usize,
+    ) -> Vec<QueryRow<'q>> {
+        let &DenseSearch { level, rows, spec, threads, cancellation, .. } = self.search;
+        let selection = self.search.selection();
         let drawn =
             (0..selection.len() / STRIDE).map(|index| selection.row(sample::nth(selection.len(), index)));
-        // The sample's share of the wanted rows, and three standard deviations.
         let sample = RowMask::of(rows.rows(), drawn);
+
+        // The sample's share of the wanted rows, and three standard deviations.
         let rank = k / STRIDE + (9 * k / STRIDE).isqrt() + 3;
-        let pilot = SearchSpec { only: Some(&sample), ..SearchSpec::new(spec.metric, Some(rank), None) };
-        let pilot =
-            Scan { search: &Search::new(level, rows, pilot, threads, self.search.cancellation), ..*self };
+        let pilot_spec = SearchSpec { only: Some(&sample), ..SearchSpec::new(spec.metric, Some(rank), None) };
+        let pilot_search = DenseSearch::new(level, rows, pilot_spec, threads, cancellation);
+        let pilot = Int8Scan { search: &pilot_search, ..*self };
         let coded = self.code(queries);
-        let keys =
-            pilot.select(queries, &coded, shares).into_iter().flat_map(|panel| panel.estimated_keys(rank));
+        let selectors = pilot.select(queries, &coded, shares);
+
+        let keys = selectors.into_iter().flat_map(|selector| selector.estimated_keys(rank));
         let guess = |(&query, key): (_, f64)| {
             let score = match spec.metric {
                 Metric::Dot => key,
@@ -46,23 +74,20 @@ impl Scan<'_> {
             };
             QueryRow { limit: score.is_finite().then_some(score), ..query }
         };
-        let guessing: Vec<_> = queries.iter().zip(keys.map(f64::from)).map(guess).collect();
+        queries.iter().zip(keys.map(f64::from)).map(guess).collect()
+    }
 
-        let mut answers = self.answer(&guessing, shares);
+    /// The positions of the queries whose k-th result is missing, or not clearly nearer than their guessed limit.
+    fn wrong_guesses(&self, queries: &[QueryRow<'_>], answers: &[Vec<Neighbor>], k: usize) -> Vec<usize> {
+        let &DenseSearch { rows, spec, .. } = self.search;
         let mut scratch = rows.scratch();
         let is_wrong = |&at: &usize| {
-            let Some(guess) = guessing[at].limit else { return false };
-            answers[at].get(k - 1).is_none_or(|last| {
-                let greatest = || greatest_magnitude(rows.row(last.row as usize, &mut scratch));
-                !spec.metric.is_nearer(last.score, guess)
-                    || ScoreError::new(spec.metric, queries[at].values, greatest).are_close(last.score, guess)
-            })
+            let Some(guess) = queries[at].limit else { return false };
+            let Some(last) = answers[at].get(k - 1) else { return true };
+            let greatest = || greatest_magnitude(rows.row(last.row as usize, &mut scratch));
+            !spec.metric.is_nearer(last.score, guess)
+                || ScoreError::new(spec.metric, queries[at].values, greatest).are_close(last.score, guess)
         };
-        let wrong: Vec<usize> = (0..queries.len()).filter(is_wrong).collect();
-        if !wrong.is_empty() {
-            let again = self.answer(&Vec::from_iter(wrong.iter().map(|&at| queries[at])), shares);
-            wrong.into_iter().zip(again).for_each(|(at, answer)| answers[at] = answer);
-        }
-        answers
+        (0..queries.len()).filter(is_wrong).collect()
     }
 }

@@ -40,7 +40,7 @@
 //! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A vector with a radius above
 //! 2⁶¹, or with a tail that cannot be coded, has NaN terms, so nothing else overflows. No comparison drops a NaN.
 
-use super::packed::Coded;
+use super::packed::CodedTail;
 use crate::coding::PANEL;
 use crate::coding::heads::{Head, HeadFrame, MAX_DIRECTIONS, squared_length};
 use crate::dense::search::float::{bounds, dots};
@@ -101,20 +101,28 @@ impl Basis {
 
     /// Writes the terms of a row.
     #[inline(always)]
-    pub(super) fn row_terms(&self, head: &Head, coded: Coded, out: &mut [f32]) {
-        let Some(row) = self.place(head, coded, &self.centre) else { return out.fill(f32::NAN) };
+    pub(super) fn row_terms(&self, head: &Head, coded: CodedTail, out: &mut [f32]) {
+        let Some(row) = self.place(head, coded, &self.centre) else {
+            out.fill(f32::NAN);
+            return;
+        };
+
+        let is_dot = self.metric == Metric::Dot;
         let rounding = self.epsilon * row.radius * row.radius;
-        let (offset, own_error) =
-            if self.metric == Metric::Dot { (0.0, 0.0) } else { (-row.square / 2.0, rounding) };
+        let offset = if is_dot { 0.0 } else { -row.square / 2.0 };
+        let own_error = if is_dot { 0.0 } else { rounding };
+
         out[SCALE] = row.scale as f32;
         out[OFFSET] = (offset + own_error) as f32;
         out[MARGIN] = self.margin(row.scale, coded, 2.0 * rounding);
         out[OWN_ERROR] = own_error as f32;
-        out[HEAD..].iter_mut().zip(row.head).for_each(|(out, coordinate)| *out = coordinate);
+        for (out, coordinate) in out[HEAD..].iter_mut().zip(row.head) {
+            *out = coordinate;
+        }
     }
 
     #[inline(always)]
-    fn margin(&self, scale: f64, coded: Coded, rounding: f64) -> f32 {
+    fn margin(&self, scale: f64, coded: CodedTail, rounding: f64) -> f32 {
         let length = f64::from(coded.length) + f64::from(coded.rest);
         let rest = f64::from(coded.rest);
         let by_codes = scale * scale * (BALANCE * length * length + rest * rest / BALANCE);
@@ -123,7 +131,7 @@ impl Basis {
 
     /// A vector, normalised for the cosine, minus `centre`; `None` if it is outside the range of the error bound.
     #[inline(always)]
-    fn place(&self, head: &Head, coded: Coded, centre: &Head) -> Option<Placed> {
+    fn place(&self, head: &Head, coded: CodedTail, centre: &Head) -> Option<Placed> {
         let tail = f64::from(coded.scale) * f64::from(coded.length);
         let (factor, extra) = match (self.metric, squared_length(head) + tail * tail) {
             (Metric::Cosine, 0.0) => (0.0, 1.0),
@@ -133,7 +141,11 @@ impl Basis {
         let centred: Head = std::array::from_fn(|i| head[i] * factor - centre[i]);
         let square = squared_length(&centred) + (tail * factor).powi(2) + extra;
         let radius = square.sqrt();
-        (radius <= GREATEST_RADIUS).then(|| Placed {
+        if radius.is_nan() || radius > GREATEST_RADIUS {
+            return None;
+        }
+
+        Some(Placed {
             scale: f64::from(coded.scale) * factor,
             head: centred.map(|x| x as f32),
             square,
@@ -155,27 +167,35 @@ pub(super) struct QueryTerms {
 }
 
 impl QueryTerms {
-    pub(super) fn set(&mut self, lane: usize, basis: &Basis, head: &Head, coded: Coded) {
+    pub(super) fn set(&mut self, lane: usize, basis: &Basis, head: &Head, coded: CodedTail) {
         let is_dot = basis.metric == Metric::Dot;
         // The cosine of a zero query is not a function of distance.
         let is_bounded = basis.metric != Metric::Cosine || coded.length != 0.0 || *head != Head::default();
         let centre = if is_dot { Head::default() } else { basis.centre };
-        let Some(query) = basis.place(head, coded, &centre).filter(|_| is_bounded) else {
-            return self.margin[lane] = f32::NAN;
+        let query = match basis.place(head, coded, &centre) {
+            Some(query) if is_bounded => query,
+            _ => {
+                self.margin[lane] = f32::NAN;
+                return;
+            }
         };
-        let epsilon = basis.epsilon;
-        let drift = basis.drift;
+
+        let Basis { epsilon, drift, .. } = *basis;
         let radius = query.radius;
-        let (shift, weight, slack) = if is_dot {
-            (head.iter().zip(&basis.centre).map(|(a, b)| a * b).sum(), epsilon * radius, 4.0 * drift * radius)
+        if is_dot {
+            self.shift[lane] = head.iter().zip(&basis.centre).map(|(a, b)| a * b).sum();
+            self.slack[lane] = 4.0 * drift * radius;
         } else {
-            let slack = (epsilon * radius + 3.0 * drift) * radius + 4.0 * drift * drift;
-            (-query.square / 2.0, 2.0 * epsilon * radius + 3.0 * drift, slack)
-        };
+            self.shift[lane] = -query.square / 2.0;
+            self.slack[lane] = (epsilon * radius + 3.0 * drift) * radius + 4.0 * drift * drift;
+        }
+
+        let weight = if is_dot { epsilon * radius } else { 2.0 * epsilon * radius + 3.0 * drift };
         self.scale[lane] = query.scale as f32;
         self.margin[lane] = basis.margin(query.scale, coded, weight * weight / (2.0 * epsilon));
-        self.heads.iter_mut().zip(query.head).for_each(|(lanes, coordinate)| lanes[lane] = coordinate);
-        (self.shift[lane], self.slack[lane]) = (shift, slack);
+        for (lanes, coordinate) in self.heads.iter_mut().zip(query.head) {
+            lanes[lane] = coordinate;
+        }
     }
 
     /// Turns a lower or an upper bound of K into that of the key.

@@ -6,7 +6,7 @@
 use pulp::{Simd, WithSimd};
 
 use crate::coding::{fetch, wide};
-use crate::dense::search::{Search, count};
+use crate::dense::search::{DenseSearch, count};
 use crate::exact::{Candidate, Interval, Refiner};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::prefetch::prefetch;
@@ -15,13 +15,20 @@ use crate::types::{Metric, Neighbor};
 
 /// Prefetch distance along a row, in quads of columns.
 const AHEAD: usize = 20;
+/// Rows whose first lines are prefetched before any is scored.
+const PREFETCHED_ROWS: usize = 16;
+/// Rows that are widened to f32 at a time.
+const WIDENED_ROWS: usize = 128;
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// The wanted ones of these rows, nearest first.
     pub(crate) fn rank(&self, query: &[f32], rows: &[u32]) -> Vec<Neighbor> {
         for line in 0..2 {
-            rows.iter().take(16).for_each(|&row| prefetch(self.rows.stored(row as usize), 64 * line));
+            for &row in rows.iter().take(PREFETCHED_ROWS) {
+                prefetch(self.rows.stored(row as usize), 64 * line);
+            }
         }
+
         let refiner = Refiner::new(self.spec.metric, self.rows, query);
         let nearest = refiner.nearest(self.candidates(&refiner, query, rows), self.spec.goal);
         count(&self.counts.exact, refiner.exact_rows() as usize);
@@ -31,37 +38,41 @@ impl Search<'_> {
     /// These rows with their final scores.
     pub(crate) fn candidates(&self, refiner: &Refiner<'_>, query: &[f32], rows: &[u32]) -> Vec<Candidate> {
         count(&self.counts.scored, rows.len());
-        self.level.dispatch(Score { search: self, refiner, query, rows })
+        self.level.dispatch(ScoreRows { search: self, refiner, query, rows })
     }
 }
 
-struct Score<'a> {
-    search: &'a Search<'a>,
+struct ScoreRows<'a> {
+    search: &'a DenseSearch<'a>,
     refiner: &'a Refiner<'a>,
     query: &'a [f32],
     rows: &'a [u32],
 }
 
-impl WithSimd for Score<'_> {
+impl WithSimd for ScoreRows<'_> {
     type Output = Vec<Candidate>;
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Vec<Candidate> {
-        let Search { level, rows: corpus, spec, .. } = *self.search;
+        let DenseSearch { level, rows: corpus, spec, .. } = *self.search;
         let cpu = Cpu::of(level);
+
+        // Padded to whole quads of columns.
         let mut query = Vec::with_capacity(corpus.dim() + 3);
         query.extend(self.query.iter().map(|&x| f64::from(x)));
         query.extend([0.0; 3]);
+
         let mut parallel = None;
         let mut scratch = Vec::new();
         let mut candidates = Vec::with_capacity(self.rows.len());
-        for rows in self.rows.chunks(128) {
+        for rows in self.rows.chunks(WIDENED_ROWS) {
             let values = fetch::rows(level, corpus, rows.iter().map(|&row| row as usize), &mut scratch);
             for first in (0..rows.len()).step_by(8) {
                 let [sums, squares] = match spec.metric {
                     Metric::L2 => ordered_sums::<S, true>(simd, cpu, &query, &values[first..]),
                     _ => ordered_sums::<S, false>(simd, cpu, &query, &values[first..]),
                 };
+
                 for (lane, &row) in rows[first..].iter().take(8).enumerate() {
                     let mut candidate = self.refiner.scored(row, sums[lane], squares[lane]);
                     if spec.metric == Metric::Cosine && candidate.is_nearly_parallel() {
@@ -114,7 +125,9 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
     let from = |first: usize| EightRows::new(rows[0].len(), |lane| rows[(first + lane).min(rows.len() - 1)]);
     let own = from(0);
     let next = from(8);
-    let [mut sums, mut squares] = [[simd.splat_f64s(0.0); 8]; 2];
+
+    let mut sums = [simd.splat_f64s(0.0); 8];
+    let mut squares = [simd.splat_f64s(0.0); 8];
     let quads = rows[0].len().div_ceil(4);
     for (quad, query) in query.as_chunks::<4>().0[..quads].iter().enumerate() {
         // The rows' own lines come first, and then the first ones of the next rows.
@@ -130,12 +143,13 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
                     let difference = simd.sub_f64s(q, x);
                     sums[v] = simd.add_f64s(sums[v], simd.mul_f64s(difference, difference));
                 } else {
-                    (sums[v], squares[v]) =
-                        (simd.mul_add_f64s(q, x, sums[v]), simd.mul_add_f64s(x, x, squares[v]));
+                    sums[v] = simd.mul_add_f64s(q, x, sums[v]);
+                    squares[v] = simd.mul_add_f64s(x, x, squares[v]);
                 }
             }
         }
     }
+
     let mut both = [[0.0; 8]; 2];
     for (out, vectors) in both.iter_mut().zip([sums, squares]) {
         S::as_mut_simd_f64s(out).0.copy_from_slice(&vectors[..8 / S::F64_LANES]);

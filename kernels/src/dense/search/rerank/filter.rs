@@ -9,7 +9,7 @@ use super::Pair;
 use crate::coding::{TINY, fetch};
 use crate::dense::search::float::bounds;
 use crate::dense::search::shortlist::{Shortlist, enclose};
-use crate::dense::search::{QueryRow, Search, count};
+use crate::dense::search::{DenseSearch, QueryRow, count};
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, F32x8};
 use crate::types::Metric;
@@ -20,40 +20,44 @@ const AHEAD: usize = 3;
 /// The lower and the upper bound of a key.
 pub(super) type Bounds = (f32, f32);
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// Offers each pair to the shortlist of its query.
     pub(in crate::dense) fn filter(&self, queries: &[QueryRow<'_>], pairs: &[Pair], lists: &mut [Shortlist]) {
         self.bound(queries, pairs, |pair, key| lists[pair.query as usize].offer(pair.row, key));
     }
 
-    /// Hands on each pair with the bounds of its key.
+    /// Calls `take` with each pair and the bounds of its key.
     pub(super) fn bound(&self, queries: &[QueryRow<'_>], pairs: &[Pair], mut take: impl FnMut(Pair, Bounds)) {
         let cpu = Cpu::of(self.level);
         let dim = self.rows.dim();
         let mut scratch = self.rows.scratch();
         let epsilon = f64::from(bounds::epsilon(dim, dim / 16 + 8));
         count(&self.counts.candidates, pairs.len());
+
         cpu.run(
             #[inline(always)]
             || {
-                for (at, pair) in pairs.iter().enumerate().take_while(|_| !self.cancellation.is_cancelled()) {
+                for (at, pair) in pairs.iter().enumerate() {
+                    if self.cancellation.is_cancelled() {
+                        break;
+                    }
                     let query = &queries[pair.query as usize];
                     let row = fetch::row(self.level, self.rows, pair.row as usize, &mut scratch);
                     let next = self.rows.stored(pairs.get(at + AHEAD).unwrap_or(pair).row as usize);
+
                     let key = if self.spec.metric == Metric::L2 {
-                        let half = f64::from(sums::<true>(cpu, query.values, row, next)[1]) / 2.0;
+                        let [_, square] = sums::<true>(cpu, query.values, row, next);
+                        let half = f64::from(square) / 2.0;
                         enclose(-half, epsilon * half + f64::from(TINY))
                     } else {
                         let [dot, square] = sums::<false>(cpu, query.values, row, next);
                         let norms = (query.square * f64::from(square)).sqrt();
-                        match self.spec.metric {
-                            _ if !bounds::is_ordinary(square)
-                                || !bounds::is_ordinary(query.square as f32) =>
-                            {
-                                (f32::NEG_INFINITY, f32::INFINITY)
-                            }
-                            Metric::Dot => enclose(dot.into(), epsilon * norms),
-                            _ => enclose(f64::from(dot) / norms - 1.0, epsilon),
+                        if !bounds::is_ordinary(square) || !bounds::is_ordinary(query.square as f32) {
+                            (f32::NEG_INFINITY, f32::INFINITY)
+                        } else if self.spec.metric == Metric::Dot {
+                            enclose(dot.into(), epsilon * norms)
+                        } else {
+                            enclose(f64::from(dot) / norms - 1.0, epsilon)
                         }
                     };
                     take(*pair, key);
@@ -71,6 +75,7 @@ fn sums<const IS_L2: bool>(cpu: Cpu, query: &[f32], row: &[f32], next: &[u8]) ->
     let mut sums = [[cpu.zero(); 2]; 2];
     // The bytes in which sixteen values are stored.
     let step = 16 << (next.len().ilog2() - row.len().ilog2());
+
     for (line, (q, x)) in query_lines.iter().zip(lines).enumerate() {
         prefetch(next, step * line);
         let q = cpu.load_pair(q).halves;

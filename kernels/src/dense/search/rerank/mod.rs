@@ -14,10 +14,15 @@ mod sort;
 pub(super) use self::scores::squares;
 pub(super) use self::sort::{Ranking, Sorter};
 use super::shortlist::{Shortlist, below, cutoff_of};
-use super::{QueryRow, Search, count};
+use super::{DenseSearch, QueryRow, count};
 use crate::simd::bit_count::{counted_bits, mask_of};
 use crate::types::Neighbor;
 use crate::types::buckets::Buckets;
+
+/// Fewer pairs are not put in row order.
+const MIN_SORTED_PAIRS: usize = 16;
+/// About the most buckets of that sort.
+const MAX_BUCKETS: u32 = 1 << 12;
 
 /// A row that a scan could not rule out for one query of its batch.
 #[derive(Debug, Clone, Copy, Default)]
@@ -26,9 +31,10 @@ pub(crate) struct Pair {
     pub(crate) query: u32,
 }
 
-/// What a scan hands on.
+/// The pairs that a scan has left.
 #[derive(Default)]
 pub(super) struct Candidates {
+    /// Those that are scored at once.
     pub(super) likely: Vec<Pair>,
     /// Those that will probably need the filter. They pass it beside the likely ones, while their rows are in the
     /// cache.
@@ -37,7 +43,7 @@ pub(super) struct Candidates {
     pub(super) doubtful: Vec<(Pair, f32)>,
 }
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// The answer to each query, given all rows that may be wanted.
     pub(in crate::dense) fn nearest_among(
         &self,
@@ -60,7 +66,8 @@ impl Search<'_> {
     pub(in crate::dense) fn settle_if_crowded(&self, query: &QueryRow<'_>, list: &mut Shortlist) {
         if list.is_crowded() {
             list.settle(|rows| {
-                self.nearest_among(&[*query], [rows].into_iter())[0].iter().map(|near| near.row).collect()
+                let answers = self.nearest_among(&[*query], [rows].into_iter());
+                answers[0].iter().map(|near| near.row).collect()
             });
         }
     }
@@ -73,6 +80,7 @@ impl Search<'_> {
         mut rankings: Vec<Ranking>,
     ) -> Vec<Vec<Neighbor>> {
         self.add_candidates(queries, candidates, &mut rankings);
+
         let mut sorter = Sorter::new(self);
         let answer = |(query, mut ranking)| {
             sorter.order(query, &mut ranking);
@@ -90,46 +98,59 @@ impl Search<'_> {
         rankings: &mut [Ranking],
     ) {
         let Candidates { likely, close, doubtful } = candidates;
-        let mut sorter = Sorter::new(self);
         count(&self.counts.candidates, likely.len());
         let filtered =
             self.score(queries, &in_row_order(likely, queries), &in_row_order(close, queries), rankings);
-        if !(filtered.is_empty() && doubtful.is_empty()) {
-            let shortlist = |(query, ranking)| {
-                Shortlist::new(self.spec.goal.k, cutoff_of(self.spec.metric, sorter.limit(query, ranking)))
-            };
-            let mut lists: Vec<_> = queries.iter().zip(&mut *rankings).map(shortlist).collect();
-            filtered
-                .iter()
-                .flatten()
-                .for_each(|&(pair, key)| lists[pair.query as usize].offer(pair.row, key));
-            let mut open = Vec::new();
-            for pairs in doubtful.chunks(64) {
-                let reaching =
-                    mask_of(pairs, |&(pair, upper)| !below(upper, lists[pair.query as usize].cutoff()));
-                open.extend(counted_bits(reaching).map(|at| pairs[at].0));
-            }
-            self.filter(queries, &in_row_order(open, queries), &mut lists);
-            let pairs = |(query, list): (u32, Shortlist)| {
-                list.into_rows().into_iter().map(move |row| Pair { row, query })
-            };
-            let left = in_row_order((0..).zip(lists).flat_map(pairs).collect(), queries);
-            self.score(queries, &left, &[], rankings);
+        if filtered.is_empty() && doubtful.is_empty() {
+            return;
         }
+
+        // The scores so far give each query a cutoff for its other candidates.
+        let mut sorter = Sorter::new(self);
+        let shortlist = |(query, ranking)| {
+            let limit = sorter.limit(query, ranking);
+            Shortlist::new(self.spec.goal.k, cutoff_of(self.spec.metric, limit))
+        };
+        let mut lists: Vec<_> = queries.iter().zip(&mut *rankings).map(shortlist).collect();
+        for block in &filtered {
+            for &(pair, key) in block {
+                lists[pair.query as usize].offer(pair.row, key);
+            }
+        }
+
+        // A doubtful row is read only if its bound reaches that cutoff.
+        let mut open = Vec::new();
+        for pairs in doubtful.chunks(64) {
+            let reaching =
+                mask_of(pairs, |&(pair, upper)| !below(upper, lists[pair.query as usize].cutoff()));
+            open.extend(counted_bits(reaching).map(|at| pairs[at].0));
+        }
+        self.filter(queries, &in_row_order(open, queries), &mut lists);
+
+        let pairs = |(query, list): (u32, Shortlist)| {
+            list.into_rows().into_iter().map(move |row| Pair { row, query })
+        };
+        let left = in_row_order((0..).zip(lists).flat_map(pairs).collect(), queries);
+        self.score(queries, &left, &[], rankings);
     }
 }
 
 /// Sorts by the leading bits of the rows, which is enough to bring the pairs of a row close together.
 fn in_row_order(pairs: Vec<Pair>, queries: &[QueryRow<'_>]) -> Vec<Pair> {
-    let (least, most) =
-        pairs.iter().fold((u32::MAX, 0), |(least, most), pair| (pair.row.min(least), pair.row.max(most)));
-    if queries.len() == 1 || !(16..u32::MAX as usize).contains(&pairs.len()) {
+    if queries.len() == 1 || !(MIN_SORTED_PAIRS..u32::MAX as usize).contains(&pairs.len()) {
         return pairs;
     }
-    let shift = ((most - least) / (pairs.len() as u32 / 2).min(1 << 12)).next_power_of_two().ilog2();
+
+    let (least, most) =
+        pairs.iter().fold((u32::MAX, 0), |(least, most), pair| (pair.row.min(least), pair.row.max(most)));
+    let rows_per_bucket = (most - least) / (pairs.len() as u32 / 2).min(MAX_BUCKETS);
+    let shift = rows_per_bucket.next_power_of_two().ilog2();
     let key = |pair: &Pair| (pair.row - least) >> shift;
+
     let mut buckets = Buckets::of_keys(((most - least) >> shift) as usize + 1, pairs.iter().map(key));
     let mut sorted = vec![Pair::default(); pairs.len()];
-    pairs.iter().for_each(|pair| sorted[buckets.place(key(pair))] = *pair);
+    for pair in &pairs {
+        sorted[buckets.place(key(pair))] = *pair;
+    }
     sorted
 }

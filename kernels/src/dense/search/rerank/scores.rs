@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::filter::Bounds;
 use super::{Pair, Ranking};
 use crate::coding::fetch;
-use crate::dense::search::{QueryRow, Search, count};
+use crate::dense::search::{DenseSearch, QueryRow, count};
 use crate::exact::cosine_score;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
@@ -16,8 +16,10 @@ use crate::types::{Metric, Neighbor};
 
 /// Pairs of one task. Their rows stay in the second-level cache meanwhile.
 const BLOCK: usize = 256;
+/// Tasks of each thread whose scores are held before they go to the rankings.
+const ROUND_TASKS: usize = 16;
 
-impl Search<'_> {
+impl DenseSearch<'_> {
     /// Adds each pair with its score to the ranking of its query. The `close` ones only get bounds. Both are in row
     /// order.
     pub(super) fn score(
@@ -28,20 +30,20 @@ impl Search<'_> {
         rankings: &mut [Ranking],
     ) -> Vec<Vec<(Pair, Bounds)>> {
         count(&self.counts.scored, pairs.len());
-        // With space for the few rows that the f32 filter adds.
-        let mut lens = vec![0; queries.len()];
-        pairs.iter().for_each(|pair| lens[pair.query as usize] += 1);
-        rankings.iter_mut().zip(lens).for_each(|(ranking, len)| {
-            ranking.found.reserve(if ranking.found.is_empty() { len + len / 16 + 2 } else { len })
-        });
+        reserve(rankings, pairs);
+
         let bound = |close: &[Pair]| {
             let mut bounds = Vec::with_capacity(close.len());
             self.bound(queries, close, |pair, key| bounds.push((pair, key)));
-            Some(bounds).filter(|bounds| !bounds.is_empty())
+            if bounds.is_empty() { None } else { Some(bounds) }
         };
         let mut filtered = Vec::new();
-        for pairs in pairs.chunks(16 * BLOCK * self.threads).take_while(|_| !self.cancellation.is_cancelled())
-        {
+        for pairs in pairs.chunks(ROUND_TASKS * BLOCK * self.threads) {
+            if self.cancellation.is_cancelled() {
+                break;
+            }
+
+            // Each task also takes the close pairs up to its last row.
             let tasks = pairs.chunks(BLOCK).map(|pairs| {
                 let len = close.iter().take_while(|pair| pair.row <= pairs[pairs.len() - 1].row).count();
                 (pairs, close.split_off(..len).unwrap_or_default())
@@ -49,6 +51,7 @@ impl Search<'_> {
             let blocks = map_tasks(self.threads, tasks, |(pairs, close)| {
                 (self.score_block(queries, pairs), bound(close))
             });
+
             for (pairs, ((scores, greatest), bounds)) in pairs.chunks(BLOCK).zip(blocks) {
                 filtered.extend(bounds);
                 for (&Pair { row, query }, score) in pairs.iter().zip(scores) {
@@ -59,6 +62,7 @@ impl Search<'_> {
                 }
             }
         }
+
         filtered.extend(bound(close));
         filtered
     }
@@ -73,36 +77,38 @@ impl Search<'_> {
         for (pair, slot) in pairs.iter().zip(&mut slots) {
             let recent = &mut recent[pair.row as usize % BLOCK];
             let is_new = distinct[usize::from(*recent)] != pair.row;
-            (distinct[len], *recent) = (pair.row, select_unpredictable(is_new, len as u8, *recent));
+            *recent = select_unpredictable(is_new, len as u8, *recent);
+            distinct[len] = pair.row;
             len += usize::from(is_new);
             *slot = *recent;
         }
-        distinct[..len]
-            .iter()
-            .filter_map(|&row| self.squares.get(row as usize))
-            .for_each(|kept| prefetch(kept, 0));
+        let distinct = &distinct[..len];
+
+        for &row in distinct {
+            if let Some(kept) = self.squares.get(row as usize) {
+                prefetch(kept, 0);
+            }
+        }
         let mut scratch = Vec::new();
-        let rows =
-            fetch::rows(self.level, self.rows, distinct[..len].iter().map(|&row| row as usize), &mut scratch);
+        let rows = fetch::rows(self.level, self.rows, distinct.iter().map(|&row| row as usize), &mut scratch);
         let left: Vec<_> = slots[..pairs.len()].iter().map(|&slot| rows[usize::from(slot)]).collect();
         let right: Vec<_> = pairs.iter().map(|pair| queries[pair.query as usize].values).collect();
+
         if self.spec.metric == Metric::L2 {
-            return (
-                sums::<true, false>(self.level, &left, &right).into_iter().map(f64::sqrt).collect(),
-                0.0,
-            );
+            let squares = sums::<true, false>(self.level, &left, &right);
+            return (squares.into_iter().map(f64::sqrt).collect(), 0.0);
         }
+
         let mut scores = sums::<false, false>(self.level, &left, &right);
-        let squares = self.row_squares(&distinct[..len], &rows);
+        let squares = self.row_squares(distinct, &rows);
         if self.spec.metric == Metric::Dot {
-            return (scores, (squares.into_iter().fold(0.0, f64::max).sqrt() as f32).min(f32::MAX));
+            let longest = squares.into_iter().fold(0.0, f64::max).sqrt() as f32;
+            return (scores, longest.min(f32::MAX));
         }
-        let squares = Vec::from_iter(
-            pairs
-                .iter()
-                .zip(slots)
-                .map(|(pair, slot)| [queries[pair.query as usize].square, squares[usize::from(slot)]]),
-        );
+
+        let both_squares =
+            |(pair, slot): (&Pair, u8)| [queries[pair.query as usize].square, squares[usize::from(slot)]];
+        let squares = Vec::from_iter(pairs.iter().zip(slots).map(both_squares));
         Cpu::of(self.level).run(
             #[inline(always)]
             || {
@@ -119,11 +125,26 @@ impl Search<'_> {
         if self.squares.is_empty() {
             return squares(self.level, rows);
         }
+
         let kept = |at: usize| &self.squares[numbers[at] as usize];
         let missing = Vec::from_iter((0..rows.len()).filter(|&at| kept(at).load(Relaxed) == 0));
         let computed = squares(self.level, &Vec::from_iter(missing.iter().map(|&at| rows[at])));
-        missing.into_iter().zip(computed).for_each(|(at, square)| kept(at).store(square.to_bits(), Relaxed));
+        for (at, square) in missing.into_iter().zip(computed) {
+            kept(at).store(square.to_bits(), Relaxed);
+        }
         (0..rows.len()).map(|at| f64::from_bits(kept(at).load(Relaxed))).collect()
+    }
+}
+
+/// Reserves space for these pairs, and in an empty ranking also for the few rows that the f32 filter adds.
+fn reserve(rankings: &mut [Ranking], pairs: &[Pair]) {
+    let mut lens = vec![0; rankings.len()];
+    for pair in pairs {
+        lens[pair.query as usize] += 1;
+    }
+    for (ranking, len) in rankings.iter_mut().zip(lens) {
+        let spare = if ranking.found.is_empty() { len / 16 + 2 } else { 0 };
+        ranking.found.reserve(len + spare);
     }
 }
 
@@ -141,6 +162,7 @@ fn sums<const IS_L2: bool, const ARE_SAME: bool>(
     let Some(dim) = left.first().map(|row| row.len()) else { return Vec::new() };
     let cpu = Cpu::of(level);
     let mut sums = Vec::with_capacity(left.len() + 7);
+
     cpu.run(
         #[inline(always)]
         || {
@@ -155,9 +177,12 @@ fn sums<const IS_L2: bool, const ARE_SAME: bool>(
         },
     );
     sums.truncate(left.len());
+
+    // The columns after the last whole quad.
     for column in dim / 4 * 4..dim {
         for ((sum, a), b) in sums.iter_mut().zip(left).zip(right) {
-            let (a, b) = (f64::from(a[column]), f64::from(b[column]));
+            let a = f64::from(a[column]);
+            let b = f64::from(b[column]);
             *sum += if IS_L2 { (a - b) * (a - b) } else { a * b };
         }
     }

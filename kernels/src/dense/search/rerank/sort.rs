@@ -1,12 +1,16 @@
-//! Puts scored rows in their exact order. Scores decide, except in stretches where each is within rounding of the next.
+//! Puts scored rows in their exact order. Scores decide, except in runs where each is within rounding of the next.
 
 use std::collections::HashSet;
 
 use crate::dense::search::shortlist::ordered;
-use crate::dense::search::{QueryRow, Search};
+use crate::dense::search::{DenseSearch, QueryRow};
 use crate::exact::ScoreError;
 use crate::simd::short_sort::{SHORT, ShortSort};
 use crate::types::{Metric, Neighbor};
+
+/// Equal rows are remembered only from runs of at most this many rows, of at least this many columns.
+const MAX_REMEMBERED_RUN: usize = 4;
+const MIN_REMEMBERED_DIM: usize = 256;
 
 /// The rows that have been scored for one query.
 #[derive(Clone, Default)]
@@ -18,7 +22,7 @@ pub(crate) struct Ranking {
 
 /// Sorts one ranking after the other.
 pub(in crate::dense) struct Sorter<'a> {
-    search: &'a Search<'a>,
+    search: &'a DenseSearch<'a>,
     /// Turns a score into a number that is less for a nearer row.
     sign: f64,
     short: ShortSort,
@@ -28,10 +32,16 @@ pub(in crate::dense) struct Sorter<'a> {
 }
 
 impl<'a> Sorter<'a> {
-    pub(crate) fn new(search: &'a Search<'a>) -> Self {
+    pub(crate) fn new(search: &'a DenseSearch<'a>) -> Self {
         let sign = if search.spec.metric == Metric::L2 { 1.0 } else { -1.0 };
-        let (short, keys, copy, equal_pairs) = Default::default();
-        Self { search, sign, short, keys, copy, equal_pairs }
+        Self {
+            search,
+            sign,
+            short: ShortSort::default(),
+            keys: Vec::new(),
+            copy: Vec::new(),
+            equal_pairs: HashSet::new(),
+        }
     }
 
     /// A score that every wanted row reaches, given the rows of this ranking.
@@ -39,15 +49,24 @@ impl<'a> Sorter<'a> {
         let sign = self.sign;
         let error = self.error(query, ranking);
         let found = &mut ranking.found[..];
-        let Some(k) = self.search.spec.goal.k.filter(|&k| k <= found.len()) else { return query.limit };
+        let k = match self.search.spec.goal.k {
+            Some(k) if k <= found.len() => k,
+            _ => return query.limit,
+        };
+
         // A list that needs no pruning will be sorted anyway, and seldom gets more rows.
         if found.len() <= (k + k / 8).max(SHORT / 2) {
             self.sort(found);
         } else {
             found.select_nth_unstable_by_key(k - 1, |near| ordered_f64(sign * near.score));
         }
+
         let own = sign * found[k - 1].score + error.of(found[k - 1].score);
-        Some(sign * query.limit.map_or(own, |limit| own.min(sign * limit)))
+        let tightest = match query.limit {
+            Some(limit) => own.min(sign * limit),
+            None => own,
+        };
+        Some(sign * tightest)
     }
 
     /// Leaves the wanted rows, nearest first, ties by the lower row.
@@ -58,18 +77,20 @@ impl<'a> Sorter<'a> {
         let k = search.spec.goal.k.unwrap_or(usize::MAX);
         let threshold = search.threshold();
         if search.cancellation.is_cancelled() {
-            return ranking.found.clear();
+            ranking.found.clear();
+            return;
         }
-        if let Some(limit) = if ranking.found.len() > k.saturating_mul(2).max(SHORT / 2) {
-            self.limit(query, ranking)
-        } else {
-            query.limit
-        } {
+
+        let needs_pruning = ranking.found.len() > k.saturating_mul(2).max(SHORT / 2);
+        let limit = if needs_pruning { self.limit(query, ranking) } else { query.limit };
+        if let Some(limit) = limit {
             let most = sign * limit + 2.0 * error.of(limit);
             ranking.found.retain(|near| sign * near.score <= most);
         }
         let found = &mut ranking.found;
         self.sort(found);
+
+        // Each run of close scores is put in its exact order, and moved to the end of the `len` finished rows.
         let is_inside =
             |score: f64| threshold.is_none_or(|t| sign * score < sign * t && !error.are_close(score, t));
         let mut start = 0;
@@ -80,12 +101,13 @@ impl<'a> Sorter<'a> {
             while end < found.len() && error.are_close(found[end - 1].score, found[end].score) {
                 end += 1;
             }
+
             if end == start + 1 && is_inside(first.score) {
                 found[len] = first;
                 len += 1;
             } else if !is_inside(first.score) || !self.are_copies(&found[start..end]) {
-                let ranked =
-                    search.rank(query.values, &Vec::from_iter(found[start..end].iter().map(|near| near.row)));
+                let rows = Vec::from_iter(found[start..end].iter().map(|near| near.row));
+                let ranked = search.rank(query.values, &rows);
                 found[len..][..ranked.len()].copy_from_slice(&ranked);
                 len += ranked.len();
             } else {
@@ -99,17 +121,25 @@ impl<'a> Sorter<'a> {
     }
 
     /// Whether these rows are all equal. Queries meet the same pairs, and comparing long rows would fetch them again.
-    fn are_copies(&mut self, stretch: &[Neighbor]) -> bool {
+    fn are_copies(&mut self, run: &[Neighbor]) -> bool {
         let rows = self.search.rows;
         let known = &mut self.equal_pairs;
-        let is_copy = |other: &Neighbor| rows.are_identical(stretch[0].row as usize, other.row as usize);
-        if stretch.len() > 4 || rows.dim() < 256 {
-            return stretch[1..].iter().all(is_copy);
+        let is_copy = |other: &Neighbor| rows.are_identical(run[0].row as usize, other.row as usize);
+        if run.len() > MAX_REMEMBERED_RUN || rows.dim() < MIN_REMEMBERED_DIM {
+            return run[1..].iter().all(is_copy);
         }
-        stretch[1..].iter().all(|other| {
-            let pair = [stretch[0].row, other.row];
-            known.contains(&pair) || is_copy(other) && known.insert(pair)
-        })
+
+        for other in &run[1..] {
+            let pair = [run[0].row, other.row];
+            if known.contains(&pair) {
+                continue;
+            }
+            if !is_copy(other) {
+                return false;
+            }
+            known.insert(pair);
+        }
+        true
     }
 
     fn error(&self, query: &QueryRow<'_>, ranking: &Ranking) -> ScoreError {
@@ -123,6 +153,7 @@ impl<'a> Sorter<'a> {
         if is_sorted(found) {
             return;
         }
+
         if found.len() <= SHORT {
             // Differences from one of the scores keep more of their digits.
             let origin = found[0].score;
@@ -131,17 +162,19 @@ impl<'a> Sorter<'a> {
                 ordered(bits(near)) & !0xFF | i32::from(at as u8)
             });
         } else {
-            let places = found.len().next_power_of_two().cast_signed() as i64 - 1;
+            // The low bits of a key hold the position of its row.
+            let low_bits = found.len().next_power_of_two().cast_signed() as i64 - 1;
+            let keys = (0..).zip(&*found).map(|(at, near)| ordered_f64(sign * near.score) & !low_bits | at);
             self.keys.clear();
-            self.keys
-                .extend((0..).zip(&*found).map(|(at, near)| ordered_f64(sign * near.score) & !places | at));
+            self.keys.extend(keys);
             self.keys.sort_unstable();
+
             found[..].clone_into(&mut self.copy);
-            found
-                .iter_mut()
-                .zip(&self.keys)
-                .for_each(|(near, key)| *near = self.copy[(key & places) as usize]);
+            for (near, key) in found.iter_mut().zip(&self.keys) {
+                *near = self.copy[(key & low_bits) as usize];
+            }
         }
+
         if !is_sorted(found) {
             found.sort_unstable_by_key(|near| ordered_f64(sign * near.score));
         }

@@ -1,7 +1,7 @@
 //! Rows and queries in integers, and how far that can put a key wrong.
 //!
 //! Vectors are [split](crate::coding::heads) as on the CPU: into a *head* along the corpus' few dominant
-//! directions, and a *tail*. Only tails become signed bytes, so a common mean or a few large columns do not coarsen the
+//! directions, and a *tail*. Only tails become int8 codes, so a common mean or a few large columns do not coarsen the
 //! codes. For the cosine, all vectors are scaled to length 1. What is coded of a row x is r = x − c, where c is the
 //! centre of the heads. A query q orders rows by a *key*. With the query's *base* added, that is the key of the CPU's
 //! reranking: the dot product, the cosine less 1, or minus half the squared distance.
@@ -38,7 +38,7 @@ use std::ops::Range;
 
 use tensor_shaders::search::Query;
 
-use super::side::{Heads, Vector, Vectors};
+use super::heads::{CodedVector, CodedVectors, Heads};
 use crate::coding::heads::{Head, HeadFrame, squared_length};
 use crate::coding::selection::RowSelection;
 use crate::gpu::tile_rows::TileRows;
@@ -52,7 +52,7 @@ const ROUNDING_ERROR: f64 = 4.0;
 /// Covers the roundings of f64 sums.
 const SLACK: f64 = 1.0 + 1.0 / (1 << 20) as f64;
 /// The greatest k. With it, offsets play no part, since they are below 2³¹.
-const MOST_SHIFT: u32 = 31;
+const MAX_SHIFT: u32 = 31;
 
 /// How the rows of a corpus and its queries are split and centred.
 #[derive(Debug)]
@@ -78,14 +78,17 @@ pub(super) struct RowBounds {
 }
 
 impl RowBounds {
-    pub(super) fn of(rows: &Vectors) -> Self {
+    pub(super) fn of(rows: &CodedVectors) -> Self {
         let mut step = 0f64;
         let mut square = 0f64;
         let mut tail = 0f64;
         for row in rows.iter() {
-            (step, square, tail) = (step.max(row.step), square.max(row.square), tail.max(row.tail));
+            step = step.max(row.step);
+            square = square.max(row.square);
+            tail = tail.max(row.tail);
         }
-        let factor = finite_or_one(Vector { step, square, ..Vector::default() }.greatest_factor());
+
+        let factor = finite_or_one(CodedVector { step, square, ..CodedVector::default() }.greatest_factor());
         let rests: Vec<f32> = rows.iter().map(|row| (row.scaled_rest(factor) as f32).next_up()).collect();
         let rest = rests.iter().copied().fold(0.0, f32::max);
         Self { factor, rests, rest, tail: tail * factor, radius: square.sqrt() }
@@ -107,13 +110,13 @@ impl Coding {
         self.frame.len()
     }
 
-    /// The tails of some rows, filled up to a multiple of so many tiles, and what else is known of each.
+    /// The tails of some rows, padded to a multiple of so many tiles, and what else is known of each.
     pub(super) fn rows(
         &self,
         rows: SearchRows<'_>,
         range: Range<usize>,
         multiple: usize,
-    ) -> (TileRows, Vec<Vector>) {
+    ) -> (TileRows, Vec<CodedVector>) {
         self.code(rows, RowSelection::all(rows.rows()).part(range), multiple, &self.centre)
     }
 
@@ -123,28 +126,21 @@ impl Coding {
         selection: RowSelection<'_>,
         multiple: usize,
         centre: &Head,
-    ) -> (TileRows, Vec<Vector>) {
+    ) -> (TileRows, Vec<CodedVector>) {
         let are_codes = rows.are_integers() && self.directions() == 0;
         TileRows::coded(self.level, selection.len(), rows.dim(), multiple, |coder, at, codes| {
             coder.load(rows, selection.row(at));
             let (head, extent) = coder.split(&self.frame);
             let step = if are_codes { 1.0 } else { extent.step() };
             let rest = coder.round(step, codes);
+
             // The split is linear, so normalising its results saves a pass over the row.
             let by = if self.is_normalised { extent.inverse_length(&head) } else { 1.0 };
             let head = std::array::from_fn(|k| head[k] * by - centre[k]);
             let tail = extent.length * by;
             let of_zero = if by == 0.0 && self.directions() > 0 { 1.0 } else { 0.0 };
-            (
-                0,
-                Vector {
-                    head,
-                    square: squared_length(&head) + tail * tail + of_zero,
-                    tail,
-                    step: step * by,
-                    rest: rest * by,
-                },
-            )
+            let square = squared_length(&head) + tail * tail + of_zero;
+            (0, CodedVector { head, square, tail, step: step * by, rest: rest * by })
         })
     }
 
@@ -154,20 +150,23 @@ impl Coding {
     }
 
     /// The bound of a query that is multiplied by `factor`.
-    fn bound(&self, rows: &RowBounds, metric: Metric, query: &Vector, factor: f64) -> KeyBound {
+    fn bound(&self, rows: &RowBounds, metric: Metric, query: &CodedVector, factor: f64) -> KeyBound {
         let delta = self.frame.delta();
         let centre = squared_length(&self.centre).sqrt();
         let length = query.square.sqrt();
+
+        // The factors 2.5 and 10 are the 2 and 8 of "Split" in the module's proof, with a quarter more.
         let (base, split) = if self.has_offset(metric) {
             let epsilon = 2.0 * delta * (centre + rows.radius + length);
-            (-query.square / 2.0, 2.5 * epsilon * (rows.radius + length + epsilon))
+            let split = 2.5 * epsilon * (rows.radius + length + epsilon);
+            (-query.square / 2.0, split)
         } else {
             let along_centre = query.head.iter().zip(&self.centre).map(|(x, centre)| x * centre).sum();
-            (
-                if self.is_normalised { -1.0 } else { along_centre },
-                10.0 * delta * (centre + rows.radius) * length,
-            )
+            let base = if self.is_normalised { -1.0 } else { along_centre };
+            let split = 10.0 * delta * (centre + rows.radius) * length;
+            (base, split)
         };
+
         let unit = (rows.factor * factor).recip();
         let rest = query.scaled_rest(factor);
         let heads = if self.directions() > 0 { HEAD_ERROR } else { 0.0 };
@@ -224,11 +223,11 @@ pub(super) fn least_key(metric: Metric, score: f64) -> f64 {
     key - magnitude / (1u64 << 34) as f64
 }
 
-/// Queries that are asked together.
+/// One batch of queries.
 pub(super) struct CodedQueries {
     pub(super) tails: TileRows,
     pub(super) heads: Heads,
-    /// One for every row of `tails`, those that fill up included.
+    /// One for every row of `tails`, padding included.
     pub(super) queries: Vec<Query>,
     pub(super) bounds: Vec<KeyBound>,
     /// k.
@@ -236,22 +235,23 @@ pub(super) struct CodedQueries {
 }
 
 impl CodedQueries {
-    /// Codes the queries with the numbers `asked`.
+    /// Codes the queries with the numbers `batch`.
     pub(super) fn new(
         coding: &Coding,
         rows: &RowBounds,
         all: SearchRows<'_>,
-        asked: &[u32],
+        batch: &[u32],
         metric: Metric,
         wanted: Wanted,
     ) -> Self {
         let has_offset = coding.has_offset(metric);
         let centre = if has_offset { coding.centre } else { Head::default() };
-        let (tails, vectors) = coding.code(all, RowSelection::Listed(asked), 1, &centre);
+        let (tails, vectors) = coding.code(all, RowSelection::Listed(batch), 1, &centre);
+
         let shifted = |shift: u32| rows.factor / f64::from(1u32 << shift);
-        let fits = |vector: &Vector, factor: f64| factor <= vector.greatest_factor() * SLACK;
-        let all_fit = |&shift: &u32| has_offset && vectors.iter().all(|vector| fits(vector, shifted(shift)));
-        let shift = (0..MOST_SHIFT).find(all_fit).unwrap_or(MOST_SHIFT);
+        let fits = |vector: &CodedVector, factor: f64| factor <= vector.greatest_factor() * SLACK;
+        let all_fit = |&shift: &u32| vectors.iter().all(|vector| fits(vector, shifted(shift)));
+        let shift = if has_offset { (0..MAX_SHIFT).find(all_fit).unwrap_or(MAX_SHIFT) } else { MAX_SHIFT };
 
         let mut heads = Heads::zeroed(tails.infos.len(), coding.directions());
         let mut bounds = vec![KeyBound::UNBOUNDED; vectors.len()];
@@ -262,9 +262,13 @@ impl CodedQueries {
                 bounds[at] = coding.bound(rows, metric, vector, factor);
             }
         }
+
         let queries = tails.infos.iter().enumerate().map(|(at, info)| {
-            let (floor, reach) =
-                bounds.get(at).map_or((i32::MAX, 0), |bound| bound.limits(rows, metric, wanted));
+            let (floor, reach) = match bounds.get(at) {
+                Some(bound) => bound.limits(rows, metric, wanted),
+                // Padding.
+                None => (i32::MAX, 0),
+            };
             Query { floor, reach, weights: info.weights }
         });
         Self { queries: queries.collect(), tails, heads, bounds, shift }

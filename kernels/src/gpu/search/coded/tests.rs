@@ -38,7 +38,7 @@ fn byte(tails: &TileRows, row: usize, at: usize) -> i32 {
 fn check_keys(level: Level, metric: Metric, rows: DenseView<'_>, asked: DenseView<'_>) {
     let coding = Coding::new(level, rows.into(), 0..rows.rows(), metric);
     let (tails, coded) = coding.rows(rows.into(), 0..rows.rows(), 1);
-    let mut vectors = Vectors::with_capacity(0, coding.directions());
+    let mut vectors = CodedVectors::with_capacity(0, coding.directions());
     let mut heads = Heads::zeroed(64, coding.directions());
     vectors.extend(&coded);
     let bounds = RowBounds::of(&vectors);

@@ -1,19 +1,21 @@
 //! Greedy k-means++ with the draws and the choices of the [reference](crate::kmeans::float_seeds).
 //!
-//! A candidate's *gain* is what it takes off the sum of D². One pass of a [`Filter`] bounds the gains of all
+//! A candidate's *gain* is what it takes off the sum of D². One pass of a [`GainFilter`] bounds the gains of all
 //! candidates. They are then computed in descending order of those bounds, until a bound is below a gain that is known.
 //! Only candidates whose gains nearly tie are compared by the reference's own sums.
 //!
-//! Each thread has a [`Shard`] of the rows, and a step writes only the rows that its winner comes near.
+//! Each thread has a [`Shard`] of the rows, and a step writes only the rows that its winner comes near. A shard's
+//! filter uses bounding boxes for short rows ([`narrow`]) and byte codes for long ones ([`wide`]).
 
 mod narrow;
 #[cfg(test)]
 mod tests;
 mod wide;
+mod z_order;
 
 use rayon::prelude::*;
 
-use super::Rows;
+use super::SimdPoints;
 use crate::coding::{Rounding, TINY};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::nearest::{self, UNDECIDED, decide_rest};
@@ -26,33 +28,34 @@ const MIN_SHARD_VALUES: usize = if cfg!(test) { 1 } else { 1 << 16 };
 
 /// A row of a shard, and its squared distance from a candidate by the reference's chain of fused multiply-adds.
 #[derive(Debug, Clone, Copy)]
-struct Near {
+struct NearRow {
     row: u32,
     square: f32,
 }
 
 /// Finds the rows of one shard that a candidate may be as near to as their nearest seed.
-trait Filter: Send + Sync {
+trait GainFilter: Send + Sync {
     /// At least the gain of each candidate, given the D² of the shard's rows.
     fn bound_gains(&mut self, candidates: &[&[f32]], squares: &[f32]) -> Vec<f64>;
 
     /// Lists those rows for one of these candidates.
-    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<Near>);
+    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<NearRow>);
 
     /// Notes that this one has become a seed.
     fn accept(&mut self, _trial: usize, _candidate: &[f32]) {}
 }
 
+/// The consecutive rows that one thread filters.
 struct Shard<'a> {
-    filter: Box<dyn Filter + 'a>,
+    filter: Box<dyn GainFilter + 'a>,
     /// The rows near the best candidate so far, and near the one that is being tried.
-    best: Vec<Near>,
-    tried: Vec<Near>,
+    best: Vec<NearRow>,
+    tried: Vec<NearRow>,
 }
 
 /// From 1 to `k` seeds, and the nearest one of each row. `k` is between 1 and the number of rows.
-pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
-    let mut search = Search::new(rows, k);
+pub(super) fn seeds(rows: &SimdPoints<'_>, k: usize, seed: u64) -> Seeds {
+    let mut seeder = FilteredSeeder::new(rows, k);
     let mut draws = Draws::new(seed);
     let mut chosen = Vec::new();
     let mut candidates = match rows.points.weights() {
@@ -60,24 +63,27 @@ pub(super) fn seeds(rows: &Rows<'_>, k: usize, seed: u64) -> Seeds {
         None => vec![draws.below(rows.rows() as u64) as usize],
     };
     while !candidates.is_empty() {
-        chosen.push(search.choose(&candidates, chosen.len() as u32));
+        chosen.push(seeder.choose(&candidates, chosen.len() as u32));
         rows.cancellation.advance(1);
         if chosen.len() == k || rows.cancellation.is_cancelled() {
             break;
         }
-        candidates = search.draw(&mut draws, trials(k));
+        candidates = seeder.draw(&mut draws, trials(k));
     }
-    let mut labels = search.labels;
+
+    // Only the rows for which two seeds nearly tie still need a label.
+    let mut labels = seeder.labels;
     let centroids = rows.gather(&chosen);
-    drop(search.shards);
+    drop(seeder.shards);
     decide_rest(rows.points.view(), &mut labels, |rest| {
         nearest::labels(rows.level, Metric::L2, rows.view_of(&centroids), rest, &rows.cancellation)
     });
     Seeds { rows: chosen, assignments: Some(labels) }
 }
 
-struct Search<'a> {
-    rows: &'a Rows<'a>,
+/// The distances and labels that the seeds so far have left.
+struct FilteredSeeder<'a> {
+    rows: &'a SimdPoints<'a>,
     shards: Vec<Shard<'a>>,
     /// Rows of a shard: whole tasks.
     shard_rows: usize,
@@ -89,24 +95,26 @@ struct Search<'a> {
     labels: Vec<u32>,
 }
 
-impl<'a> Search<'a> {
-    fn new(rows: &'a Rows<'a>, k: usize) -> Self {
+impl<'a> FilteredSeeder<'a> {
+    fn new(rows: &'a SimdPoints<'a>, k: usize) -> Self {
         let view = rows.points.view();
         let count = rows.rows();
         let shards = (count * view.dim() / MIN_SHARD_VALUES).clamp(1, rayon::current_num_threads());
         let shard_rows = count.div_ceil(shards).next_multiple_of(TASK);
-        let is_narrow = narrow::pays(view, k);
+
+        let is_narrow = narrow::is_preferred(view, k);
         let shard = |first: usize| {
             let view = view.slice(first, shard_rows.min(count - first));
             let weights = rows.points.weights().map(|weights| &weights[first..][..view.rows()]);
-            let filter: Box<dyn Filter> = if is_narrow {
-                Box::new(narrow::Boxes::new(rows, view, weights, k))
+            let filter: Box<dyn GainFilter> = if is_narrow {
+                Box::new(narrow::BoxFilter::new(rows, view, weights, k))
             } else {
-                Box::new(wide::Codes::new(rows, view, weights))
+                Box::new(wide::CodeFilter::new(rows, view, weights))
             };
             Shard { filter, best: Vec::new(), tried: Vec::new() }
         };
         let shards = (0..count).into_par_iter().step_by(shard_rows).map(shard).collect();
+
         let mut squares = vec![f32::INFINITY; count.next_multiple_of(BLOCK)];
         squares[count..].fill(0.0);
         Self {
@@ -141,6 +149,7 @@ impl<'a> Search<'a> {
         let is_new = |&at: &usize| drawn[..at].iter().all(|&other| view.row(other) != view.row(drawn[at]));
         let drawn: Vec<usize> = (0..drawn.len()).filter(is_new).map(|at| drawn[at]).collect();
         let candidates: Vec<&[f32]> = drawn.iter().map(|&row| view.row(row)).collect();
+
         let margin = self.sums.iter().sum::<f64>() * (view.rows() + BLOCK) as f64 * 4.0 * f64::EPSILON;
         let mut winner = 0;
         let mut best = f64::NEG_INFINITY;
@@ -152,13 +161,19 @@ impl<'a> Search<'a> {
             let wins = if (gain - best).abs() > margin {
                 gain > best
             } else {
-                (self.potential(|shard| &shard.tried), trial) < (self.potential(|shard| &shard.best), winner)
+                let tried_potential = self.potential(|shard| &shard.tried);
+                let best_potential = self.potential(|shard| &shard.best);
+                (tried_potential, trial) < (best_potential, winner)
             };
             if wins {
-                (winner, best) = (trial, gain);
-                self.shards.iter_mut().for_each(|shard| std::mem::swap(&mut shard.best, &mut shard.tried));
+                winner = trial;
+                best = gain;
+                for shard in &mut self.shards {
+                    std::mem::swap(&mut shard.best, &mut shard.tried);
+                }
             }
         }
+
         self.accept(winner, candidates[winner], id);
         drawn[winner]
     }
@@ -168,6 +183,7 @@ impl<'a> Search<'a> {
         let shards = self.shards.par_iter_mut().zip(self.squares.par_chunks(self.shard_rows));
         let parts: Vec<_> =
             shards.map(|(shard, squares)| shard.filter.bound_gains(candidates, squares)).collect();
+
         let total = |trial: usize| (trial, parts.iter().map(|gains| gains[trial]).sum());
         let mut bounds: Vec<(usize, f64)> = (0..candidates.len()).map(total).collect();
         bounds.sort_by(|a, b| b.1.total_cmp(&a.1));
@@ -179,10 +195,10 @@ impl<'a> Search<'a> {
         let gains = self.shards.par_iter_mut().enumerate().map(|(number, shard)| {
             shard.tried.clear();
             shard.filter.near(trial, candidate, &mut shard.tried);
-            let gain = |near: &Near| {
+            let gain = |near: &NearRow| {
                 let row = number * self.shard_rows + near.row as usize;
-                self.rows.points.weight(row)
-                    * (f64::from(self.squares[row]) - f64::from(near.square)).max(0.0)
+                let decrease = f64::from(self.squares[row]) - f64::from(near.square);
+                self.rows.points.weight(row) * decrease.max(0.0)
             };
             shard.tried.iter().map(gain).sum::<f64>()
         });
@@ -190,13 +206,14 @@ impl<'a> Search<'a> {
     }
 
     /// The reference's sum of D², had the listed rows these distances.
-    fn potential(&self, list: impl for<'s> Fn(&'s Shard<'_>) -> &'s [Near]) -> f64 {
+    fn potential(&self, list: impl for<'s> Fn(&'s Shard<'_>) -> &'s [NearRow]) -> f64 {
         let mut squares = self.squares.clone();
         for (shard, squares) in self.shards.iter().zip(squares.chunks_mut(self.shard_rows)) {
             for near in list(shard) {
                 squares[near.row as usize] = near.square.min(squares[near.row as usize]);
             }
         }
+
         match self.rows.points.weights() {
             Some(weights) => weighted_sum(weights, &squares),
             None => squares.chunks(TASK).map(|squares| task_sum(self.rows, squares)).sum(),
@@ -211,16 +228,21 @@ impl<'a> Search<'a> {
         let rounding = Rounding::of_chain(candidate.len());
         let parts = self.squares.par_chunks_mut(len).zip(self.labels.par_chunks_mut(len));
         let shards = self.shards.par_iter_mut().zip(self.sums.par_chunks_mut(len / TASK));
+
         shards.zip(parts).enumerate().for_each(|(number, ((shard, sums), (squares, labels)))| {
             shard.filter.accept(trial, candidate);
+
             let mut is_changed = vec![false; sums.len()];
-            for &Near { row, square } in &shard.best {
-                let (row, old) = (row as usize, squares[row as usize]);
+            for &NearRow { row, square } in &shard.best {
+                let row = row as usize;
+                let old = squares[row];
                 if !rounding.surely_less(old, square) {
                     labels[row] = if rounding.surely_less(square, old) { id } else { UNDECIDED };
-                    (squares[row], is_changed[row / TASK]) = (if square < old { square } else { old }, true);
+                    squares[row] = if square < old { square } else { old };
+                    is_changed[row / TASK] = true;
                 }
             }
+
             for (task, squares) in squares.chunks(TASK).enumerate().filter(|&(task, _)| is_changed[task]) {
                 sums[task] = match rows.points.weights() {
                     Some(weights) => weighted_sum(&weights[number * len + task * TASK..], squares),
@@ -231,7 +253,8 @@ impl<'a> Search<'a> {
     }
 }
 
-fn task_sum(rows: &Rows<'_>, squares: &[f32]) -> f64 {
+/// Σ D² of one task, in the reference's order.
+fn task_sum(rows: &SimdPoints<'_>, squares: &[f32]) -> f64 {
     Cpu::of(rows.level).run(
         #[inline(always)]
         || potential(squares, squares, 0, 1),
@@ -265,6 +288,7 @@ impl GainWeights {
         let Some(weights) = weights else {
             return Self { relative: Vec::new(), unit: 1.0, rows: view.rows() };
         };
+
         let unit = weights.iter().copied().fold(0.0, f32::max);
         let mut relative = vec![[0.0; 8]; len / 8];
         for (out, row) in relative.as_flattened_mut().iter_mut().zip(order) {

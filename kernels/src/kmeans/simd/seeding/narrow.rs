@@ -6,11 +6,12 @@
 //! A box needs no margin. The chain to its nearest point takes the same steps as the chain to any of its rows, with
 //! differences that are no larger, and rounding is monotonic.
 
-use super::{Filter, GainWeights, Near};
+use super::z_order::z_order;
+use super::{GainFilter, GainWeights, NearRow};
 use crate::coding::Rounding;
-use crate::kmeans::Clusters;
+use crate::kmeans::fit::DRIVER_BYTES_PER_ROW;
 use crate::kmeans::nearest::costs;
-use crate::kmeans::simd::Rows;
+use crate::kmeans::simd::SimdPoints;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::memory::is_available;
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, append, bits};
@@ -22,17 +23,23 @@ const BLOCK: usize = 32;
 const MAX_RUN: usize = GainWeights::MAX_TERMS / 4;
 /// Fewer seeds do not repay sorting the rows.
 const MIN_SORTED_SEEDS: usize = 16;
+/// Values in a run of blocks, which stays in the first-level cache for all candidates: 24 KiB.
+const RUN_VALUES: usize = 6 << 10;
+/// Memory for each value of the rows: its f32 copy and its share of the boxes, rounded up.
+const BYTES_PER_VALUE: usize = 5;
 
 /// One value for each row of a block.
 type Lanes = [[f32; 8]; BLOCK / 8];
 
 /// Whether this filter is faster than the codes, and there is memory for its copy of the rows.
-pub(super) fn pays(rows: DenseView<'_>, k: usize) -> bool {
-    costs::seeding_in_f32(rows.dim(), k) && is_available(rows.rows() * (5 * rows.dim() + 48))
+pub(super) fn is_preferred(rows: DenseView<'_>, k: usize) -> bool {
+    let bytes_per_row = BYTES_PER_VALUE * rows.dim() + DRIVER_BYTES_PER_ROW;
+    costs::seeding_in_f32(rows.dim(), k) && is_available(rows.rows() * bytes_per_row)
 }
 
-pub(super) struct Boxes<'a> {
-    rows: &'a Rows<'a>,
+/// A transposed copy of a shard's rows, in blocks with bounding boxes.
+pub(super) struct BoxFilter<'a> {
+    rows: &'a SimdPoints<'a>,
     /// The row at each position.
     order: Vec<u32>,
     /// The scaled rows, `[block][column]`.
@@ -48,12 +55,20 @@ pub(super) struct Boxes<'a> {
     reached: Vec<Vec<u32>>,
 }
 
-impl<'a> Boxes<'a> {
-    pub(super) fn new(rows: &'a Rows<'a>, view: DenseView<'_>, weights: Option<&[f32]>, k: usize) -> Self {
+impl<'a> BoxFilter<'a> {
+    pub(super) fn new(
+        rows: &'a SimdPoints<'a>,
+        view: DenseView<'_>,
+        weights: Option<&[f32]>,
+        k: usize,
+    ) -> Self {
         let count = view.rows();
         let dim = view.dim();
         let blocks = view.rows().div_ceil(BLOCK);
-        let order = if k < MIN_SORTED_SEEDS { (0..count as u32).collect() } else { z_order(rows, view) };
+        let order =
+            if k < MIN_SORTED_SEEDS { (0..count as u32).collect() } else { z_order(view, rows.frame.scale) };
+
+        // Scale and transpose each block, and find its box.
         let mut columns = AlignedBuf::<Lanes>::zeroed(blocks * dim);
         let mut boxes = vec![[[0.0; 8]; 2]; blocks.div_ceil(8) * dim];
         let cpu = Cpu::of(rows.level);
@@ -72,6 +87,7 @@ impl<'a> Boxes<'a> {
                             }
                         }
                     }
+
                     for ([low, high], lanes) in boxes[block / 8 * dim..].iter_mut().zip(&*columns) {
                         let [a, b, c, d] = load(cpu, lanes);
                         low[block % 8] = a.min(b).min(c.min(d)).least().first();
@@ -80,12 +96,15 @@ impl<'a> Boxes<'a> {
                 }
             },
         );
+
+        // Before the first seed, every row is within reach of any candidate.
         let mut squares = AlignedBuf::<Lanes>::zeroed(blocks);
         let mut reaches = vec![[-1.0; 8]; blocks.div_ceil(8)];
         let (real, padding) = squares.as_flattened_mut().as_flattened_mut().split_at_mut(count);
         real.fill(f32::INFINITY);
         padding.fill(-1.0);
         reaches.as_flattened_mut()[..blocks].fill(f32::INFINITY);
+
         let weights = GainWeights::new(view, weights, order.iter().map(|&row| row as usize), blocks * BLOCK);
         Self { rows, order, columns, boxes, squares, reaches, weights, reached: Vec::new() }
     }
@@ -98,10 +117,10 @@ impl<'a> Boxes<'a> {
     #[inline(always)]
     fn open_blocks(&self, cpu: Cpu, eight: usize, candidate: &[f32]) -> u32 {
         let mut sum = cpu.zero();
-        for ([low, high], &c) in
-            self.boxes[eight * candidate.len()..][..candidate.len()].iter().zip(candidate)
-        {
-            let difference = cpu.splat(c).max(cpu.load(low)).min(cpu.load(high)) - cpu.splat(c);
+        let boxes = &self.boxes[eight * candidate.len()..][..candidate.len()];
+        for ([low, high], &c) in boxes.iter().zip(candidate) {
+            let nearest_in_box = cpu.splat(c).max(cpu.load(low)).min(cpu.load(high));
+            let difference = nearest_in_box - cpu.splat(c);
             sum = difference.mul_add(difference, sum);
         }
         sum.at_most(cpu.load(&self.reaches[eight]))
@@ -116,33 +135,40 @@ impl<'a> Boxes<'a> {
         let rounding = Rounding::of_chain(candidate.len());
         let mut sum = cpu.zero();
         let mut kept = 0;
+
         for at in 0..blocks.len() {
             let block = blocks[at] as usize;
             let new = chains(cpu, columns, block, candidate);
             let old = load(cpu, &squares[block]);
             let weights = load(cpu, weights.get(block).unwrap_or(&[[1.0; 8]; 4]));
+
             let mut gain = cpu.zero();
             let mut reached = cpu.zero();
             for part in 0..BLOCK / 8 {
                 gain = (old[part] - new[part]).max(cpu.zero()).mul_add(weights[part], gain);
                 reached = reached | new[part].le(rounding.reach(cpu, old[part]));
             }
+
             blocks[kept] = block as u32;
-            (sum, kept) = (sum + gain, kept + usize::from(reached.signs() != 0));
+            sum = sum + gain;
+            kept += usize::from(reached.signs() != 0);
         }
         (sum.sum(), kept)
     }
 }
 
-impl Filter for Boxes<'_> {
+impl GainFilter for BoxFilter<'_> {
     fn bound_gains(&mut self, candidates: &[&[f32]], _: &[f32]) -> Vec<f64> {
         let scaled: Vec<_> = candidates.iter().map(|candidate| self.scaled(candidate)).collect();
         let cpu = Cpu::of(self.rows.level);
         let mut totals = vec![0.0; candidates.len()];
         self.reached.resize(candidates.len(), Vec::new());
-        self.reached.iter_mut().for_each(Vec::clear);
-        // A run of blocks stays in the first-level cache for all candidates.
-        let run = (24 / self.rows.points.dim()).clamp(1, MAX_RUN / 8);
+        for blocks in &mut self.reached {
+            blocks.clear();
+        }
+
+        // Boxes are tested eight at a time, so that is the unit of a run.
+        let run = (RUN_VALUES / (8 * BLOCK) / self.rows.points.dim()).clamp(1, MAX_RUN / 8);
         cpu.run(
             #[inline(always)]
             || {
@@ -165,7 +191,7 @@ impl Filter for Boxes<'_> {
         totals.into_iter().map(|total| self.weights.upper(total)).collect()
     }
 
-    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<Near>) {
+    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<NearRow>) {
         let cpu = Cpu::of(self.rows.level);
         let candidate = self.scaled(candidate);
         let rounding = Rounding::of_chain(candidate.len());
@@ -183,9 +209,10 @@ impl Filter for Boxes<'_> {
                         found[part] = new[part].to_array();
                         reached |= new[part].at_most(rounding.reach(cpu, old[part])) << (8 * part);
                     }
+
                     let order = &self.order[block * BLOCK..];
                     for lane in bits(reached) {
-                        out.push(Near { row: order[lane], square: found.as_flattened()[lane] });
+                        out.push(NearRow { row: order[lane], square: found.as_flattened()[lane] });
                     }
                 }
             },
@@ -203,10 +230,11 @@ impl Filter for Boxes<'_> {
             || {
                 for block in self.reached[trial].iter().map(|&block| block as usize) {
                     let mut greatest = cpu.zero();
-                    for (old, new) in squares[block].iter_mut().zip(&chains(cpu, columns, block, &candidate))
-                    {
+                    let new = chains(cpu, columns, block, &candidate);
+                    for (old, new) in squares[block].iter_mut().zip(&new) {
                         let least = new.min(cpu.load(old));
-                        (*old, greatest) = (least.to_array(), least.max(greatest));
+                        *old = least.to_array();
+                        greatest = least.max(greatest);
                     }
                     self.reaches.as_flattened_mut()[block] = rounding.reach(cpu, greatest.greatest()).first();
                 }
@@ -232,42 +260,4 @@ fn chains(cpu: Cpu, columns: &[Lanes], block: usize, candidate: &[f32]) -> [F32x
         }
     }
     sums
-}
-
-/// The rows along a Z-order curve, by one counting sort. Each bit of a key halves the column whose cells are widest.
-fn z_order(rows: &Rows<'_>, view: DenseView<'_>) -> Vec<u32> {
-    const SAMPLE: usize = 256;
-    /// A column's usual range, and the bits of the key for each 256th of it.
-    struct Axis {
-        column: usize,
-        low: f32,
-        width: f32,
-        halvings: u32,
-        keys: [u32; 256],
-    }
-    let count = view.rows();
-    let scale = rows.frame.scale;
-    let axis = |column: usize| {
-        let mut sample: [f32; SAMPLE] =
-            std::array::from_fn(|at| view.row(at * count / SAMPLE)[column] * scale);
-        sample.sort_unstable_by(f32::total_cmp);
-        Axis { column, low: sample[4], width: sample[SAMPLE - 5] - sample[4], halvings: 0, keys: [0; 256] }
-    };
-    let mut axes = Vec::from_iter((0..view.dim()).map(axis));
-    let key_bits = count.ilog2().min(16);
-    for bit in (0..key_bits).rev() {
-        let cell = |axis: &Axis| axis.width / (1 << axis.halvings) as f32;
-        let divisible = axes.iter_mut().filter(|axis| axis.halvings < 8);
-        let Some(axis) = divisible.max_by(|a, b| cell(a).total_cmp(&cell(b))) else { break };
-        axis.halvings += 1;
-        (0..).zip(&mut axis.keys).for_each(|(step, key)| *key |= ((step >> (8 - axis.halvings)) & 1) << bit);
-    }
-    let mut keys = vec![0; count];
-    for axis in axes.iter().filter(|axis| axis.halvings > 0) {
-        let steps = 256.0 / axis.width;
-        for (key, row) in keys.iter_mut().zip(view.iter()) {
-            *key |= axis.keys[usize::from(((row[axis.column] * scale - axis.low) * steps) as u8)];
-        }
-    }
-    Clusters::group(&keys, 1 << key_bits).into_parts().1
 }

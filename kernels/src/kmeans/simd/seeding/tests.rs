@@ -4,14 +4,14 @@ use super::*;
 use crate::coding::samples::{KINDS, Kind, real_square, sample};
 use crate::kmeans::simd::tests::{at_every_level, uneven_weights};
 
-fn chain(rows: &Rows<'_>, x: &[f32], c: &[f32]) -> f32 {
+fn chain(rows: &SimdPoints<'_>, x: &[f32], c: &[f32]) -> f32 {
     let differences = x.iter().zip(c).map(|(&x, &c)| rows.points.scaled(x) - rows.points.scaled(c));
     differences.fold(0.0, |sum, difference| difference.mul_add(difference, sum))
 }
 
 /// Takes the first rows as seeds. Returns the sum of the bounds on their gains over the sum of those gains.
-fn check_steps(rows: &Rows<'_>) -> f64 {
-    let mut search = Search::new(rows, 20);
+fn check_steps(rows: &SimdPoints<'_>) -> f64 {
+    let mut search = FilteredSeeder::new(rows, 20);
     let view = rows.points.view();
     let mut bounds = 0.0;
     let mut gains = 0.0;
@@ -58,7 +58,7 @@ fn boxes_that_fit_their_rows_tightly_hide_none() {
 fn a_greater_gain_that_the_sums_of_the_reference_cannot_see_does_not_win() {
     // Beside the last row's D², both candidates leave the same f64 sum, so the first one wins.
     for rows in at_every_level(&[0.0, 1.0, -2.0, 1e12], 1, None) {
-        let mut search = Search::new(&rows, 2);
+        let mut search = FilteredSeeder::new(&rows, 2);
         search.choose(&[0], 0);
         assert_eq!(search.choose(&[1, 2], 1), 1);
     }

@@ -5,17 +5,18 @@
 //! its D². The chain is at least (1 − γ)L. So if L > R the candidate is farther than the row's seed, both really and by
 //! the chain. Otherwise the row gains at most D² − (1 − γ)L ≤ R − L.
 
-use super::{Filter, GainWeights, Near};
+use super::{GainFilter, GainWeights, NearRow};
 use crate::coding::{BATCH, CodedRows, Coder, Multiplier, PANEL, Panels, Rounding};
-use crate::kmeans::simd::Rows;
+use crate::kmeans::simd::SimdPoints;
 use crate::simd::f32x8::{Cpu, EightRows, bits};
 use crate::types::DenseView;
 
 /// Panels whose gains are summed in f32.
 const RUN: usize = GainWeights::MAX_TERMS / 4;
 
-pub(super) struct Codes<'a> {
-    rows: &'a Rows<'a>,
+/// The byte codes of a shard's rows.
+pub(super) struct CodeFilter<'a> {
+    rows: &'a SimdPoints<'a>,
     view: DenseView<'a>,
     panels: Panels,
     weights: GainWeights,
@@ -25,56 +26,63 @@ pub(super) struct Codes<'a> {
     is_backwards: bool,
 }
 
-impl<'a> Codes<'a> {
-    pub(super) fn new(rows: &'a Rows<'a>, view: DenseView<'a>, weights: Option<&[f32]>) -> Self {
+impl<'a> CodeFilter<'a> {
+    pub(super) fn new(rows: &'a SimdPoints<'a>, view: DenseView<'a>, weights: Option<&[f32]>) -> Self {
         let mut panels = Panels::zeroed(view.rows(), view.dim());
-        panels.update(rows.level, &rows.frame, &|row| {
-            (!rows.cancellation.is_cancelled()).then(|| view.row(row))
-        });
+        let unless_cancelled =
+            |row| if rows.cancellation.is_cancelled() { None } else { Some(view.row(row)) };
+        panels.update(rows.level, &rows.frame, &unless_cancelled);
+
         let weights = GainWeights::new(view, weights, 0..view.rows(), view.rows().next_multiple_of(PANEL));
         Self { rows, view, panels, weights, reached: Vec::new(), is_backwards: false }
     }
 }
 
-impl Filter for Codes<'_> {
+impl GainFilter for CodeFilter<'_> {
     fn bound_gains(&mut self, candidates: &[&[f32]], squares: &[f32]) -> Vec<f64> {
-        let Rows { level, ref frame, ref points, ref cancellation } = *self.rows;
+        let SimdPoints { level, ref frame, ref points, ref cancellation } = *self.rows;
         let mut coder = Coder::new(level, frame);
         let mut coded = CodedRows::zeroed(candidates.len(), frame.dim());
-        candidates.iter().enumerate().for_each(|(trial, values)| coded.set(&mut coder, trial, values));
+        for (trial, values) in candidates.iter().enumerate() {
+            coded.set(&mut coder, trial, values);
+        }
         let list = Vec::from_iter(0..candidates.len() as u32);
-        let count = self.panels.terms.len();
+        let panel_count = self.panels.terms.len();
+
         // This is 1 unless the rows are so small that the frame's scale cannot reach theirs.
         let to_frame = libm::ldexpf(1.0, 2 * (libm::ilogbf(frame.scale) - points.exponent()));
         let cpu = Cpu::of(level);
         let chain = Rounding::of_chain(frame.dim());
         let mut multiplier = Multiplier::streaming(level, &self.panels);
         let mut totals = vec![0.0; list.len()];
-        self.reached.resize(list.len() * count, 0);
-        self.is_backwards ^= true;
+        self.reached.resize(list.len() * panel_count, 0);
+        self.is_backwards = !self.is_backwards;
         let reached = &mut self.reached[..];
         let squares = squares.as_chunks::<8>().0;
-        let runs = count.div_ceil(RUN);
-        for run in (0..runs).take_while(|_| !cancellation.is_cancelled()) {
+
+        let runs = panel_count.div_ceil(RUN);
+        for run in 0..runs {
+            if cancellation.is_cancelled() {
+                break;
+            }
             let first = RUN * if self.is_backwards { runs - 1 - run } else { run };
             cpu.run(
                 #[inline(always)]
                 || {
                     let mut gains = [cpu.zero(); BATCH];
-                    for panel in first..count.min(first + RUN) {
+                    for panel in first..panel_count.min(first + RUN) {
                         let dots = multiplier.times(&coded, &list, panel, false);
                         let lanes = self.panels.terms[panel];
                         let mut reach = [cpu.zero(); 2];
                         let mut weights = [cpu.zero(); 2];
                         for half in 0..2 {
-                            reach[half] =
-                                chain.reach(cpu, cpu.load(&squares[2 * panel + half]) * cpu.splat(to_frame));
-                            weights[half] =
-                                cpu.load(self.weights.relative.get(2 * panel + half).unwrap_or(&[1.0; 8]));
+                            let part = 2 * panel + half;
+                            reach[half] = chain.reach(cpu, cpu.load(&squares[part]) * cpu.splat(to_frame));
+                            weights[half] = cpu.load(self.weights.relative.get(part).unwrap_or(&[1.0; 8]));
                         }
-                        for (trial, ((dots, terms), sum)) in
-                            dots.iter().zip(&coded.terms).zip(&mut gains).enumerate()
-                        {
+
+                        let trials = dots.iter().zip(&coded.terms).zip(&mut gains);
+                        for (trial, ((dots, terms), sum)) in trials.enumerate() {
                             let lower = cpu.load_pair(&lanes.lower(terms, dots)).halves;
                             let mut far = 0;
                             for half in 0..2 {
@@ -82,9 +90,10 @@ impl Filter for Codes<'_> {
                                 *sum = gain.max(cpu.zero()).mul_add(weights[half], *sum);
                                 far |= gain.signs() << (8 * half);
                             }
-                            reached[trial * count + panel] = !far as u16;
+                            reached[trial * panel_count + panel] = !far as u16;
                         }
                     }
+
                     for (total, gains) in totals.iter_mut().zip(&gains) {
                         *total += f64::from(gains.sum());
                     }
@@ -94,27 +103,36 @@ impl Filter for Codes<'_> {
         totals.into_iter().map(|total| self.weights.upper(total) / f64::from(to_frame)).collect()
     }
 
-    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<Near>) {
-        let count = self.panels.terms.len();
+    fn near(&self, trial: usize, candidate: &[f32], out: &mut Vec<NearRow>) {
+        let panel_count = self.panels.terms.len();
         let view = self.view;
         let points = &self.rows.points;
-        for (panel, &mask) in self.reached[trial * count..][..count].iter().enumerate() {
-            bits(mask.into())
-                .for_each(|lane| out.push(Near { row: (panel * PANEL + lane) as u32, square: 0.0 }));
+        for (panel, &mask) in self.reached[trial * panel_count..][..panel_count].iter().enumerate() {
+            for lane in bits(mask.into()) {
+                out.push(NearRow { row: (panel * PANEL + lane) as u32, square: 0.0 });
+            }
         }
+
         // Columns of zeros leave a chain as it is.
         let mut scaled = vec![[0.0; 4]; view.dim().div_ceil(4)];
-        scaled.as_flattened_mut().iter_mut().zip(candidate).for_each(|(out, &c)| *out = points.scaled(c));
+        for (out, &c) in scaled.as_flattened_mut().iter_mut().zip(candidate) {
+            *out = points.scaled(c);
+        }
+
+        // Compute the chains of the listed rows, eight at a time.
         let cpu = Cpu::of(self.rows.level);
         let factors = points.factors();
         cpu.run(
             #[inline(always)]
             || {
-                for first in (0..out.len()).step_by(8).take_while(|_| !self.rows.cancellation.is_cancelled())
-                {
+                for first in (0..out.len()).step_by(8) {
+                    if self.rows.cancellation.is_cancelled() {
+                        break;
+                    }
                     let row = |at: usize| view.row(out[(first + at).min(out.len() - 1)].row as usize);
                     let rows = EightRows::new(view.dim(), row);
                     let next = EightRows::new(view.dim(), |at| row(at + 8));
+
                     let mut sum = cpu.zero();
                     for (quad, scaled) in scaled.iter().enumerate() {
                         next.prefetch(quad);
@@ -125,10 +143,9 @@ impl Filter for Codes<'_> {
                             sum = difference.mul_add(difference, sum);
                         }
                     }
-                    out[first..]
-                        .iter_mut()
-                        .zip(sum.to_array())
-                        .for_each(|(near, square)| near.square = square);
+                    for (near, square) in out[first..].iter_mut().zip(sum.to_array()) {
+                        near.square = square;
+                    }
                 }
             },
         );

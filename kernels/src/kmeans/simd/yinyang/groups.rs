@@ -5,6 +5,9 @@ use std::ops::Range;
 use crate::coding::{Frame, PANEL};
 use crate::types::DenseView;
 
+/// Rounds of 2-means for each cut.
+const BISECTION_ROUNDS: usize = 3;
+
 /// A *slot* is a centroid's position when they are ordered by group.
 pub(super) struct Groups {
     /// Slots of a group: whole panels.
@@ -13,6 +16,7 @@ pub(super) struct Groups {
     pub(super) ids: Vec<u32>,
     /// The slot of each centroid.
     pub(super) slots: Vec<u32>,
+    /// The group of each centroid.
     groups: Vec<u32>,
 }
 
@@ -20,8 +24,11 @@ impl Groups {
     pub(super) fn new(frame: &Frame, centroids: DenseView<'_>, width: usize) -> Self {
         let mut ids = Vec::from_iter(0..centroids.rows() as u32);
         bisect(frame.scale, centroids, width, &mut ids);
+
         let mut slots = vec![0; ids.len()];
-        (0..).zip(&ids).for_each(|(slot, &id)| slots[id as usize] = slot);
+        for (slot, &id) in (0..).zip(&ids) {
+            slots[id as usize] = slot;
+        }
         let groups = slots.iter().map(|slot| slot / width as u32).collect();
         Self { width, ids, slots, groups }
     }
@@ -51,19 +58,27 @@ fn bisect(scale: f32, centroids: DenseView<'_>, width: usize, ids: &mut [u32]) {
     if ids.len() <= width {
         return;
     }
+
     let half = (ids.len() / 2).next_multiple_of(width);
-    for _ in 0..3 {
+    for _ in 0..BISECTION_ROUNDS {
         // The line from the mean of one half to that of the other.
         let mut line = vec![0.0; centroids.dim()];
         for (at, &id) in ids.iter().enumerate() {
             let weight = if at < half { -scale / half as f32 } else { scale / (ids.len() - half) as f32 };
-            line.iter_mut().zip(centroids.row(id as usize)).for_each(|(sum, c)| *sum += weight * c);
+            for (sum, c) in line.iter_mut().zip(centroids.row(id as usize)) {
+                *sum += weight * c;
+            }
         }
+
+        // Partition the centroids by their projections on that line.
         let project = |&id: &u32| (dot(&line, centroids.row(id as usize)), id);
         let mut keyed: Vec<(f32, u32)> = ids.iter().map(project).collect();
         keyed.select_nth_unstable_by(half, |a, b| a.0.total_cmp(&b.0));
-        ids.iter_mut().zip(keyed).for_each(|(out, (_, id))| *out = id);
+        for (out, (_, id)) in ids.iter_mut().zip(keyed) {
+            *out = id;
+        }
     }
+
     let (left, right) = ids.split_at_mut(half);
     rayon::join(|| bisect(scale, centroids, width, left), || bisect(scale, centroids, width, right));
 }
@@ -73,7 +88,9 @@ fn dot(a: &[f32], b: &[f32]) -> f32 {
     let (b, b_tail) = b.as_chunks::<16>();
     let mut sums = [0.0; 16];
     for (a, b) in a.iter().zip(b) {
-        (0..16).for_each(|lane| sums[lane] += a[lane] * b[lane]);
+        for lane in 0..16 {
+            sums[lane] += a[lane] * b[lane];
+        }
     }
     sums.into_iter().chain(a_tail.iter().zip(b_tail).map(|(a, b)| a * b)).sum()
 }

@@ -9,6 +9,8 @@
 //!    nearest as *rivals*, and bounds the others again. Equal bounds leave a group open, so ties are always seen.
 //! 3. Each rival is compared with the row's centroid, in f32 and then exactly. The loser enters its group's bound.
 //!
+//! [`task`] runs these steps. The filter of step 2 is [`narrow`] for short rows and [`wide`] for long ones.
+//!
 //! # Memory
 //! The lower bounds take four bytes for each row and group. Groups are widened until that is at most 64 bytes per row,
 //! or half of the row's own size if that is more, and at most [`MAX_BOUND_BYTES`] in all, unless only one group is
@@ -24,20 +26,36 @@ mod wide;
 use rayon::prelude::*;
 
 use self::groups::Groups;
-use self::task::{MAX_TASK_ROWS, Round, Scan, Scratch, Task, root_above};
-use super::Rows;
+use self::task::{GroupScan, MAX_TASK_ROWS, Round, RoundTask, TaskScratch, root_above};
+use super::SimdPoints;
 use crate::coding::{CodedRows, PANEL, Panels};
 use crate::kmeans::Move;
+use crate::kmeans::fit::DRIVER_BYTES_PER_ROW;
 use crate::kmeans::nearest::costs;
 use crate::kmeans::nearest::narrow::FloatCentroids;
 use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
 use crate::platform::memory::is_available;
 use crate::simd::f32x8::Cpu;
 
+/// The most memory for the lower bounds of all rows.
 const MAX_BOUND_BYTES: usize = 1 << 30;
+/// Groups that a row may have even if their bounds take more than half of its own size.
+const BASE_GROUPS: usize = 16;
+/// Rows of up to this many columns have at most [`TINY_ROW_GROUPS`]: more bounds would cost more time than they save.
+const TINY_ROW_COLUMNS: usize = 4;
+const TINY_ROW_GROUPS: usize = 8;
 
+/// The codes of one task, which stay in the second-level cache.
+const TASK_CODE_BYTES: usize = 1 << 17;
+const TASKS_PER_THREAD: usize = 4;
+const MIN_TASK_ROWS: usize = 64;
+/// Tasks that a thread takes at once. Open rows are spread unevenly, and rayon's default is too long to even that out.
+const MAX_TASKS_AT_ONCE: usize = 8;
+
+/// The bounds of one run.
 pub(super) struct Yinyang<'a> {
-    rows: &'a Rows<'a>,
+    rows: &'a SimdPoints<'a>,
     groups: Groups,
     /// Rows of a task: a multiple of sixteen.
     task_rows: usize,
@@ -45,32 +63,40 @@ pub(super) struct Yinyang<'a> {
     upper: Vec<f32>,
     /// `[task][group][row]`.
     lower: AlignedBuf<f32>,
-    /// The codes of the rows, and of the centroids by slot. Short rows have none.
-    codes: Option<(CodedRows, Panels)>,
+    /// Short rows have none.
+    codes: Option<ByteCodes>,
     is_first_round: bool,
+}
+
+/// Both sides of the products of the filter for long rows.
+struct ByteCodes {
+    rows: CodedRows,
+    /// By slot.
+    centroids: Panels,
 }
 
 impl<'a> Yinyang<'a> {
     /// Groups the centroids. Nothing is known of any row yet.
-    pub(super) fn new(rows: &'a Rows<'a>, centroids: &[f32]) -> Self {
+    pub(super) fn new(rows: &'a SimdPoints<'a>, centroids: &[f32]) -> Self {
         let view = rows.points.view();
         let centroids = rows.view_of(centroids);
         let count = view.rows();
         let dim = view.dim();
         let k = centroids.rows();
-        let codes = (!costs::rounds_in_f32(rows.level, dim, k)).then(|| {
-            (CodedRows::new(rows.level, &rows.frame, view, &rows.cancellation), Panels::zeroed(k, dim))
-        });
-        let mut most = max_groups(count, dim).min(k.div_ceil(PANEL));
-        // Under a memory limit, leave enough for the lists of moves and the deviations.
-        while most > 1 && !is_available(count * (4 * most + 48)) {
-            most /= 2;
-        }
+        let codes = if costs::rounds_in_f32(rows.level, dim, k) {
+            None
+        } else {
+            Some(ByteCodes {
+                rows: CodedRows::new(rows.level, &rows.frame, view, &rows.cancellation),
+                centroids: Panels::zeroed(k, dim),
+            })
+        };
+
         let unit = if codes.is_some() && Panels::suit_tiles(rows.level, k, dim) { 2 * PANEL } else { PANEL };
-        let groups = Groups::new(&rows.frame, centroids, k.div_ceil(most).next_multiple_of(unit));
-        // A task's codes stay in the second-level cache, and every thread gets several tasks.
-        let fitting = ((1 << 17) / dim).min(count / (4 * rayon::current_num_threads()));
-        let task_rows = fitting.clamp(64, MAX_TASK_ROWS - 16).next_multiple_of(16);
+        let width = k.div_ceil(affordable_groups(count, dim, k)).next_multiple_of(unit);
+        let groups = Groups::new(&rows.frame, centroids, width);
+
+        let task_rows = rows_per_task(count, dim);
         let mut upper = vec![f32::INFINITY; count.next_multiple_of(task_rows)];
         upper[count..].fill(f32::NEG_INFINITY);
         let lower = AlignedBuf::zeroed(upper.len() * groups.len());
@@ -79,10 +105,13 @@ impl<'a> Yinyang<'a> {
 
     /// Drops the bounds of a row whose label was changed from outside.
     pub(super) fn forget(&mut self, row: usize) {
-        let len = self.task_rows;
+        let task = row / self.task_rows;
+        let row_in_task = row % self.task_rows;
         let groups = self.groups.len();
         self.upper[row] = f32::INFINITY;
-        (0..groups).for_each(|group| self.lower[(row / len * groups + group) * len + row % len] = 0.0);
+        for group in 0..groups {
+            self.lower[(task * groups + group) * self.task_rows + row_in_task] = 0.0;
+        }
     }
 
     /// Gives each row its nearest centroid, after they have moved from `old`.
@@ -92,56 +121,65 @@ impl<'a> Yinyang<'a> {
         let len = self.task_rows;
         let view = rows.view_of(centroids);
         let drifts = drifts(rows, old, centroids);
+
         let is_first_round = std::mem::take(&mut self.is_first_round);
         let filter = match &mut self.codes {
-            Some((coded, panels)) => {
-                let changed = |id: usize| (is_first_round || drifts[id] > 0.0).then(|| view.row(id));
-                panels.update(rows.level, &rows.frame, &|slot| changed(groups.ids[slot] as usize));
+            Some(ByteCodes { rows: coded, centroids: panels }) => {
+                // Only the centroids that have moved are coded again.
+                panels.update(rows.level, &rows.frame, &|slot| {
+                    let id = groups.ids[slot] as usize;
+                    if is_first_round || drifts[id] > 0.0 { Some(view.row(id)) } else { None }
+                });
                 panels.add_tiles(rows.level);
-                Filter::Wide(coded, panels)
+                GroupFilter::Wide(coded, panels)
             }
-            None => Filter::Narrow(FloatCentroids::new(
-                &rows.frame,
-                groups.ids.iter().map(|&id| view.row(id as usize)),
-            )),
+            None => {
+                let by_slot = groups.ids.iter().map(|&id| view.row(id as usize));
+                GroupFilter::Narrow(FloatCentroids::new(&rows.frame, by_slot))
+            }
         };
+
         let greatest = |ids: &[u32]| ids.iter().map(|&id| drifts[id as usize]).fold(0.0, f32::max);
         let group_drifts = groups.ids.chunks(groups.width).map(greatest).collect();
         let round = Round { rows, groups, centroids, drifts, group_drifts };
+
         let bounds = self.upper.par_chunks_mut(len).zip(self.lower.par_chunks_mut(len * groups.len()));
-        // Open rows are spread unevenly, and rayon's default pieces are too long to even that out.
-        let tasks = labels
-            .par_chunks_mut(len)
-            .zip(bounds)
-            .enumerate()
-            .with_max_len(8)
-            .filter(|_| !rows.cancellation.is_cancelled());
-        let scan = || -> Box<dyn Scan> {
-            match &filter {
-                Filter::Narrow(centroids) => {
-                    Box::new(narrow::FloatScan::new(Cpu::of(rows.level), centroids, groups))
-                }
-                Filter::Wide(coded, panels) => Box::new(wide::ByteScan::new(rows.level, coded, panels)),
-            }
-        };
+        let tasks = labels.par_chunks_mut(len).zip(bounds).enumerate().with_max_len(MAX_TASKS_AT_ONCE);
+        let tasks = tasks.filter(|_| !rows.cancellation.is_cancelled());
         let moves = tasks.map_init(
-            || (scan(), Scratch::default()),
+            || (filter.scan(rows.level, groups), TaskScratch::default()),
             |(scan, scratch), (number, (labels, (upper, lower)))| {
-                Task::new(&round, number * len, labels, upper, lower, scratch).run(&mut **scan)
+                RoundTask::new(&round, number * len, labels, upper, lower, scratch).run(&mut **scan)
             },
         );
         moves.collect::<Vec<_>>().concat()
     }
 }
 
-/// The most groups for this many rows. For the shortest ones, more bounds would cost more time than they save.
+/// Few enough rows to stay in the cache, and to give every thread several tasks.
+fn rows_per_task(rows: usize, dim: usize) -> usize {
+    let by_cache = TASK_CODE_BYTES / dim;
+    let by_threads = rows / (TASKS_PER_THREAD * rayon::current_num_threads());
+    by_cache.min(by_threads).clamp(MIN_TASK_ROWS, MAX_TASK_ROWS - 16).next_multiple_of(16)
+}
+
+/// The most groups of `k` centroids whose bounds leave enough memory for the lists of moves and the deviations.
+fn affordable_groups(rows: usize, dim: usize, k: usize) -> usize {
+    let mut groups = max_groups(rows, dim).min(k.div_ceil(PANEL));
+    while groups > 1 && !is_available(rows * (size_of::<f32>() * groups + DRIVER_BYTES_PER_ROW)) {
+        groups /= 2;
+    }
+    groups
+}
+
+/// The most groups for rows of this shape.
 fn max_groups(rows: usize, dim: usize) -> usize {
-    let by_width = if dim <= 4 { 8 } else { (dim / 2).max(16) };
+    let by_width = if dim <= TINY_ROW_COLUMNS { TINY_ROW_GROUPS } else { (dim / 2).max(BASE_GROUPS) };
     by_width.min(MAX_BOUND_BYTES / size_of::<f32>() / rows).max(1)
 }
 
 /// At least the distance by which each centroid has moved; 0 if and only if it has not.
-fn drifts(rows: &Rows<'_>, old: &[f32], new: &[f32]) -> Vec<f32> {
+fn drifts(rows: &SimdPoints<'_>, old: &[f32], new: &[f32]) -> Vec<f32> {
     let cpu = Cpu::of(rows.level);
     let frame = &rows.frame;
     let dim = rows.frame.dim();
@@ -157,7 +195,18 @@ fn drifts(rows: &Rows<'_>, old: &[f32], new: &[f32]) -> Vec<f32> {
     old.chunks_exact(dim).zip(new.chunks_exact(dim)).map(drift).collect()
 }
 
-enum Filter<'a> {
+/// The centroids of one round, laid out for step 2.
+enum GroupFilter<'a> {
     Narrow(FloatCentroids),
     Wide(&'a CodedRows, &'a Panels),
+}
+
+impl GroupFilter<'_> {
+    /// A scan with its own scratch space, for one thread.
+    fn scan(&self, level: Level, groups: &Groups) -> Box<dyn GroupScan + '_> {
+        match self {
+            Self::Narrow(centroids) => Box::new(narrow::FloatScan::new(Cpu::of(level), centroids, groups)),
+            Self::Wide(coded, panels) => Box::new(wide::ByteScan::new(level, coded, panels)),
+        }
+    }
 }

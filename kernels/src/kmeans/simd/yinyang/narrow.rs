@@ -2,7 +2,9 @@
 //! centroids. The few rows for which that is near enough are then looked at one by one.
 
 use super::groups::Groups;
-use super::task::{MAX_TASK_ROWS, Scan, Task, lesser, root_above, root_below, roots_above, roots_below};
+use super::task::{
+    GroupScan, MAX_TASK_ROWS, RoundTask, lesser, root_above, root_below, roots_above, roots_below,
+};
 use crate::coding::{FAR, PANEL, Rounding};
 use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, TILE};
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, bits};
@@ -24,23 +26,21 @@ impl<'a> FloatScan<'a> {
 
     /// Lower bounds on the distances of sixteen rows from a group's centroids, except their own.
     #[inline(always)]
-    fn bound_others(&mut self, task: &Task<'_>, group: usize, rows: &[u32; 16]) -> [[f32; 8]; 2] {
+    fn bound_others(&mut self, task: &RoundTask<'_>, group: usize, rows: &[u32; 16]) -> [[f32; 8]; 2] {
         let cpu = task.cpu;
         let view = task.view;
         let frame = &task.round.rows.frame;
         let groups = task.round.groups;
+
         let mut own = [[0; 8]; 2];
         for (half, rows) in rows.as_chunks::<8>().0.iter().enumerate() {
             for lane in 0..8 {
                 own[half][lane] = task.labels[rows[lane] as usize];
             }
-            self.lanes.fill(
-                cpu,
-                frame,
-                half,
-                &EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize)),
-            );
+            let eight = EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize));
+            self.lanes.fill(cpu, frame, half, &eight);
         }
+
         let slots = groups.slots_in(group);
         let mut least = [cpu.splat(FAR); 2];
         for (tile, ids) in (slots.start / TILE..).zip(groups.ids[slots].chunks(TILE)) {
@@ -53,6 +53,7 @@ impl<'a> FloatScan<'a> {
                 }
             }
         }
+
         let mut bounds = [[0.0; 8]; 2];
         for half in 0..2 {
             let squares = self.lanes.lower(cpu, frame, half, least[half]);
@@ -63,7 +64,7 @@ impl<'a> FloatScan<'a> {
 
     /// Only the nearest centroids of a group can be rivals.
     #[inline(always)]
-    fn find_rivals(&mut self, task: &mut Task<'_>, group: usize, row: usize) {
+    fn find_rivals(&mut self, task: &mut RoundTask<'_>, group: usize, row: usize) {
         let cpu = task.cpu;
         let x = task.view.row(row);
         let panels = task.round.groups.panels_in(group);
@@ -71,6 +72,7 @@ impl<'a> FloatScan<'a> {
         let squares = &mut self.squares[..panels.len()];
         let least = self.centroids.distances(cpu, &task.round.rows.frame, x, panels.start, squares);
         let reach = rounding.reach(cpu, least);
+
         let mut others = cpu.splat(FAR);
         for (first, squares) in (panels.start * PANEL..).step_by(32).zip(squares.as_flattened().chunks(4)) {
             let mut nearest = 0;
@@ -82,13 +84,15 @@ impl<'a> FloatScan<'a> {
                 task.add_rival(row, first + lane, rounding.lower(least.first()));
             }
         }
+
         task.upper[row] = lesser(task.upper[row], root_above(rounding.upper(least.first())));
         task.lower[group * task.upper.len() + row] = root_below(rounding.lower(others.least().first()));
     }
 }
 
-impl Scan for FloatScan<'_> {
-    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]) {
+impl GroupScan for FloatScan<'_> {
+    /// Computes the distance of each row from its own centroid.
+    fn tighten(&mut self, task: &mut RoundTask<'_>, rows: &[u32]) {
         task.cpu.run(
             #[inline(always)]
             || {
@@ -97,6 +101,7 @@ impl Scan for FloatScan<'_> {
                 let frame = &task.round.rows.frame;
                 let centroids = task.round.rows.view_of(task.round.centroids);
                 let rounding = Rounding::of_chain(view.dim());
+
                 for rows in rows.chunks(8).map(padded::<8>) {
                     let x = EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize));
                     let own = EightRows::new(view.dim(), |lane| {
@@ -108,6 +113,7 @@ impl Scan for FloatScan<'_> {
                             sum = frame.add_square(cpu, sum, x, c);
                         }
                     }
+
                     let upper = roots_above(cpu, rounding.reach(cpu, sum));
                     for lane in 0..8 {
                         task.upper[rows[lane] as usize] = upper[lane];
@@ -117,7 +123,7 @@ impl Scan for FloatScan<'_> {
         );
     }
 
-    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+    fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
         task.cpu.run(
             #[inline(always)]
             || {
@@ -127,10 +133,12 @@ impl Scan for FloatScan<'_> {
                     let upper = &*task.upper;
                     let lower = &mut task.lower[group * upper.len()..][..upper.len()];
                     for (&row, &bound) in rows.iter().zip(bounds.as_flattened()) {
-                        (lower[row as usize], self.close[close]) = (bound, row as u16);
+                        lower[row as usize] = bound;
+                        self.close[close] = row as u16;
                         close += usize::from(bound <= upper[row as usize]);
                     }
                 }
+
                 for at in 0..close {
                     self.find_rivals(task, group, self.close[at].into());
                 }

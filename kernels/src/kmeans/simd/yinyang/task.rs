@@ -7,7 +7,7 @@
 use super::groups::Groups;
 use crate::exact::nearest::nearest;
 use crate::kmeans::Move;
-use crate::kmeans::simd::Rows;
+use crate::kmeans::simd::SimdPoints;
 use crate::platform::prefetch::prefetch_lines;
 use crate::simd::f32x8::{Cpu, F32x8, append};
 use crate::types::DenseView;
@@ -15,6 +15,11 @@ use crate::types::DenseView;
 pub(super) const MAX_TASK_ROWS: usize = 1024;
 /// Rivals that a task collects before it resolves them, which bounds their memory.
 const MAX_RIVALS: usize = if cfg!(test) { 64 } else { 4096 };
+/// Prefetch distance, in rivals.
+const PREFETCH_RIVALS: usize = 3;
+/// Marks a row that has met no rival: an index beyond all contests.
+const NO_CONTEST: u16 = u16::MAX;
+/// Factors that move a bound outwards by more than its rounding error.
 pub(super) const UP: f32 = 1.0 + 2.0 * f32::EPSILON;
 const DOWN: f32 = 1.0 - 2.0 * f32::EPSILON;
 
@@ -47,20 +52,22 @@ pub(super) fn lesser(a: f32, b: f32) -> f32 {
 }
 
 /// Step 2, on one thread. Rows are counted from the task's first.
-pub(super) trait Scan {
+pub(super) trait GroupScan {
     /// Lowers the upper bounds of the rows that have an open group.
-    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]);
+    fn tighten(&mut self, task: &mut RoundTask<'_>, rows: &[u32]);
 
     /// Lists the rivals of these rows in a group, and replaces their lower bounds by ones on its other centroids.
-    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]);
+    fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]);
 }
 
 /// What the tasks of a round share.
 pub(super) struct Round<'a> {
-    pub(super) rows: &'a Rows<'a>,
+    pub(super) rows: &'a SimdPoints<'a>,
     pub(super) groups: &'a Groups,
     pub(super) centroids: &'a [f32],
+    /// At least the distance by which each centroid has moved.
     pub(super) drifts: Vec<f32>,
+    /// The greatest drift in each group.
     pub(super) group_drifts: Vec<f32>,
 }
 
@@ -90,15 +97,15 @@ struct Contest {
 
 /// The lists of a task, which a thread reuses for its next one.
 #[derive(Default)]
-pub(super) struct Scratch {
+pub(super) struct TaskScratch {
     rivals: Vec<Rival>,
     contests: Vec<Contest>,
-    /// The place of each row in `contests`, or one beyond them.
-    places: Vec<u16>,
+    /// The index of each row in `contests`, or [`NO_CONTEST`].
+    contest_of_row: Vec<u16>,
 }
 
 /// One round of some consecutive rows.
-pub(super) struct Task<'a> {
+pub(super) struct RoundTask<'a> {
     pub(super) cpu: Cpu,
     pub(super) round: &'a Round<'a>,
     pub(super) first: usize,
@@ -107,26 +114,31 @@ pub(super) struct Task<'a> {
     pub(super) upper: &'a mut [f32],
     /// `[group][row]`.
     pub(super) lower: &'a mut [f32],
-    scratch: &'a mut Scratch,
+    scratch: &'a mut TaskScratch,
 }
 
-impl<'a> Task<'a> {
+impl<'a> RoundTask<'a> {
     pub(super) fn new(
         round: &'a Round<'a>,
         first: usize,
         labels: &'a mut [u32],
         upper: &'a mut [f32],
         lower: &'a mut [f32],
-        scratch: &'a mut Scratch,
+        scratch: &'a mut TaskScratch,
     ) -> Self {
         let cpu = Cpu::of(round.rows.level);
         let view = round.rows.points.view().slice(first, labels.len());
-        scratch.contests.drain(..).for_each(|contest| scratch.places[contest.row as usize] = u16::MAX);
-        scratch.places.resize(upper.len(), u16::MAX);
+
+        // Only the entries that the previous task has set need a reset.
+        for contest in scratch.contests.drain(..) {
+            scratch.contest_of_row[contest.row as usize] = NO_CONTEST;
+        }
+        scratch.contest_of_row.resize(upper.len(), NO_CONTEST);
         Self { cpu, round, first, view, labels, upper, lower, scratch }
     }
 
-    pub(super) fn run(&mut self, filter: &mut dyn Scan) -> Vec<Move> {
+    /// Gives each row its nearest centroid, and returns the changes.
+    pub(super) fn run(&mut self, filter: &mut dyn GroupScan) -> Vec<Move> {
         let cpu = self.cpu;
         let len = self.upper.len();
         cpu.run(
@@ -139,6 +151,7 @@ impl<'a> Task<'a> {
                 if open.is_empty() {
                     return;
                 }
+
                 filter.tighten(self, open);
                 let groups = self.round.groups.len();
                 for group in 0..groups {
@@ -150,13 +163,19 @@ impl<'a> Task<'a> {
                 }
             },
         );
-        let outcome = |contest: &Contest| {
+        self.moves()
+    }
+
+    /// The rows that a rival has won.
+    fn moves(&self) -> Vec<Move> {
+        let mut moves = Vec::with_capacity(self.scratch.contests.len());
+        for contest in &self.scratch.contests {
             let from = contest.old_label;
             let to = self.labels[contest.row as usize];
-            (from != to).then_some(Move { row: self.first as u32 + contest.row, from, to })
-        };
-        let mut moves = Vec::with_capacity(self.scratch.contests.len());
-        moves.extend(self.scratch.contests.iter().filter_map(outcome));
+            if from != to {
+                moves.push(Move { row: self.first as u32 + contest.row, from, to });
+            }
+        }
         moves
     }
 
@@ -168,10 +187,12 @@ impl<'a> Task<'a> {
         for (upper, &label) in self.upper.iter_mut().zip(&*self.labels) {
             *upper = (*upper + drifts[label as usize]) * UP;
         }
+
         for (lower, &drift) in self.lower.chunks_exact_mut(self.upper.len()).zip(&self.round.group_drifts) {
             for (lower, least) in lower.as_chunks_mut().0.iter_mut().zip(least.as_chunks_mut().0) {
                 let loosened = cpu.load(lower).mul_sub(cpu.splat(DOWN), cpu.splat(drift));
-                (*lower, *least) = (loosened.to_array(), loosened.min(cpu.load(least)).to_array());
+                *lower = loosened.to_array();
+                *least = loosened.min(cpu.load(least)).to_array();
             }
         }
     }
@@ -180,7 +201,7 @@ impl<'a> Task<'a> {
     #[inline(always)]
     fn resolve(&mut self) {
         for at in 0..self.scratch.rivals.len() {
-            if let Some(later) = self.scratch.rivals.get(at + 3) {
+            if let Some(later) = self.scratch.rivals.get(at + PREFETCH_RIVALS) {
                 prefetch_lines(self.view.row(later.row as usize));
             }
             let Rival { row, id, lower } = self.scratch.rivals[at];
@@ -203,23 +224,29 @@ impl<'a> Task<'a> {
         let own = self.labels[row];
         let frame = &round.rows.frame;
         let rounding = round.rows.frame.rounding();
-        if usize::from(self.scratch.places[row]) >= self.scratch.contests.len() {
+
+        // The distance from the row's own centroid is computed once, for its first rival.
+        if usize::from(self.scratch.contest_of_row[row]) >= self.scratch.contests.len() {
             let square = frame.squared_distance(self.cpu, x, round.centroid(own));
-            self.scratch.places[row] = self.scratch.contests.len() as u16;
+            self.scratch.contest_of_row[row] = self.scratch.contests.len() as u16;
             self.scratch.contests.push(Contest { row: row as u32, old_label: own, square });
         }
-        let contest = &mut self.scratch.contests[usize::from(self.scratch.places[row])];
-        let held = contest.square;
+        let contest = &mut self.scratch.contests[usize::from(self.scratch.contest_of_row[row])];
+
+        let own_square = contest.square;
         let square = frame.squared_distance(self.cpu, x, round.centroid(rival));
-        let mut wins = rounding.surely_less(square, held);
-        if wins == rounding.surely_less(held, square) {
+        let mut wins = rounding.surely_less(square, own_square);
+        if wins == rounding.surely_less(own_square, square) {
+            // Neither is surely nearer in f32.
             wins = nearest(x, round.centroids, [own.min(rival), own.max(rival)].into_iter()) == rival;
         }
-        let [winner, loser] =
-            if wins { [(rival, square), (own, held)] } else { [(own, held), (rival, square)] };
-        (self.labels[row], contest.square) = winner;
-        self.upper[row] = lesser(self.upper[row], root_above(rounding.upper(winner.1)));
-        (loser.0, root_below(rounding.lower(loser.1)))
+
+        let (winner, winner_square) = if wins { (rival, square) } else { (own, own_square) };
+        let (loser, loser_square) = if wins { (own, own_square) } else { (rival, square) };
+        self.labels[row] = winner;
+        contest.square = winner_square;
+        self.upper[row] = lesser(self.upper[row], root_above(rounding.upper(winner_square)));
+        (loser, root_below(rounding.lower(loser_square)))
     }
 
     /// Notes the centroid in a slot as a rival, unless it is the row's own. `square` is at most its squared distance.

@@ -1,6 +1,6 @@
 //! Scans a group for long rows, by the products of their byte codes.
 
-use super::task::{Scan, Task, UP, lesser, roots_above, roots_below};
+use super::task::{GroupScan, RoundTask, UP, lesser, roots_above, roots_below};
 use crate::coding::{BATCH, CodedRows, FAR, Multiplier, PANEL, Panels};
 use crate::kmeans::Clusters;
 use crate::platform::isa::Level;
@@ -19,21 +19,25 @@ impl<'a> ByteScan<'a> {
 
     /// Compares squared distances, and takes the roots of all rows at the end.
     #[inline(always)]
-    fn scan_batch(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+    fn scan_batch(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
         let cpu = task.cpu;
         let groups = task.round.groups;
         let rounding = task.round.rows.frame.rounding();
         let panels = groups.panels_in(group);
         let terms = &self.coded.terms[..];
+
         let mut list = [0; BATCH];
         let mut own = [0; BATCH];
         let mut reaches = [0.0; BATCH];
         for (at, &row) in (0..BATCH).zip(rows) {
             let upper = task.upper[row as usize];
             let label = task.labels[row as usize];
-            (list[at], own[at], reaches[at]) =
-                (task.first as u32 + row, groups.slots[label as usize], upper * upper * UP);
+            list[at] = task.first as u32 + row;
+            own[at] = groups.slots[label as usize];
+            reaches[at] = upper * upper * UP;
         }
+
+        // For each row, the least bounds of the centroids that are neither its own nor rivals.
         let mut others = [[FAR; 8]; BATCH];
         for panel in panels.clone() {
             let dots = self.multiplier.times(self.coded, &list[..rows.len()], panel, panel > panels.start);
@@ -43,11 +47,15 @@ impl<'a> ByteScan<'a> {
                 let own_lane = own[at].wrapping_sub((panel * PANEL) as u32);
                 let squares = lanes.lower(terms, dots);
                 let mut pair = cpu.load_pair(&squares);
+
+                // The row's own centroid, if it is in this panel, only tightens the upper bound.
                 if let Some(&square) = squares.get(own_lane as usize) {
                     reaches[at] =
                         lesser(reaches[at], lanes.upper(rounding, terms, own_lane as usize, square));
                     pair = pair.without(own_lane);
                 }
+
+                // Those that are still within that bound are rivals.
                 if pair.at_most(reaches[at]) != 0 {
                     let (least, lane) = pair.least();
                     reaches[at] = lesser(reaches[at], lanes.upper(rounding, terms, lane, least));
@@ -59,6 +67,8 @@ impl<'a> ByteScan<'a> {
                 others[at] = pair.halves[0].min(pair.halves[1]).min(cpu.load(&others[at])).to_array();
             }
         }
+
+        // Reduce each row's lanes to one bound, for eight rows at a time.
         let lower = &mut task.lower[group * task.upper.len()..];
         for ((rows, others), reaches) in
             rows.chunks(8).zip(others.as_chunks::<8>().0).zip(reaches.as_chunks().0)
@@ -77,21 +87,28 @@ impl<'a> ByteScan<'a> {
     }
 }
 
-impl Scan for ByteScan<'_> {
+impl GroupScan for ByteScan<'_> {
     /// Scans each row's own group. That is cheaper than reading the row in f32, and the group is usually open anyway.
-    fn tighten(&mut self, task: &mut Task<'_>, rows: &[u32]) {
+    fn tighten(&mut self, task: &mut RoundTask<'_>, rows: &[u32]) {
         let groups = task.round.groups;
-        rows.iter().for_each(|&row| self.coded.prefetch(task.first + row as usize));
+        for &row in rows {
+            self.coded.prefetch(task.first + row as usize);
+        }
         if groups.len() == 1 {
             return;
         }
+
         let own: Vec<u32> = rows.iter().map(|&row| groups.of(task.labels[row as usize]) as u32).collect();
         let (starts, mut sorted) = Clusters::group(&own, groups.len()).into_parts();
-        sorted.iter_mut().for_each(|at| *at = rows[*at as usize]);
-        (0..groups.len()).for_each(|group| self.scan(task, group, &sorted[starts[group]..starts[group + 1]]));
+        for at in &mut sorted {
+            *at = rows[*at as usize];
+        }
+        for group in 0..groups.len() {
+            self.scan(task, group, &sorted[starts[group]..starts[group + 1]]);
+        }
     }
 
-    fn scan(&mut self, task: &mut Task<'_>, group: usize, rows: &[u32]) {
+    fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
         for batch in rows.chunks(BATCH) {
             task.cpu.run(
                 #[inline(always)]

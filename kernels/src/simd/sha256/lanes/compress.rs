@@ -15,27 +15,38 @@ pub(super) const INITIAL_STATE: [u32; 8] =
 const ROUND_CONSTANTS: [[u32; 16]; 4] = {
     let mut constants = [[0; 16]; 4];
     let mut count = 0;
-    let mut prime = 2_u128;
+    let mut number = 2;
     while count < 64 {
-        let mut divisor = 2;
-        while !prime.is_multiple_of(divisor) {
-            divisor += 1;
-        }
-        if divisor == prime {
-            // The cube root of prime · 2⁹⁶, bit by bit.
-            let mut root = 0_u128;
-            let mut bit = 1 << 35;
-            while bit > 0 {
-                root += if (root + bit).pow(3) <= prime << 96 { bit } else { 0 };
-                bit /= 2;
-            }
-            constants[count / 16][count % 16] = root as u32;
+        if is_prime(number) {
+            constants[count / 16][count % 16] = cube_root_fraction(number);
             count += 1;
         }
-        prime += 1;
+        number += 1;
     }
     constants
 };
+
+/// For a number of at least 2.
+const fn is_prime(number: u128) -> bool {
+    let mut divisor = 2;
+    while !number.is_multiple_of(divisor) {
+        divisor += 1;
+    }
+    divisor == number
+}
+
+/// The first 32 bits of the fraction of a cube root: the low bits of the root of `number` · 2⁹⁶, found bit by bit.
+const fn cube_root_fraction(number: u128) -> u32 {
+    let mut root = 0_u128;
+    let mut bit = 1 << 35;
+    while bit > 0 {
+        if (root + bit).pow(3) <= number << 96 {
+            root += bit;
+        }
+        bit /= 2;
+    }
+    root as u32
+}
 
 /// Arithmetic on 32-bit words. The compiler fuses it into rotations and ternary logic where the level has them.
 pub(super) trait Words: Copy {
@@ -84,10 +95,12 @@ fn rounds<W: Words>(f: W, state: [W::Vector; 8], mut schedule: [W::Vector; 16]) 
             working = round(f, working, f.add(schedule[$at], f.splat($constants[$at])));
         )*}};
     }
+
     sixteen!(ROUND_CONSTANTS[0], false);
     for constants in &ROUND_CONSTANTS[1..] {
         sixteen!(constants, true);
     }
+
     for (word, before) in working.iter_mut().zip(state) {
         *word = f.add(*word, before);
     }
@@ -97,7 +110,8 @@ fn rounds<W: Words>(f: W, state: [W::Vector; 8], mut schedule: [W::Vector; 16]) 
 /// The word of the schedule that replaces the one at `at`.
 #[inline(always)]
 fn next_word<W: Words>(f: W, schedule: &[W::Vector; 16], at: usize) -> W::Vector {
-    let (x, y) = (schedule[(at + 1) % 16], schedule[(at + 14) % 16]);
+    let x = schedule[(at + 1) % 16];
+    let y = schedule[(at + 14) % 16];
     let sigma0 = f.xor(f.xor(f.rotate_right(x, 7), f.rotate_right(x, 18)), f.shift_right(x, 3));
     let sigma1 = f.xor(f.xor(f.rotate_right(y, 17), f.rotate_right(y, 19)), f.shift_right(y, 10));
     f.add(f.add(schedule[at], schedule[(at + 9) % 16]), f.add(sigma0, sigma1))
@@ -163,16 +177,15 @@ impl Lanes<8> for V3 {
             // Four words of two blocks in each vector. What remains is a transposition of 4 × 4 in each half.
             let mut rows = [self.splat(0); 4];
             for (lane, row) in rows.iter_mut().enumerate() {
-                let [low, high]: [__m128i; 2] = [
-                    cast(blocks[lane].as_chunks::<16>().0[quarter]),
-                    cast(blocks[lane + 4].as_chunks::<16>().0[quarter]),
-                ];
+                let low: __m128i = cast(blocks[lane].as_chunks::<16>().0[quarter]);
+                let high: __m128i = cast(blocks[lane + 4].as_chunks::<16>().0[quarter]);
                 *row = f._mm256_shuffle_epi8(self.avx._mm256_set_m128i(high, low), big_endian);
             }
-            let [a, b] =
-                [f._mm256_unpacklo_epi32(rows[0], rows[1]), f._mm256_unpackhi_epi32(rows[0], rows[1])];
-            let [c, d] =
-                [f._mm256_unpacklo_epi32(rows[2], rows[3]), f._mm256_unpackhi_epi32(rows[2], rows[3])];
+
+            let a = f._mm256_unpacklo_epi32(rows[0], rows[1]);
+            let b = f._mm256_unpackhi_epi32(rows[0], rows[1]);
+            let c = f._mm256_unpacklo_epi32(rows[2], rows[3]);
+            let d = f._mm256_unpackhi_epi32(rows[2], rows[3]);
             *words = [
                 f._mm256_unpacklo_epi64(a, c),
                 f._mm256_unpackhi_epi64(a, c),
@@ -197,8 +210,8 @@ impl Lanes<16> for V4 {
         let high = V3::transpose(*self, &halves[1]);
         let mut words = [self.splat(0); 16];
         for at in 0..16 {
-            words[at] =
-                self.avx512f._mm512_inserti64x4::<1>(self.avx512f._mm512_castsi256_si512(low[at]), high[at]);
+            let low = self.avx512f._mm512_castsi256_si512(low[at]);
+            words[at] = self.avx512f._mm512_inserti64x4::<1>(low, high[at]);
         }
         words
     }

@@ -1,7 +1,13 @@
 //! A message in two parts as the padded blocks of FIPS 180-4, section 5.1.1.
 
+const BLOCK_BYTES: usize = 64;
+/// Where the last block holds the length of the message.
+const LENGTH_OFFSET: usize = BLOCK_BYTES - size_of::<u64>();
+/// The one bit that follows the message.
+const END_MARKER: u8 = 0x80;
+
 /// What the compression function takes.
-pub(super) type Block = [u8; 64];
+pub(super) type Block = [u8; BLOCK_BYTES];
 
 /// The rest of a message.
 pub(super) struct Message<'a> {
@@ -35,8 +41,8 @@ impl<'a> Message<'a> {
     #[inline]
     pub(super) fn whole_blocks(&mut self) -> &'a [Block] {
         let part = if self.prefix.is_empty() { &mut self.body } else { &mut self.prefix };
-        let blocks;
-        (blocks, *part) = part.as_chunks();
+        let (blocks, rest) = part.as_chunks();
+        *part = rest;
         blocks
     }
 
@@ -46,15 +52,18 @@ impl<'a> Message<'a> {
     where
         'a: 's,
     {
-        if let (true, Some((block, rest))) = (self.prefix.is_empty(), self.body.split_first_chunk()) {
+        if self.prefix.is_empty()
+            && let Some((block, rest)) = self.body.split_first_chunk()
+        {
             self.body = rest;
             return block;
         }
-        *scratch = [0; 64];
+
+        *scratch = [0; BLOCK_BYTES];
         let mut len = 0;
         for part in [&mut self.prefix, &mut self.body] {
-            let bytes;
-            (bytes, *part) = part.split_at(part.len().min(64 - len));
+            let (bytes, rest) = part.split_at(part.len().min(BLOCK_BYTES - len));
+            *part = rest;
             match bytes {
                 // A tag, or the end of a tree node, is not worth a call.
                 [] => {}
@@ -63,11 +72,15 @@ impl<'a> Message<'a> {
             }
             len += bytes.len();
         }
-        if len < 64 && self.stage == Stage::Bytes {
-            (scratch[len], len, self.stage) = (0x80, len + 1, Stage::Length);
+
+        // Pad as far as this block has room.
+        if len < BLOCK_BYTES && self.stage == Stage::Bytes {
+            scratch[len] = END_MARKER;
+            len += 1;
+            self.stage = Stage::Length;
         }
-        if len <= 56 {
-            scratch[56..].copy_from_slice(&self.bits.to_be_bytes());
+        if len <= LENGTH_OFFSET {
+            scratch[LENGTH_OFFSET..].copy_from_slice(&self.bits.to_be_bytes());
             self.stage = Stage::Done;
         }
         scratch

@@ -13,45 +13,57 @@ use self::compress::{INITIAL_STATE, Lanes, compress};
 use self::message::{Block, Message};
 use crate::platform::isa::Level;
 
+/// Busy lanes from which a step pays: it takes less time than two blocks in portable code.
+const MIN_BUSY_LANES: usize = 2;
+/// The SHA instructions are about seven times as fast as portable code, so only AVX-512 with most of its lanes busy
+/// beats them.
+const MIN_BUSY_LANES_WITH_SHA: usize = 12;
+
 /// Writes the digest of the prefix followed by each body.
 pub(crate) fn sha256(level: Level, prefix: &[u8], bodies: &[&[u8]], digests: &mut [[u8; 32]]) {
-    let job = Job { prefix, bodies, digests };
-    // A step of all lanes takes less time than two blocks in portable code. The SHA instructions are about seven times
-    // as fast as that code, so only AVX-512 with most of its lanes busy beats them.
-    match (level.avx512(), is_x86_feature_detected!("sha")) {
-        (Some(simd), has_sha) => job.run(simd, if has_sha { 12 } else { 2 }),
-        (None, false) => job.run(level.avx2(), 2),
-        (None, true) => job.finish_alone(0),
+    let job = HashJob { prefix, bodies, digests };
+    let has_sha = is_x86_feature_detected!("sha");
+    match level.avx512() {
+        Some(simd) => job.run(simd, if has_sha { MIN_BUSY_LANES_WITH_SHA } else { MIN_BUSY_LANES }),
+        None if has_sha => job.hash_serially(0),
+        None => job.run(level.avx2(), MIN_BUSY_LANES),
     }
 }
 
-struct Job<'a> {
+struct HashJob<'a> {
     prefix: &'a [u8],
     bodies: &'a [&'a [u8]],
     digests: &'a mut [[u8; 32]],
 }
 
-impl Job<'_> {
-    /// Uses the lanes while at least `least` of them are busy.
-    fn run<L: Lanes<N>, const N: usize>(self, simd: L, least: usize) {
-        if self.bodies.len() < least {
-            return self.finish_alone(0);
+impl HashJob<'_> {
+    /// Uses the lanes while at least `min_busy` of them are busy.
+    fn run<L: Lanes<N>, const N: usize>(self, simd: L, min_busy: usize) {
+        if self.bodies.len() < min_busy {
+            return self.hash_serially(0);
         }
+
+        // Each busy lane has the index of its message, and what is left of it.
         let mut busy: [Option<(usize, Message<'_>)>; N] = [const { None }; N];
         let mut states = [[0; N]; 8];
         let mut scratch = [[0; 64]; N];
         let mut next = 0;
-        let mut count = 0;
+        let mut busy_lanes = 0;
         loop {
+            // Idle lanes take the next messages.
             for (lane, slot) in busy.iter_mut().enumerate().filter(|(_, slot)| slot.is_none()) {
                 let Some(body) = self.bodies.get(next) else { break };
                 *slot = Some((next, Message::new(self.prefix, body)));
-                states.iter_mut().zip(INITIAL_STATE).for_each(|(words, word)| words[lane] = word);
-                (next, count) = (next + 1, count + 1);
+                for (words, word) in states.iter_mut().zip(INITIAL_STATE) {
+                    words[lane] = word;
+                }
+                next += 1;
+                busy_lanes += 1;
             }
-            if count < least {
+            if busy_lanes < min_busy {
                 break;
             }
+
             let mut blocks: [&Block; N] = [&[0; 64]; N];
             for ((block, slot), scratch) in blocks.iter_mut().zip(&mut busy).zip(&mut scratch) {
                 if let Some((_, message)) = slot {
@@ -59,23 +71,25 @@ impl Job<'_> {
                 }
             }
             compress(simd, &mut states, &blocks);
+
             for (lane, slot) in busy.iter_mut().enumerate() {
                 if let Some((at, _)) = slot.take_if(|(_, message)| message.is_done()) {
                     self.digests[at] = digest(states.each_ref().map(|words| words[lane]));
-                    count -= 1;
+                    busy_lanes -= 1;
                 }
             }
         }
-        for (lane, (at, message)) in
-            busy.into_iter().enumerate().filter_map(|(lane, slot)| Some((lane, slot?)))
-        {
+
+        // Too few lanes are busy for another step.
+        for (lane, slot) in busy.into_iter().enumerate() {
+            let Some((at, message)) = slot else { continue };
             self.digests[at] = finish(states.each_ref().map(|words| words[lane]), message);
         }
-        self.finish_alone(next);
+        self.hash_serially(next);
     }
 
     /// Hashes the messages from `first` on, one at a time.
-    fn finish_alone(self, first: usize) {
+    fn hash_serially(self, first: usize) {
         for (digest, body) in self.digests.iter_mut().zip(self.bodies).skip(first) {
             *digest = finish(INITIAL_STATE, Message::new(self.prefix, body));
         }
@@ -111,7 +125,7 @@ mod tests {
         crate::simd::sha256::reference::sha256(b"prefix", &bodies, &mut expected);
         for (level, least) in Level::all().flat_map(|level| (1..=17).map(move |least| (level, least))) {
             let mut digests = vec![[0; 32]; bodies.len()];
-            let job = Job { prefix: b"prefix", bodies: &bodies, digests: &mut digests };
+            let job = HashJob { prefix: b"prefix", bodies: &bodies, digests: &mut digests };
             match level.avx512() {
                 Some(simd) => job.run(simd, least),
                 None => job.run(level.avx2(), least),

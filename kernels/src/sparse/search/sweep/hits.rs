@@ -2,10 +2,10 @@
 
 use bytemuck::cast;
 
-use super::super::Goal;
+use super::super::SparseGoal;
 use super::GROUP;
-use super::query::Query;
-use super::sums::Sums;
+use super::query::SweepQuery;
+use super::sums::SweepSums;
 use crate::platform::bits::set_bits;
 use crate::simd::i16x16::I16x16;
 
@@ -18,24 +18,31 @@ pub(super) struct Hits {
     sums: Vec<i16>,
     /// The number of hits at which the floor is raised next.
     prune_at: usize,
-    most: usize,
+    /// With more hits, the query is left to the scan.
+    max_hits: usize,
 }
 
 impl Hits {
     /// `None` if nothing will tell the wanted rows from those with a sum of 0.
-    pub(super) fn new(query: &Query, goal: Goal<'_>, spare: usize) -> Option<Self> {
-        let proved_floor =
-            goal.threshold.map_or(0, |threshold| (threshold.to_f64() * query.unit - 1.0) as i16).into();
+    pub(super) fn new(query: &SweepQuery, goal: SparseGoal<'_>, spare: usize) -> Option<Self> {
+        let proved_floor = match goal.threshold {
+            Some(threshold) => i32::from((threshold.to_f64() * query.unit - 1.0) as i16),
+            None => 0,
+        };
         let k = goal.k;
         let error = query.error;
-        (k < usize::MAX || proved_floor > error).then(|| Self {
+        if k == usize::MAX && proved_floor <= error {
+            return None;
+        }
+
+        Some(Self {
             k,
             error,
             proved_floor,
             rows: Vec::with_capacity(2 * GROUP),
             sums: Vec::with_capacity(3 * GROUP),
             prune_at: k,
-            most: k.saturating_mul(2).saturating_add(spare),
+            max_hits: k.saturating_mul(2).saturating_add(spare),
         })
     }
 
@@ -52,15 +59,16 @@ impl Hits {
     }
 
     pub(super) const fn are_too_many(&self) -> bool {
-        self.rows.len() > self.most
+        self.rows.len() > self.max_hits
     }
 
     #[inline(always)]
-    pub(super) fn add(&mut self, simd: impl I16x16, sums: &Sums, first_row: usize) {
+    pub(super) fn add(&mut self, simd: impl I16x16, sums: &SweepSums, first_row: usize) {
         // The peaks alone give nearly the floor that all their rows will.
         if count_above(simd, sums.peaks(), self.cutoff()) / 2 >= self.k {
             self.raise_floor(kth_greatest(simd, sums.peaks(), self.k));
         }
+
         let cutoff = simd.splat(self.cutoff());
         for (part, &peaks) in sums.peaks().iter().enumerate() {
             for at in set_bits(simd.above(cast(peaks), cutoff)) {
@@ -71,6 +79,7 @@ impl Hits {
                 }
             }
         }
+
         if self.rows.len() >= self.prune_at {
             self.prune(simd);
         }
@@ -86,14 +95,18 @@ impl Hits {
     fn prune(&mut self, simd: impl I16x16) {
         self.sums.extend_from_slice(&[0; GROUP]);
         self.raise_floor(kth_greatest(simd, self.sums.as_chunks().0, self.k));
+
         let cutoff = self.cutoff();
         let rows = &mut self.rows[..];
         let sums = &mut self.sums[..];
         let mut kept = 0;
         for at in 0..rows.len() {
-            (rows[kept], sums[kept]) = (rows[at], sums[at]);
-            kept += usize::from(sums[at] > cutoff);
+            let sum = sums[at];
+            rows[kept] = rows[at];
+            sums[kept] = sum;
+            kept += usize::from(sum > cutoff);
         }
+
         self.rows.truncate(kept);
         self.sums.truncate(kept);
         self.prune_at = self.k.max(kept + kept / 2 + 1);
@@ -113,16 +126,22 @@ impl Hits {
     /// predictable.
     #[inline(always)]
     fn sort_if_few(&mut self, simd: impl I16x16) {
-        if self.rows.len() <= GROUP {
-            self.sums.resize(GROUP, 0);
-            let all = cast(self.sums.as_chunks::<GROUP>().0[0]);
-            let mut sorted = [0; GROUP];
-            for (at, (&row, &sum)) in self.rows.iter().zip(&self.sums).enumerate() {
-                let before =
-                    simd.above(all, simd.splat(sum)) | simd.above(all, simd.splat(sum - 1)) & ((1 << at) - 1);
-                sorted[before.count_ones() as usize] = row;
-            }
-            self.rows.iter_mut().zip(sorted).for_each(|(row, next)| *row = next);
+        if self.rows.len() > GROUP {
+            return;
+        }
+
+        self.sums.resize(GROUP, 0);
+        let all = cast(self.sums.as_chunks::<GROUP>().0[0]);
+        let mut sorted = [0; GROUP];
+        for (at, (&row, &sum)) in self.rows.iter().zip(&self.sums).enumerate() {
+            let greater = simd.above(all, simd.splat(sum));
+            let at_least = simd.above(all, simd.splat(sum - 1));
+            let earlier = (1 << at) - 1;
+            let before = greater | (at_least & earlier);
+            sorted[before.count_ones() as usize] = row;
+        }
+        for (row, next) in self.rows.iter_mut().zip(sorted) {
+            *row = next;
         }
     }
 }

@@ -18,19 +18,24 @@ const TINY: f64 = 1e-33;
 /// The code of the greatest norm.
 pub(super) const NORM_STEPS: f64 = 127.0;
 /// Postings that are added in one step.
-pub(super) const POSTINGS: usize = 4;
+pub(super) const POSTINGS_PER_STEP: usize = 4;
+/// A common column is in more than one of this many rows, and in at least [`MIN_COMMON_ROWS`].
+const COMMON_ONE_IN: usize = 20;
+const MIN_COMMON_ROWS: usize = SEGMENT / 32;
+/// A column is rare if it has at most one entry for this many segments.
+const RARE_SEGMENTS_PER_ENTRY: usize = 4;
 
 /// Whether a column that this many rows have is faster as a byte for each row than as postings.
 pub(in super::super) const fn is_common(count: usize, rows: usize) -> bool {
-    count > rows / 20 && count >= SEGMENT / 32
+    count > rows / COMMON_ONE_IN && count >= MIN_COMMON_ROWS
 }
 
 /// A 16-bit code above a row of a segment.
 #[derive(Clone, Copy, Default, Zeroable, Pod)]
 #[repr(transparent)]
-pub(super) struct Posting(i32);
+pub(super) struct SweepPosting(i32);
 
-impl Posting {
+impl SweepPosting {
     /// The factor that leaves a code as it is.
     pub(super) const ONE: f64 = (1 << 30) as f64;
 
@@ -60,16 +65,16 @@ impl Posting {
 /// bytes, so that none has to change lanes.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C, align(32))]
-pub(super) struct Bytes([i8; GROUP]);
+pub(super) struct ByteGroup([i8; GROUP]);
 
 /// The spare cache line keeps the same rows of different columns out of the same cache set.
 #[derive(Clone)]
 #[repr(align(64))]
-pub(super) struct ByteColumn(pub(super) [Bytes; SEGMENT / GROUP + 2]);
+pub(super) struct ByteColumn(pub(super) [ByteGroup; SEGMENT / GROUP + 2]);
 
 impl ByteColumn {
     const fn filled(code: i8) -> Self {
-        Self([Bytes([code; GROUP]); _])
+        Self([ByteGroup([code; GROUP]); _])
     }
 
     #[inline(always)]
@@ -80,18 +85,18 @@ impl ByteColumn {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Column {
+pub(super) struct SweepColumn {
     /// The code of a value of 1 in a posting.
     pub(super) scale: f32,
     /// Its list in each segment: see [`SweepIndex::common`].
     pub(super) list: u32,
 }
 
-pub(super) struct Segment {
+pub(super) struct SweepSegment {
     pub(super) rows: Range<usize>,
     pub(super) lists: Buckets,
     /// With a step to spare at the end.
-    pub(super) postings: Vec<Posting>,
+    pub(super) postings: Vec<SweepPosting>,
     pub(super) bytes: Vec<ByteColumn>,
     /// The norm of each row's common columns, in steps of `longest_common`, rounded up.
     pub(super) common_norms: Box<ByteColumn>,
@@ -101,7 +106,7 @@ pub(super) struct Segment {
 #[derive(Clone, Copy, Default)]
 pub(super) struct RarePosting {
     pub(super) row: u32,
-    pub(super) posting: Posting,
+    pub(super) posting: SweepPosting,
 }
 
 pub(in super::super) struct SweepIndex {
@@ -110,10 +115,10 @@ pub(in super::super) struct SweepIndex {
     /// Whether any value is negative.
     pub(super) is_signed: bool,
     /// By number in the vocabulary.
-    pub(super) columns: Vec<Column>,
+    pub(super) columns: Vec<SweepColumn>,
     /// The lists that are stored as bytes. Earlier ones are postings, and the next stands for all rare columns.
     pub(super) common: Range<u32>,
-    pub(super) segments: Vec<Segment>,
+    pub(super) segments: Vec<SweepSegment>,
     /// Columns that most segments lack have one list for all rows, so that memory stays linear in the entries.
     pub(super) rare_lists: Buckets,
     pub(super) rare_postings: Vec<RarePosting>,
@@ -137,19 +142,14 @@ impl SweepIndex {
         let rows = corpus.rows().rows();
         let ranges: Vec<_> =
             (0..rows).step_by(SEGMENT).map(|first| first..rows.min(first + SEGMENT)).collect();
-        // Magnitudes are in the order of their bits.
-        let mut greatest = vec![0_u64; corpus.vocabulary.len()];
-        for range in &ranges {
-            cancellation.check()?;
-            for_each_entry(corpus, range.clone(), is_normalised, |_, column, value| {
-                greatest[column as usize] = greatest[column as usize].max(value.abs().to_bits());
-            });
-        }
+
+        let greatest = greatest_magnitudes(corpus, &ranges, is_normalised, cancellation)?;
         let (lists, common) = assign_lists(&corpus.vocabulary.counts, rows);
-        let column = |(list, greatest)| Column {
+        let column = |(list, greatest)| SweepColumn {
             list,
             scale: (POSTING_STEPS / f64::from_bits(greatest).max(TINY)) as f32,
         };
+
         let mut index = Self {
             is_normalised,
             is_signed: corpus.rows().values().iter().fold(false, |any, &value| any | (value < 0.0)),
@@ -161,25 +161,40 @@ impl SweepIndex {
             longest: if is_normalised { 1.0 } else { corpus.norms().greatest.max(TINY) },
             longest_common: 0.0,
         };
+
+        index.add_rows(corpus, ranges, cancellation);
+        cancellation.check()?;
+        Ok(index)
+    }
+
+    /// Builds a segment for each range of rows, and then the lists of the rare columns.
+    fn add_rows(
+        &mut self,
+        corpus: &SparseCorpus<'_>,
+        ranges: Vec<Range<usize>>,
+        cancellation: &Cancellation,
+    ) {
         let common: Vec<_> =
-            index.columns.iter().copied().filter(|column| index.common.contains(&column.list)).collect();
+            self.columns.iter().copied().filter(|column| self.common.contains(&column.list)).collect();
         let starts = corpus.rows().indptr();
-        let most = ranges.iter().map(|rows| starts[rows.end] - starts[rows.start]).max().unwrap_or(0);
+        let max_entries = ranges.iter().map(|rows| starts[rows.end] - starts[rows.start]).max().unwrap_or(0);
+
         let ranges = ranges.into_par_iter().filter(|_| !cancellation.is_cancelled());
         let (segments, rare): (Vec<_>, Vec<_>) = ranges
             .map_init(
-                || AlignedBuf::zeroed(most + POSTINGS),
-                |buffer, rows| index.segment(corpus, rows, &common, buffer),
+                || AlignedBuf::zeroed(max_entries + POSTINGS_PER_STEP),
+                |buffer, rows| self.segment(corpus, rows, &common, buffer),
             )
             .unzip();
-        index.longest_common = segments.iter().map(|segment| segment.longest_common).fold(0.0, f64::max);
-        index.segments = segments;
-        index.rare_lists = Buckets::of_keys(index.columns.len(), rare.iter().flatten().map(|entry| entry.0));
-        index.rare_postings = vec![RarePosting::default(); rare.iter().map(Vec::len).sum()];
+        self.longest_common = segments.iter().map(|segment| segment.longest_common).fold(0.0, f64::max);
+        self.segments = segments;
+
+        self.rare_lists =
+            Buckets::of_keys(self.columns.len(), rare.iter().flatten().map(|&(column, _)| column));
+        self.rare_postings = vec![RarePosting::default(); rare.iter().map(Vec::len).sum()];
         for (column, posting) in rare.into_iter().flatten() {
-            index.rare_postings[index.rare_lists.place(column)] = posting;
+            self.rare_postings[self.rare_lists.place(column)] = posting;
         }
-        cancellation.check().map(|()| index)
     }
 
     /// The byte of 0, and the steps from there to a column's greatest magnitude.
@@ -192,9 +207,9 @@ impl SweepIndex {
         &self,
         corpus: &SparseCorpus<'_>,
         rows: Range<usize>,
-        common: &[Column],
-        postings: &mut [Posting],
-    ) -> (Segment, Vec<(u32, RarePosting)>) {
+        common: &[SweepColumn],
+        postings: &mut [SweepPosting],
+    ) -> (SweepSegment, Vec<(u32, RarePosting)>) {
         let starts = corpus.rows().indptr();
         let columns = &self.columns[..];
         let rare_list = self.common.end;
@@ -203,18 +218,21 @@ impl SweepIndex {
             rare_list as usize + 1,
             entries.iter().map(|&column| columns[column as usize].list),
         );
+
         let mut scatter = Scatter::new(postings);
         let mut rare = Vec::new();
         // Common columns become postings first: a branch on the kind of column would be unpredictable.
         for_each_entry(corpus, rows.clone(), self.is_normalised, |row, column, value| {
-            let Column { scale, list } = columns[column as usize];
-            let posting = Posting::new(row, round(value * f64::from(scale)));
+            let SweepColumn { scale, list } = columns[column as usize];
+            let posting = SweepPosting::new(row, round(value * f64::from(scale)));
             scatter.put(lists.place(list), posting);
             if list == rare_list {
                 rare.push((column, RarePosting { row: row as u32, posting }));
             }
         });
         drop(scatter);
+
+        // Turn the postings of common columns into bytes, and keep the lists before them.
         let (zero, steps) = self.byte_range();
         let mut squares = vec![0.0; rows.len()];
         let mut bytes = vec![ByteColumn::filled(zero); common.len()];
@@ -226,22 +244,44 @@ impl SweepIndex {
                 squares[posting.row()] += ((posting.code().abs() + 1.0) * to_value).powi(2);
             }
         }
-        let postings = postings[..lists.range(self.common.start).start + POSTINGS].to_vec();
+        let postings = postings[..lists.range(self.common.start).start + POSTINGS_PER_STEP].to_vec();
+
+        // Bound the norm of each row's common columns.
         let longest_common = squares.iter().copied().fold(f64::MIN_POSITIVE, f64::max).sqrt();
         let mut common_norms = Box::new(ByteColumn::filled(0));
         for (row, square) in squares.iter().enumerate() {
             common_norms.set(row, (square.sqrt() * (NORM_STEPS / longest_common) + 1.0) as i8);
         }
-        (Segment { rows, lists, postings, bytes, common_norms, longest_common }, rare)
+        (SweepSegment { rows, lists, postings, bytes, common_norms, longest_common }, rare)
     }
+}
+
+/// The greatest magnitude in each column, as the bits of an f64.
+fn greatest_magnitudes(
+    corpus: &SparseCorpus<'_>,
+    ranges: &[Range<usize>],
+    is_normalised: bool,
+    cancellation: &Cancellation,
+) -> Result<Vec<u64>, KernelError> {
+    // Magnitudes are in the order of their bits.
+    let mut greatest = vec![0_u64; corpus.vocabulary.len()];
+    for range in ranges {
+        cancellation.check()?;
+        for_each_entry(corpus, range.clone(), is_normalised, |_, column, value| {
+            greatest[column as usize] = greatest[column as usize].max(value.abs().to_bits());
+        });
+    }
+    Ok(greatest)
 }
 
 /// The list of each column, and those of the common columns.
 fn assign_lists(counts: &[u32], rows: usize) -> (Vec<u32>, Range<u32>) {
     let is_common = |count: u32| is_common(count as usize, rows);
-    let has_postings = |count: u32| !is_common(count) && 4 * count as usize > rows / SEGMENT;
+    let has_postings =
+        |count: u32| !is_common(count) && RARE_SEGMENTS_PER_ENTRY * count as usize > rows / SEGMENT;
     let start = counts.iter().filter(|&&count| has_postings(count)).count() as u32;
     let common = start..start + counts.iter().filter(|&&count| is_common(count)).count() as u32;
+
     let mut next_postings = 0..start;
     let mut next_bytes = common.clone();
     let list = |&count: &u32| match count {
@@ -249,7 +289,8 @@ fn assign_lists(counts: &[u32], rows: usize) -> (Vec<u32>, Range<u32>) {
         _ if is_common(count) => next_bytes.next(),
         _ => None,
     };
-    (counts.iter().map(list).map(|list| list.unwrap_or(common.end)).collect(), common)
+    let lists = counts.iter().map(list).map(|list| list.unwrap_or(common.end)).collect();
+    (lists, common)
 }
 
 /// Calls `visit(row, number of the column, value)`.

@@ -14,9 +14,9 @@ mod tests;
 
 use self::hits::Hits;
 pub(super) use self::index::{SweepIndex, is_common};
-use self::query::Query;
-pub(super) use self::sums::Sums;
-use super::Goal;
+use self::query::SweepQuery;
+pub(super) use self::sums::SweepSums;
+use super::SparseGoal;
 use crate::simd::i16x16::{I16x16, WithI16x16};
 use crate::sparse::columns::Vocabulary;
 use crate::types::Cancellation;
@@ -28,14 +28,16 @@ const SEGMENT: usize = 8_192;
 const GROUP: usize = 32;
 /// Hits that all queries of a sweep may hold beyond their results.
 const SPARE_HITS: usize = 1 << 23;
+/// Of those, one query may hold at most one for this many rows.
+const ROWS_PER_SPARE_HIT: usize = 8;
 
 /// Finds for each query rows that include the wanted ones, or `None` if 16 bits cannot tell them from the others.
 pub(super) struct Sweep<'a> {
     pub(super) index: &'a SweepIndex,
     pub(super) vocabulary: &'a Vocabulary,
     pub(super) queries: &'a [Row<'a>],
-    pub(super) goal: Goal<'a>,
-    pub(super) sums: &'a mut Sums,
+    pub(super) goal: SparseGoal<'a>,
+    pub(super) sums: &'a mut SweepSums,
     pub(super) cancellation: &'a Cancellation,
 }
 
@@ -44,12 +46,14 @@ impl WithI16x16 for Sweep<'_> {
 
     fn with_lanes(self, simd: impl I16x16) -> Self::Output {
         let Self { index, vocabulary, queries, goal, sums, cancellation } = self;
-        let spare = (SPARE_HITS / queries.len()).min(index.segments.len() * SEGMENT / 8);
+        let spare = (SPARE_HITS / queries.len()).min(index.segments.len() * SEGMENT / ROWS_PER_SPARE_HIT);
         let prepare = |&row| {
-            let query = Query::new(index, vocabulary, row)?;
-            Some((Hits::new(&query, goal, spare)?, query))
+            let query = SweepQuery::new(index, vocabulary, row)?;
+            let hits = Hits::new(&query, goal, spare)?;
+            Some((hits, query))
         };
-        let mut states: Vec<Option<(Hits, Query)>> = queries.iter().map(prepare).collect();
+        let mut states: Vec<Option<(Hits, SweepQuery)>> = queries.iter().map(prepare).collect();
+
         for segment in index.segments.iter().take_while(|_| !cancellation.is_cancelled()) {
             for state in &mut states {
                 let Some((hits, query)) = state else { continue };
@@ -71,14 +75,14 @@ impl WithI16x16 for Sweep<'_> {
                 }
             }
         }
-        states
-            .into_iter()
-            .map(|state| {
-                simd.compiled(
-                    #[inline(always)]
-                    || state?.0.into_rows(simd),
-                )
-            })
-            .collect()
+
+        let finish = |state: Option<(Hits, SweepQuery)>| {
+            let (hits, _) = state?;
+            simd.compiled(
+                #[inline(always)]
+                || hits.into_rows(simd),
+            )
+        };
+        states.into_iter().map(finish).collect()
     }
 }

@@ -15,22 +15,27 @@
 
 use std::cmp::Reverse;
 
-use super::index::{POSTING_STEPS, Posting, SweepIndex, round};
+use super::index::{POSTING_STEPS, SweepIndex, SweepPosting, round};
 use crate::sparse::columns::Vocabulary;
 use crate::types::sparse_score::{Row, magnitude};
 
+/// The greatest magnitude of a true sum. The rest of an i16 is room for the error.
 const TOP: f64 = 30_000.0;
+/// The most that one posting is off, in units of a sum.
+const POSTING_ERROR: f64 = 1.62;
+/// The most that one byte is off, besides the rounding of the byte itself.
+const BYTE_ERROR: f64 = 2.0;
 
 /// A list or a byte column, and what its codes are multiplied by.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Term {
+pub(super) struct SweepTerm {
     pub(super) source: u32,
     pub(super) factor: i32,
 }
 
-pub(super) struct Query {
+pub(super) struct SweepQuery {
     /// The first `lists` are lists, and the others byte columns.
-    terms: Vec<Term>,
+    terms: Vec<SweepTerm>,
     lists: usize,
     /// What the rare columns add to which rows, last row first.
     pub(super) rare: Vec<(u32, i16)>,
@@ -47,13 +52,14 @@ pub(super) struct Query {
     pub(super) error: i32,
 }
 
-impl Query {
+impl SweepQuery {
     /// `None` if it shares no column with any row, or is so long that a sum could leave 16 bits.
     pub(super) fn new(
         index: &SweepIndex,
         vocabulary: &Vocabulary,
         (columns, values): Row<'_>,
     ) -> Option<Self> {
+        // Weigh each value by the greatest magnitude in its column.
         let mut entries = Vec::with_capacity(columns.len());
         let mut by_maxima = 0.0;
         let mut common_square = 0.0;
@@ -66,41 +72,56 @@ impl Query {
             common_square += f64::from(index.common.contains(&column.list)) * value * value;
             entries.push((number, column.list, weight));
         }
-        entries.first()?;
+        if entries.is_empty() {
+            return None;
+        }
+
+        // Choose the query's unit.
         let norm = magnitude(values);
         let common_norm = common_square.sqrt();
+        let max_dot = (norm * index.longest).min(by_maxima);
         // The bound on the common columns has to fit as well.
-        let scale = TOP / (norm * index.longest).min(by_maxima).max(common_norm * index.longest_common);
+        let scale = TOP / max_dot.max(common_norm * index.longest_common);
+
+        // Take out the columns that are stored as postings.
         let mut terms = Vec::with_capacity(entries.len());
         let mut rare = Vec::new();
         let mut postings_error = 0.0;
         entries.retain(|&(number, list, weight)| {
-            let factor = (scale * weight * (Posting::ONE / POSTING_STEPS)) as i32;
+            let factor = (scale * weight * (SweepPosting::ONE / POSTING_STEPS)) as i32;
             if list < index.common.start {
-                terms.push(Term { source: list, factor });
+                terms.push(SweepTerm { source: list, factor });
             } else if list == index.common.end {
                 let postings = &index.rare_postings[index.rare_lists.range(number)];
                 rare.extend(postings.iter().map(|rare| (rare.row, rare.posting.times(factor))));
             } else {
                 return true;
             }
-            postings_error += 1.62;
+            postings_error += POSTING_ERROR;
             false
         });
-        rare.sort_unstable_by_key(|term| Reverse(term.0));
+        rare.sort_unstable_by_key(|&(row, _)| Reverse(row));
         let lists = terms.len();
+
+        // The remaining ones are stored as bytes.
         let (zero, steps) = index.byte_range();
         let mut error = postings_error;
         let mut bias = 0_i16;
         let mut common_most = 0.0;
         for (_, list, weight) in entries {
-            let (weight, factor) = (scale * weight, round(scale * weight * (128.0 / steps)));
-            terms.push(Term { source: list - index.common.start, factor: factor.into() });
-            error += weight.abs() * (0.5 / steps) + 2.0;
+            let weight = scale * weight;
+            let factor = round(weight * (128.0 / steps));
+            terms.push(SweepTerm { source: list - index.common.start, factor: factor.into() });
+            error += weight.abs() * (0.5 / steps) + BYTE_ERROR;
             bias = bias.wrapping_sub(i16::from(zero) / 128 * factor);
             common_most += if index.is_signed { weight.abs() } else { weight.max(0.0) };
         }
-        (TOP + error + 1.0 < i16::MAX.into()).then_some(Self {
+
+        let sums_fit = TOP + error + 1.0 < i16::MAX.into();
+        if !sums_fit {
+            return None;
+        }
+        Some(Self {
             terms,
             lists,
             rare,
@@ -113,11 +134,11 @@ impl Query {
         })
     }
 
-    pub(super) fn lists(&self) -> &[Term] {
+    pub(super) fn lists(&self) -> &[SweepTerm] {
         &self.terms[..self.lists]
     }
 
-    pub(super) fn byte_columns(&self) -> &[Term] {
+    pub(super) fn byte_columns(&self) -> &[SweepTerm] {
         &self.terms[self.lists..]
     }
 }

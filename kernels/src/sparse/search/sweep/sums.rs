@@ -4,8 +4,8 @@ use std::hint::{black_box, select_unpredictable};
 
 use bytemuck::{Pod, Zeroable, cast, cast_mut};
 
-use super::index::{NORM_STEPS, POSTINGS, Posting, Segment};
-use super::query::{Query, Term};
+use super::index::{NORM_STEPS, POSTINGS_PER_STEP, SweepPosting, SweepSegment};
+use super::query::{SweepQuery, SweepTerm};
 use super::{GROUP, SEGMENT};
 use crate::platform::prefetch::prefetch;
 use crate::simd::i16x16::I16x16;
@@ -16,6 +16,9 @@ const GROUPS: usize = SEGMENT / GROUP;
 const IN_REGISTERS: usize = 4;
 /// So many byte columns are added as quickly as their norm is tested.
 const FEW_COLUMNS: usize = 2;
+const CACHE_LINE: usize = 64;
+/// How many cache lines ahead a list is prefetched.
+const PREFETCH_LINES: usize = 4;
 
 /// The positions of the set bits of each byte, one in each byte.
 static POSITIONS: [u64; 256] = {
@@ -31,13 +34,13 @@ static POSITIONS: [u64; 256] = {
 /// The sums of a group of rows.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C, align(64))]
-struct Group([i16; GROUP]);
+struct GroupSums([i16; GROUP]);
 
 /// The memory of one thread.
 #[derive(Clone, Copy, Zeroable)]
-pub(in super::super) struct Sums {
+pub(in super::super) struct SweepSums {
     /// Zero between two queries.
-    groups: [Group; GROUPS],
+    groups: [GroupSums; GROUPS],
     /// The first `len` are the groups that may still hold a wanted row.
     open: [u8; GROUPS],
     len: usize,
@@ -45,35 +48,42 @@ pub(in super::super) struct Sums {
     peaks: [i16; GROUPS + GROUP],
 }
 
-impl Sums {
+impl SweepSums {
     pub(in super::super) fn new() -> Box<Self> {
         Box::new(Self::zeroed())
     }
 
-    pub(super) fn add_postings(&mut self, segment: &Segment, query: &mut Query) {
+    pub(super) fn add_postings(&mut self, segment: &SweepSegment, query: &mut SweepQuery) {
         let sums: &mut [i16; SEGMENT] = cast_mut(&mut self.groups);
         let postings = &segment.postings[..];
+
         // The lists are short and scattered, so fetch them together to overlap the cache misses.
         for term in query.lists() {
             let first = &postings[segment.lists.range(term.source).start];
-            (0..4).for_each(|line| prefetch(first, 64 * line));
+            for line in 0..PREFETCH_LINES {
+                prefetch(first, CACHE_LINE * line);
+            }
         }
-        let mut add = |posting: Posting, factor| {
+
+        let mut add = |posting: SweepPosting, factor| {
             sums[posting.row()] = sums[posting.row()].wrapping_add(posting.times(factor))
         };
-        for &Term { source, factor } in query.lists() {
+        for &SweepTerm { source, factor } in query.lists() {
             let list = segment.lists.range(source);
-            let steps = postings[list.start..list.end + POSTINGS].as_chunks::<POSTINGS>().0;
+            let steps = postings[list.start..list.end + POSTINGS_PER_STEP].as_chunks::<POSTINGS_PER_STEP>().0;
             let Some((last, whole)) = steps.split_last() else { continue };
             for step in whole {
-                prefetch(step, 256);
-                step.iter().for_each(|&posting| add(posting, factor));
+                prefetch(step, CACHE_LINE * PREFETCH_LINES);
+                for &posting in step {
+                    add(posting, factor);
+                }
             }
             // The last step reaches into the next list, whose postings are multiplied by 0.
-            for (at, &posting) in last[..POSTINGS - 1].iter().enumerate() {
-                add(posting, select_unpredictable(at < list.len() % POSTINGS, factor, 0));
+            for (at, &posting) in last[..POSTINGS_PER_STEP - 1].iter().enumerate() {
+                add(posting, select_unpredictable(at < list.len() % POSTINGS_PER_STEP, factor, 0));
             }
         }
+
         while let Some((row, term)) = query.rare.pop_if(|term| (term.0 as usize) < segment.rows.end) {
             sums[row as usize % SEGMENT] = sums[row as usize % SEGMENT].wrapping_add(term);
         }
@@ -84,17 +94,26 @@ impl Sums {
     pub(super) fn find_open_groups<S: I16x16>(
         &mut self,
         simd: S,
-        segment: &Segment,
-        query: &Query,
+        segment: &SweepSegment,
+        query: &SweepQuery,
         floor: i32,
     ) {
         // One unit for rounding the product, and one since a row may equal the floor.
         let cutoff = (floor - query.postings_error - 2) as i16;
+        self.open_by_maxima(simd, segment, cutoff.saturating_sub(query.common_most));
+        if query.byte_columns().len() > FEW_COLUMNS {
+            self.close_by_norms(simd, segment, query, cutoff);
+        }
+    }
+
+    /// Opens the groups that have a sum above the cutoff, or all if that is negative.
+    #[inline(always)]
+    fn open_by_maxima<S: I16x16>(&mut self, simd: S, segment: &SweepSegment, cutoff: i16) {
         let groups = segment.rows.len().div_ceil(GROUP);
-        let by_maxima = cutoff.saturating_sub(query.common_most);
         let mut len = 0;
-        if by_maxima < 0 {
-            (self.open, len) = (std::array::from_fn(|group| group as u8), groups);
+        if cutoff < 0 {
+            self.open = std::array::from_fn(|group| group as u8);
+            len = groups;
         } else {
             // Groups behind the last row have sums of 0.
             for (eight, sums) in self.groups.as_chunks::<8>().0[..groups.div_ceil(8)].iter().enumerate() {
@@ -103,22 +122,31 @@ impl Sums {
                     let [low, high]: [S::Vector; 2] = cast(sums);
                     *greater = simd.max(low, high);
                 }
-                let open = simd.which_above(greater, simd.splat(by_maxima));
+                let open = simd.which_above(greater, simd.splat(cutoff));
                 let numbers = POSITIONS[usize::from(open)] + eight as u64 * 0x0808_0808_0808_0808;
                 self.open[len..len + 8].copy_from_slice(&numbers.to_le_bytes());
                 len += open.count_ones() as usize;
             }
         }
         self.len = len;
-        if query.byte_columns().len() <= FEW_COLUMNS {
-            return;
-        }
+    }
+
+    /// Closes the groups in which the norms of the common columns cannot lift any sum above the cutoff.
+    #[inline(always)]
+    fn close_by_norms<S: I16x16>(
+        &mut self,
+        simd: S,
+        segment: &SweepSegment,
+        query: &SweepQuery,
+        cutoff: i16,
+    ) {
         let factor =
             simd.splat((query.common_norm * segment.longest_common * (128.0 / NORM_STEPS) + 1.0) as i16);
         let open = self.open;
         let norms = &segment.common_norms.0;
+
         let mut kept = 0;
-        for &group in &open[..len] {
+        for &group in &open[..self.len] {
             let [low, high]: [S::Vector; 2] = cast(self.groups[usize::from(group)]);
             let norms = cast(norms[usize::from(group)]);
             let low = simd.saturating_add(low, simd.mul_q15(simd.shift_left_8(norms), factor));
@@ -132,12 +160,13 @@ impl Sums {
 
     /// Completes the sums of the open groups.
     #[inline(always)]
-    pub(super) fn add_bytes<S: I16x16>(&mut self, simd: S, segment: &Segment, query: &Query) {
+    pub(super) fn add_bytes<S: I16x16>(&mut self, simd: S, segment: &SweepSegment, query: &SweepQuery) {
         let bias = simd.splat(query.bias);
         let high_bytes = simd.splat(-256);
         let terms = query.byte_columns();
         let columns = &segment.bytes[..];
         let len = self.len;
+
         // The last step repeats its last group, and stores the same sums again.
         for at in len..len + IN_REGISTERS - 1 {
             self.open[at.min(GROUPS - 1)] = self.open[len.saturating_sub(1)];
@@ -150,6 +179,7 @@ impl Sums {
                 let [low, high]: [S::Vector; 2] = cast(self.groups[usize::from(group)]);
                 *totals = [simd.wrapping_add(low, bias), simd.wrapping_add(high, bias)];
             }
+
             for term in terms {
                 let column = &columns[term.source as usize];
                 let factor = simd.splat(term.factor as i16);
@@ -159,6 +189,7 @@ impl Sums {
                     *high = simd.wrapping_add(*high, simd.mul_q15(simd.and(bytes, high_bytes), factor));
                 }
             }
+
             for (at, &[low, high]) in totals.iter().enumerate() {
                 self.groups[usize::from(groups[at])] = cast([low, high]);
                 peaks[at] = simd.greatest(simd.max(low, high));
@@ -169,10 +200,15 @@ impl Sums {
 
     /// Clears the sums that are not allowed, in the groups with a peak above the cutoff.
     #[inline(always)]
-    pub(super) fn apply_mask<S: I16x16>(&mut self, simd: S, segment: &Segment, mask: &RowMask, cutoff: i16) {
-        for (&group, peak) in
-            self.open[..self.len].iter().zip(&mut self.peaks).filter(|(_, peak)| **peak > cutoff)
-        {
+    pub(super) fn apply_mask<S: I16x16>(
+        &mut self,
+        simd: S,
+        segment: &SweepSegment,
+        mask: &RowMask,
+        cutoff: i16,
+    ) {
+        let open = self.open[..self.len].iter().zip(&mut self.peaks);
+        for (&group, peak) in open.filter(|(_, peak)| **peak > cutoff) {
             let sums = &mut self.groups[usize::from(group)];
             sums.keep(mask.word(segment.rows.start / GROUP + usize::from(group)));
             let [low, high]: [S::Vector; 2] = cast(*sums);
@@ -194,7 +230,7 @@ impl Sums {
     }
 
     #[inline(always)]
-    pub(super) fn clear(&mut self, simd: impl I16x16, segment: &Segment) {
+    pub(super) fn clear(&mut self, simd: impl I16x16, segment: &SweepSegment) {
         // A known zero would become a call of `memset`, which is slower at this size.
         let zero = black_box(simd.splat(0));
         for group in &mut self.groups[..segment.rows.len().div_ceil(GROUP)] {
@@ -203,12 +239,12 @@ impl Sums {
     }
 }
 
-impl Group {
+impl GroupSums {
     /// Clears the sums of the other rows.
     #[inline(always)]
     fn keep(&mut self, rows: u32) {
-        for (sums, rows) in self.0.as_chunks_mut::<16>().0.iter_mut().zip([rows as u16, (rows >> 16) as u16])
-        {
+        let halves = [rows as u16, (rows >> 16) as u16];
+        for (sums, rows) in self.0.as_chunks_mut::<16>().0.iter_mut().zip(halves) {
             for (lane, sum) in sums.iter_mut().enumerate() {
                 *sum &= -i16::from(rows & 1 << lane != 0);
             }

@@ -1,7 +1,7 @@
 //! The bounds of the sweep, on rows whose roundings all go one way.
 
 use super::super::tests::ranked;
-use super::super::{Search, SparseCorpus};
+use super::super::{SparseCorpus, SparseSearch};
 use super::*;
 use crate::platform::isa::Level;
 use crate::types::{SparseBatch, SparseMetric};
@@ -24,14 +24,19 @@ fn equal_values(columns: std::ops::Range<u32>, value: f32) -> Vec<(u32, f32)> {
 fn check(rows: &SparseBatch<'_>, query: Vec<(u32, f32)>, first: usize) {
     let corpus = SparseCorpus::new(rows);
     let queries = batch([query]);
-    let goal = |k, threshold| Goal::new(SparseMetric::Dot, k, threshold);
+    let goal = |k, threshold| SparseGoal::new(SparseMetric::Dot, k, threshold);
     let expected = ranked(rows, queries.row(0), goal(Some(first), None));
     for (k, last) in (1..).zip(&expected) {
         let threshold = format!("{:e}", last.score * (1.0 - 1e-12)).parse().ok();
         for goal in [goal(Some(k), None), goal(None, threshold)] {
             let level = Level::all().last().filter(|_| k % 2 == 0);
-            let search =
-                Search { level, corpus: &corpus, queries: &queries, goal, cancellation: Cancellation::NONE };
+            let search = SparseSearch {
+                level,
+                corpus: &corpus,
+                queries: &queries,
+                goal,
+                cancellation: Cancellation::NONE,
+            };
             let found = search.sweep(&[0]).unwrap().remove(0).unwrap();
             assert!(found.starts_with(&expected[..k]), "rank {k}, threshold {:?}", goal.threshold);
         }
@@ -99,9 +104,14 @@ fn queries_that_sixteen_bits_cannot_answer_are_left_to_the_scan() {
     // All rows tie; an outlier leaves no resolution; one row matches; none does; the best scores are negative.
     let queries = batch([(0, 1.0), (1, 1.0), (2, 1.0), (9_999, 1.0), (0, -1.0)].map(|entry| vec![entry]));
     let corpus = SparseCorpus::new(&rows);
-    let goal = Goal::new(SparseMetric::Dot, Some(3), None);
-    let search =
-        Search { level: None, corpus: &corpus, queries: &queries, goal, cancellation: Cancellation::NONE };
+    let goal = SparseGoal::new(SparseMetric::Dot, Some(3), None);
+    let search = SparseSearch {
+        level: None,
+        corpus: &corpus,
+        queries: &queries,
+        goal,
+        cancellation: Cancellation::NONE,
+    };
     assert_eq!(search.sweep(&[0, 1, 2, 3, 4]).unwrap(), vec![None; 5]);
     let found = super::super::search(None, &corpus, &queries, 0..5, goal, Cancellation::NONE).unwrap();
     assert_eq!(found, Vec::from_iter((0..5).map(|query| ranked(&rows, queries.row(query), goal))));

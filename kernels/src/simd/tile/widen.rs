@@ -11,7 +11,7 @@ use super::{Block, Dots, SIDE};
 use crate::platform::prefetch::prefetch;
 
 /// Words of a row that are taken apart at a time.
-const STRETCH: usize = 64;
+const SEGMENT: usize = 64;
 
 /// The products of a block with one panel. Rows at a time: as many as leave their sums in registers.
 #[inline(always)]
@@ -24,9 +24,9 @@ pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut 
     }
 }
 
-/// A stretch of `R` rows: their even bytes, then their odd ones, two to a word.
+/// A segment of `R` rows: their even bytes, then their odd ones, two to a word.
 #[repr(align(64))]
-struct Widened<const R: usize>([[[i32; STRETCH]; R]; 2]);
+struct Widened<const R: usize>([[[i32; SEGMENT]; R]; 2]);
 
 /// `R` rows, a divisor of 32, with `V` vectors of the panel at a time. Rows behind the last are the block's padding.
 #[inline(always)]
@@ -37,21 +37,23 @@ fn in_steps<S: Madd, const R: usize, const V: usize>(
     dots: &mut Dots,
 ) {
     let quads: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
-    let mut widened = Widened([[[0; STRETCH]; R]; 2]);
+    let mut widened = Widened([[[0; SEGMENT]; R]; 2]);
     for (first, dots) in (0..left.rows).step_by(R).zip(dots.as_chunks_mut::<R>().0) {
         for (dots, start) in dots.iter_mut().zip(&left.starts[first..]) {
             *dots = [start[0]; SIDE];
         }
+
         let rows = left.words::<R>(first, quads.len());
-        for (stretch, quads) in quads.chunks(STRETCH).enumerate() {
+        for (segment, quads) in quads.chunks(SEGMENT).enumerate() {
             for (r, row) in rows.iter().enumerate() {
-                let words = row[stretch * STRETCH..][..quads.len()].chunks_exact(S::LANES);
+                let words = row[segment * SEGMENT..][..quads.len()].chunks_exact(S::LANES);
                 for (number, words) in words.enumerate() {
                     let [even, odd] = simd.split_signed(load::<S>(words, 0));
                     store::<S>(&mut widened.0[0][r], number, even);
                     store::<S>(&mut widened.0[1][r], number, odd);
                 }
             }
+
             for part in 0..SIDE / (V * S::LANES) {
                 add_products::<S, R, V>(simd, &widened, quads, part * V, dots);
             }
@@ -59,7 +61,7 @@ fn in_steps<S: Madd, const R: usize, const V: usize>(
     }
 }
 
-/// Adds the products of a stretch to `V` vectors of each row of `dots`, from vector `first` on.
+/// Adds the products of a segment to `V` vectors of each row of `dots`, from vector `first` on.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
 fn add_products<S: Madd, const R: usize, const V: usize>(
@@ -75,7 +77,8 @@ fn add_products<S: Madd, const R: usize, const V: usize>(
             sums[r][v] = load::<S>(&dots[r], first + v);
         }
     }
-    for (q, quad) in (0..STRETCH).zip(quads) {
+
+    for (q, quad) in (0..SEGMENT).zip(quads) {
         for line in (first * S::LANES..(first + V) * S::LANES).step_by(16) {
             prefetch(&quad[line], super::AHEAD);
         }
@@ -91,6 +94,7 @@ fn add_products<S: Madd, const R: usize, const V: usize>(
             }
         }
     }
+
     for r in 0..R {
         for v in 0..V {
             store::<S>(&mut dots[r], first + v, sums[r][v]);

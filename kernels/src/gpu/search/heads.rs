@@ -8,26 +8,28 @@ use crate::coding::heads::{Head, MAX_DIRECTIONS};
 use crate::gpu::tile_rows::{add, weighted};
 
 /// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
-const MOST_LENGTH: f64 = 32_768.0;
+const MAX_LENGTH: f64 = 32_768.0;
 /// A step of 1 in fixed point.
 const ONE: f64 = (1 << SCALE_BITS) as f64;
 
 /// A row or a query whose tail has been coded.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Vector {
+pub(super) struct CodedVector {
     pub(super) head: Head,
     /// The squared length of head and tail together.
     pub(super) square: f64,
-    /// The length of the tail, the value of a code, and at least the length of what the codes leave out.
+    /// The length of the tail.
     pub(super) tail: f64,
+    /// The value of a code of 1.
     pub(super) step: f64,
+    /// At least the length of what the codes leave out.
     pub(super) rest: f64,
 }
 
-impl Vector {
+impl CodedVector {
     /// The most that it may be multiplied by; infinite for zero.
     pub(super) fn greatest_factor(&self) -> f64 {
-        self.step.recip().min(MOST_LENGTH / self.square.sqrt())
+        self.step.recip().min(MAX_LENGTH / self.square.sqrt())
     }
 
     /// Half its squared length after scaling, which is at most 2²⁹.
@@ -38,7 +40,8 @@ impl Vector {
     /// Its [`rest`](Self::rest) after scaling, with what the rounding of the step adds.
     pub(super) fn scaled_rest(&self, factor: f64) -> f64 {
         let codes = if self.step > 0.0 { (self.tail + self.rest) / self.step } else { 0.0 };
-        self.rest * factor + (self.step * factor - f64::from(self.scale(factor)) / ONE).abs() * codes
+        let step_error = (self.step * factor - f64::from(self.scale(factor)) / ONE).abs();
+        self.rest * factor + step_error * codes
     }
 
     fn scale(&self, factor: f64) -> i32 {
@@ -52,29 +55,37 @@ fn nearest(x: f64) -> i32 {
 }
 
 /// Many vectors, without the unused coordinates of their heads.
-pub(super) struct Vectors {
+pub(super) struct CodedVectors {
     directions: usize,
     heads: Vec<f64>,
-    sizes: Vec<[f64; 4]>,
+    sizes: Vec<Sizes>,
 }
 
-impl Vectors {
+/// A [`CodedVector`] without its head.
+struct Sizes {
+    square: f64,
+    tail: f64,
+    step: f64,
+    rest: f64,
+}
+
+impl CodedVectors {
     pub(super) fn with_capacity(len: usize, directions: usize) -> Self {
         Self { directions, heads: Vec::with_capacity(len * directions), sizes: Vec::with_capacity(len) }
     }
 
-    pub(super) fn extend(&mut self, vectors: &[Vector]) {
-        for &Vector { ref head, square, tail, step, rest } in vectors {
+    pub(super) fn extend(&mut self, vectors: &[CodedVector]) {
+        for &CodedVector { ref head, square, tail, step, rest } in vectors {
             self.heads.extend_from_slice(&head[..self.directions]);
-            self.sizes.push([square, tail, step, rest]);
+            self.sizes.push(Sizes { square, tail, step, rest });
         }
     }
 
     #[inline]
-    pub(super) fn iter(&self) -> impl Iterator<Item = Vector> {
-        self.sizes.iter().enumerate().map(|(at, &[square, tail, step, rest])| {
+    pub(super) fn iter(&self) -> impl Iterator<Item = CodedVector> {
+        self.sizes.iter().enumerate().map(|(at, &Sizes { square, tail, step, rest })| {
             let own = &self.heads[at * self.directions..][..self.directions];
-            Vector {
+            CodedVector {
                 head: std::array::from_fn(|k| own.get(k).copied().unwrap_or(0.0)),
                 square,
                 tail,
@@ -98,7 +109,7 @@ impl Heads {
     }
 
     #[inline]
-    pub(super) fn set(&mut self, row: usize, vector: &Vector, factor: f64) {
+    pub(super) fn set(&mut self, row: usize, vector: &CodedVector, factor: f64) {
         let coordinates =
             vector.head[..self.directions].iter().map(|x| nearest(x * factor * f64::from(1 << FRACTION)));
         for (word, value) in coordinates.chain([vector.scale(factor)]).enumerate() {
@@ -142,6 +153,7 @@ impl HeadSums {
                 *sums = add(*sums, weighted(digits));
             }
         }
+
         let terms =
             infos().map(|(row, info)| ((heads.scale(row) + info.value).cast_unsigned(), info.weights));
         self.terms = add(self.terms, weighted(terms));

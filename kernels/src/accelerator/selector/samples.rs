@@ -1,0 +1,95 @@
+//! The synthetic requests with which each workload class is calibrated.
+
+use crate::accelerator::Request;
+use crate::backend::Engine;
+use crate::exact::ConflictInput;
+use crate::kmeans::KMeansCodesOptions;
+use crate::run::Class;
+use crate::types::{
+    ByteView, Cancellation, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions,
+    Similarity, SparseBatch, Thresholds, Wanted,
+};
+
+/// Searches and k-means do not compare all rows with all, so they get this many times as many rows.
+const MORE_ROWS: usize = 8;
+const DIM: usize = 384;
+/// Sparse rows use one position in this many.
+const SPARSITY: usize = 4;
+
+/// Builds a request of the class and passes it to `run`.
+pub(super) fn with_request<T>(
+    engine: &Engine,
+    class: Class,
+    rows: usize,
+    run: impl FnOnce(&Request<'_>) -> T,
+) -> Result<T, KernelError> {
+    let thresholds = Thresholds::default();
+    Ok(match class {
+        Class::ConflictMatrix => {
+            let deltas = deltas(rows, SPARSITY)?;
+            let input = ConflictInput::all_pairs((&deltas).into(), None)?;
+            run(&Request::ConflictMatrices(&[input], &thresholds))
+        }
+        Class::CosineBytes => {
+            let codes = codes(rows);
+            let view = ByteView::new(&codes, rows, DIM)?;
+            run(&Request::CosineConflicts(view.into(), &thresholds))
+        }
+        Class::CosineDeltas => {
+            let deltas = deltas(rows, 1)?;
+            run(&Request::CosineConflicts((&deltas).into(), &thresholds))
+        }
+        Class::SearchFew | Class::SearchMany => {
+            let rows = rows * MORE_ROWS;
+            let queries = if class == Class::SearchFew { 1 } else { 64 };
+            let codes = codes(rows);
+            let view = ByteView::new(&codes, rows, DIM)?;
+            let corpus = engine.corpus(view.into(), Cancellation::NONE);
+            let queries = ByteView::new(&codes[..queries * DIM], queries, DIM)?;
+            let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
+            run(&Request::Search(&corpus, queries.into(), &options))
+        }
+        Class::KMeans => {
+            let options = KMeansCodesOptions { k: 64, max_iterations: 2, seed: 1, exponent: 0, epoch: 0 };
+            run(&Request::KMeansCodes(&codes(rows * MORE_ROWS), DIM as u32, &options))
+        }
+        Class::AllPairs => {
+            let batch = deltas(rows, SPARSITY)?.to_sparse();
+            let half = Decimal::from_ten_thousandths(5_000);
+            run(&Request::AllPairs(&Pairs::of(&batch), Similarity::Jaccard, half))
+        }
+    })
+}
+
+/// Rows of pseudo-random bytes other than −128, from Numerical Recipes' linear congruential generator.
+fn codes(rows: usize) -> Vec<i8> {
+    let mut state = 1u32;
+    let mut code = || {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        ((state >> 24) as u8).cast_signed().max(-127)
+    };
+    (0..rows * DIM).map(|_| code()).collect()
+}
+
+/// Deltas with an entry in one of `every` positions.
+fn deltas(rows: usize, every: usize) -> Result<DeltaBatch, KernelError> {
+    let codes = codes(rows);
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut kept = Vec::new();
+    for row in codes.chunks_exact(DIM) {
+        for (position, &code) in (0u32..).zip(row) {
+            // Bits that do not matter to whether a code is zero.
+            if code != 0 && usize::from(code.cast_unsigned() >> 2) % every == 0 {
+                indices.push(position);
+                kept.push(i16::from(code) * 200);
+            }
+        }
+        indptr.push(indices.len());
+    }
+
+    let values = vec![1.0; indices.len()];
+    let rows = SparseBatch::new(DIM as u32, indptr, indices, values)?;
+    // Under the least exponent codes of any size are canonical.
+    Ok(DeltaBatch::from_encoded(&rows, kept, vec![MIN_EXPONENT; codes.len() / DIM]))
+}
