@@ -19,7 +19,7 @@ impl Kernels {
     ///
     /// A conflict is a pair that [`conflict_matrix`](Self::conflict_matrix) finds
     /// [`Conflicting`](crate::ConflictClass::Conflicting) without keys. An accelerator gets the pairs as
-    /// [verified](ConflictInput::verified) conflict matrices, so a faulty one cannot change the result.
+    /// [verified](crate::ConflictInput::verified) conflict matrices, so a faulty one cannot change the result.
     ///
     /// Agreement: exact. Cost: O(pairs · dim) for dense rows, and far less with a high threshold.
     ///

@@ -33,7 +33,7 @@ impl Kernels {
     /// ```
     ///
     /// # Errors
-    /// [`Metric::Dot`]; an option outside its documented range; given centroids of another shape;
+    /// [`Metric::Dot`](crate::Metric::Dot); an option outside its documented range; given centroids of another shape;
     /// [`KernelError::OutOfMemory`].
     pub fn kmeans_fit(
         &self,
@@ -103,7 +103,8 @@ impl Kernels {
     /// Agreement: exact. Shape: `rows × dim`, `k × dim` → one centroid and distance a row. Cost: one iteration.
     ///
     /// # Errors
-    /// Dimensions that differ; a codebook that is empty, by [`Metric::Dot`], or by cosine with a zero centroid.
+    /// Dimensions that differ; a codebook that is empty, by [`Metric::Dot`](crate::Metric::Dot), or by cosine with a
+    /// zero centroid.
     pub fn kmeans_predict(
         &self,
         book: &Codebook,

@@ -116,7 +116,7 @@ impl Kernels {
     /// A measure of each listed pair of a row of `left` and a row of `right`.
     ///
     /// Agreement: exact: f64 sums in ascending position. Shape: p pairs in, p scores out. Cost: O(nnz) a pair.
-    /// For two vectors by themselves there are methods on [`SparseVec`](crate::SparseVec).
+    /// For two vectors by themselves there are methods on [`SparseVec`].
     ///
     /// # Errors
     /// Dimensions that differ; a row number out of range.

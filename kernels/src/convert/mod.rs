@@ -2,7 +2,7 @@
 //!
 //! | module | converts | why it is exact |
 //! |---|---|---|
-//! | [`half`](self::half) | f32 to f16 or bf16, and back | integer code and the processor both round half to even |
+//! | [`half`] | f32 to f16 or bf16, and back | integer code and the processor both round half to even |
 //! | [`int8`] | f32 to int8 with a scale per row, and back | a block with a near tie in f32 is computed again in f64 |
 //! | [`delta`] | sparse f32 to i16 with an exponent per row | the scale is a power of two |
 //!

@@ -50,7 +50,7 @@ impl KMeansStream {
     /// A stream that starts from the centroids of `codebook`, such as those of k-means on a first sample.
     ///
     /// # Errors
-    /// A decay outside 0..1; [`Metric::Dot`](crate::Metric::Dot), under which a longer centroid is always nearer.
+    /// A decay outside 0..1; [`Metric::Dot`], under which a longer centroid is always nearer.
     pub fn new(codebook: Codebook, rate: StreamRate) -> Result<Self, KernelError> {
         let weight = match rate {
             StreamRate::Mean => 0.0,

@@ -57,7 +57,7 @@ impl fmt::Display for HalfKind {
     }
 }
 
-/// A borrowed row-major `rows × dim` matrix of finite f16 or bf16, like [`DenseView`](crate::DenseView).
+/// A borrowed row-major `rows × dim` matrix of finite f16 or bf16, like [`DenseView`].
 ///
 /// ```
 /// use tensor_kernels::{HalfView, Kernels, f16};

@@ -2,7 +2,7 @@
 //!
 //! A form is a [`Layout`] and a [`Number`]. [`encode`] loses nothing; [`encode_within`] may round each
 //! component by at most the caller's tolerance, and the encoding then carries the bound it kept. A vector
-//! has exactly one lossless encoding, and [`decode`] refuses every other.
+//! has exactly one lossless encoding, and [`decode()`] refuses every other.
 //!
 //! ```text
 //! form           1 byte: bits 0–1 number (0 f32, 1 f16, 2 i8), bit 2 sparse, bit 3 lossy
