@@ -4,9 +4,9 @@ use std::path::Path;
 
 use tensor_kernels::Kernels;
 
-use super::cases::TEXTS;
 use super::cases::everyday::{self, Everyday};
 use super::cases::folder::{Folder, MOST_LINES};
+use super::sparse_inputs::TEXTS;
 use super::targets::{Target, has_vnni};
 use super::{Comparison, table};
 use crate::error::BenchError;

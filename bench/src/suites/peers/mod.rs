@@ -15,8 +15,6 @@ mod dense_inputs;
 mod everyday;
 mod exchange;
 mod levels;
-#[cfg(feature = "peers")]
-mod linked;
 pub(super) mod oracle;
 mod race;
 mod real_data;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use tensor_kernels::{DenseView, KernelError, SparseBatch, SparseMetric};
 
-use super::cases::TEXTS;
 use super::dense_inputs::uniform;
 use super::oracle::sampled;
+
+pub const TEXTS: &str = "short-texts.txt";
 
 const QUERIES: usize = 2_000;
 

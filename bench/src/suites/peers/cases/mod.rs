@@ -19,7 +19,7 @@ pub mod sweep;
 use tensor_datasets::Terms;
 
 use super::setting::Setting;
-use super::sparse_inputs::SparseData;
+use super::sparse_inputs::{SparseData, TEXTS};
 
 // The files that bench/peers/real_data.py makes.
 const COLOURS: Data = Data::File("colours.npy");
@@ -28,7 +28,6 @@ const PLACES: Data = Data::File("places.npy");
 const SENTENCES: Data = Data::File("sentences.npy");
 const TABLE: Data = Data::File("table.npy");
 const TOKENS: Data = Data::File("tokens.npy");
-pub const TEXTS: &str = "short-texts.txt";
 
 /// The seed of generated dense rows.
 const SEED: u64 = 7;

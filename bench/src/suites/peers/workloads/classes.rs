@@ -116,7 +116,7 @@ impl Workload for PairsWork {
 
     #[cfg(feature = "peers")]
     fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
-        crate::suites::peers::linked::pairs(self, threads)
+        super::linked::pairs(self, threads)
     }
 
     /// The error of a wrong class is how far its cosine lies from the limit it was put on the wrong side of.

@@ -134,7 +134,7 @@ impl Workload for Int8Work {
 
     #[cfg(feature = "peers")]
     fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
-        crate::suites::peers::linked::int8(self, threads)
+        super::linked::int8(self, threads)
     }
 
     fn check(&self, answer: &[f64]) -> Verdict {

@@ -7,6 +7,8 @@ pub mod hamming;
 pub mod int8;
 pub mod joins;
 pub mod kmeans;
+#[cfg(feature = "peers")]
+mod linked;
 pub mod lists;
 pub mod nearest;
 pub mod recall;

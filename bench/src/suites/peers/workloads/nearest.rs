@@ -82,7 +82,7 @@ impl Workload for NearestWork {
 
     #[cfg(feature = "peers")]
     fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
-        crate::suites::peers::linked::nearest(self, threads)
+        super::linked::nearest(self, threads)
     }
 
     /// The error of a wrong centroid is how much farther it is, squared, than the nearest.

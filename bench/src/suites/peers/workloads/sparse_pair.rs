@@ -54,7 +54,7 @@ impl Workload for SparsePairWork {
 
     #[cfg(feature = "peers")]
     fn linked(&self, _threads: usize) -> Vec<super::Linked<'_>> {
-        crate::suites::peers::linked::sparse_pair(self)
+        super::linked::sparse_pair(self)
     }
 
     fn check(&self, answer: &[f64]) -> Verdict {

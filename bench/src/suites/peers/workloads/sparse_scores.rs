@@ -87,7 +87,7 @@ impl Workload for SparseWork {
 
     #[cfg(feature = "peers")]
     fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
-        crate::suites::peers::linked::sparse(self, threads)
+        super::linked::sparse(self, threads)
     }
 
     fn tolerance(&self) -> f64 {

@@ -189,7 +189,7 @@ impl Workload for ListsWork {
     #[cfg(feature = "peers")]
     fn linked(&self, threads: usize) -> Vec<super::Linked<'_>> {
         match self.suite {
-            Suite::Named => crate::suites::peers::linked::search(&self.rows, &self.queries, threads),
+            Suite::Named => super::linked::search(&self.rows, &self.queries, threads),
             Suite::Knn { .. } | Suite::Everyday => Vec::new(),
         }
     }

@@ -14,15 +14,15 @@ use std::rc::Rc;
 use bytemuck::Pod;
 use tensor_kernels::AlignedBuf;
 
-use super::contender::{Contender, Resident};
-use super::dense_inputs::Typed;
-use super::workloads::Linked;
-use super::workloads::classes::PairsWork;
-use super::workloads::int8::Int8Work;
-use super::workloads::nearest::NearestWork;
-use super::workloads::sparse_pair::SparsePairWork;
-use super::workloads::sparse_scores::SparseWork;
+use super::Linked;
+use super::classes::PairsWork;
+use super::int8::Int8Work;
+use super::nearest::NearestWork;
+use super::sparse_pair::SparsePairWork;
+use super::sparse_scores::SparseWork;
 use crate::harness::named::TOP;
+use crate::suites::peers::contender::{Contender, Resident};
+use crate::suites::peers::dense_inputs::Typed;
 use products::{Product, faer_product, ndarray_product};
 
 /// The libraries that multiply matrices of f32.
