@@ -24,11 +24,9 @@ mod rounder;
 #[cfg(feature = "gpu")]
 pub(crate) mod row_coder;
 pub(crate) mod sample;
-#[cfg(test)]
-pub(crate) mod samples;
 pub(crate) mod selection;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod wide;
 
 pub(crate) use coder::{Coder, PanelTerms, Terms};

@@ -1,7 +1,5 @@
 //! The inner loops on Arm. A panel's sixteen lanes are four vectors.
 
-#![expect(clippy::needless_range_loop, reason = "indices of registers")]
-
 use std::arch::aarch64::{int8x16_t, int32x4_t, uint8x16_t};
 
 use bytemuck::{Zeroable, cast};

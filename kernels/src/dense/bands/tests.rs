@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::codes::{LOSS_UNIT, band_word, base_word, storable_step};
 use super::{BAND, Banded, CodedCentroids, Codes, Encoder, Members, Profile, Projection, bands};
-use crate::coding::samples::{real_square, view};
+use crate::coding::tests::samples::{real_square, view};
 use crate::dense::search::DenseSearch;
 use crate::kmeans::draws::Draws;
 use crate::platform::aligned::AlignedBuf;

@@ -2,7 +2,7 @@
 
 use super::single::Lookup;
 use super::*;
-use crate::coding::samples::{KINDS, Kind, sample, view};
+use crate::coding::tests::samples::{KINDS, Kind, sample, view};
 use crate::kmeans::reference::quantize::quantize;
 use crate::types::Codebook;
 

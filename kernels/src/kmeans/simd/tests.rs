@@ -1,7 +1,7 @@
 //! Tests that whole runs, and the running means alone, are bit-identical to the scalar reference.
 
 use super::*;
-use crate::coding::samples::{KINDS, Kind, sample, view};
+use crate::coding::tests::samples::{KINDS, Kind, sample, view};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{KMeansFitOptions, KMeansInit, fit, reference};
 

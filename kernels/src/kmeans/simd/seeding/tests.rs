@@ -1,7 +1,7 @@
 //! Tests the bounds of seeding step by step, against chains and distances of all rows.
 
 use super::*;
-use crate::coding::samples::{KINDS, Kind, real_square, sample};
+use crate::coding::tests::samples::{KINDS, Kind, real_square, sample};
 use crate::kmeans::simd::tests::{at_every_level, uneven_weights};
 
 fn chain(rows: &SimdPoints<'_>, x: &[f32], c: &[f32]) -> f32 {

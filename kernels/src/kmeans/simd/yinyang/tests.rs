@@ -1,7 +1,7 @@
 //! Tests that every bound holds after every round, and that the bounds rule rows out.
 
 use super::*;
-use crate::coding::samples::{KINDS, Kind, real_square, sample};
+use crate::coding::tests::samples::{KINDS, Kind, real_square, sample};
 use crate::exact::nearest::nearest;
 use crate::kmeans::simd::tests::at_every_level;
 use crate::kmeans::{Clusters, Points};

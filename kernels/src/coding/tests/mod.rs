@@ -1,8 +1,10 @@
 //! Tests that the products are exact at their limits, and that every interval holds the real distance.
 
+pub(crate) mod samples;
+
 use bytemuck::cast_slice;
 
-use super::samples::{KINDS, Kind, real_square, sample, view};
+use self::samples::{KINDS, Kind, real_square, sample, view};
 use super::*;
 use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
