@@ -13,7 +13,9 @@ fn the_performance_page_quotes_every_committed_record() {
     assert!(!records.is_empty());
     for entry in records {
         let path = entry.unwrap().path();
-        let table = markdown(&Record::read(&path).unwrap());
+        let report = super::bench(root, &["report", path.to_str().unwrap(), "--markdown"]);
+        let table = String::from_utf8(report.stdout).unwrap();
+        assert!(table.contains('|'), "{} has no table", path.display());
         assert!(
             page.contains(table.trim_end()),
             "docs/performance.md lacks the table of `tensor-bench report {} --markdown`:\n{table}",
