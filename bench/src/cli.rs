@@ -47,6 +47,9 @@ enum Command {
     /// Run one of our methods for `scoreboard --large`, which starts this process.
     #[command(hide = true)]
     LargeChild(ChildOptions),
+    /// Execute a contender of `scoreboard --large`, which then dies with its parent.
+    #[command(hide = true)]
+    LargeLaunch(large::LaunchOptions),
     /// Every kernel at every instruction set, compared with the scalar reference.
     Kernels(Run),
     /// Exact nearest-neighbour search: search-one, search-batch, search-batch-int8 (w1, w2, w2i).
@@ -245,6 +248,7 @@ pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
             }),
         },
         Command::LargeChild(options) => large::run_child(&options, out),
+        Command::LargeLaunch(options) => Ok(large::launch(&options)?),
         Command::Kernels(run) => measured(run.of("kernels")?, out, families(&[Family::Operations])),
         Command::Search(run) => measured(run.of("search")?, out, families(&[Family::Search])),
         Command::Dense(run) => measured(run.of("dense")?, out, families(&[Family::DensePairs])),
@@ -295,9 +299,12 @@ fn streamed(
     measure: impl FnOnce(&mut Bench, &mut dyn FnMut(&str)) -> Result<(), BenchError>,
 ) -> Result<(), BenchError> {
     let kept = |name: &str| options.saved_in.join(format!("{name}.json"));
-    // Fail before minutes of measuring if an output directory cannot be created.
+    // Fail before minutes of measuring if an output cannot be written.
     let files = [options.json.clone(), options.csv.clone(), options.save.as_ref().map(|name| kept(name))];
-    files.iter().flatten().try_for_each(|path| create_parent(path))?;
+    for path in files.iter().flatten() {
+        create_parent(path)?;
+        LargeRecord::refuse_to_overwrite(path)?;
+    }
     // Read first: before minutes of measuring for nothing, and before --save replaces a file of the same name.
     let before = options.compare.as_ref().map(|name| Record::read(&kept(name))).transpose()?;
     let paths: Vec<String> = options.data.iter().cloned().chain(further_data).collect();

@@ -10,7 +10,10 @@ const KEPT: &str = "/var/tmp";
 
 /// A new folder in the directory for temporary files or, where that is in memory, in `/var/tmp`.
 pub(crate) fn disk_folder() -> io::Result<TempDir> {
-    if is_in_memory(&std::env::temp_dir())? { tempfile::tempdir_in(KEPT) } else { tempfile::tempdir() }
+    let usual = std::env::temp_dir();
+    let parent = if is_in_memory(&usual)? { Path::new(KEPT) } else { &usual };
+    // The name tells a user what a killed run has left behind.
+    TempDir::with_prefix_in("tensor-bench-", parent)
 }
 
 fn is_in_memory(path: &Path) -> io::Result<bool> {

@@ -126,6 +126,15 @@ impl LargeRecord {
         tempfile::tempfile_in(folder).map(drop).map_err(io_error(path))
     }
 
+    /// For the other commands, which replace their output files: this kind collects the results of many long runs.
+    pub fn refuse_to_overwrite(path: &Path) -> Result<(), RecordError> {
+        if path.is_file() && matches!(Self::read(path), Ok(Some(_)) | Err(RecordError::Format { .. })) {
+            let reason = "holds the results of scoreboard --large; choose another file";
+            return Err(io_error(path)(io::Error::other(reason)));
+        }
+        Ok(())
+    }
+
     /// Replaces the file's result of the same job, scale and thread count, and keeps all others.
     pub fn add_to_file(path: &Path, result: JobResult) -> Result<(), RecordError> {
         let mut record = Self::read_or_empty(path)?;
@@ -136,7 +145,10 @@ impl LargeRecord {
 
         // A write that fails halfway must not destroy the earlier results.
         let partial = path.with_added_extension("partial");
-        fs::write(&partial, record.to_json()?).map_err(io_error(&partial))?;
+        if let Err(error) = fs::write(&partial, record.to_json()?) {
+            let _ = fs::remove_file(&partial);
+            return Err(io_error(path)(error));
+        }
         fs::rename(&partial, path).map_err(io_error(path))
     }
 

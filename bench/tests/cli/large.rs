@@ -157,6 +157,64 @@ fn an_interrupt_leaves_the_ended_jobs_and_nothing_else() {
 }
 
 #[test]
+fn a_contender_dies_with_a_killed_harness() {
+    let folder = codebook_data();
+    let folder = folder.path();
+    let hold_lock = "exec 9> lock; flock 9";
+    // The output is redirected, since `tail` would exit by itself once its pipe is closed.
+    write_mock(
+        folder,
+        &format!(r#"{hold_lock}; printf %s "$4" > scratch; {READY}; kill -KILL $PPID; {HANG} > out"#),
+    );
+
+    let output = large(folder, &["--filter=1024", "--python=./mock"]);
+    assert_eq!(output.status.code(), None);
+    let scratch = fs::read_to_string(folder.join("scratch")).unwrap();
+    fs::remove_dir_all(&scratch).unwrap();
+
+    let locked = Command::new("flock").args(["--timeout=30", "lock", "true"]).current_dir(folder).status();
+    assert!(locked.unwrap().success(), "the contender still holds its lock");
+    assert!(scratch.contains("/tensor-bench-"), "{scratch}");
+}
+
+#[test]
+fn other_commands_do_not_overwrite_the_saved_jobs() {
+    let folder = tempfile::tempdir().unwrap();
+    let saved = folder.path().join("large.json");
+    fs::copy(FIXTURE, &saved).unwrap();
+
+    for flag in ["--json=large.json", "--csv=large.json"] {
+        let output = bench(folder.path(), &["int8", "--quick", "--seconds=0", "--runs=1", flag]);
+        assert!(stderr(&output).contains("results of scoreboard --large"), "{flag}: {}", stderr(&output));
+        assert_eq!(fs::read(&saved).unwrap(), fs::read(FIXTURE).unwrap());
+    }
+}
+
+#[test]
+fn a_full_disk_leaves_the_record_and_no_partial_file() {
+    let folder = codebook_data();
+    let saved = folder.path().join("large.json");
+    let partial = folder.path().join("large.json.partial");
+    fs::copy(FIXTURE, &saved).unwrap();
+    std::os::unix::fs::symlink("/dev/full", &partial).unwrap();
+
+    let output = large(folder.path(), &["--filter=1024"]);
+    assert!(stderr(&output).contains("No space left"), "{}", stderr(&output));
+    assert_eq!(fs::read(&saved).unwrap(), fs::read(FIXTURE).unwrap());
+    assert!(!partial.exists());
+}
+
+#[test]
+fn a_damaged_shard_is_named_in_the_users_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("code")).unwrap();
+    fs::write(folder.path().join("code/part-00.jsonl"), "{\"text\":").unwrap();
+
+    let text = stdout(&large(folder.path(), &["--filter=documents"]));
+    assert!(text.contains("FAILED: ./code") && text.contains("part-00.jsonl"), "{text}");
+}
+
+#[test]
 fn the_command_must_drop_exactly_the_duplicates() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

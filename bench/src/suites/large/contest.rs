@@ -7,6 +7,7 @@ use std::{env, fs, io};
 
 use super::input::Input;
 use super::jobs::{Contender, Job, Task};
+use super::launcher;
 use super::process::{Ending, Process};
 use super::protocol::{self, Request};
 use crate::error::BenchError;
@@ -79,7 +80,7 @@ impl Contest<'_> {
         let name = self.name_of(contender).to_owned();
         let ours = !matches!(contender, Contender::Peer { .. });
         let command = match self.command(contender) {
-            Ok(command) => command,
+            Ok(command) => launcher::wrap(&self.programs.bench, &command),
             Err(reason) => {
                 let outcome = Outcome::Skipped { reason: reason.to_owned() };
                 return Ok(ContenderResult { name, version: None, settings: None, ours, outcome });

@@ -120,7 +120,12 @@ impl Source {
 
         let mut options = TextOptions::default();
         options.column = Some(protocol::TEXT_FIELD.to_owned());
-        let texts = load_texts(&shards, &options).map_err(io::Error::other)?.texts;
+        let loaded = load_texts(&shards, &options).map_err(|error| {
+            // The copies are gone by the time that the user reads this.
+            let message = error.to_string().replace(&*shards.to_string_lossy(), &self.data.to_string_lossy());
+            io::Error::other(message)
+        })?;
+        let texts = loaded.texts;
         let megabytes = texts.iter().map(String::len).sum::<usize>() as f64 / 1e6;
 
         let words = shingle_words.try_into().map_err(io::Error::other)?;

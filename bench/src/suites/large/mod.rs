@@ -9,6 +9,7 @@
 mod contest;
 mod input;
 mod jobs;
+mod launcher;
 mod ours;
 mod process;
 mod protocol;
@@ -32,6 +33,7 @@ use crate::report::{self, text};
 use contest::{Contest, Programs};
 use input::Source;
 use jobs::{Contender, Job};
+pub(crate) use launcher::{LaunchOptions, launch};
 pub(crate) use ours::{ChildOptions, run_child};
 
 const DEFAULT_RECORD: &str = "target/tensor-bench/scoreboard-large.json";
