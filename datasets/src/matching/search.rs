@@ -203,7 +203,8 @@ fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize
 /// It must fit in memory and, from 128 columns on, add at most a third to the f32 rows, plus 32 MiB. Otherwise each
 /// batch of queries packs the rows piece by piece.
 fn can_pack(rows: usize, dim: usize) -> bool {
-    let (rows, dim) = (rows as u64, dim as u64);
+    let rows = rows as u64;
+    let dim = dim as u64;
     let copy = rows.saturating_mul(68 * dim.div_ceil(64) + 60);
     let third = rows.saturating_mul(dim).saturating_mul(4) / 3;
     fits_in_memory(copy) && (dim < 128 || copy <= third + (32 << 20))

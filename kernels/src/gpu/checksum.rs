@@ -238,7 +238,8 @@ mod tests {
         ) {
             let (left, right) = (deltas(&rows), deltas(&others));
             let (left, right) = (CodedRows::Deltas(&left), CodedRows::Deltas(&right));
-            let (weights, mix) = (draw_weights(rows.len().max(others.len())), draw_mix());
+            let weights = draw_weights(rows.len().max(others.len()));
+            let mix = draw_mix();
             prop_assert_eq!(
                 of_rectangle(left, &DigitSums::of(right, &weights), mix), summed(left, right, false, &weights, mix)
             );
