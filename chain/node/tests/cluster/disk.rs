@@ -238,7 +238,10 @@ fn a_fault_in_one_of_three_costs_no_write() {
 /// A file system of a few megabytes that lasts as long as this, in which programs can be run.
 pub struct SmallDisk {
     holder: Child,
+    /// Where the test sees it.
     pub mounted: PathBuf,
+    /// Where the programs see it that run [`inside`](Self::inside).
+    pub mount_point: PathBuf,
 }
 
 impl SmallDisk {
@@ -257,7 +260,7 @@ impl SmallDisk {
             return None;
         };
         let mounted = PathBuf::from(format!("/proc/{}/root{}", holder.id(), at.display()));
-        Some(Self { holder, mounted })
+        Some(Self { holder, mounted, mount_point: at.to_owned() })
     }
 
     /// The program to start a node through so that it sees the file system.

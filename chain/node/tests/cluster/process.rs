@@ -15,6 +15,7 @@ use tensor_client::ClientConfig;
 use tensor_client::blocking::Node as Client;
 use tensor_tests::ports::reserve_address;
 
+use crate::disk::SmallDisk;
 use crate::proxy::Network;
 
 pub const TOKEN: &str = "a token for tests alone";
@@ -56,6 +57,15 @@ pub struct Node {
     /// What it says on stderr, and where this run's part of that begins.
     log: PathBuf,
     log_start: u64,
+    namespace: Option<Namespace>,
+}
+
+/// The mount namespace of a node on a [`SmallDisk`].
+struct Namespace {
+    /// The program that enters it.
+    enter: Vec<String>,
+    /// The data directory as the node sees it.
+    dir: PathBuf,
 }
 
 /// How a node exited.
@@ -241,14 +251,41 @@ impl Cluster {
         self.restart(node, &[], flags)
     }
 
+    /// Stops a node, moves its directory onto a disk, and starts it there. Later starts enter the disk's namespace by
+    /// themselves, and [`Node::dir`] stays a path that the test can open.
+    pub fn move_onto(&mut self, node: usize, disk: &SmallDisk) {
+        self.terminate(node);
+
+        let target = disk.mounted.join("node");
+        let moved = Command::new("mv").arg(&self.nodes[node].dir).arg(&target).status();
+        assert!(moved.unwrap().success());
+        self.nodes[node].dir = target;
+        self.nodes[node].namespace =
+            Some(Namespace { enter: disk.inside(), dir: disk.mount_point.join("node") });
+
+        self.start(node);
+    }
+
+    /// The command that starts a node again, by way of another program.
+    fn restart_command(&self, node: usize, through: &[String]) -> Command {
+        let Node { dir, peer, http, namespace, .. } = &self.nodes[node];
+        match namespace {
+            Some(Namespace { enter, dir }) => {
+                through_program(self.command(dir, peer, http), &[enter, through].concat())
+            }
+            None => through_program(self.command(dir, peer, http), through),
+        }
+    }
+
     fn restart(&mut self, node: usize, through: &[String], flags: &[String]) -> Result<(), Ended> {
         let Node { dir, id, peer, http, .. } = &self.nodes[node];
-        let mut command = through_program(self.command(dir, peer, http), through);
+        let mut command = self.restart_command(node, through);
         let advertised = self.network.advertised(node);
         command.args(advertised.iter().flat_map(|address| ["--advertise-peer", address]));
         let mut again = Node::launch(command.args(flags), dir, &self.log_of(node))?;
         assert_eq!((&again.id, &again.http), (id, http));
         again.peer.clone_from(peer);
+        again.namespace = self.nodes[node].namespace.take();
         self.network.is_run_by(node, again.pid());
         self.nodes[node] = again;
         Ok(())
@@ -256,9 +293,8 @@ impl Cluster {
 
     /// Starts a node again and kills it a moment later, wherever it is then.
     pub fn start_and_kill(&mut self, node: usize, moment: Duration) {
-        let Node { dir, peer, http, .. } = &self.nodes[node];
         let process =
-            self.command(dir, peer, http).stderr(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
+            self.restart_command(node, &[]).stderr(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
         thread::park_timeout(moment);
         assert_killed(process);
     }
@@ -388,6 +424,7 @@ impl Node {
             inquirer: None,
             log: log_path.to_owned(),
             log_start,
+            namespace: None,
         };
         let (mut said, mut lines) = (String::new(), BufReader::new(stdout));
         while !said.ends_with("}\n") {
