@@ -8,6 +8,7 @@ use crate::ledger::store::TensorStore;
 use crate::model::block::Block;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
+use crate::storage::log::LogError;
 use crate::storage::log::base::BaseRow;
 use crate::storage::tables::history::{self, LastWrites};
 use crate::storage::tables::position::OpPosition;
@@ -59,9 +60,18 @@ pub(crate) fn rows(
         }
         records.push(record);
     }
+
     for (height, numbers) in replaced {
         read_limits::check()?;
-        let block = store.block(height)?.ok_or(StoreError::Misplaced { height })?;
+        let block = match store.existing_block(height) {
+            // A deletion leaves no record, so a damaged block is not needed for it.
+            Err(StoreError::Log(LogError::Corrupt { .. } | LogError::Io { .. }))
+                if are_last_writes(store, numbers.iter().map(|&number| &writes[number]))? =>
+            {
+                continue;
+            }
+            block => block?,
+        };
         let operations: Vec<_> = block.transactions().zip(block.to_bytes_noting().1).collect();
         for number in numbers {
             let place = writes[number].1;
@@ -70,6 +80,7 @@ pub(crate) fn rows(
             records[number] = Record::of(operation, place, end);
         }
     }
+
     let row = move |((key, OpPosition { height, position }), record): ((String, _), Option<Record>)| {
         Ok(match (record, base.as_ref().filter(|base| height <= base.height())) {
             (_, Some(base)) => base.get(&key)?,
@@ -78,4 +89,17 @@ pub(crate) fn rows(
         })
     };
     Ok(writes.into_iter().zip(records).map(row).filter_map(Result::transpose))
+}
+
+/// Whether none of these keys has been written again. Those that had no record before this call were then deleted.
+fn are_last_writes<'w>(
+    store: &TensorStore,
+    writes: impl Iterator<Item = &'w (String, OpPosition)>,
+) -> Result<bool, StoreError> {
+    for (key, place) in writes {
+        if history::last_at(store.index(), key, Height(u64::MAX))? != Some(*place) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

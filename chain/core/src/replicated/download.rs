@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::chain::ReplicatedChain;
 use super::snapshot::SnapshotTip;
 use crate::error::ChainError;
+use crate::ledger::base::BaseSpec;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::log::{Base, HeldLog, LogError, PackedStart, SignedDigest};
@@ -71,11 +72,13 @@ impl ReplicatedChain {
         let progress = Arc::new(Mutex::new(Progress { offset: 0, last_read: Instant::now() }));
         lock(&self.downloads.0).retain(|other| other.strong_count() > 0);
         lock(&self.downloads.0).push(Arc::downgrade(&progress));
+
         let store = self.chain().store();
         if may_omit == MayOmit::Nothing {
             store.start_at(Height::GENESIS)?;
         }
-        let (log, log_len) = (store.log().ok_or(StoreError::NoLog)?, tip.log_len);
+        let log = store.log().ok_or(StoreError::NoLog)?;
+        let log_len = tip.log_len;
         let base = match may_omit == MayOmit::Damaged && !self.damage().is_empty() {
             true => Some(self.temporary_base(tip.height)?),
             false => store.base(),
@@ -83,6 +86,7 @@ impl ReplicatedChain {
         if base.as_ref().is_some_and(|base| base.block.end > log_len) {
             return Err(ChainError::refusal("snapshot".as_ref(), "the chain was pruned meanwhile; retry"));
         }
+
         let PackedStart { bytes, len, from } = PackedStart::new(log.params(), base.as_ref(), held, log_len);
         // The log of another chain may end in the middle of a block.
         let offset = if from < log_len { self.record_around(from)? } else { from };
@@ -99,13 +103,20 @@ impl ReplicatedChain {
     }
 
     /// Makes the base of a height from its live values. Its file has no name, so its space is free once it is dropped.
+    ///
+    /// It is the base of a horizon, which a restore makes it anyway. Any other has the recent deltas and additions,
+    /// and those are read from blocks that may be damaged.
     fn temporary_base(&self, height: Height) -> Result<Arc<Base>, ChainError> {
-        let (ledger, store, horizon) = (self.chain().ledger()?, self.chain().store(), self.chain().horizon());
-        let (_base_stays, path) = (self.hold_base(height, horizon)?, store.files()?.scratch_path());
-        let base = ledger.write_base(self.base_spec(height, horizon), &path, |base| {
+        let ledger = self.chain().ledger()?;
+        let store = ledger.store();
+        let _base_stays = self.hold_base(height, height)?;
+
+        let path = store.files()?.scratch_path();
+        let base = ledger.write_base(BaseSpec::of_horizon(height), &path, |base| {
             Ok(SignedDigest::sign(base.digest, store.identity()?))
         })?;
-        Ok(fs::remove_file(&path).map(|()| base).map_err(|error| LogError::io(&path, error))?)
+        fs::remove_file(&path).map_err(|error| LogError::io(&path, error))?;
+        Ok(base)
     }
 
     /// Whether a download has yet to read blocks below the base.
@@ -129,7 +140,8 @@ impl Read for Blocks {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.chunk.position() == self.chunk.get_ref().len() as u64 {
             let chain = self.chain.upgrade().ok_or_else(|| io::Error::other("the replica has stopped"))?;
-            let (records, mut bytes) = (chain.records().map_err(io::Error::other)?, Vec::new());
+            let records = chain.records().map_err(io::Error::other)?;
+            let mut bytes = Vec::new();
             let mut offset = lock(&self.progress).offset;
             while offset < self.end && bytes.len() < CHUNK_BYTES {
                 let record = chain.read_noting(&records, offset).map_err(io::Error::other)?;

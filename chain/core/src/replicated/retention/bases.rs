@@ -119,7 +119,7 @@ impl ReplicatedChain {
     }
 
     /// A base of a block from before an upgrade is the same before and after it, so all nodes agree on its bytes.
-    pub(in crate::replicated) fn base_spec(&self, height: Height, horizon: Height) -> BaseSpec {
+    fn base_spec(&self, height: Height, horizon: Height) -> BaseSpec {
         BaseSpec { height, horizon, window: self.window() }
     }
 

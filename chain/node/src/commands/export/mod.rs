@@ -169,7 +169,7 @@ fn write_chain(
     let is_wanted = |operation| kind != ExportKind::Vectors || operation == OperationName::Embed;
     state::read(
         writes,
-        (first.clamp(horizon, height), height),
+        first.clamp(horizon, height)..=height,
         is_wanted,
         |what, total| Progress::new(&config.local(), what, total),
         add,

@@ -2,9 +2,11 @@
 //!
 //! A block has many values, so blocks are read where they still exist, and the other keys one by one. The horizon may
 //! rise meanwhile. That only moves keys from the first way to the second, as long as it does not pass the height.
+//! A damaged block moves all remaining keys there, since a read by key needs only the live value.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
+use std::ops::RangeInclusive;
 
 use tensor_client::wire::OperationName;
 use tensor_tools::progress::Progress;
@@ -12,16 +14,19 @@ use tensor_tools::progress::Progress;
 use super::writes::{ReadError, Write, Writes};
 use crate::exit::Failure;
 
-/// Calls `take` with those of the last writes whose operation is wanted. `progress` starts a bar.
+/// Calls `take` with those of the last writes whose operation is wanted. `heights` go from the horizon to the
+/// exported state. `progress` starts a bar.
 pub(super) fn read(
     writes: &Writes<'_>,
-    (mut horizon, height): (u64, u64),
+    heights: RangeInclusive<u64>,
     is_wanted: impl Fn(OperationName) -> bool,
     progress: impl Fn(&'static str, usize) -> Progress,
     mut take: impl FnMut(Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
+    let (mut horizon, height) = heights.into_inner();
     let last = loop {
-        let (heights, mut last) = (horizon + 1..=height, HashMap::new());
+        let heights = horizon + 1..=height;
+        let mut last = HashMap::new();
         let read = writes.read(heights.clone(), false, &progress("reading", heights.count()), |write| {
             match write.operation {
                 OperationName::Delete => last.remove(&write.key),
@@ -31,10 +36,10 @@ pub(super) fn read(
         });
         match read {
             Ok(()) => break last,
-            Err(ReadError::Pruned { horizon: risen }) => horizon = risen,
-            Err(ReadError::Failed(failure)) => return Err(failure),
+            Err(error) => horizon = last_skipped_block(error, height)?,
         }
     };
+
     let mut by_key = if horizon == 0 { Vec::new() } else { writes.keys_at(height)? };
     by_key.retain(|key| !last.contains_key(key));
     let wanted = last.into_iter().filter(|(_, (_, operation))| is_wanted(*operation));
@@ -49,9 +54,24 @@ pub(super) fn read(
         let read = writes.read(heights, true, &bar, |write| {
             by_place.remove(&(write.height, write.position)).map_or(Ok(()), |_| take(write))
         });
-        let Err(ReadError::Pruned { horizon }) = read else { return Ok(read?) };
-        let above = by_place.split_off(&(horizon + 1, 0));
+        let Err(error) = read else { return Ok(()) };
+        let above = by_place.split_off(&(last_skipped_block(error, height)? + 1, 0));
         by_key = mem::replace(&mut by_place, above).into_values().collect();
+    }
+}
+
+/// The height up to which values are read by key after this error, in an export of the state at `height`.
+fn last_skipped_block(error: ReadError, height: u64) -> Result<u64, Failure> {
+    match error {
+        ReadError::Pruned { horizon } => Ok(horizon),
+        ReadError::Unreadable(failure) => {
+            tracing::warn!(
+                cause = failure.message(),
+                "cannot read a block: exporting the live values by key"
+            );
+            Ok(height)
+        }
+        ReadError::Failed(failure) => Err(failure),
     }
 }
 
@@ -88,7 +108,7 @@ mod tests {
             heights.push(write.height);
             Ok(())
         };
-        read(&writes, (0, HEIGHT), |_| true, |_, _| Progress::hidden(), take)?;
+        read(&writes, 0..=HEIGHT, |_| true, |_, _| Progress::hidden(), take)?;
         heights.sort_unstable();
         Ok(heights)
     }

@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation, TensorChain};
 use tensor_client::wire::{self, OperationName, Refused};
-use tensor_client::{Client, Ledger, LedgerError};
+use tensor_client::{Client, Ledger, LedgerError, LedgerErrorKind};
 use tensor_kernels::DeltaVector;
 use tensor_tools::progress::Progress;
 
@@ -36,6 +36,8 @@ pub(super) enum ReadError {
     Pruned {
         horizon: u64,
     },
+    /// A block is damaged, or its disk has failed.
+    Unreadable(Failure),
     Failed(Failure),
 }
 
@@ -43,6 +45,7 @@ impl From<LedgerError> for ReadError {
     fn from(error: LedgerError) -> Self {
         match error.refused() {
             Some(Refused::Pruned { horizon }) => Self::Pruned { horizon },
+            _ if error.kind() == LedgerErrorKind::Storage => Self::Unreadable(error.into()),
             _ => Self::Failed(error.into()),
         }
     }
@@ -52,7 +55,7 @@ impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Pruned { horizon } => Self::new(Exit::Failed, Refused::Pruned { horizon }),
-            ReadError::Failed(failure) => failure,
+            ReadError::Unreadable(failure) | ReadError::Failed(failure) => failure,
         }
     }
 }

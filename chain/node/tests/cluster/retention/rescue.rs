@@ -117,3 +117,74 @@ fn a_survivor_with_a_damaged_history_is_enough_to_rescue_the_live_data() {
         assert!(Cluster::restored(&file, setup()).run(&["get", "{alice}"]).as_bytes() == value(3));
     }
 }
+
+/// Runs a command whose arguments have no spaces.
+fn run(cluster: &Cluster, command: &str) -> Result<String, String> {
+    cluster.try_run(&Vec::from_iter(command.split(' ')))
+}
+
+/// The rows that an export gives, sorted.
+fn exported(cluster: &Cluster, what: &str) -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("rows.jsonl");
+    run(cluster, &format!("export {what} --out {}", file.display())).unwrap();
+
+    let mut rows = Vec::from_iter(fs::read_to_string(file).unwrap().lines().map(str::to_owned));
+    rows.sort();
+    rows
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_rescue_needs_no_delta_addition_or_deletion_from_a_damaged_block() {
+    // With three shards, the keys are in shard 2.
+    for (shards, shard, log) in [("1", 0, "blocks.log"), ("3", 2, "shards/2/blocks.log")] {
+        let cluster = Cluster::initialized_with(&["--shards", shards, "--dim", "2"], 1, setup());
+        run(&cluster, "collection create notes --dim 2").unwrap();
+        run(&cluster, "document put notes a --vector [1,0] --text east").unwrap();
+        run(&cluster, "add {alice}sum --vector [3,0]").unwrap();
+        run(&cluster, "put {alice}deleted old").unwrap();
+        let live = "intact".repeat(100);
+        let steps =
+            ["put", "{alice}job", "<value 00001>", "put", "{alice}live", &live, "delete", "{alice}deleted"];
+        cluster.run(&[&["tx", "--delta", "[1,0]"], &steps[..]].concat());
+        run(&cluster, "put {alice}job done").unwrap();
+        run(&cluster, "add {alice}sum --vector [0,4]").unwrap();
+        let state = format!("state --stale --shard {shard}");
+        let rows = exported(&cluster, &state);
+
+        flip_value(&cluster.nodes[0].dir.join(log), 1);
+        let dir = tempfile::tempdir().unwrap();
+        for backup in ["file", "folder/"].map(|name| dir.path().join(name)) {
+            cluster.run(&["snapshot", "save", "--stale", backup.to_str().unwrap()]);
+            let tip = verify(&backup, &["--shard", &shard.to_string()])["height"].as_u64().unwrap();
+
+            let mut restored = Cluster::restored(&backup, setup());
+            assert_eq!(exported(&restored, &state), rows);
+            assert!(exported(&restored, "documents --collection notes")[0].contains("east"));
+            restored.join();
+            assert_verdicts_from(&restored, tip);
+            restored.await_same_state();
+        }
+        assert_eq!(exported(&cluster, &state), rows);
+        assert!(exported(&cluster, "documents --collection notes")[0].contains("east"));
+    }
+}
+
+/// Transactions that began below the horizon are refused, and those that began there meet each other.
+fn assert_verdicts_from(cluster: &Cluster, horizon: u64) {
+    let delta = |key: &str, begin| {
+        run(cluster, &format!("tx put {{alice}}{key} 1 --delta [1,0] --begin-height {begin}"))
+    };
+    let add = |vector: &str, begin| {
+        run(cluster, &format!("add {{alice}}sum --vector {vector} --begin-height {begin}"))
+    };
+
+    for too_old in [delta("early", horizon - 1), add("[0,4]", horizon - 1)] {
+        assert!(too_old.as_ref().is_err_and(|said| said.contains("began")), "{too_old:?}");
+    }
+    delta("first", horizon).unwrap();
+    assert!(delta("second", horizon).unwrap_err().contains("conflict"));
+    add("[3,0]", horizon).unwrap();
+    assert!(add("[2,1]", horizon).unwrap_err().contains("conflict"));
+}
