@@ -270,6 +270,11 @@ impl SmallDisk {
         words.map(str::to_owned).into()
     }
 
+    pub fn size_kib(&self) -> u64 {
+        let disk = rustix::fs::statvfs(&self.mounted).unwrap();
+        disk.f_blocks * disk.f_frsize / 1024
+    }
+
     /// Takes room until this many kibibytes are left.
     pub fn fill(&self, left_kib: u64) {
         let disk = rustix::fs::statvfs(&self.mounted).unwrap();

@@ -22,7 +22,7 @@ pub const TOKEN: &str = "a token for tests alone";
 /// Pause between two looks at a condition: the nodes need the processors.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(5);
 /// How long anything may take here. Two busy cores have to serve three nodes.
-const DEADLINE: Duration = Duration::from_secs(60);
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// What the nodes of a cluster have in common.
 #[derive(Clone, Default)]
@@ -277,13 +277,28 @@ impl Cluster {
         }
     }
 
+    /// Empties the directory of a stopped node that has been removed, and has it join as a learner with a new id.
+    pub fn rejoin_empty(&mut self, node: usize) {
+        std::fs::remove_dir_all(&self.nodes[node].dir).unwrap();
+        let ticket = self.run(&["cluster", "ticket"]);
+        self.relaunch(node, &[], &["--join".to_owned(), ticket.trim().to_owned()]).unwrap();
+    }
+
     fn restart(&mut self, node: usize, through: &[String], flags: &[String]) -> Result<(), Ended> {
-        let Node { dir, id, peer, http, .. } = &self.nodes[node];
+        let id = self.nodes[node].id.clone();
+        self.relaunch(node, through, flags)?;
+        assert_eq!(self.nodes[node].id, id);
+        Ok(())
+    }
+
+    /// Starts a process with the directory and the addresses of a stopped node.
+    fn relaunch(&mut self, node: usize, through: &[String], flags: &[String]) -> Result<(), Ended> {
+        let Node { dir, peer, http, .. } = &self.nodes[node];
         let mut command = self.restart_command(node, through);
         let advertised = self.network.advertised(node);
         command.args(advertised.iter().flat_map(|address| ["--advertise-peer", address]));
         let mut again = Node::launch(command.args(flags), dir, &self.log_of(node))?;
-        assert_eq!((&again.id, &again.http), (id, http));
+        assert_eq!(&again.http, http);
         again.peer.clone_from(peer);
         again.namespace = self.nodes[node].namespace.take();
         self.network.is_run_by(node, again.pid());

@@ -57,6 +57,17 @@ impl Model {
         among[self.below(among.len() as u64) as usize].clone()
     }
 
+    pub fn one_in(&mut self, cases: u64) -> bool {
+        self.below(cases) == 0
+    }
+
+    pub fn shuffled<T, const N: usize>(&mut self, mut items: [T; N]) -> [T; N] {
+        for last in (1..N).rev() {
+            items.swap(last, self.below(last as u64 + 1) as usize);
+        }
+        items
+    }
+
     pub fn new_path(&mut self, name: &str) -> String {
         self.names += 1;
         format!("{}/{name}-{}", self.dir.path().display(), self.names)
@@ -64,7 +75,8 @@ impl Model {
 
     /// Draws a put or a deletion, and applies it to the values. Short values live in the index, and long ones do not.
     pub fn write(&mut self) -> (String, Option<String>) {
-        let (key, len) = (format!("key-{}", self.below(8)), self.pick(&[0, 1, 40, 40]));
+        let key = format!("key-{}", self.below(8));
+        let len = self.pick(&[0, 1, 40, 40]);
         let value = (len > 0).then(|| format!("<{}>", self.below(1_000_000)).repeat(len));
         self.values.remove(&key);
         self.values.extend(value.clone().map(|value| (key.clone(), value)));
@@ -88,7 +100,12 @@ impl Model {
 
     /// Draws a backup to go on from, and takes its values.
     pub fn go_back(&mut self) -> Option<PathBuf> {
-        let (path, values) = self.pick(&Some(self.sound_backups()).filter(|sound| !sound.is_empty())?);
+        let sound = self.sound_backups();
+        if sound.is_empty() {
+            return None;
+        }
+
+        let (path, values) = self.pick(&sound);
         self.values = values;
         self.steps.push(format!("go on from {}", path.display()));
         Some(path)
@@ -110,7 +127,8 @@ impl Model {
         }
         let file = self.pick(&files);
         let len = file.metadata().unwrap().len();
-        let (near, anywhere) = (self.below(16), self.below(len));
+        let near = self.below(16);
+        let anywhere = self.below(len);
         let position = self.pick(&[near, len - 1 - near, anywhere, anywhere]);
         self.steps.push(format!("flip byte {position} of {len} in {}", file.display()));
         flip(&file, position);
