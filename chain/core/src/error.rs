@@ -69,7 +69,7 @@ pub enum ChainError {
     #[error(transparent)]
     CodebookError(#[from] CodebookError),
     /// Data could not be read or written. After a failed commit, its outcome is unknown and further writes are refused
-    /// until the chain is reopened.
+    /// until the chain is reopened. After a full disk they succeed again once there is room.
     #[error("{}", .0.history().map_or_else(|| format!("storage: {}", .0), |missing| missing.to_string()))]
     StorageError(Arc<StoreError>),
     /// `max_txs_per_block` is out of range.
@@ -99,6 +99,10 @@ impl ChainError {
     pub(crate) fn refusal(path: &Path, why: &str) -> Self {
         LogError::Io { file: path.to_owned(), source: io::Error::new(io::ErrorKind::InvalidInput, why) }
             .into()
+    }
+
+    pub(crate) fn is_disk_full(&self) -> bool {
+        matches!(self, Self::StorageError(error) if error.is_disk_full())
     }
 
     /// The cause, if a read failed because the chain does not hold that part of its history.

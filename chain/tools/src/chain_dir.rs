@@ -85,7 +85,14 @@ pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
     } else if let Some(refusal) = key_refusal(dir) {
         notice::warning(config, format_args!("{refusal}. Reading without it, with an index in memory"));
     } else {
-        return open(config);
+        match open(config) {
+            // Recovery after a crash may need room, such as for the copy of a torn tail.
+            Err(failure) if failure.exit() == Exit::NoSpace => {
+                let cause = failure.message().unwrap_or_default();
+                notice::warning(config, format_args!("{cause}. Reading with an index in memory"));
+            }
+            opened => return opened,
+        }
     }
     let kernels = device::open(config)?;
     chain_in(TensorStore::open_read_only(dir)?, kernels, None)
@@ -130,7 +137,8 @@ fn chain_in(store: TensorStore, kernels: Kernels, dim: Option<NonZeroU32>) -> Re
 
 /// Locks the data directory, waiting up to the configured timeout.
 fn lock(config: &Config) -> Result<DataDir, Failure> {
-    let (dir, timeout) = (&config.data_dir, config.lock_timeout);
+    let dir = &config.data_dir;
+    let timeout = config.lock_timeout;
     let locked = match DataDir::open_timeout(dir, timeout.min(QUIET_WAIT)) {
         Err(DirError::Locked { .. }) if timeout > QUIET_WAIT => {
             let dir_name = dir.display();

@@ -28,7 +28,7 @@ impl TensorChain {
     }
 
     /// Commits independent changesets in order and in as few blocks as possible, and returns the outcome of each. A
-    /// rejected changeset does not stop the later ones.
+    /// rejected changeset does not stop the later ones, but a full disk does.
     ///
     /// # Errors
     /// The chain is not initialized or belongs to a cluster, or a changeset has more operations than the configured
@@ -51,7 +51,8 @@ impl TensorChain {
         changesets: &[Changeset],
     ) -> Result<Vec<Result<Commit, CommitError>>, ChainError> {
         self.refuse_replicated()?;
-        let (ledger, limit) = (self.ledger()?, self.config.max_txs_per_block);
+        let ledger = self.ledger()?;
+        let limit = self.config.max_txs_per_block;
         if let Some(got) = changesets.iter().map(|each| each.transactions().len()).find(|&got| got > limit) {
             return Err(TransactionFailure::TooManyOperations { got, limit }.into());
         }
@@ -69,6 +70,15 @@ impl TensorChain {
                         outcomes.resize(waiting.len(), Err(error.into()));
                         return Ok(outcomes);
                     }
+                }
+
+                // A smaller block might still fit, and would leave a gap in an import.
+                if let Some(Err(CommitError::Failed(error))) = outcomes.last()
+                    && error.is_disk_full()
+                {
+                    let failure = Err(error.clone().into());
+                    outcomes.resize(waiting.len(), failure);
+                    return Ok(outcomes);
                 }
             }
             outcomes.extend(refusal.map(|refusal| Err(refusal.into())));

@@ -11,6 +11,7 @@ pub(crate) mod recovery;
 mod retention;
 pub(crate) mod store;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tensor_kernels::KernelError;
@@ -60,6 +61,10 @@ pub(crate) struct Ledger {
     failure: Mutex<Option<ChainError>>,
     /// What everyone else sees: moves when a block and its effects can be read.
     tip: RwLock<Tip>,
+    /// The last measured size of the head's deltas, for readers that must not wait for `head`.
+    delta_window_bytes: AtomicU64,
+    /// The height of the tip when the chain was opened.
+    opened_at: Height,
     values: ValueCache,
     /// Held while a base is made or replaced; taken before `head`.
     base_changes: Mutex<()>,
@@ -81,10 +86,12 @@ impl Ledger {
             worker: BackgroundWorker::default(),
             limits,
             clock,
+            opened_at: head.tip.height,
             head: Mutex::new(head),
             next_in_line: Mutex::default(),
             failure: Mutex::default(),
             tip,
+            delta_window_bytes: AtomicU64::default(),
             values,
             base_changes: Mutex::default(),
         }
@@ -263,8 +270,9 @@ impl Ledger {
         changesets: &[Changeset],
     ) -> Result<impl FnOnce() -> Result<Summary, KernelError> + use<>, IdentityError> {
         let timestamp_ms = self.clock.now_ms().max(head.tip.timestamp_ms);
-        let (identity, rules, own) =
-            (Arc::clone(self.store.shared_identity()?), Arc::clone(&self.rules), changesets.to_vec());
+        let identity = Arc::clone(self.store.shared_identity()?);
+        let rules = Arc::clone(&self.rules);
+        let own = changesets.to_vec();
         let summary = Arc::new(LazyLock::new(move || {
             Summary::of(
                 &rules,
@@ -279,7 +287,7 @@ impl Ledger {
     }
 
     /// Writes a block to log and index, and shows it. Where that fails, the log may hold the block or not: no other is
-    /// written until the chain is opened again.
+    /// written until the chain is opened again. A block that met a full disk is not in the log, so others may follow.
     fn write_block(
         &self,
         head: &mut Head,
@@ -291,7 +299,7 @@ impl Ledger {
         let raised = self.store.raise_format(format_of_block(&block));
         let written =
             raised.and_then(|()| self.store.append(&block, &bytes, tip, ops)).map_err(ChainError::from);
-        *self.lock_failure() = written.as_ref().err().cloned();
+        *self.lock_failure() = written.as_ref().err().filter(|error| !error.is_disk_full()).cloned();
         written?;
         self.advance(head, &block, tip, tree);
         Ok(CommitReceipt { height: tip.height, hash: tip.hash })
@@ -301,10 +309,36 @@ impl Ledger {
     pub(crate) fn advance(&self, head: &mut Head, block: &Block, tip: Tip, tree: StateTree) {
         head.advance(block, tip, tree);
         *self.tip.write().unwrap_or_else(PoisonError::into_inner) = tip;
+        if block.has_supplied_delta() {
+            self.measure_delta_window(head);
+        }
+    }
+
+    /// The memory of the recent deltas. While the head is busy, this is the last measurement.
+    pub(crate) fn delta_window_bytes(&self) -> u64 {
+        if let Ok(head) = self.head.try_lock() {
+            self.measure_delta_window(&head);
+        }
+        self.delta_window_bytes.load(Ordering::Relaxed)
+    }
+
+    fn measure_delta_window(&self, head: &Head) {
+        self.delta_window_bytes.store(head.deltas.window().bytes() as u64, Ordering::Relaxed);
     }
 
     /// Leaves the store in good order. Nothing is being written then.
     pub(crate) fn close(&self) -> Result<(), ChainError> {
+        let was_only_read = !self.store.is_led() && self.tip().height == self.opened_at;
+        match self.save_and_close() {
+            Err(error) if was_only_read && error.is_disk_full() => {
+                tracing::warn!(%error, "the chain is unchanged, but was not closed cleanly");
+                Ok(())
+            }
+            closed => closed,
+        }
+    }
+
+    fn save_and_close(&self) -> Result<(), ChainError> {
         let mut head = self.writable_head()?;
         if head.tree.is_some() {
             self.store.save_tree(&mut head)?;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::primitives::atomic_io::AtomicIoError;
 use crate::primitives::encoding::DecodeError;
 use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::{BlockHash, Height};
@@ -129,5 +130,37 @@ impl StoreError {
     pub(crate) fn history(&self) -> Option<MissingHistory> {
         let Self::Log(LogError::Io { source, .. }) = self else { return None };
         source.get_ref()?.downcast_ref().copied()
+    }
+
+    /// Whether a write met a full disk. A failed sync does not count, whatever its cause.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        match self {
+            Self::Log(LogError::NoSpace { .. }) | Self::Index(IndexError::NoSpace(_)) => true,
+            Self::Dir(DirError::Io { source: AtomicIoError::Io(error), .. }) => {
+                matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+            }
+            _ => false,
+        }
+    }
+
+    /// The I/O error behind this one, if any.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn io_error(&self) -> Option<&io::Error> {
+        match self {
+            Self::Log(
+                LogError::NoSpace { source, .. }
+                | LogError::Fsync { source, .. }
+                | LogError::Io { source, .. },
+            ) => Some(source),
+            Self::Dir(DirError::Io { source, .. }) | Self::Identity(IdentityError::Io { source, .. }) => {
+                match source {
+                    AtomicIoError::Io(error) | AtomicIoError::Fsync(error) => Some(error),
+                    AtomicIoError::NoParentDir(_) => None,
+                }
+            }
+            Self::Index(error) => error.io_error(),
+            _ => None,
+        }
     }
 }

@@ -9,7 +9,7 @@ mod tree;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use behind_log::Log;
@@ -28,7 +28,7 @@ use crate::primitives::identity::{Identity, IdentityError};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::{DataDir, SEGMENTS_FORMAT, VECTORS};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, Keyspace, MemoryIndex};
+use crate::storage::index::{Index, IndexError, IndexOp, Keyspace, MemoryIndex};
 use crate::storage::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
 use crate::storage::quarantine::{self, Divergence};
 use crate::storage::tables::state::State;
@@ -49,6 +49,8 @@ pub struct TensorStore {
     log: Log,
     torn_tail: Option<TornTail>,
     index: Box<dyn Index>,
+    /// Whether the index holds changes in memory that it had no room to flush.
+    is_flush_overdue: AtomicBool,
     source: Source,
     /// The number of stores that divide the memory budgets.
     memory_shares: usize,
@@ -84,12 +86,12 @@ impl TensorStore {
 
     /// As [`new`](Self::new), over a particular index.
     pub(crate) fn in_memory(index: Box<dyn Index>) -> Self {
-        let (identity, log) = (OnceLock::new(), Log::default());
         Self {
-            identity,
-            log,
+            identity: OnceLock::new(),
+            log: Log::default(),
             torn_tail: None,
             index,
+            is_flush_overdue: AtomicBool::new(false),
             source: Source::Commits,
             memory_shares: 1,
             horizon: AtomicU64::new(0),
@@ -238,6 +240,12 @@ impl TensorStore {
         tip: Tip,
         effects: Vec<IndexOp>,
     ) -> Result<(), StoreError> {
+        // Backpressure, at the last point where a block can be refused without a trace.
+        if self.is_flush_overdue.load(Ordering::Relaxed) {
+            self.index.flush()?;
+            self.is_flush_overdue.store(false, Ordering::Relaxed);
+        }
+
         let offset = self.log_with_room()?.append(tip.height, bytes)?;
         self.write_effects(block, tip, offset, effects)
     }
@@ -307,7 +315,14 @@ impl TensorStore {
 
     /// Writes to the index alone.
     pub(crate) fn write(&self, ops: Vec<IndexOp>) -> Result<(), StoreError> {
-        Ok(self.index.write(ops)?)
+        match self.index.write(ops) {
+            // The buffer has the changes, and the next commit needs the room. A node cannot refuse entries, and stops.
+            Err(IndexError::NoSpace(_)) if !self.is_led() => {
+                self.is_flush_overdue.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            written => Ok(written?),
+        }
     }
 
     /// Removes all entries of a space, many at a time.
@@ -353,7 +368,7 @@ impl TensorStore {
         drop(last);
         effects.push(blocks::put(tip.height, row));
         effects.extend(tip::put(tip, offset));
-        Ok(self.index.write(effects)?)
+        self.write(effects)
     }
 
     /// The block at a height, if there is one.

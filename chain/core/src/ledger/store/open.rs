@@ -103,7 +103,13 @@ impl TensorStore {
     fn open_in(dir: DataDir, is_led: bool, options: &StoreOptions) -> Result<Self, StoreError> {
         let shares = options.memory_shares;
         Self::open_over(dir, is_led, options, |dir, log| {
-            let index = open_index(dir, shares)?;
+            let index = match open_index(dir, shares) {
+                Err(error @ IndexError::NoSpace(_)) if !is_led => {
+                    tracing::warn!("{error}: using an index in memory until the chain is opened again");
+                    return Ok(Box::new(MemoryIndex::new()));
+                }
+                index => index?,
+            };
             Ok(match is_led {
                 true => Box::new(
                     BufferedIndex::new(BehindLog { index: Box::new(index), log }).with_memory_shares(shares),
@@ -149,6 +155,7 @@ impl TensorStore {
             log,
             torn_tail,
             index,
+            is_flush_overdue: false.into(),
             source,
             memory_shares: options.memory_shares,
             horizon: 0.into(),

@@ -3,14 +3,18 @@
 //! The block log is the source of truth and the index may lag behind it, so the index need not be written for each
 //! block. Records that change with every block, such as the tip, are then written once instead of a hundred times. Each
 //! flush is one atomic batch, so the underlying index is always at a block boundary. A background thread flushes while
-//! the next writes are buffered.
+//! the next writes are buffered. Reads merge the buffers with the underlying index and never flush, so they work on a
+//! full disk.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use super::sorted_runs::Merge;
 use super::write_buffer::WriteBuffer;
 use super::{Entries, Entry, Index, IndexError, IndexOp, Keep, KeyRange, Keyspace, Lookup, Visit, bounds};
 use crate::storage::thresholds::StorageThresholds;
@@ -18,6 +22,8 @@ use crate::storage::thresholds::StorageThresholds;
 /// Age at which the next write flushes the buffer, however small it is. After a crash, the index can reveal lost blocks
 /// only if it knows them.
 const FLUSH_AGE: Duration = Duration::from_secs(10);
+/// How long writes start no flush after one has met a full disk.
+const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 // The following are small in unit tests, so that they trigger flushes.
 
@@ -26,7 +32,7 @@ const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
 /// From this many changes in one write, such as a saved state tree, collecting them takes too long to block readers.
 const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
 
-/// An [`Index`] over another one.
+/// An [`Index`] over another one. A write whose flush fails returns that error, but its changes stay in the buffer.
 #[derive(Debug)]
 pub(crate) struct BufferedIndex<I: Index + 'static> {
     below: Arc<I>,
@@ -34,6 +40,8 @@ pub(crate) struct BufferedIndex<I: Index + 'static> {
     pending: RwLock<Pending>,
     /// Whether the flush thread has the older buffer. Held by whoever starts a flush; taken before `pending`.
     in_flight: Mutex<bool>,
+    /// How often the newest buffer has become the older one. Changed while `pending` is locked.
+    turnovers: AtomicU64,
     flush_thread: Option<FlushThread>,
     /// See [`FLUSH_AGE`].
     flush_age: Duration,
@@ -50,6 +58,8 @@ struct Pending {
     older: Arc<WriteBuffer>,
     /// How often changes have left for good. While it stays the same, all that the index below lacked is still here.
     generation: u64,
+    /// When the last flush met a full disk, if it did.
+    full_at: Option<Instant>,
 }
 
 /// The thread that flushes buffers, one at a time. A single long-lived thread, because memory that many threads
@@ -95,6 +105,10 @@ impl FlushThread {
 impl Pending {
     /// Whether the newest buffer should be flushed. The older one is shared for as long as it is being written.
     fn is_due(&self, flush_age: Duration, shares: usize) -> bool {
+        if self.full_at.is_some_and(|at| at.elapsed() < FULL_DISK_PAUSE) {
+            return false;
+        }
+
         let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
         // Enough for a table on disk, which is the cheapest write path.
         let is_worth_it = self.newest.bytes()
@@ -119,14 +133,22 @@ impl<I: Index + 'static> BufferedIndex<I> {
     /// Collects the writes to an index.
     pub(crate) fn new(below: I) -> Self {
         let mut index = Self::deterministic(below);
-        (index.flush_thread, index.flush_age) = (FlushThread::start(Arc::clone(&index.below)), FLUSH_AGE);
+        index.flush_thread = FlushThread::start(Arc::clone(&index.below));
+        index.flush_age = FLUSH_AGE;
         index
     }
 
     /// An index whose flushes depend only on the writes: the writer flushes, and there is no age limit.
     pub(crate) fn deterministic(below: I) -> Self {
-        let (below, pending, in_flight) = (Arc::new(below), RwLock::default(), Mutex::default());
-        Self { below, pending, in_flight, flush_thread: None, flush_age: Duration::MAX, memory_shares: 1 }
+        Self {
+            below: Arc::new(below),
+            pending: RwLock::default(),
+            in_flight: Mutex::default(),
+            turnovers: AtomicU64::new(0),
+            flush_thread: None,
+            flush_age: Duration::MAX,
+            memory_shares: 1,
+        }
     }
 
     pub(crate) const fn with_memory_shares(mut self, shares: usize) -> Self {
@@ -150,17 +172,17 @@ impl<I: Index + 'static> BufferedIndex<I> {
 
     /// Returns when the older buffer is flushed. On failure it is kept and flushed again later.
     fn settle(&self, in_flight: &mut bool) -> Result<(), IndexError> {
-        let were = std::mem::take(in_flight);
-        match self.flush_thread.as_ref().filter(|_| were).and_then(FlushThread::result) {
-            Some(written) => written?,
-            None => {
-                let older = Arc::clone(&self.read().older);
-                if older.bytes() > 0 {
-                    self.below.write_sorted(&mut older.sorted())?;
-                }
-            }
-        }
+        let was_sent = std::mem::take(in_flight);
+        let result = self.flush_thread.as_ref().filter(|_| was_sent).and_then(FlushThread::result);
+        let written = match result.unwrap_or_else(|| self.write_older()) {
+            // The flush thread may have failed long ago.
+            Err(error) if error.is_recoverable() => self.write_older(),
+            written => written,
+        };
+
         let mut pending = self.modify();
+        pending.full_at = matches!(written, Err(IndexError::NoSpace(_))).then(Instant::now);
+        written?;
         let settled = std::mem::take(&mut pending.older);
         pending.generation += 1;
         drop(pending);
@@ -168,11 +190,20 @@ impl<I: Index + 'static> BufferedIndex<I> {
         Ok(())
     }
 
+    fn write_older(&self) -> Result<(), IndexError> {
+        let older = Arc::clone(&self.read().older);
+        if older.bytes() == 0 {
+            return Ok(());
+        }
+        self.below.write_sorted(&mut older.sorted())
+    }
+
     /// Makes the newest changes the older ones, once those have settled.
     fn turn_over(&self) {
         let mut pending = self.modify();
         pending.older = Arc::new(std::mem::take(&mut pending.newest));
         pending.since = None;
+        self.turnovers.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Returns when the index below has everything that was written before.
@@ -189,6 +220,24 @@ impl<I: Index + 'static> BufferedIndex<I> {
         *in_flight =
             self.flush_thread.as_ref().is_some_and(|flush_thread| flush_thread.buffers.send(buffer).is_ok());
         if *in_flight { Ok(()) } else { self.settle(in_flight) }
+    }
+
+    /// Like [`Lookup::last`], in time proportional to the keys with the prefix.
+    fn last_by_scan(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
+        let mut last = None;
+        self.scan(space, prefix, None, &mut |key, value| {
+            if at_most.is_some_and(|at_most| key > at_most) {
+                return ControlFlow::Break(());
+            }
+            last = Some((key.to_vec(), value.to_vec()));
+            ControlFlow::Continue(())
+        })?;
+        Ok(last)
     }
 }
 
@@ -218,8 +267,7 @@ impl<I: Index + 'static> Lookup for BufferedIndex<I> {
         if below.as_ref().is_some_and(|(key, _)| pending.change(space, key) == Some(None)) {
             // What was last below has been removed, and which one comes before it only the index below knows.
             drop(pending);
-            self.settle_all()?;
-            return self.below.last(space, prefix, at_most);
+            return self.last_by_scan(space, prefix, at_most);
         }
         // Of the same key the pending value is the newer one.
         Ok(match (pending.last(space, range), below) {
@@ -237,13 +285,40 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
     ) -> Result<(), IndexError> {
-        // Flush first: scans are rare interactive queries, so they pay instead of the writes.
-        self.settle_all()?;
-        self.below.scan(space, prefix, from, visit)
+        loop {
+            let pending = self.read();
+            let turnovers = self.turnovers.load(Ordering::SeqCst);
+            let mut runs = pending.newest.runs(space);
+            runs.extend(pending.older.runs(space));
+            drop(pending);
+
+            // The index below takes its snapshot a moment later. After a turnover in between, it could hold changes
+            // that are newer than the runs. This is decided once, before anything is visited.
+            let mut verdict = None;
+            let mut is_consistent =
+                || *verdict.get_or_insert_with(|| self.turnovers.load(Ordering::SeqCst) == turnovers);
+
+            let mut merge = Merge::new(&runs, prefix, from);
+            let mut flow = ControlFlow::Continue(());
+            self.below.scan(space, prefix, from, &mut |key, value| {
+                if !is_consistent() {
+                    return ControlFlow::Break(());
+                }
+                flow = merge.visit_through(key, value, visit);
+                flow
+            })?;
+            if !is_consistent() {
+                continue;
+            }
+
+            if flow.is_continue() {
+                merge.visit_rest(visit);
+            }
+            return Ok(());
+        }
     }
 
     fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
-        // A snapshot calls this between two blocks, so it does not flush first.
         let pending = self.read();
         let mut changes = BTreeMap::new();
         for (key, value) in pending.older.changes(space).chain(pending.newest.changes(space)) {
@@ -324,8 +399,6 @@ impl<I: Index + 'static> Drop for BufferedIndex<I> {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::ControlFlow;
-    use std::sync::atomic::Ordering;
     use std::sync::mpsc;
     use std::time::{Duration, Instant};
 
@@ -414,13 +487,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_waits_while_a_question_has_everything_written() {
+    fn nobody_else_waits_while_everything_is_flushed() {
         let probe = Arc::new(IndexProbe::default());
         let index = BufferedIndex::new(Arc::clone(&probe));
         index.write(vec![put(b"a", 1)]).unwrap();
         thread::scope(|scope| {
             let _held = probe.hold_writes.lock().unwrap();
-            scope.spawn(|| index.scan(SPACE, b"", None, &mut |_, _| ControlFlow::Break(())).unwrap());
+            scope.spawn(|| index.flush().unwrap());
             let (told, answer) = mpsc::channel();
             let index = &index;
             scope.spawn(move || {
@@ -498,5 +571,27 @@ mod tests {
         probe.fail_writes.store(false, Ordering::Relaxed);
         index.flush().unwrap();
         assert_eq!(probe.entries(SPACE).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn a_scan_writes_nothing_and_does_not_see_later_writes() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1), put(b"c", 1), put(b"d", 1)]).unwrap();
+        index.flush().unwrap();
+        probe.fail_writes.store(true, Ordering::Relaxed);
+        index.write(vec![put(b"b", 2), put(b"c", 2), IndexOp::delete(SPACE, b"d".to_vec())]).unwrap();
+        assert_eq!(last_key(&index), Some(b"c".to_vec()));
+
+        for expected in [[1, 2, 2], [1, 2, 3]] {
+            let mut lens = Vec::new();
+            let mut visit = |_: &[u8], value: &[u8]| {
+                index.write(vec![put(b"c", 3)]).unwrap();
+                lens.push(value.len());
+                ControlFlow::Continue(())
+            };
+            index.scan(SPACE, b"", None, &mut visit).unwrap();
+            assert_eq!(lens, expected);
+        }
     }
 }

@@ -6,25 +6,28 @@
 //!
 //! A short batch goes through the journal and the memtable, unsynced. A long batch is already sorted and is ingested
 //! directly as a table. That costs a few syncs, but saves the journal write and skip list insertion for each entry.
+//!
+//! After a full disk, fjall refuses its journal for good, and its worker ends without telling why. All batches then
+//! become tables until the database is reopened. The first takes the memtable along, so nothing relies on a file whose
+//! write or sync has failed.
 
-use std::fs;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::panic::{self, AssertUnwindSafe};
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fjall::compaction::Leveled;
 use fjall::config::{CompressionPolicy, PartitioningPolicy};
 use fjall::{
-    AbstractTree, CompressionType, Iter, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch,
-    PersistMode, Readable, Slice,
+    AbstractTree, CompressionType, Iter, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode,
+    Readable, Slice,
 };
 
+use super::error::classify;
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{IndexError, KeyRange};
 use crate::primitives::atomic_io::sync_dir;
-use crate::primitives::platform;
 use crate::storage::thresholds::StorageThresholds;
 
 /// The directory of fjall's files, and its name while they are removed.
@@ -32,6 +35,11 @@ const FILES: &str = "fjall";
 const DROPPED: &str = "dropped";
 /// The file beside it with their [checksums](seal).
 const SEAL: &str = "SEAL";
+/// The temporary file that tests for free space.
+const PROBE: &str = "probe";
+/// The space that a recovery asks for besides that of the memtables, and for each change of its batch.
+const PROBE_BYTES: u64 = 64 << 10;
+const PROBE_BYTES_PER_CHANGE: u64 = 64;
 
 /// Bytes of journal before old parts are dropped: the least that fjall allows.
 const JOURNAL_BYTES: u64 = 64 << 20;
@@ -57,9 +65,33 @@ pub(super) const LAST_KEY: [u8; 1] = [0xff];
 /// A key, and its value unless it is removed.
 pub(super) type Stored = (Slice, Option<Slice>);
 
+/// Which writes a database takes.
+enum Mode {
+    Normal,
+    /// The journal or the worker is out of use. Some entries may be only in the memtables.
+    Interrupted,
+    /// Since then all entries have been written to tables, so the database can be reopened without its journal.
+    TablesOnly,
+    /// A write failed for another reason than a full disk. It may be on disk or not, so nothing is written after it.
+    Failed(IndexError),
+}
+
+impl Mode {
+    /// Moves to the mode that follows a failed write.
+    fn note(&mut self, error: &IndexError) {
+        if !error.is_recoverable() {
+            *self = Self::Failed(error.repeated());
+        } else if matches!(self, Self::Normal) {
+            tracing::warn!(%error, "the index keeps its changes in memory until they can be written");
+            *self = Self::Interrupted;
+        }
+    }
+}
+
 pub(super) struct Database {
-    /// Whether a table could not be written. It may be on disk or not, so nothing is written after it.
-    is_poisoned: AtomicBool,
+    dir: PathBuf,
+    /// Locked during each write and sync.
+    mode: Mutex<Mode>,
     // Dropped in this order: the files are sealed when fjall is through with them.
     entries: Keyspace,
     db: fjall::Database,
@@ -82,7 +114,10 @@ impl Database {
 
     fn open_as_it_is(dir: &Path, shares: usize) -> Result<Self, IndexError> {
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
-        let (files, seal) = (dir.join(FILES), dir.join(SEAL));
+        unless_absent(fs::remove_file(dir.join(PROBE)))?;
+
+        let files = dir.join(FILES);
+        let seal = dir.join(SEAL);
         match seal::check(&files, &seal).map_err(classify)? {
             Verdict::Broken => return Err(IndexError::NotAsClosed),
             Verdict::Intact => seal::remove(&seal).map_err(classify)?,
@@ -106,7 +141,13 @@ impl Database {
                 .index_block_partitioning_policy(PartitioningPolicy::all(true))
         };
         let entries = db.keyspace("entries", options).map_err(classify)?;
-        Ok(Self { is_poisoned: AtomicBool::new(false), entries, db, seal: SealOnDrop::new(files, seal) })
+        Ok(Self {
+            dir: dir.to_owned(),
+            mode: Mutex::new(Mode::Normal),
+            entries,
+            db,
+            seal: SealOnDrop::new(files, seal),
+        })
     }
 
     /// Removes what is in a directory, readable or not, and makes an empty one there.
@@ -145,16 +186,92 @@ impl Database {
         &self,
         changes: impl Iterator<Item = Result<Stored, IndexError>>,
     ) -> Result<(), IndexError> {
-        if self.is_poisoned.load(Ordering::Relaxed) {
-            return Err(classify(fjall::Error::Poisoned));
+        let mut mode = self.writable_mode()?;
+        if !matches!(*mode, Mode::Normal) {
+            return self.write_without_journal(&mut mode, changes);
         }
-        if self.is_long(changes.size_hint().0, StorageThresholds::get())
-            && self.entries.l0_table_count() < MOST_UNMERGED_TABLES
+
+        let is_table = self.is_long(changes.size_hint().0, StorageThresholds::get())
+            && self.entries.l0_table_count() < MOST_UNMERGED_TABLES;
+        let written = if is_table { self.write_table(changes) } else { self.write_journal(changes) };
+        // A short batch with invalid changes has touched no file.
+        if let Err(error) = &written
+            && (is_table || error.io_error().is_some())
         {
-            self.write_table(changes).inspect_err(|_| self.is_poisoned.store(true, Ordering::Relaxed))
-        } else {
-            self.write_journal(changes)
+            mode.note(error);
         }
+        written
+    }
+
+    /// Makes everything durable that was written so far.
+    pub(super) fn sync(&self) -> Result<(), IndexError> {
+        let mut mode = self.writable_mode()?;
+        if matches!(*mode, Mode::Normal) {
+            match self.sync_journal().inspect_err(|error| mode.note(error)) {
+                Err(error) if error.is_recoverable() => {}
+                synced => return synced,
+            }
+        }
+        if matches!(*mode, Mode::Interrupted) {
+            self.write_without_journal(&mut mode, std::iter::empty())?;
+        }
+        Ok(())
+    }
+
+    /// Its directory, if it has recovered from a full disk and should be reopened there.
+    pub(super) fn dir_to_reopen(&self) -> Option<PathBuf> {
+        matches!(*self.lock_mode(), Mode::TablesOnly).then(|| self.dir.clone())
+    }
+
+    fn lock_mode(&self) -> MutexGuard<'_, Mode> {
+        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn writable_mode(&self) -> Result<MutexGuard<'_, Mode>, IndexError> {
+        let mut mode = self.lock_mode();
+        // The journal's buffer is empty, so this only asks whether the worker has failed.
+        if matches!(*mode, Mode::Normal)
+            && let Err(error) = self.db.persist(PersistMode::Buffer)
+        {
+            mode.note(&classify(error));
+        }
+        if let Mode::Failed(cause) = &*mode {
+            return Err(cause.repeated());
+        }
+        Ok(mode)
+    }
+
+    /// Writes the memtables and a batch as tables, and does the worker's compaction. If the worker ended for a lasting
+    /// cause, such as a damaged table, that is the error.
+    fn write_without_journal(
+        &self,
+        mode: &mut Mode,
+        changes: impl Iterator<Item = Result<Stored, IndexError>>,
+    ) -> Result<(), IndexError> {
+        self.check_room(changes.size_hint().0)?;
+        self.ingest(changes).inspect_err(|error| mode.note(error))?;
+        *mode = Mode::TablesOnly;
+
+        match self.merge_if_due() {
+            // Reopening frees the partial tables of earlier attempts, and compacts again.
+            Err(IndexError::NoSpace(_)) => Ok(()),
+            merged => merged.inspect_err(|error| mode.note(error)),
+        }
+    }
+
+    /// A partial table stays until the next opening, so attempts without room would use up whatever is freed.
+    fn check_room(&self, changes: usize) -> Result<(), IndexError> {
+        // fjall goes on counting the memtables that an ingestion has flushed.
+        let memtables = 1 + self.entries.sealed_memtable_count();
+        let unflushed =
+            self.db.write_buffer_size().min((memtables * StorageThresholds::get().index_bytes) as u64);
+        let bytes = PROBE_BYTES + PROBE_BYTES_PER_CHANGE * changes as u64 + unflushed;
+
+        let path = self.dir.join(PROBE);
+        let written =
+            File::create(&path).and_then(|mut file| io::copy(&mut io::repeat(1).take(bytes), &mut file));
+        unless_absent(fs::remove_file(&path))?;
+        written.map(drop).map_err(classify)
     }
 
     /// The journal is decoded after a crash, and each table has to be merged with those before it. Merging is cheap
@@ -185,8 +302,13 @@ impl Database {
     ) -> Result<(), IndexError> {
         // The memtable has to become a table before this one. fjall would see to that, but without syncing its journal
         // first, and without ever dropping old parts of that.
-        self.sync()?;
+        self.sync_journal()?;
         self.entries.rotate_memtable().map_err(classify)?;
+        self.ingest(changes)
+    }
+
+    /// Writes the memtables and then the changes as synced tables.
+    fn ingest(&self, changes: impl Iterator<Item = Result<Stored, IndexError>>) -> Result<(), IndexError> {
         let mut table = self.entries.start_ingestion().map_err(classify)?;
         for change in changes {
             let written = match change? {
@@ -199,10 +321,9 @@ impl Database {
         table.finish().map_err(classify)
     }
 
-    /// Makes everything durable that was written so far.
-    pub(super) fn sync(&self) -> Result<(), IndexError> {
+    fn sync_journal(&self) -> Result<(), IndexError> {
         self.db.persist(PersistMode::SyncAll).map_err(|error| match classify(error) {
-            IndexError::Storage(error) => IndexError::Fsync(error),
+            IndexError::Storage(error @ fjall::Error::Io(_)) => IndexError::Fsync(error),
             other => other,
         })
     }
@@ -219,9 +340,15 @@ impl Database {
 /// So a long one is emptied once all of it is. fjall would also leave the merge of those tables to the next opening.
 impl Drop for Database {
     fn drop(&mut self) {
-        if *self.is_poisoned.get_mut() || self.seal.is_discarded() || std::thread::panicking() {
+        if self.seal.is_discarded() || std::thread::panicking() {
             return;
         }
+        match self.mode.get_mut().unwrap_or_else(PoisonError::into_inner) {
+            Mode::Normal => {}
+            Mode::TablesOnly => return self.seal.empty_journals_first(),
+            Mode::Interrupted | Mode::Failed(_) => return,
+        }
+
         let is_small = self.entries.disk_space() <= SMALL_INDEX_BYTES;
         let kept = (StorageThresholds::get().index_bytes / JOURNAL_ONE_IN) as u64;
         let kept = if is_small { kept.min(SHORT_JOURNAL_BYTES) } else { kept };
@@ -240,28 +367,6 @@ impl Drop for Database {
 
 fn unless_absent(done: io::Result<()>) -> Result<(), IndexError> {
     done.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(classify(error)) })
-}
-
-/// Tells what a rebuild cures from a full medium and from other failures.
-pub(super) fn classify(error: impl Into<fjall::Error>) -> IndexError {
-    use fjall::Error;
-    let error = error.into();
-    match &error {
-        Error::Io(io) | Error::Storage(LsmError::Io(io)) => match io.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => IndexError::NoSpace(error),
-            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => {
-                IndexError::Damaged(error)
-            }
-            // A place in a file that no file has: it was read from the files.
-            io::ErrorKind::InvalidInput => IndexError::Damaged(error),
-            // A crash left some of its files when it was made, and it is about to make them again.
-            io::ErrorKind::AlreadyExists => IndexError::Damaged(error),
-            _ if platform::is_disk_failure(io) => IndexError::Fsync(error),
-            _ => IndexError::Storage(error),
-        },
-        Error::Poisoned | Error::KeyspaceDeleted | Error::Locked => IndexError::Storage(error),
-        _ => IndexError::Damaged(error),
-    }
 }
 
 #[cfg(test)]
@@ -314,7 +419,7 @@ mod tests {
             let db = fjall::Database::builder(&files).worker_threads_unchecked(0).open().unwrap();
             let entries = db.keyspace("entries", KeyspaceCreateOptions::default).unwrap();
             let seal = SealOnDrop::new(files.clone(), dir.path().join(SEAL));
-            Database { is_poisoned: AtomicBool::new(false), entries, db, seal }
+            Database { dir: dir.path().to_owned(), mode: Mutex::new(Mode::Normal), entries, db, seal }
         };
         let mut database = open();
         for round in 0..2 * TABLES_OF_A_MERGE as u8 {
@@ -380,5 +485,19 @@ mod tests {
             assert!(!rebuilds(other.into()));
         }
         assert!(!rebuilds(io::Error::from_raw_os_error(EIO)));
+    }
+
+    #[test]
+    fn a_failed_sync_is_not_retried_and_later_errors_name_it() {
+        const EIO: i32 = 5;
+        let dir = tempfile::tempdir().unwrap();
+        let database = Database::open(dir.path(), 1).unwrap();
+        database.lock_mode().note(&classify(io::Error::from_raw_os_error(EIO)));
+
+        for refused in [database.sync(), database.write(std::iter::empty())] {
+            let expected = "disk failure while writing or syncing the index: Input/output error (os error 5)";
+            assert_eq!(refused.unwrap_err().to_string(), expected);
+        }
+        assert_eq!(database.dir_to_reopen(), None);
     }
 }

@@ -9,7 +9,8 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use super::database::{Database, LAST_KEY, Stored, classify};
+use super::database::{Database, LAST_KEY, Stored};
+use super::error::classify;
 use super::{
     Change, Entries, Entry, Index, IndexError, IndexOp, Keep, Keyspace, Lookup, Visit, bounds, end_of_prefix,
     generation,
@@ -78,8 +79,11 @@ impl DiskIndex {
         let mut from = Bound::Unbounded;
         loop {
             let mut next = self.lock_next();
-            let (old, new) = (self.database()?, next.as_ref().ok_or_else(gone)?);
-            let (mut kept, mut bytes) = (Vec::new(), 0);
+            let old = self.database()?;
+            let new = next.as_ref().ok_or_else(gone)?;
+
+            let mut kept = Vec::new();
+            let mut bytes = 0;
             for entry in old.range((from.clone(), Bound::Excluded(LAST_KEY.to_vec()))) {
                 let (key, stored) = entry.into_inner().map_err(classify)?;
                 bytes += key.len() + stored.len();
@@ -104,6 +108,19 @@ impl DiskIndex {
                 return switched.inspect(|()| old.discard());
             }
         }
+    }
+
+    /// Gives a database that has recovered from a full disk a new journal and worker. While somebody else uses it,
+    /// that is left to a later write.
+    fn reopen_if_recovered(&self) -> Result<(), IndexError> {
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        let Some(unshared) = database.as_mut().and_then(Arc::get_mut) else { return Ok(()) };
+        let Some(dir) = unshared.dir_to_reopen() else { return Ok(()) };
+
+        *database = None; // releases fjall's lock
+        *database = Some(Arc::new(Database::open(&dir, self.shares)?));
+        tracing::info!(dir = %dir.display(), "the index is written again");
+        Ok(())
     }
 
     fn database(&self) -> Result<Arc<Database>, IndexError> {
@@ -198,7 +215,8 @@ impl Index for DiskIndex {
     }
 
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
-        let (mut stored, mut last) = (Vec::new(), None);
+        let mut stored = Vec::new();
+        let mut last = None;
         let changes = changes.map(|(space, key, value)| {
             if last.replace((space, key)) >= Some((space, key)) {
                 return Err(IndexError::NotSorted);
@@ -214,7 +232,11 @@ impl Index for DiskIndex {
             Ok((stored[..key_len].into(), value))
         });
         let mut next = self.lock_next();
-        let Some(new) = &*next else { return self.database()?.write(changes) };
+        let Some(new) = &*next else {
+            self.database()?.write(changes)?;
+            return self.reopen_if_recovered();
+        };
+
         let changes: Vec<Stored> = changes.collect::<Result<_, _>>()?;
         self.database()?.write(changes.iter().cloned().map(Ok))?;
         if let Err(error) = new.write(changes.into_iter().map(Ok)) {
@@ -236,7 +258,8 @@ impl Index for DiskIndex {
     }
 
     fn flush(&self) -> Result<(), IndexError> {
-        self.database()?.sync()
+        self.database()?.sync()?;
+        self.reopen_if_recovered()
     }
 
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {

@@ -7,22 +7,23 @@
 mod buffered;
 mod database;
 mod disk;
+mod error;
 mod generation;
 mod memory;
 #[cfg(test)]
 pub(crate) mod probe;
+mod rows;
 mod seal;
+mod sorted_runs;
 mod write_buffer;
 
 use std::fmt::Debug;
-use std::io;
 use std::ops::{Bound, ControlFlow};
 
 pub(crate) use buffered::BufferedIndex;
 pub use disk::DiskIndex;
+pub use error::IndexError;
 pub use memory::MemoryIndex;
-
-use crate::storage::log::{LogError, Poison};
 
 /// A keyspace (column family) of the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,59 +91,6 @@ pub type Visit<'v> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'v;
 /// Says whether an entry stays. It sees the keyspaces and their keys in ascending order.
 #[doc(hidden)]
 pub type Keep<'k> = dyn FnMut(Keyspace, &[u8]) -> bool + 'k;
-
-/// An error from an index.
-#[derive(Debug, thiserror::Error)]
-pub enum IndexError {
-    /// A stored value fails its checksum. The index must be rebuilt.
-    #[error("the index entry {space:?}/{key:02x?} is corrupt")]
-    Corrupt {
-        /// The keyspace.
-        space: Keyspace,
-        /// Key of the entry.
-        key: Vec<u8>,
-    },
-    /// The key is too long for the storage engine.
-    #[error("index key of {got} bytes is too long")]
-    KeyTooLong {
-        /// Its length in bytes.
-        got: usize,
-    },
-    /// The input of [`Index::write_sorted`] is not sorted.
-    #[error("index changes are not sorted by key")]
-    NotSorted,
-    /// The index files are corrupt. The index must be rebuilt.
-    #[error("the index files are damaged: {0}")]
-    Damaged(fjall::Error),
-    /// The index files changed after the index was closed. The index must be rebuilt.
-    #[error("the index files were changed since the index was closed")]
-    NotAsClosed,
-    /// The disk is full.
-    #[error("no space left to write the index: {0}")]
-    NoSpace(fjall::Error),
-    /// A sync or the disk itself failed, so the index may not be durable.
-    #[error("disk failure while writing or syncing the index: {0}")]
-    Fsync(fjall::Error),
-    /// Any other storage error.
-    #[error("index: {0}")]
-    Storage(fjall::Error),
-}
-
-impl IndexError {
-    /// The log, which has to be on disk before the index, could not be synced.
-    pub(crate) fn of_log(error: LogError) -> Self {
-        let is_full =
-            matches!(error, LogError::NoSpace { .. } | LogError::Poisoned { by: Poison::NoSpace, .. });
-        let error = fjall::Error::Io(io::Error::other(error));
-        if is_full { Self::NoSpace(error) } else { Self::Fsync(error) }
-    }
-
-    /// Whether rebuilding the index from the log fixes this error.
-    #[must_use]
-    pub const fn needs_rebuild(&self) -> bool {
-        matches!(self, Self::Corrupt { .. } | Self::Damaged(_) | Self::NotAsClosed)
-    }
-}
 
 /// Point lookups in an index. Keys are ordered as byte strings.
 pub trait Lookup: Debug + Send + Sync {

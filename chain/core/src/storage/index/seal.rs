@@ -83,7 +83,8 @@ impl SealOnDrop {
         let Some(newest) = journals.pop() else { return Ok(()) };
         journals.iter().try_for_each(fs::remove_file)?;
         sync_dir(&self.files)?;
-        File::create(newest)?.sync_all()
+        // A new file: after a failed write, fjall may still flush the rest of its buffer to the old one.
+        Ok(atomic_write(newest, &[])?)
     }
 
     pub(super) fn is_discarded(&self) -> bool {
@@ -125,7 +126,8 @@ fn write_dir(dir: &Path, writer: &mut Writer) -> io::Result<()> {
     let mut entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         writer.bytes(name.as_encoded_bytes());
         if !entry.file_type()?.is_dir() {
             let (len, crc) = checksum(&path)?;
@@ -141,7 +143,8 @@ fn write_dir(dir: &Path, writer: &mut Writer) -> io::Result<()> {
 fn checksum(path: &Path) -> io::Result<(u64, u32)> {
     let mut file = File::open(path)?;
     let mut buffer = vec![0; 1 << 18];
-    let (mut len, mut crc) = (0, 0);
+    let mut len = 0;
+    let mut crc = 0;
     loop {
         let read = file.read(&mut buffer)?;
         if read == 0 {

@@ -1,20 +1,17 @@
 //! Write buffer: holds the index changes of many blocks until they are flushed.
-//!
-//! Keys and values are stored contiguously, in one arena per keyspace. A change costs a copy but no allocation, and a
-//! flushed buffer is freed all at once.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
-use std::ops::{Range, RangeBounds};
-use std::sync::{Mutex, PoisonError};
+use std::ops::RangeBounds;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
+use super::rows::Rows;
+use super::sorted_runs::{Run, SortedRuns};
 use super::{Change, Entry, IndexOp, KeyRange, Keyspace};
 
-/// What a key takes in memory besides its bytes and those of its value, about.
-const OVERHEAD_BYTES: usize = if cfg!(test) { 1 } else { size_of::<Row>() + 16 };
 /// Rows that one question puts in order; it looks at the others one by one. Writers wait meanwhile.
 const ORDERED_AT_ONCE: usize = if cfg!(test) { 2 } else { 8_192 };
 
@@ -26,21 +23,14 @@ pub(super) struct WriteBuffer {
 
 #[derive(Debug, Default)]
 struct OfSpace {
-    bytes: Vec<u8>,
-    /// One a key, as they came.
-    rows: Vec<Row>,
+    /// One for each key.
+    rows: Rows,
     /// Half of the hash of each key, so that the table grows without reading keys, and the number of its row.
     by_hash: HashTable<(u32, u32)>,
     hasher: RandomState,
     /// Sorted ids of a prefix of the rows. Sorting is expensive and rarely needed, so each range lookup extends it.
     by_key: Mutex<BTreeMap<Vec<u8>, usize>>,
-}
-
-/// Where a key and its value lie; no value where it was removed.
-#[derive(Debug)]
-struct Row {
-    key: Range<usize>,
-    value: Option<Range<usize>>,
+    runs: Mutex<SortedRuns>,
 }
 
 impl WriteBuffer {
@@ -54,8 +44,7 @@ impl WriteBuffer {
             *bytes += key.len() + value.as_ref().map_or(0, Vec::len);
         }
         for (space, (rows, bytes)) in buffer.spaces.iter_mut().zip(room) {
-            space.bytes = Vec::with_capacity(bytes);
-            space.rows = Vec::with_capacity(rows);
+            space.rows = Rows::with_capacity(rows, bytes);
             space.by_hash = HashTable::with_capacity(rows);
         }
         ops.into_iter().for_each(|op| buffer.add(&op));
@@ -64,7 +53,7 @@ impl WriteBuffer {
 
     /// Bytes that it takes in memory, about; 0 only where it is empty.
     pub(super) fn bytes(&self) -> usize {
-        self.spaces.iter().map(|space| space.bytes.len() + space.rows.len() * OVERHEAD_BYTES).sum()
+        self.spaces.iter().map(|space| space.rows.bytes()).sum()
     }
 
     pub(super) fn add(&mut self, IndexOp { space, key, value }: &IndexOp) {
@@ -74,10 +63,10 @@ impl WriteBuffer {
     /// Adds later changes. Those of a space that has none so far are not copied.
     pub(super) fn append(&mut self, later: Self) {
         for (space, later) in self.spaces.iter_mut().zip(later.spaces) {
-            if space.rows.is_empty() {
+            if space.by_hash.is_empty() {
                 *space = later;
             } else {
-                (0..later.rows.len()).for_each(|row| space.add(later.key(row), later.value(row)));
+                (0..later.rows.len()).for_each(|row| space.add(later.rows.key(row), later.rows.value(row)));
             }
         }
     }
@@ -85,7 +74,7 @@ impl WriteBuffer {
     /// What has become of a key, if anything: its value, or `None` where it was removed.
     pub(super) fn get(&self, space: Keyspace, key: &[u8]) -> Option<Option<&[u8]>> {
         let space = &self.spaces[space as usize];
-        space.find(space.hash(key), key).map(|row| space.value(row))
+        space.find(space.hash(key), key).map(|row| space.rows.value(row))
     }
 
     /// The greatest key of a range that has a value and `counts`.
@@ -98,87 +87,62 @@ impl WriteBuffer {
         let space = &self.spaces[space as usize];
         let mut by_key = space.by_key.lock().unwrap_or_else(PoisonError::into_inner);
         let mut unordered = by_key.len()..space.rows.len();
-        by_key.extend(unordered.by_ref().take(ORDERED_AT_ONCE).map(|row| (space.key(row).to_vec(), row)));
+        by_key
+            .extend(unordered.by_ref().take(ORDERED_AT_ONCE).map(|row| (space.rows.key(row).to_vec(), row)));
         let range = (range.0.as_ref().map(Vec::as_slice), range.1.as_ref().map(Vec::as_slice));
-        let entry = |row| Some((space.key(row), space.value(row)?)).filter(|(key, _)| counts(key));
+        let entry = |row| Some((space.rows.key(row), space.rows.value(row)?)).filter(|(key, _)| counts(key));
         let ordered = by_key.range::<[u8], _>(range).rev().find_map(|(_, &row)| entry(row));
-        let others = unordered.filter(|&row| RangeBounds::<[u8]>::contains(&range, space.key(row)));
+        let others = unordered.filter(|&row| RangeBounds::<[u8]>::contains(&range, space.rows.key(row)));
         others.filter_map(entry).chain(ordered).max().map(|(key, value)| (key.to_vec(), value.to_vec()))
     }
 
     /// The changes of a space, in no order.
     pub(super) fn changes(&self, space: Keyspace) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         let space = &self.spaces[space as usize];
-        (0..space.rows.len()).map(|row| (space.key(row), space.value(row)))
+        (0..space.rows.len()).map(|row| (space.rows.key(row), space.rows.value(row)))
+    }
+
+    /// A snapshot of the changes of a space, the newest run first.
+    pub(super) fn runs(&self, space: Keyspace) -> Vec<Arc<Run>> {
+        let space = &self.spaces[space as usize];
+        space.runs.lock().unwrap_or_else(PoisonError::into_inner).snapshot(&space.rows)
     }
 
     /// All changes, by space and key.
     pub(super) fn sorted(&self) -> impl Iterator<Item = Change<'_>> {
         let mut rows = Vec::with_capacity(self.spaces.iter().map(|space| space.rows.len()).sum());
         for (name, space) in Keyspace::ALL.into_iter().zip(&self.spaces) {
-            rows.extend(space.sorted().map(|row| (name, row)));
+            rows.extend(space.rows.sorted().map(|row| (name, row)));
         }
         rows.into_iter().map(|(name, row)| {
             let space = &self.spaces[name as usize];
-            (name, space.key(row as usize), space.value(row as usize))
+            (name, space.rows.key(row as usize), space.rows.value(row as usize))
         })
     }
 }
 
 impl OfSpace {
-    fn key(&self, row: usize) -> &[u8] {
-        &self.bytes[self.rows[row].key.clone()]
-    }
-
-    fn value(&self, row: usize) -> Option<&[u8]> {
-        self.rows[row].value.clone().map(|value| &self.bytes[value])
-    }
-
-    /// The rows by their keys. Those lie all over megabytes, so their first bytes are sorted beside the rows, as
-    /// numbers.
-    fn sorted(&self) -> impl Iterator<Item = u32> {
-        let head = |key: &[u8]| {
-            let mut head = [[0; 8]; 2];
-            head.as_flattened_mut().iter_mut().zip(key).for_each(|(place, &byte)| *place = byte);
-            head.map(u64::from_be_bytes).into()
-        };
-        let mut rows: Vec<((u64, u64), u32)> =
-            (0..self.rows.len()).map(|row| (head(self.key(row)), row as u32)).collect();
-        rows.sort_by_key(|&((high, low), _)| u128::from(high) << 64 | u128::from(low));
-        for alike in rows.chunk_by_mut(|a, b| a.0 == b.0) {
-            alike.sort_unstable_by_key(|&(_, row)| self.key(row as usize));
-        }
-        rows.into_iter().map(|(_, row)| row)
-    }
-
     fn hash(&self, key: &[u8]) -> u32 {
         self.hasher.hash_one(key) as u32
     }
 
     fn find(&self, hash: u32, key: &[u8]) -> Option<usize> {
-        let is_key = |&(other, row): &(u32, u32)| other == hash && self.key(row as usize) == key;
+        let is_key = |&(other, row): &(u32, u32)| other == hash && self.rows.key(row as usize) == key;
         self.by_hash.find(widened(hash), is_key).map(|&(_, row)| row as usize)
     }
 
     fn add(&mut self, key: &[u8], value: Option<&[u8]>) {
         let hash = self.hash(key);
-        let row = self.find(hash, key).unwrap_or_else(|| {
-            let (row, key) = (self.rows.len(), self.append(key));
-            self.rows.push(Row { key, value: None });
-            // A buffer has a few million rows at most.
-            self.by_hash.insert_unique(widened(hash), (hash, row as u32), |&(hash, _)| widened(hash));
-            row
-        });
-        match (self.rows[row].value.clone(), value) {
-            (Some(old), Some(new)) if old.len() == new.len() => self.bytes[old].copy_from_slice(new),
-            _ => self.rows[row].value = value.map(|value| self.append(value)),
+        if let Some(row) = self.find(hash, key) {
+            self.rows.set_value(row, value);
+            self.runs.get_mut().unwrap_or_else(PoisonError::into_inner).invalidate(row);
+            return;
         }
-    }
 
-    fn append(&mut self, bytes: &[u8]) -> Range<usize> {
-        let start = self.bytes.len();
-        self.bytes.extend_from_slice(bytes);
-        start..self.bytes.len()
+        // A buffer has a few million rows at most.
+        let row = self.rows.len() as u32;
+        self.rows.push(key, value);
+        self.by_hash.insert_unique(widened(hash), (hash, row), |&(hash, _)| widened(hash));
     }
 }
 

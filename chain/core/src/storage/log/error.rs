@@ -60,7 +60,7 @@ pub enum LogError {
         /// The OS error.
         source: io::Error,
     },
-    /// The disk is full. The log accepts no more blocks.
+    /// The disk is full. If the write could not be undone, the log accepts no more blocks.
     #[error("no space left to write {}: {source}", file.display())]
     NoSpace {
         /// The file.

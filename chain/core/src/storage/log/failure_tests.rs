@@ -1,4 +1,4 @@
-//! Tests of I/O failures: each is classified by cause, poisons the log, and loses no acknowledged block.
+//! Tests of I/O failures: each is classified by cause, poisons the log unless it is undone, and loses no acknowledged block.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -58,7 +58,8 @@ fn failed_append(write: Option<io::ErrorKind>, sync: Option<io::ErrorKind>) -> (
 #[test]
 fn a_full_medium_is_told_apart_and_leaves_no_partial_block() {
     for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
-        let (error, left_over) = failed_append(Some(kind), None);
+        // The truncation cannot be synced, so the log is poisoned.
+        let (error, left_over) = failed_append(Some(kind), Some(kind));
         assert!(matches!(error, LogError::NoSpace { .. }), "{error}");
         assert_eq!(left_over, 0);
     }
@@ -77,4 +78,22 @@ fn a_failed_sync_is_told_apart_even_when_the_medium_is_full() {
         let (error, _) = failed_append(None, Some(kind));
         assert!(matches!(error, LogError::Fsync { .. }), "{error}");
     }
+}
+
+#[test]
+fn a_log_that_was_full_takes_blocks_once_there_is_room() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = FileLog::create(dir.path(), b"").unwrap();
+    let file = OpenOptions::new().write(true).open(dir.path().join(FILE_NAME)).unwrap();
+    let full = std::sync::Arc::new(Failing { file, write: Some(io::ErrorKind::StorageFull), sync: None });
+    let sound = std::mem::replace(&mut log.writer.get_mut().unwrap().medium, full);
+    assert!(matches!(log.append(Height(0), &[1; 500]), Err(LogError::NoSpace { .. })));
+
+    log.writer.get_mut().unwrap().medium = sound;
+    let offset = log.append(Height(0), b"short").unwrap();
+    drop(log);
+
+    let (log, torn_tail) = FileLog::open(dir.path()).unwrap();
+    assert_eq!(torn_tail, None);
+    assert_eq!(log.read(offset).unwrap().payload, b"short");
 }

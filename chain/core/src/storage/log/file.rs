@@ -1,10 +1,11 @@
 //! The on-disk block log: one `fdatasync` per block, unless the caller defers it.
 //!
 //! A failed write or sync poisons the log. A retried sync can report success even though the data is lost, so nothing
-//! is retried: the log must be reopened from what is really on disk.
+//! is retried: the log must be reopened from what is really on disk. The exception is a write that meets a full disk
+//! and leaves nothing behind.
 
 use std::fmt::Debug;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -77,6 +78,10 @@ pub(super) trait Medium: Debug + Send + Sync {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Has bytes that were just written set out for the disk, without waiting. A hint, which promises nothing.
     fn begin_writeback(&self, _bytes: Range<u64>) {}
+    /// That of the open file, if this is one.
+    fn metadata(&self) -> Option<Metadata> {
+        None
+    }
 }
 
 impl Medium for File {
@@ -90,6 +95,10 @@ impl Medium for File {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         Self::set_len(self, len)
+    }
+
+    fn metadata(&self) -> Option<Metadata> {
+        Self::metadata(self).ok()
     }
 
     /// Told that pages are not needed, Linux begins to write those that are dirty, and keeps them. It drops the few
@@ -180,7 +189,8 @@ impl FileLog {
     /// The log whose last segment is `file`, and whose blocks `reader` has verified up to the offset `end`.
     pub(super) fn over(file: File, dir: &Path, reader: &LogReader, end: u64, next_height: Height) -> Self {
         let marker = reader.marker().copied();
-        let (medium, segment) = (Arc::new(file), reader.segments.at(u64::MAX));
+        let medium = Arc::new(file);
+        let segment = reader.segments.at(u64::MAX);
         Self {
             segments: Arc::clone(&reader.segments),
             dir: dir.to_owned(),
@@ -258,6 +268,12 @@ impl FileLog {
         Ok(offset)
     }
 
+    /// Durably removes what a failed write has left after the last block.
+    fn undo_write(&self, state: &WriterState) -> io::Result<()> {
+        state.medium.set_len(self.end() - state.segment.bytes.start)?;
+        state.medium.sync_data()
+    }
+
     /// Comes before any change of where the log ends.
     pub(super) fn remove_marker(&self, state: &mut WriterState) -> Result<(), LogError> {
         if state.marker.is_some() {
@@ -281,7 +297,15 @@ impl FileLog {
             }
             Ok(offset)
         });
-        let offset = written.inspect_err(|error| state.poison = Some(error.into()))?;
+        let offset = written.inspect_err(|error| {
+            // A log with deferred syncs has them on another thread, whose failure a sync here could hide.
+            let is_undone =
+                synced && matches!(error, LogError::NoSpace { .. }) && self.undo_write(&state).is_ok();
+            if !is_undone {
+                state.poison = Some(error.into());
+            }
+        })?;
+
         let end = offset + (FRAME_HEADER_BYTES + payload.len()) as u64;
         if !synced {
             let piece =
@@ -372,7 +396,10 @@ impl BlockLog for FileLog {
             false => synced::write(&self.dir, len),
         });
         synced.inspect_err(|error| {
-            self.writer.lock().unwrap_or_else(PoisonError::into_inner).poison = Some(error.into());
+            // Without room for the note, the blocks are synced and the earlier note is still true.
+            if !matches!(error, LogError::NoSpace { .. }) {
+                self.writer.lock().unwrap_or_else(PoisonError::into_inner).poison = Some(error.into());
+            }
         })?;
         *synced_to = Some(len);
         Ok(())

@@ -169,7 +169,7 @@ pub(crate) fn heights(
     Ok(heights)
 }
 
-/// Rows that a scan passes over before it seeks instead. Starting a scan can cost a flush of the index.
+/// Rows that a scan passes over before it seeks instead. Starting a scan costs a seek in every level of the index.
 const ROWS_BEFORE_SEEK: usize = 512;
 
 /// The first `limit` keys that were ever written, start with `prefix` and sort after `after`. Rows sort by key length
