@@ -154,6 +154,11 @@ impl Machine {
         let link = Arc::new(network.link(self.place, self.node));
         let replica = runtime.block_on(seeded(self.random.number(), Replica::start(config.clone(), link)));
         let replica = replica.map_err(|error| error.to_string())?;
+        // A simulated disk keeps what was synced, so any such evidence is a false alarm.
+        let diagnosis = replica.diagnosis();
+        if let Some(evidence) = diagnosis.lost_entries.or(diagnosis.diverged) {
+            return Err(evidence);
+        }
         let store =
             Store::reopen_in_memory(&self.store, self.random.number()).map_err(|error| error.to_string())?;
         let (identity, clock, seed) =

@@ -21,6 +21,8 @@ pub(super) struct Counters {
     pub(super) period_stall: Stall,
     /// Why this node does not bring its files to the horizon.
     pub(super) files_stall: Stall,
+    /// Why this node cannot rely on its files.
+    pub(super) storage_fault: Stall,
     /// When the leader was heard last.
     pub(super) leader_heard: Mutex<Option<Instant>>,
     /// Since when this node leads, if it does.
@@ -73,6 +75,7 @@ impl Default for Counters {
             stays_damaged: AtomicBool::new(false),
             period_stall: Stall::default(),
             files_stall: Stall::default(),
+            storage_fault: Stall::default(),
             leader_heard: Mutex::default(),
             leads_since: Mutex::default(),
             voters_changed: Mutex::default(),

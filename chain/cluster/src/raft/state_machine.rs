@@ -25,6 +25,7 @@ use crate::raft::log::durable_index::Durable;
 use crate::raft::log::marks::Marks;
 use crate::raft::log::store::LogStore;
 use crate::raft::runtime::blocking::blocking;
+use crate::raft::runtime::marker::Marker;
 use crate::raft::snapshot::files::SnapshotFiles;
 use crate::raft::snapshot::{Draft, Snapshots};
 use crate::raft::types::{
@@ -188,7 +189,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFiles) -> io::Result<()> {
         let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
-        let installed = blocking(move || snapshots.install(&chain, snapshot)).await?;
+        let install = move || {
+            if let Some(position) = snapshot.header.position.filter(|_| snapshot.received_in.is_some()) {
+                Marker::received_snapshot(snapshots.dir()).write(&position.index.to_string())?;
+            }
+            snapshots.install(&chain, snapshot)
+        };
+        let installed = blocking(install).await?;
         meta.last_log_id.inspect(|last| self.backlog.applied(last.index()));
         self.publish_tokens();
         installed.map_err(|error| self.snapshot_failed(error))

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io;
 #[cfg(target_os = "linux")]
 use std::num::NonZeroU64;
-use std::ops::{Bound, Deref, RangeBounds};
+use std::ops::{Bound, Deref, Range, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -22,7 +22,7 @@ use raft_log::Callback;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use tensor_chain::atomic_io::settle_dir;
-use tensor_chain::replicated::{LogEntry, ReplicatedChain};
+use tensor_chain::replicated::{LogEntry, LogPosition, ReplicatedChain};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -49,7 +49,7 @@ const FILE_RECORDS: usize = 16 << 10;
 /// The same when a test asks for small storage.
 const SMALL_FILE_RECORDS: usize = 4 << 10;
 /// Free bytes below which no file is ended early: a write that finds no space stops the node.
-const ROOM_TO_END_A_FILE: u64 = 1 << 20;
+pub(super) const ROOM_TO_END_A_FILE: u64 = 1 << 20;
 /// Bytes that are read at once when the log is opened.
 const READ_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept in memory; those of the newest file always are.
@@ -203,9 +203,21 @@ impl LogStore {
         self.lock().log_state().last().is_none()
     }
 
-    /// The index of the last entry, purged or not.
-    pub(in crate::raft) fn last_index(&self) -> Option<u64> {
-        self.lock().log_state().last().map(|place| place.0.index)
+    /// The last entry, purged or not.
+    pub(in crate::raft) fn last(&self) -> Option<LogPosition> {
+        self.lock().log_state().last().map(|place| place.0)
+    }
+
+    /// The indexes of the entries that have not been purged.
+    pub(in crate::raft) fn kept_indexes(&self) -> Range<u64> {
+        let log = self.lock();
+        let after = |place: Option<&RecordPosition>| place.map_or(0, |place| place.0.index + 1);
+        after(log.log_state().purged())..after(log.log_state().last())
+    }
+
+    /// The term of this node's vote, if it has one.
+    pub(in crate::raft) fn term(&self) -> Option<u64> {
+        self.lock().log_state().vote().map(|VoteRecord(vote)| vote.leader_id.term)
     }
 
     /// How much of it is on disk.
@@ -230,6 +242,20 @@ impl LogStore {
         {
             self.backlog.append(place.0.index, &record.payload);
         }
+    }
+
+    /// Raises the commit index, without waiting for the disk.
+    pub(in crate::raft) fn note_committed(&self, committed: Option<LogId>) -> io::Result<()> {
+        let Some(committed) = committed else { return Ok(()) };
+        let place = RecordPosition::from(&committed);
+        let mut log = self.lock();
+        let state = log.log_state();
+        if Some(&place) <= state.committed() || Some(&place) > state.last() {
+            return Ok(());
+        }
+        let noted = log.commit(place).map(drop);
+        self.noted.store(true, Ordering::Relaxed);
+        noted.map_err(|error| self.not_written(&log, error))
     }
 
     /// A guard that counts as an open handle of the log until it is dropped.
@@ -583,16 +609,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// Written with the next entries or [a little later](Hold::flush_commit_index), not by itself: it would cost a
     /// write for each entry, and one that is too old means no more than that the leader tells again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let Some(committed) = committed else { return Ok(()) };
-        let place = RecordPosition::from(&committed);
-        let mut log = self.lock();
-        let state = log.log_state();
-        if Some(&place) <= state.committed() || Some(&place) > state.last() {
-            return Ok(());
-        }
-        let noted = log.commit(place).map(drop);
-        self.noted.store(true, Ordering::Relaxed);
-        noted.map_err(|error| self.not_written(&log, error))
+        self.note_committed(committed)
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
@@ -629,6 +646,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if self.lock().log_state().last().is_none_or(|last| last.0.index < from) {
             return Ok(());
         }
+        let committed = self.lock().log_state().committed().map(|place| place.0.index);
+        if let Some(committed) = committed.filter(|committed| *committed >= from) {
+            let message = format!(
+                "the cluster has diverged: this node was told to give up the committed entries {from} to {committed}; \
+                 keep its directory, which may have the only copy of acknowledged writes"
+            );
+            return Err(self
+                .failure
+                .keep(ReplicaError::Log(io::Error::new(io::ErrorKind::InvalidData, message))));
+        }
         self.change(|log| log.truncate(from).map(drop)).await?;
         self.backlog.truncate(from);
         self.durable.set(last_log_id.map(|log_id| log_id.index()));
@@ -653,7 +680,7 @@ mod tests {
     use openraft::type_config::TypeConfigExt;
     use openraft::vote::RaftLeaderId;
     use std::collections::{BTreeMap, BTreeSet};
-    use tensor_chain::replicated::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
+    use tensor_chain::replicated::{ReplicatedBatch, ReplicatedEntry, Write};
     use tensor_chain::{ChainId, Changeset, Identity, Operation};
 
     const ENTRIES: u64 = 20;

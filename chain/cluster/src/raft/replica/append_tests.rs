@@ -125,7 +125,7 @@ async fn a_snapshot_is_acknowledged_only_when_its_state_is_there() {
 }
 
 #[tokio::test]
-async fn a_node_that_lost_entries_votes_for_no_shorter_log_until_it_has_them_again() {
+async fn a_node_that_lost_entries_neither_votes_nor_follows_an_unconfirmed_leader() {
     let (follower, _dir) = replica().await;
     let considers = async |last| {
         let request = VoteRequest::new(Vote::new(2, LEADER.into()), Some(last));
@@ -138,12 +138,22 @@ async fn a_node_that_lost_entries_votes_for_no_shorter_log_until_it_has_them_aga
 
     assert!(is_conflict(append(&follower, 1, Some(id(1, 2)), &[], None).await));
     assert!(follower.diagnosis().log_reverted);
-    assert!(!considers(id(1, 1)).await && considers(id(1, 2)).await);
+    assert!(!considers(id(1, 2)).await, "it may have lost later entries too");
+    assert!(append(&follower, 1, Some(id(1, 0)), &[id(1, 1), id(1, 2)], None).await.is_none());
+    follower.shutdown().await.unwrap();
+}
 
-    assert!(is_accepted(append(&follower, 1, Some(id(1, 0)), &[id(1, 1)], None).await));
-    assert!(follower.diagnosis().log_reverted);
-    assert!(is_accepted(append(&follower, 1, Some(id(1, 1)), &[id(1, 2)], None).await));
-    assert!(!follower.diagnosis().log_reverted);
+#[tokio::test]
+async fn only_a_current_leader_can_contradict_a_committed_entry() {
+    let (follower, _dir) = replica().await;
+    assert!(is_accepted(append(&follower, 3, None, &[id(1, 0), id(1, 1)], Some(id(3, 2))).await));
+    follower.watch().until(|status| status.applied == Some(1)).await.unwrap();
+
+    assert!(!is_accepted(append(&follower, 2, Some(id(1, 0)), &[id(2, 1)], None).await));
+    assert_eq!(follower.diagnosis().diverged, None);
+
+    assert!(append(&follower, 4, Some(id(1, 0)), &[id(4, 1)], None).await.is_none());
+    assert!(follower.diagnosis().diverged.unwrap().contains("committed entry 1 of term 1"));
     follower.shutdown().await.unwrap();
 }
 

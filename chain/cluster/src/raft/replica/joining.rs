@@ -5,36 +5,36 @@
 //! until it has applied what a leader had committed when they met, which includes its removal. The file `JOINING`
 //! carries this across a restart.
 
-use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use openraft::Raft;
-use tensor_chain::atomic_io::{atomic_write, sync_dir};
 use tokio::sync::SetOnce;
 
+use crate::raft::replica::recovery::Recovery;
 use crate::raft::runtime::blocking::blocking;
+use crate::raft::runtime::marker::Marker;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{LogId, TypeConfig};
-
-const FILE: &str = "JOINING";
 
 /// A replica that has not caught up yet.
 #[derive(Debug)]
 pub(super) struct Joining {
-    dir: PathBuf,
+    marker: Marker,
+    recovery: Arc<Recovery>,
     /// The first commit index that a leader has reported.
     target: SetOnce<u64>,
 }
 
 impl Joining {
     /// `None` if the replica has caught up before, or founded its group.
-    pub(super) fn load(dir: &Path, is_new: bool) -> io::Result<Option<Arc<Self>>> {
-        let file = dir.join(FILE);
+    pub(super) fn load(dir: &Path, is_new: bool, recovery: Arc<Recovery>) -> io::Result<Option<Arc<Self>>> {
+        let marker = Marker::joining(dir);
         if is_new {
-            atomic_write(&file, b"").map_err(io::Error::other)?;
+            marker.write("")?;
         }
-        Ok(file.try_exists()?.then(|| Arc::new(Self { dir: dir.to_owned(), target: SetOnce::new() })))
+        Ok(marker.read()?.map(|_| Arc::new(Self { marker, recovery, target: SetOnce::new() })))
     }
 
     /// Notes a leader's commit index.
@@ -51,18 +51,14 @@ impl Joining {
         if reached.await.is_ok()
             && let Err(error) = self.end(&raft).await
         {
-            tracing::warn!(%error, "cannot remove the file `{FILE}`; will retry at the next start");
+            tracing::warn!(%error, "cannot remove the file `JOINING`; will retry at the next start");
         }
     }
 
     /// Allows elections.
     pub(super) async fn end(&self, raft: &Raft<TypeConfig, StateMachine>) -> io::Result<()> {
-        raft.runtime_config().elect(true);
-        let dir = self.dir.clone();
-        let remove = move || match std::fs::remove_file(dir.join(FILE)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => sync_dir(&dir).map_err(io::Error::other),
-        };
-        blocking(remove).await?
+        self.recovery.allow_elections_unless_pending(raft);
+        let marker = self.marker.clone();
+        blocking(move || marker.remove()).await?
     }
 }

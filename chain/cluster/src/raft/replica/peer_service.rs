@@ -15,23 +15,20 @@ use tokio::time::sleep;
 use tracing::Instrument;
 
 use crate::link::PeerService;
-use crate::raft::counters::Counters;
-use crate::raft::log::disk_guard::{DiskGuard, Purpose};
 use crate::raft::read::read_index::Confirmations;
+use crate::raft::replica::admission::Admission;
 use crate::raft::replica::joining::Joining;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
-use crate::raft::rpc::reversion::LostEntry;
 use crate::raft::rpc::validation::is_snapshot;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
-use crate::raft::snapshot::files::Part;
 use crate::raft::state_machine::{StateMachine, describe};
 use crate::raft::tasks::checkpoints::append;
 use crate::raft::tasks::health_monitor::HealthMonitor;
-use crate::raft::types::{Entry, LogId, Payload, RaftNode, TypeConfig, Vote};
+use crate::raft::types::{LogId, RaftNode, TypeConfig, Vote};
 
-/// How long a request waits before it is refused for lack of space. The leader would send it again at once.
-const FULL_PAUSE: Duration = Duration::from_secs(1);
+/// How long a request waits before it is refused for the state of the disk. The leader would send it again at once.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Answers by asking the consensus library.
 #[derive(Clone)]
@@ -41,9 +38,8 @@ pub(super) struct Service {
     pub(super) chain: Weak<ReplicatedChain>,
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) monitor: Arc<HealthMonitor>,
-    pub(super) counters: Arc<Counters>,
     pub(super) confirmations: Arc<Confirmations>,
-    pub(super) lost: Arc<LostEntry>,
+    pub(super) admission: Arc<Admission>,
     pub(super) joining: Option<Arc<Joining>>,
     /// How long an entry may take that is proposed for another node.
     pub(super) deadline: Duration,
@@ -69,48 +65,13 @@ fn question(raft: &Raft<TypeConfig, StateMachine>, from: NodeId, frame: &[u8]) -
     sound.then_some(request)
 }
 
-/// Whether the disk has room for entries. Those without writes always get in, so that a full node still takes
-/// part in a pruning and in a change of members.
-fn has_room_for(disk: &DiskGuard, entries: &[Entry]) -> bool {
-    let writes = |entry: &LogEntry| {
-        matches!(entry, LogEntry::Chain(ReplicatedEntry::Batch(_)) | LogEntry::TwoPhase(_))
-    };
-    let has_writes = |entry: &Entry| match &entry.payload {
-        Payload::Normal(command) => command.unapplied().is_none_or(|entry| writes(&entry)),
-        _ => false,
-    };
-    !entries.iter().any(has_writes) || disk.reserve(entries)
-}
-
 impl Service {
-    /// Whether the disk has room for what a request brings in a frame of this length.
-    fn has_room_for(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
-        let disk = &self.monitor.disk;
-        match request {
-            Request::Append(request) => has_room_for(disk, &request.entries),
-            Request::Chunk { part: Part::Blocks, .. } => {
-                let (received, has_base) = self.snapshots.receiving.blocks_from(from);
-                disk.admits(
-                    received + 2 * frame_len as u64,
-                    if has_base { Purpose::Pruning } else { Purpose::Growth },
-                )
-            }
-            Request::Chunk { .. } => disk.admits(frame_len as u64, Purpose::Pruning),
-            _ => true,
-        }
-    }
-
     /// The answer; `None` where the question makes no sense or this node has stopped.
     async fn answer(&self, from: NodeId, request: Request) -> Option<Response> {
         match request {
             Request::Append(request) if speaks_for_itself(from, &request.vote) => {
                 self.joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
                 self.raft.append_entries(request).await.ok().map(Response::Append)
-            }
-            Request::Vote(request) | Request::PreVote(request)
-                if !self.lost.allows_vote(request.last_log_id) =>
-            {
-                None
             }
             Request::Vote(request) if speaks_for_itself(from, &request.vote) => {
                 self.raft.vote(request).await.ok().map(Response::Vote)
@@ -199,6 +160,9 @@ impl Service {
             }
         };
         let last = snapshot.meta.last_log_id;
+        if self.admission.contradiction.detect(&self.raft, &vote, last) {
+            return None;
+        }
         let answer = self.raft.install_full_snapshot(vote, snapshot).await.ok()?;
         if answer.vote == vote {
             // openraft skips a snapshot that is not above its commit index, even if an earlier copy is still
@@ -214,9 +178,11 @@ impl PeerService for Service {
     fn call(&self, from: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
         let service = self.clone();
         Box::pin(async move {
-            let (frame_len, request) = (request.len(), question(&service.raft, from, &request)?);
-            if !service.has_room_for(from, &request, frame_len) {
-                sleep(FULL_PAUSE).await;
+            let frame_len = request.len();
+            let request = question(&service.raft, from, &request)?;
+            let admission = &service.admission;
+            if !admission.may_answer(from, &request) || !admission.can_store(from, &request, frame_len) {
+                sleep(REFUSAL_PAUSE).await;
                 return None;
             }
             let span = tracing::debug_span!("answer", %from, request = request.name());
@@ -227,36 +193,44 @@ impl PeerService for Service {
 
     fn stream(&self, from: NodeId, requests: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes> {
         // No more of this node than that: a stream may outlast it.
-        let (raft, counters) = (self.raft.clone(), Arc::clone(&self.counters));
+        let admission = Arc::clone(&self.admission);
+        let joining = self.joining.clone();
         // Of what the library does with them it has spans of its own.
         let span = tracing::debug_span!("follow", %from);
         let has_entries = Arc::new(AtomicBool::new(false));
         let saw_entries = Arc::clone(&has_entries);
-        let mut has_room = true;
-        let (joining, disk) = (self.joining.clone(), Arc::clone(&self.monitor.disk));
+        let mut is_admitted = true;
         let appends = requests
-            .map(move |frame| match span.in_scope(|| question(&raft, from, &frame)) {
-                Some(Request::Append(request)) if speaks_for_itself(from, &request.vote) => {
-                    if raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
-                        counters.hear_leader();
-                    }
-                    joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
-                    saw_entries.fetch_or(!request.entries.is_empty(), Ordering::SeqCst);
-                    // Once one is dropped, so are the rest, until the leader times out and starts again. If the stream
-                    // ended instead, the leader would keep the entries in flight and could never purge its log.
-                    has_room = has_room && has_room_for(&disk, &request.entries);
-                    Some(has_room.then_some(request))
+            .map(move |frame| {
+                let request = span.in_scope(|| question(&admission.raft, from, &frame))?;
+                if !matches!(&request, Request::Append(append) if speaks_for_itself(from, &append.vote)) {
+                    return None;
                 }
-                _ => None,
+                // Once one is dropped, so are the rest, until the leader times out and starts again. If the stream
+                // ended instead, the leader would keep the entries in flight and could never purge its log.
+                is_admitted = is_admitted
+                    && admission.may_answer(from, &request)
+                    && admission.can_store(from, &request, frame.len());
+                let append = match request {
+                    Request::Append(append) if is_admitted => append,
+                    _ => return Some(None),
+                };
+
+                if admission.raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
+                    admission.counters.hear_leader();
+                }
+                joining.iter().for_each(|joining| joining.hear(append.leader_commit.as_ref()));
+                saw_entries.fetch_or(!append.entries.is_empty(), Ordering::SeqCst);
+                Some(Some(append))
             })
             .take_while(|request| std::future::ready(request.is_some()))
             .filter_map(|request| std::future::ready(request.flatten()));
         let answers = self.raft.stream_append(appends.boxed());
-        let (raft, lost) = (self.raft.clone(), Arc::clone(&self.lost));
+        let admission = Arc::clone(&self.admission);
         answers
             .map(move |answer| {
                 let answer = answer.ok()?;
-                lost.observe(&raft, &answer, !has_entries.load(Ordering::SeqCst));
+                admission.recovery.observe(&admission.raft, &answer, !has_entries.load(Ordering::SeqCst));
                 encode(&Response::Streamed(answer)).ok()
             })
             .take_while(|frame| std::future::ready(frame.is_some()))

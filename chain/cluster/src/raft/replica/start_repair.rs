@@ -141,7 +141,7 @@ async fn last_members(dir: &Path) -> io::Result<Vec<Peer>> {
     let log = LogStore::open(&dir.join("raft"), Arc::default(), FirstFailure::default())?;
     let (hold, dir) = (log.hold(), dir.to_owned());
     let members = blocking(move || -> io::Result<_> {
-        for index in (0..log.last_index().map_or(0, |last| last + 1)).rev() {
+        for index in log.kept_indexes().rev() {
             let Some(entry) = log.read(index, index + 1, 0)?.pop() else { break };
             if let Payload::Membership(membership) = entry.payload {
                 return Ok(members_of(&membership));

@@ -1,76 +1,172 @@
 //! Distinguishes a Raft log that has lost synced entries from one with a torn tail.
 //!
 //! Both just end early. But an entry is applied only once it is on disk, so the chain proves what the log once held. A
-//! node with other voters gets the entries again from its leader. A sole voter would serve an old state as the latest.
+//! node with other voters gets the entries again (`recovery.rs`). A sole voter would serve an old state as the latest.
 
 use std::io;
 use std::path::Path;
 
-use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
+use tensor_chain::replicated::{LogPosition, ReplicatedChain};
 use tensor_chain::{Block, NodeId};
 
 use crate::raft::error::ReplicaError;
 use crate::raft::log::store::LogStore;
+use crate::raft::runtime::marker::Marker;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::decode_membership;
-use crate::raft::types::{Payload, RaftNode};
+use crate::raft::types::{Entry, LogId, Payload, RaftNode};
 
-/// Fails if `node` is the sole voter, and its chain has effects of entries that are not in the log in `dir`.
-pub(super) fn check(
-    dir: &Path,
-    log: &LogStore,
-    chain: &ReplicatedChain,
-    snapshots: &Snapshots,
-    node: NodeId,
-) -> Result<(), ReplicaError> {
-    let (applied, last) = (chain.applied()?.map(|position| position.index), log.last_index());
-    // An index that is behind the snapshot has yet to be restored from it.
-    let snapshot = snapshots.current().map_err(ReplicaError::Snapshot)?.map(|files| files.header.clone());
-    let snapshot = snapshot.filter(|header| header.position.map(|position| position.index) > applied);
-    let covered = snapshot.as_ref().and_then(|header| Some(header.tip?.height));
-    let block = chain.last_unapplied_block()?.filter(|block| Some(block.header.height) > covered);
-    let lost = match (&block, applied) {
-        (Some(block), _) => format!("the entry that made block {}", block.header.height),
-        // The log of a restored cluster is empty.
-        (None, Some(index)) if last.is_some() && applied > last => {
-            format!("entry {index}, which was applied")
-        }
-        (None, _) => return Ok(()),
-    };
-    let mut membership = None;
-    for index in (applied.map_or(0, |index| index + 1)..last.map_or(0, |index| index + 1)).rev() {
-        let Some(entry) = log.read(index, index + 1, 0).map_err(ReplicaError::Log)?.pop() else { break };
-        match entry.payload {
-            Payload::Membership(latest) => membership = membership.or(Some(latest)),
-            Payload::Normal(command) => {
-                if command.take().ok().zip(block.as_ref()).is_some_and(|(entry, block)| made(&entry, block)) {
-                    return Ok(());
+/// A replica's storage, before Raft starts.
+pub(super) struct Stored<'a> {
+    pub(super) dir: &'a Path,
+    pub(super) log: &'a LogStore,
+    pub(super) chain: &'a ReplicatedChain,
+    pub(super) snapshots: &'a Snapshots,
+    pub(super) node: NodeId,
+    /// Whether another replica of this node tells the transport who the members are.
+    pub(super) is_sibling: bool,
+}
+
+/// What the chain proves about the log.
+pub(super) enum Finding {
+    /// Nothing is known to be lost. If the index is behind the blocks, the entry that made the last one is committed,
+    /// although the log may not have noted that yet.
+    Complete { committed: Option<LogId> },
+    /// Entries are lost, and other voters can send them again.
+    Lost { evidence: String },
+}
+
+/// How far the chain has come, by its index or by its snapshot.
+struct Progress {
+    applied: Option<LogPosition>,
+    membership: Vec<u8>,
+    /// The last block on disk, if a later entry has made it.
+    later_block: Option<Block>,
+}
+
+impl Stored<'_> {
+    /// Compares the log with the chain.
+    ///
+    /// # Errors
+    /// Entries are lost, and the replica cannot get them again.
+    pub(super) fn check(&self) -> Result<Finding, ReplicaError> {
+        let progress = self.progress()?;
+        self.check_consistent(&progress).and_then(|()| self.compare(&progress)).map_err(ReplicaError::Log)
+    }
+
+    fn progress(&self) -> Result<Progress, ReplicaError> {
+        let applied = self.chain.applied()?;
+        let later_block = self.chain.last_unapplied_block()?;
+        Ok(match self.snapshots.current().map_err(ReplicaError::Snapshot)? {
+            // The index has yet to be restored from it.
+            Some(snapshot) if snapshot.header.position > applied => {
+                let covered = snapshot.header.tip.map(|tip| tip.height);
+                Progress {
+                    applied: snapshot.header.position,
+                    membership: snapshot.header.membership.clone(),
+                    later_block: later_block.filter(|block| Some(block.header.height) > covered),
                 }
             }
-            Payload::Blank => {}
+            _ => Progress { applied, membership: self.chain.membership()?.unwrap_or_default(), later_block },
+        })
+    }
+
+    /// Refuses the losses from which openraft cannot start.
+    fn check_consistent(&self, progress: &Progress) -> io::Result<()> {
+        let kept = self.log.kept_indexes();
+        if !kept.is_empty() && self.entry(kept.start)?.is_none() {
+            return Err(self.damaged(&format!("it lacks entry {}, but has later ones", kept.start)));
         }
+        if progress.next_index() < kept.start {
+            let first = kept.start;
+            return Err(
+                self.damaged(&format!("it begins at entry {first}, and the snapshot before that is missing"))
+            );
+        }
+        if progress.applied > self.log.last() && progress.next_index() <= kept.end {
+            return Err(self.damaged("it has other entries than those that were applied"));
+        }
+        Ok(())
     }
-    let stored = snapshot.map(|header| header.membership).or(chain.membership()?);
-    let stored = decode_membership(&stored.unwrap_or_default()).map_err(ReplicaError::Log)?;
-    if !membership.as_ref().unwrap_or(stored.membership()).voter_ids().eq([RaftNode::from(node)]) {
-        return Ok(());
+
+    fn compare(&self, progress: &Progress) -> io::Result<Finding> {
+        let evidence = match (&progress.later_block, progress.applied) {
+            (Some(block), _) => match self.entry_that_made(block, progress)? {
+                None => format!("the Raft log ends before the entry that made block {}", block.header.height),
+                committed => return Ok(Finding::Complete { committed }),
+            },
+            (None, Some(applied)) if self.has_lost(applied, progress)? => {
+                format!("the Raft log ends before entry {}, which was applied", applied.index)
+            }
+            (None, None) if self.chain.has_begun() && self.log.is_empty() => {
+                "the Raft log lacks the entry that began the chain".to_owned()
+            }
+            (None, _) => return Ok(Finding::Complete { committed: None }),
+        };
+
+        let voters = self.voters(progress)?;
+        if voters == [self.node.into()] || (voters.is_empty() && !self.is_sibling) {
+            return Err(
+                self.damaged(&format!("{evidence}, and this node knows no other voter to get that from"))
+            );
+        }
+        Ok(Finding::Lost { evidence })
     }
-    Err(ReplicaError::Log(shortened(dir, &lost)))
+
+    /// Whether the log once reached an applied entry, and no longer does.
+    fn has_lost(&self, applied: LogPosition, progress: &Progress) -> io::Result<bool> {
+        if self.log.last() >= Some(applied) {
+            return Ok(false);
+        }
+        if self.log.term() < Some(applied.term) {
+            return Ok(true);
+        }
+
+        // A log catches up with another node's snapshot only after that is installed, and with a backup at the first start.
+        let was_received =
+            Marker::received_snapshot(self.snapshots.dir()).read()? == Some(applied.index.to_string());
+        let was_restored = self.log.is_empty() && self.voters(progress)? == [self.node.into()];
+        Ok(!was_received && !was_restored)
+    }
+
+    /// The first one: a retry can repeat an entry, and the repetition need not be committed.
+    fn entry_that_made(&self, block: &Block, progress: &Progress) -> io::Result<Option<LogId>> {
+        for index in progress.next_index()..self.log.kept_indexes().end {
+            if let Some(Entry { log_id, payload: Payload::Normal(command) }) = self.entry(index)?
+                && command.block_signature() == Some(block.header.signature)
+            {
+                return Ok(Some(log_id));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The voters of the latest membership that is left.
+    fn voters(&self, progress: &Progress) -> io::Result<Vec<RaftNode>> {
+        for index in (progress.next_index()..self.log.kept_indexes().end).rev() {
+            if let Some(Entry { payload: Payload::Membership(latest), .. }) = self.entry(index)? {
+                return Ok(latest.voter_ids().collect());
+            }
+        }
+        Ok(decode_membership(&progress.membership)?.membership().voter_ids().collect())
+    }
+
+    fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
+        Ok(self.log.read(index, index + 1, 0)?.pop())
+    }
+
+    fn damaged(&self, reason: &str) -> io::Error {
+        let message = format!(
+            "{} is damaged: {reason}. Keep this directory, since its blocks may be the only copy of some writes. If \
+             the other voters have a quorum, replace this node; otherwise see \"No quorum\" in the guide to operations",
+            self.dir.join("raft").display()
+        );
+        io::Error::new(io::ErrorKind::InvalidData, message)
+    }
 }
 
-fn made(entry: &LogEntry, block: &Block) -> bool {
-    let stamp = match entry {
-        LogEntry::Chain(ReplicatedEntry::Batch(batch)) => Some(batch.stamp()),
-        LogEntry::TwoPhase(step) => step.stamp(),
-        _ => None,
-    };
-    stamp.is_some_and(|stamp| stamp.signature == block.header.signature)
-}
-
-fn shortened(dir: &Path, lost: &str) -> io::Error {
-    let message = format!(
-        "{} is damaged: it ends before {lost}, and there is no other voter to get that from; restore a backup",
-        dir.display()
-    );
-    io::Error::new(io::ErrorKind::InvalidData, message)
+impl Progress {
+    fn next_index(&self) -> u64 {
+        self.applied.map_or(0, |applied| applied.index + 1)
+    }
 }

@@ -2,8 +2,8 @@
 //! an earlier copy or its disk ignored a sync.
 //!
 //! Raft assumes that this never happens, and a leader never resends what was acknowledged. Resending would hide
-//! that the node may also have forgotten a vote, so both ends report it and the operator replaces the node.
-//! A new leader knows of no acknowledgements, so under it the node catches up like any other.
+//! that the node may also have forgotten a vote, so both ends report it. A new leader knows of no acknowledgements,
+//! so under it the node catches up. This is the leader's side; the follower's is `replica/recovery.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -18,7 +18,7 @@ use crate::raft::types::{LogId, Metrics, RaftNode, TypeConfig};
 
 type MetricsReceiver = openraft::alias::WatchReceiverOf<TypeConfig, Metrics>;
 
-/// The leader's side: the followers whose logs have reverted.
+/// The followers whose logs have reverted.
 #[derive(Default)]
 pub(in crate::raft) struct RevertedFollowers {
     /// Set after openraft has started, which needs the network first.
@@ -44,7 +44,7 @@ impl RevertedFollowers {
             Err(StreamAppendError::Conflict(missing)) if self.acknowledged(node, term, missing) => {
                 if lock(&self.found).insert(node, term) != Some(term) {
                     let index = missing.index();
-                    tracing::error!(member = %node, index, "a member has lost log entries that it acknowledged; replace it");
+                    tracing::error!(member = %node, index, "a member has lost log entries that it acknowledged");
                 }
                 true
             }
@@ -70,50 +70,6 @@ impl RevertedFollowers {
         let found = lock(&self.found);
         let current = found.iter().filter(|&(node, term)| *term == metrics.current_term && follows(node));
         current.map(|(node, _)| NodeId::from(*node)).collect()
-    }
-}
-
-/// The follower's side: the last entry that this node acknowledged and does not have.
-#[derive(Debug, Default)]
-pub(in crate::raft) struct LostEntry(Mutex<Option<LogId>>);
-
-impl LostEntry {
-    /// Examines this node's response to an append. `only_heartbeats` says that the stream has carried no
-    /// entries. A leader searches for the end of a log only with entries, so such a stream names an entry that
-    /// this node has acknowledged.
-    pub(in crate::raft) fn observe(
-        &self,
-        raft: &Raft<TypeConfig, StateMachine>,
-        response: &StreamAppendResult<TypeConfig>,
-        only_heartbeats: bool,
-    ) {
-        let mut lost = lock(&self.0);
-        match response {
-            Err(StreamAppendError::Conflict(missing)) if only_heartbeats => {
-                if lost.is_none() {
-                    let index = missing.index();
-                    tracing::error!(index, "this node has lost log entries that it acknowledged; replace it");
-                    raft.runtime_config().elect(false);
-                }
-                *lost = (*lost).max(Some(*missing));
-            }
-            Ok(matched) if lost.is_some() && *matched >= *lost => {
-                tracing::warn!("this node has received the log entries that it had lost");
-                raft.runtime_config().elect(true);
-                *lost = None;
-            }
-            _ => {}
-        }
-    }
-
-    pub(in crate::raft) fn exists(&self) -> bool {
-        lock(&self.0).is_some()
-    }
-
-    /// Whether a candidate's log is as recent as this node's was. A vote for any other could elect a leader
-    /// that lacks committed entries.
-    pub(in crate::raft) fn allows_vote(&self, candidate_log: Option<LogId>) -> bool {
-        candidate_log >= *lock(&self.0)
     }
 }
 

@@ -3,5 +3,6 @@
 pub(super) mod blocking;
 #[cfg(feature = "simulation")]
 pub(super) mod hooks;
+pub(super) mod marker;
 #[cfg(feature = "simulation")]
 pub(super) mod ordered;
