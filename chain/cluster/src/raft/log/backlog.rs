@@ -66,9 +66,12 @@ impl Backlog {
         entries.iter().for_each(|entry| admitted.insert(entry.log_id.index(), &entry.payload));
     }
 
-    /// The admitted entries from this index on will not reach the log.
-    pub(super) fn withdraw_from(&self, index: u64) {
-        lock(&self.admitted).remove_from(index);
+    /// The admitted entries from this index on will not reach the log. Returns the bytes that they would have taken.
+    pub(super) fn withdraw_from(&self, index: u64) -> u64 {
+        let mut admitted = lock(&self.admitted);
+        let before = admitted.bytes(0);
+        admitted.remove_from(index);
+        before - admitted.bytes(0)
     }
 
     /// Counts an entry of the log.

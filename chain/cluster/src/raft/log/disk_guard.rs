@@ -2,11 +2,12 @@
 //! continue, and writes resume when space is freed.
 //!
 //! The limit applies to the writes that a node accepts. What other members send may go beyond it, up to a reserve that
-//! lets the node run, restart and prune.
+//! lets the node run, restart and prune. If a quorum is down to its reserves, the leader refuses writes, and the entries
+//! that it has already appended may use the reserve: no pruning could commit before them.
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::SubmitError;
 use crate::raft::config::ReplicaConfig;
 use crate::raft::log::backlog::Backlog;
+use crate::raft::log::store::ROOM_TO_END_A_FILE;
 use crate::raft::types::Entry;
 
 /// How often the disk is looked at.
@@ -23,6 +25,9 @@ const MARGIN_PERCENT: u8 = 15;
 
 /// The reserve is half of the space above the limit, or of this percentage of the disk if that is less.
 const RESERVE_FROM_PERCENT: u8 = 5;
+/// What even a small disk keeps free: room to purge the Raft log, and for the votes and entries that lead up to that.
+const MIN_KEPT_BYTES: u64 = ROOM_TO_END_A_FILE + (256 << 10);
+const MIN_RESERVE_BYTES: u64 = 2 * MIN_KEPT_BYTES;
 /// While there is ample room, fewer bytes are taken without asking the disk.
 const UNCHECKED_BYTES: u64 = 64 << 10;
 
@@ -35,6 +40,17 @@ pub(in crate::raft) struct DiskGuard {
     backlog: Arc<Backlog>,
     /// Whether the reserve has been logged since the disk was last below its limit.
     has_warned: AtomicBool,
+    /// The space that the leader's last entries or blocks would have taken; 0 if they were accepted.
+    refused_bytes: AtomicU64,
+    /// The entries below this index may use the reserve.
+    reserve_open_below: AtomicU64,
+}
+
+/// The usage of a disk that is down to its reserve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::raft) struct FullDisk {
+    pub(in crate::raft) used_percent: u8,
+    pub(in crate::raft) limit_percent: u8,
 }
 
 /// What data from another member is for.
@@ -42,7 +58,7 @@ pub(in crate::raft) struct DiskGuard {
 pub(in crate::raft) enum Purpose {
     /// It adds to the history, and must leave the whole reserve.
     Growth,
-    /// It replaces the history, and may use three quarters of the reserve.
+    /// It replaces the history or stands before a pruning, and may use up to three quarters of the reserve.
     Pruning,
 }
 
@@ -64,6 +80,8 @@ impl DiskGuard {
             used_percent: AtomicU8::new(0),
             backlog,
             has_warned: AtomicBool::new(false),
+            refused_bytes: AtomicU64::new(0),
+            reserve_open_below: AtomicU64::new(0),
         };
         guard.sample();
         guard
@@ -81,13 +99,38 @@ impl DiskGuard {
         }
     }
 
-    /// Whether a leader's entries leave the reserve free. If so, their space counts as taken from now on.
+    /// Whether a leader's entries fit. If so, their space counts as taken from now on.
     pub(in crate::raft) fn reserve(&self, entries: &[Entry]) -> bool {
+        let Some(first) = entries.first().map(|first| first.log_id.index()) else { return true };
+        let may_use_reserve = first < self.reserve_open_below.load(Ordering::Relaxed);
+        let purpose = if may_use_reserve { Purpose::Pruning } else { Purpose::Growth };
+
         // Counted before the check, so that two shards cannot both take the last of the space.
         self.backlog.admit(entries);
-        let fits = self.admits(0, Purpose::Growth);
-        entries.first().filter(|_| !fits).inspect(|first| self.backlog.withdraw_from(first.log_id.index()));
+        let fits = self.admits(0, purpose);
+        let refused_bytes = if fits { 0 } else { self.backlog.withdraw_from(first) };
+        self.refused_bytes.store(refused_bytes, Ordering::Relaxed);
         fits
+    }
+
+    /// Like [`admits`](Self::admits), for the blocks of a leader's snapshot, without which this node takes no entries.
+    pub(in crate::raft) fn admits_blocks(&self, bytes: u64, purpose: Purpose) -> bool {
+        let fits = self.admits(bytes, purpose);
+        self.refused_bytes.store(if fits { 0 } else { bytes }, Ordering::Relaxed);
+        fits
+    }
+
+    /// Lets the entries below an index use the reserve.
+    pub(in crate::raft) fn open_reserve_below(&self, index: u64) {
+        self.reserve_open_below.store(index, Ordering::Relaxed);
+    }
+
+    /// The disk's usage, if this node would not take a new write from its leader.
+    pub(in crate::raft) fn fullness(&self) -> Option<FullDisk> {
+        let used_percent = self.sample();
+        let has_room = self.admits(self.refused_bytes.load(Ordering::Relaxed), Purpose::Growth);
+        // A large entry or a small disk can reach the reserve before the limit.
+        (!has_room).then(|| FullDisk { used_percent, limit_percent: self.limit_percent.min(used_percent) })
     }
 
     /// Frees the space of entries that have not reached the log.
@@ -105,8 +148,9 @@ impl DiskGuard {
         let Ok(disk) = rustix::fs::statvfs(&self.dir) else { return true };
         let percent = 100_u8.saturating_sub(self.limit_percent).min(RESERVE_FROM_PERCENT);
         let usable = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_add(disk.f_bavail);
-        let reserve = usable.saturating_mul(disk.f_frsize) / 200 * u64::from(percent);
-        let kept = if purpose == Purpose::Pruning { reserve / 4 } else { reserve };
+        let reserve =
+            (usable.saturating_mul(disk.f_frsize) / 200 * u64::from(percent)).max(MIN_RESERVE_BYTES);
+        let kept = if purpose == Purpose::Pruning { (reserve / 4).max(MIN_KEPT_BYTES) } else { reserve };
         // Some file systems report no size at all.
         let admits = usable == 0 || disk.f_bavail.saturating_mul(disk.f_frsize) >= kept.saturating_add(bytes);
         if !admits && !self.has_warned.swap(true, Ordering::Relaxed) {
@@ -161,7 +205,7 @@ impl DiskGuard {
     }
 
     /// A disk that does not say how full it is counts as it did before: the log finds out when it is.
-    fn sample(&self) -> u8 {
+    pub(in crate::raft) fn sample(&self) -> u8 {
         if let Ok(disk) = rustix::fs::statvfs(&self.dir) {
             let used = used_percent(disk.f_blocks, disk.f_bfree, disk.f_bavail);
             self.used_percent.store(used, Ordering::Relaxed);

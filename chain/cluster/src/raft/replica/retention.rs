@@ -103,6 +103,8 @@ impl Replica {
         if plan.blocks == 0 {
             return Ok(());
         }
+        // The entries before a pruning take their space first.
+        self.inner.quorum_room.drain().await?;
         self.inner.history.check_room(plan.horizon, plan.base_bytes, self.peer_timeout()).await
     }
 

@@ -14,6 +14,8 @@ use tensor_chain::{ChainConfig, Changeset, NodeId, Operation, TensorStore};
 
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
+use crate::raft::config::ReplicaConfig;
+use crate::raft::log::disk_guard::DiskGuard;
 use crate::raft::log::store::LogStore;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
@@ -113,6 +115,10 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let peer_link: Arc<dyn PeerLink> = Arc::<Breaking>::clone(&link);
     let log = LogStore::open(&dir.path().join("raft"), Arc::default(), Default::default()).unwrap();
     let sources = Sources {
+        disk: Arc::new(DiskGuard::new(
+            &ReplicaConfig::new(dir.path(), ChainConfig::default()),
+            log.backlog(),
+        )),
         chain: Arc::downgrade(&sender),
         log: log.hold(),
         clock: std::sync::Weak::<tensor_chain::SystemClock>::new(),

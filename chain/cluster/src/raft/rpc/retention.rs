@@ -19,8 +19,9 @@ use tensor_chain::{Clock, Height, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::Peer;
-use crate::link::{Channel, PeerLink, PeerService};
+use crate::link::{Channel, LinkError, PeerLink, PeerService};
 use crate::multiplexer::{ServiceId, ServiceLink};
+use crate::raft::log::disk_guard::{DiskGuard, FullDisk};
 use crate::raft::log::store::Hold;
 use crate::raft::rpc::messages::{decode, encode};
 use crate::raft::runtime::blocking::blocking;
@@ -49,6 +50,10 @@ enum Question {
     Clock,
     /// Why the node has no room to prune to a height; empty if it has.
     Room { height: u64, base_bytes: u64 },
+    /// An optional [`FullDisk`]: whether the node is down to its reserve.
+    IsFull,
+    /// Lets the entries below an index use the reserve. The answer is empty.
+    OpenReserve { below: u64 },
 }
 
 /// What a node answers from. It does not keep the directory in use.
@@ -56,6 +61,7 @@ enum Question {
 pub(in crate::raft) struct Sources {
     pub(in crate::raft) chain: Weak<ReplicatedChain>,
     pub(in crate::raft) log: Hold,
+    pub(in crate::raft) disk: Arc<DiskGuard>,
     pub(in crate::raft) clock: Weak<dyn Clock>,
 }
 
@@ -66,6 +72,15 @@ pub(in crate::raft) struct History {
     link: ServiceLink,
     /// Set once Raft has started.
     pub(in crate::raft) metrics: OnceLock<openraft::alias::WatchReceiverOf<TypeConfig, Metrics>>,
+}
+
+/// Whether a voter would take a new write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::raft) enum Space {
+    /// It would, or it is of an earlier release and does not say.
+    Enough,
+    Full(FullDisk),
+    Unreachable,
 }
 
 /// The other voters' signatures, each over the digest that its signer computed.
@@ -103,7 +118,7 @@ impl History {
     }
 
     /// All members, and the voters: two sets of them while they change.
-    fn members(&self) -> (Vec<Peer>, Vec<BTreeSet<NodeId>>) {
+    pub(in crate::raft) fn members(&self) -> (Vec<Peer>, Vec<BTreeSet<NodeId>>) {
         let Some(metrics) = self.metrics.get() else { return Default::default() };
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
@@ -205,6 +220,21 @@ impl History {
         clocks.iter().map(|(_, time)| *time).filter(|time| is_quorum(&voters, &reached_by(*time))).max()
     }
 
+    /// Asks another voter whether it would take a new write.
+    pub(in crate::raft) async fn space_of(&self, voter: &Peer, within: Duration) -> Space {
+        let question = encode(&Question::IsFull).unwrap_or_default();
+        match timeout(within, self.link.call(voter, Channel::Urgent, question)).await {
+            Ok(Ok(answer)) => decode(&answer).flatten().map_or(Space::Enough, Space::Full),
+            Ok(Err(LinkError::Refused { .. })) => Space::Enough,
+            Ok(Err(_)) | Err(_) => Space::Unreachable,
+        }
+    }
+
+    /// Asks a voter to take the entries below an index from its reserve. The request may be lost.
+    pub(in crate::raft) async fn open_reserve(&self, voter: &Peer, below: u64, within: Duration) {
+        drop(timeout(within, self.ask(voter, Channel::Urgent, Question::OpenReserve { below })).await);
+    }
+
     /// Checks that each voter which responds has the room to prune to a height.
     ///
     /// # Errors
@@ -264,11 +294,11 @@ pub(in crate::raft) async fn fetch_from(
     None
 }
 
-fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+pub(in crate::raft) fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     voters.iter().all(|voters| 2 * voters.intersection(nodes).count() > voters.len())
 }
 
-fn votes(voters: &[BTreeSet<NodeId>], member: &Peer) -> bool {
+pub(in crate::raft) fn votes(voters: &[BTreeSet<NodeId>], member: &Peer) -> bool {
     voters.iter().any(|set| set.contains(&member.node))
 }
 
@@ -292,13 +322,18 @@ pub(in crate::raft) async fn while_alive<T, F: Future<Output = bool>>(
     }
 }
 
-async fn answer(Sources { chain, log, clock }: Sources, question: Question) -> Option<Bytes> {
+async fn answer(Sources { chain, log, disk, clock }: Sources, question: Question) -> Option<Bytes> {
     match question {
         Question::IsFetching => {
             let is_fetching = !chain.upgrade()?.missing_heights().is_empty();
             return Some(vec![u8::from(is_fetching)].into());
         }
         Question::Clock => return encode(&clock.upgrade()?.now_ms()).ok(),
+        Question::IsFull => return encode(&disk.fullness()).ok(),
+        Question::OpenReserve { below } => {
+            disk.open_reserve_below(below);
+            return Some(Bytes::new());
+        }
         Question::Sign { height, .. } | Question::Room { height, .. } => {
             let began = Instant::now();
             while chain.upgrade()?.chain().height().0 < height && began.elapsed() < BLOCK_WAIT {
@@ -331,7 +366,7 @@ async fn answer(Sources { chain, log, clock }: Sources, question: Question) -> O
                 let room = log.check_room_to_end_file().map_err(|error| error.to_string()).and(chain);
                 Some(room.err().unwrap_or_default().into_bytes())
             }
-            Question::IsFetching | Question::Clock => None,
+            Question::IsFetching | Question::Clock | Question::IsFull | Question::OpenReserve { .. } => None,
         }
     };
     blocking(read).await.ok()?.map(Bytes::from)

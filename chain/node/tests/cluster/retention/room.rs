@@ -6,21 +6,88 @@ use std::time::Duration;
 
 use super::{assert_history, await_horizon, failed_check, prune, save_into, setup, usage, write};
 use crate::disk::SmallDisk;
+use crate::http::send;
 use crate::process::{Cluster, await_that, client, restore, tensorchain, through_program};
 use crate::strace::{can_trace, delaying};
 
-/// One voter, and a learner on the disk that is mounted at `disk` in `parent`.
-fn with_a_learner_on(disk: &SmallDisk, parent: &Path) -> (Cluster, usize) {
+/// One voter, and a learner on the disk.
+fn with_a_learner_on(disk: &SmallDisk) -> (Cluster, usize) {
     let mut cluster = Cluster::of(1, setup());
     let learner = cluster.join();
     cluster.await_same_state();
-    cluster.terminate(learner);
-    let moved = Command::new("mv").arg(&cluster.nodes[learner].dir).arg(disk.mounted.join("node")).status();
-    assert!(moved.unwrap().success());
-    cluster.nodes[learner].dir = parent.join("disk/node");
-    cluster.try_start(learner, &disk.inside()).unwrap();
+    cluster.move_onto(learner, disk);
     cluster.await_same_state();
     (cluster, learner)
+}
+
+/// Three voters, of which the followers have small disks. A key has been overwritten up to the height [`TIP`].
+struct SmallFollowers {
+    cluster: Cluster,
+    leader: usize,
+    disks: [SmallDisk; 2],
+}
+
+const TIP: u64 = 12;
+
+impl SmallFollowers {
+    fn new(parent: &Path, megabytes: u32) -> Option<Self> {
+        let mount = |name| SmallDisk::mount(&parent.join(name), megabytes);
+        let disks = [mount("first")?, mount("second")?];
+        let mut cluster = Cluster::of_three();
+        let leader = cluster.leader();
+        for (step, disk) in (1..).zip(&disks) {
+            cluster.move_onto((leader + step) % 3, disk);
+            cluster.await_status(0);
+        }
+
+        let nodes = Self { cluster, leader, disks };
+        (0..TIP).for_each(|_| assert_eq!(nodes.overwrite(), 200));
+        nodes.cluster.await_same_state();
+        Some(nodes)
+    }
+
+    /// Writes 500 kB, and returns the status.
+    fn overwrite(&self) -> u16 {
+        send(&self.cluster.nodes[self.leader].http, "PUT", "/v1/kv/key", &[], &"x".repeat(500_000)).0
+    }
+
+    /// Writes until the leader refuses. The last write that it has accepted did not fit above the followers' reserves.
+    fn overwrite_until_refused(&self) {
+        await_that("the leader refuses writes", || self.overwrite() == 507);
+        assert!(failed_check(&self.cluster.nodes[self.leader], "quorum_full").is_some());
+    }
+
+    fn assert_cured_by_pruning(&self) {
+        prune(&self.cluster, TIP);
+        await_that("writes succeed again", || self.overwrite() == 200);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn pruning_cures_a_majority_of_full_followers() {
+    for (megabytes, left_kib) in [(200, 5_500), (24, 3_000)] {
+        let parent = tempfile::tempdir().unwrap();
+        let Some(nodes) = SmallFollowers::new(parent.path(), megabytes) else { return };
+        nodes.disks.iter().for_each(|disk| disk.fill(left_kib));
+        nodes.overwrite_until_refused();
+        nodes.assert_cured_by_pruning();
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_full_follower_stops_writes_only_while_the_quorum_needs_it() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(mut nodes) = SmallFollowers::new(parent.path(), 200) else { return };
+    nodes.disks[0].fill(4_000);
+    // Above the limit for a node's own writes, but not yet at the reserve.
+    nodes.disks[1].fill(9_000);
+    assert_eq!(nodes.overwrite(), 200);
+
+    nodes.cluster.kill((nodes.leader + 2) % 3);
+    nodes.overwrite_until_refused();
+    nodes.assert_cured_by_pruning();
 }
 
 /// A dry run of a pruning that would be refused succeeds. Returns its warning.
@@ -55,7 +122,7 @@ fn a_directory_without_room_is_not_pruned_and_a_dry_run_warns() {
 fn a_stalled_pruning_is_reported_and_resumes_once_there_is_room() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 128) else { return };
-    let (cluster, learner) = with_a_learner_on(&disk, parent.path());
+    let (cluster, learner) = with_a_learner_on(&disk);
     let node = client(&cluster.endpoints());
     (0..32).for_each(|n| drop(node.wait(node.client().put(&format!("live-{n}"), vec![n; 500_000])).unwrap()));
     write(&cluster, 33..=36);
@@ -101,7 +168,7 @@ fn a_horizon_that_does_not_fit_is_refused_with_one_that_does() {
 fn a_follower_keeps_a_reserve_and_catches_up_once_the_others_have_pruned() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 192) else { return };
-    let (mut cluster, follower) = with_a_learner_on(&disk, parent.path());
+    let (mut cluster, follower) = with_a_learner_on(&disk);
     disk.fill(20_000);
     write(&cluster, 1..=150);
     let has_paused = |cluster: &Cluster| cluster.nodes[follower].said().contains("reserve");
@@ -122,11 +189,11 @@ fn a_follower_that_applies_slowly_keeps_room_for_the_entries_in_its_log() {
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 192).filter(|_| can_trace()) else {
         return;
     };
-    let (mut cluster, follower) = with_a_learner_on(&disk, parent.path());
+    let (mut cluster, follower) = with_a_learner_on(&disk);
     cluster.terminate(follower);
     disk.fill(20_000);
     write(&cluster, 1..=150);
-    let slowly = [disk.inside(), delaying(Duration::from_millis(100), "pwrite64", 1)].concat();
+    let slowly = delaying(Duration::from_millis(100), "pwrite64", 1);
     cluster.try_start(follower, &slowly).unwrap();
     let has_paused = |cluster: &Cluster| cluster.nodes[follower].said().contains("reserve");
     await_that("the follower takes no more", || cluster.has_ended(follower) || has_paused(&cluster));
