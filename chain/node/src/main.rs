@@ -9,7 +9,7 @@ use tensor_kernels::allocator::Watched;
 use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, logging};
-use tensor_tools::{exit, interrupt, memory_limit};
+use tensor_tools::{exit, interrupt, memory_limit, stderr};
 use tikv_jemallocator::Jemalloc;
 
 const PROGRAM: &str = "tensorchain";
@@ -32,12 +32,19 @@ fn main() -> ExitCode {
             return if answer.use_stderr() { Exit::Usage } else { Exit::Ok }.into();
         }
     };
+
+    let _flush_at_exit = stderr::FlushGuard;
     exit::report(PROGRAM, run(cli))
 }
 
 fn run(cli: Program) -> Result<(), Failure> {
+    if matches!(cli.command, AnyCommand::Node(_)) {
+        tensor_tools::logging::start_queue()
+            .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the log: {error}")))?;
+    }
     let config = cli.config()?;
     logging::start(&config);
+
     // These handle signals themselves: a node drains its requests, the demo stops its nodes, and the shell cancels a
     // statement.
     let watches = match &cli.command {
@@ -50,5 +57,6 @@ fn run(cli: Program) -> Result<(), Failure> {
         memory_limit::install(PROGRAM);
         interrupt::install()?;
     }
+
     commands::run_any(cli.command, &config)
 }

@@ -92,8 +92,8 @@ mod gpu {
     use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, Gpu, LazyGpu, Options};
 
     use super::{Config, Exit, Failure, Kernels};
-    use crate::calibration;
     use crate::config::OnFallback;
+    use crate::{calibration, stderr};
 
     pub(super) const NONE: &str = "none requested";
 
@@ -125,6 +125,7 @@ mod gpu {
             OnFallback::Error => {
                 // As with Ctrl-C: what was acknowledged is durable, so stopping at once is safe.
                 tracing::error!("{line}");
+                stderr::flush_before_exit();
                 std::process::exit(Exit::NoDevice.code().into());
             }
         });

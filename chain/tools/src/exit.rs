@@ -1,7 +1,7 @@
 //! Exit codes, and the mapping from errors to them.
 
 use std::fmt::Display;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -19,6 +19,8 @@ use tensor_datasets::fetch::FetchError;
 use tensor_datasets::files::{FileError, LoadError};
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
+
+use crate::stderr;
 
 /// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +82,7 @@ impl Failure {
     /// Writes the message to stderr, and returns the exit code.
     pub(crate) fn print(&self, program: &str) -> Exit {
         if let Some(message) = self.message() {
-            let _ = writeln!(io::stderr(), "{program}: {message}");
+            stderr::print_line(format_args!("{program}: {message}"));
         }
         self.exit()
     }

@@ -25,3 +25,4 @@ pub mod output;
 mod platform;
 pub mod program;
 pub mod progress;
+pub mod stderr;

@@ -3,15 +3,17 @@
 //! Client requests, peer RPCs, replication streams and kernel calls are spans. Debug lines name their span, and the
 //! trace level logs the duration of each.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::{self, Debug};
 use std::io;
+use std::panic::{self, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 
 use serde_json::{Map, Value};
 use tensor_chain::NodeId;
 use tracing::field::{Field, Visit};
-use tracing::{Event, Subscriber};
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::{FmtSpan, Writer};
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
@@ -22,6 +24,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::config::{Config, LogFormat, LogTargets};
 use crate::platform;
+use crate::stderr::{self, QueueOr};
 
 /// How the targets of [`LogTargets::Server`] begin, and how those of [`LogTargets::Node`] do. The first match counts.
 const NODE_TARGETS: [(&str, &str); 9] = [
@@ -53,10 +56,11 @@ pub fn start(config: &Config, quieter: Vec<(&'static str, LevelFilter)>) {
     };
     let targets = Targets::new().with_default(level).with_targets(quieter);
     let spans = if level == LevelFilter::TRACE { FmtSpan::CLOSE } else { FmtSpan::NONE };
+
     let builder = tracing_subscriber::fmt()
         .with_max_level(level)
         .with_span_events(spans)
-        .with_writer(io::stderr)
+        .with_writer(|| QueueOr(io::stderr()))
         // It would say on stderr that stderr takes nothing, and panic.
         .log_internal_errors(false)
         .with_target(false);
@@ -65,13 +69,61 @@ pub fn start(config: &Config, quieter: Vec<(&'static str, LevelFilter)>) {
         LogFormat::Json => {
             // A descriptor of its own, so that a node can redirect what libraries print.
             let Ok(stderr) = platform::duplicate(io::stderr()) else { return };
-            let builder = builder.with_writer(Mutex::new(stderr));
+            let builder = builder.with_writer(Mutex::new(QueueOr(stderr)));
             builder.event_format(JsonLines(config.log_targets)).finish().with(targets).init();
             IS_JSON.store(true, Ordering::Relaxed);
             // Else a panic would be text among the lines.
-            std::panic::set_hook(Box::new(|panic| tracing::error!(%panic, "a thread panicked")));
+            panic::set_hook(Box::new(log_panic));
         }
     }
+}
+
+/// Keeps a stalled reader of stderr from blocking the threads that log or panic. See [`stderr`].
+pub fn start_queue() -> io::Result<()> {
+    stderr::start_queue(describe_gap)?;
+    if stderr::is_queued() {
+        panic::set_hook(Box::new(log_panic));
+    }
+    Ok(())
+}
+
+fn log_panic(panic: &PanicHookInfo<'_>) {
+    if is_json() {
+        tracing::error!(%panic, "a thread panicked");
+    } else {
+        let thread = std::thread::current();
+        stderr::print_line(format_args!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>")));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            stderr::print_line(format_args!("stack backtrace:\n{backtrace}"));
+        }
+    }
+
+    // An abort may follow.
+    stderr::flush_briefly();
+}
+
+/// The line that stands for dropped ones. An event would be filtered by `-q`, and would join the end of the queue.
+fn describe_gap(lines: u64) -> String {
+    const MESSAGE: &str = "dropped log lines that were not read in time";
+
+    if !is_json() {
+        return format!("{}  WARN {MESSAGE} lines={lines}\n", timestamp());
+    }
+
+    let mut line = Map::new();
+    line.insert("message".to_owned(), MESSAGE.into());
+    line.insert("lines".to_owned(), lines.into());
+    add_origin(&mut line, Level::WARN, "tensor_node::logging".to_owned());
+    add_node(&mut line);
+    format!("{}\n", Value::Object(line))
+}
+
+fn timestamp() -> String {
+    let mut time = String::new();
+    // Writing to a string cannot fail.
+    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+    time
 }
 
 /// Whether the JSON log has been started.
@@ -115,15 +167,12 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut time = String::new();
-        SystemTime.format_time(&mut Writer::new(&mut time))?;
         let mut fields = Fields(Map::new());
         event.record(&mut fields);
         let Fields(mut line) = fields;
         let metadata = event.metadata();
-        line.insert("timestamp".to_owned(), time.into());
-        line.insert("level".to_owned(), metadata.level().as_str().into());
-        line.insert("target".to_owned(), self.target(metadata.target()).into());
+        add_origin(&mut line, *metadata.level(), self.target(metadata.target()));
+
         let spans = context.event_scope().into_iter().flat_map(|scope| scope.from_root());
         let spans: Vec<_> = spans
             .map(|span| {
@@ -136,11 +185,22 @@ where
         if !spans.is_empty() {
             line.insert("spans".to_owned(), spans.into());
         }
-        if let Some(node) = NODE.get() {
-            line.insert("node".to_owned(), node.to_string().into());
-            line.entry("term").or_insert_with(|| TERM.load(Ordering::Relaxed).into());
-        }
+
+        add_node(&mut line);
         writeln!(writer, "{}", Value::Object(line))
+    }
+}
+
+fn add_origin(line: &mut Map<String, Value>, level: Level, target: String) {
+    line.insert("timestamp".to_owned(), timestamp().into());
+    line.insert("level".to_owned(), level.as_str().into());
+    line.insert("target".to_owned(), target.into());
+}
+
+fn add_node(line: &mut Map<String, Value>) {
+    if let Some(node) = NODE.get() {
+        line.insert("node".to_owned(), node.to_string().into());
+        line.entry("term").or_insert_with(|| TERM.load(Ordering::Relaxed).into());
     }
 }
 

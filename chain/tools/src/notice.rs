@@ -1,9 +1,9 @@
 //! Lines on stderr for the person who runs a command. Unlike logs they have no timestamp, and are shown by default.
 
 use std::fmt::Display;
-use std::io::Write;
 
 use crate::config::{Config, LogFormat};
+use crate::stderr;
 
 /// Says what the command is working on. Hidden by `-q`.
 pub fn info(config: &Config, message: impl Display) {
@@ -27,8 +27,7 @@ pub fn warning(config: &Config, message: impl Display) {
 }
 
 fn print(config: &Config, level: &str, prefix: &str, message: impl Display) {
-    // A closed stderr must not fail the command.
-    let _ = writeln!(std::io::stderr(), "{}", line(config, level, prefix, message));
+    stderr::print_line(line(config, level, prefix, message));
 }
 
 /// A message in the configured log format.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_tools::output;
+use tensor_tools::{output, stderr};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -24,6 +24,8 @@ use tensor_server::http::{Security, Tls};
 const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(20);
 /// How long work that nobody waits for any more may hold up the end of the process.
 const LINGER: Duration = Duration::from_secs(1);
+/// How long a start waits for the reader of stdout.
+const STDOUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Arguments of `node`. The addresses and API settings can also come from the environment or the configuration file.
 #[derive(Debug, Args)]
@@ -123,14 +125,16 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     if args.relocation.show_id {
         return relocation::show_id(config);
     }
+
     let join = join::ticket(args.node.join.as_deref(), args.join_file.as_deref())?;
-    let (args, moved) = (args.node, args.relocation);
     let security = security(&config.api)?;
+
     // Graphics drivers print to stderr while they load.
     let capture = logging::capture_stderr();
     let kernels = device::open(config)?;
     let measuring = device::measure_and_then(&kernels, move || drop(capture));
-    let node = args.addresses.over(&config.node);
+
+    let node = args.node.addresses.over(&config.node);
     let options = NodeOptions {
         data_dir: config.data_dir.clone(),
         listen_peer: node.listen_peer,
@@ -145,10 +149,12 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
         disk_limit_percent: node.disk_limit_percent,
         kernels,
     };
+
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(network_threads());
     let runtime = runtime(builder.max_blocking_threads(blocking_threads()).thread_keep_alive(IDLE_THREAD))?;
-    let ended = runtime.block_on(serve(config, options, security, moved));
+    let ended = runtime.block_on(serve(config, options, security, args.relocation));
+
     if let Some(measuring) = measuring {
         // A measurement that panicked has measured nothing.
         let _ = measuring.join();
@@ -201,11 +207,14 @@ async fn serve(
     let failed = |error| Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
     let runtime = tokio::runtime::Handle::current();
     let join_client = options.join.as_ref().map(|ticket| join::client(config, ticket)).transpose()?;
-    let (detector, transactions, sql, limits) =
-        (config.failure_detector, config.transactions.clone(), config.sql.clone(), config.limits.clone());
+    let detector = config.failure_detector;
+    let transactions = config.transactions.clone();
+    let sql = config.sql.clone();
+    let limits = config.limits.clone();
     let starting = tokio::task::spawn_blocking(move || {
         runtime.block_on(Node::start_joining(
             options,
@@ -227,26 +236,27 @@ async fn serve(
         node.shutdown().await?;
         return Err(failure);
     }
+
     let me = node.me();
     let url = format!("{scheme}://{}", me.http_address);
-    output::answer(
-        config.output,
-        &Listening {
-            node: me.node.to_string(),
-            cluster: node.cluster().to_string(),
-            peer_address: me.peer_address.clone(),
-            http_address: me.http_address.clone(),
-            url: url.clone(),
-            postgres_url: node.postgres_address().map(|address| format!("postgresql://{address}")),
-        },
-    )?;
+    let listening = Listening {
+        node: me.node.to_string(),
+        cluster: node.cluster().to_string(),
+        peer_address: me.peer_address.clone(),
+        http_address: me.http_address.clone(),
+        url: url.clone(),
+        postgres_url: node.postgres_address().map(|address| format!("postgresql://{address}")),
+    };
+    announce(config, listening).await?;
     service_manager::ready(&format!("clients at {url}"));
+
     let ended = tokio::select! {
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
         failure = node.failed() => Err(failure),
         never = service_manager::keep_alive() => never,
     };
+
     service_manager::stopping();
     tracing::info!("stopping");
     let closed = tokio::select! {
@@ -258,4 +268,18 @@ async fn serve(
         _ = interrupt.recv() => Err(Failure::silent(Exit::Interrupted)),
     };
     ended.and(closed)
+}
+
+/// Prints the addresses. Stdout often shares the log's reader; if that stalls, the write finishes in the background.
+async fn announce(config: &Config, listening: Listening) -> Result<(), Failure> {
+    let format = config.output;
+    let printing = tokio::task::spawn_blocking(move || {
+        // Earlier log lines come first.
+        stderr::flush_briefly();
+        output::answer(format, &listening)
+    });
+
+    let Ok(joined) = timeout(STDOUT_TIMEOUT, printing).await else { return Ok(()) };
+    let printed = joined.map_err(|error| Failure::new(Exit::Failed, error))?;
+    Ok(printed?)
 }

@@ -191,6 +191,10 @@ impl Upstream for ReplicaUpstream {
         self.is_removed.load(Ordering::Relaxed)
     }
 
+    fn dropped_log_lines(&self) -> Option<fn() -> u64> {
+        Some(tensor_tools::stderr::dropped_lines)
+    }
+
     fn diagnosis(&self) -> Diagnosis {
         self.replica.diagnosis()
     }

@@ -129,6 +129,12 @@ pub trait Upstream: Send + Sync + 'static {
         false
     }
 
+    /// Returns a function that counts the log lines that this process has lost. Without one, that metric is omitted.
+    #[doc(hidden)]
+    fn dropped_log_lines(&self) -> Option<fn() -> u64> {
+        None
+    }
+
     /// Subscribes to the height of the tip.
     fn heights(&self) -> watch::Receiver<Height>;
 

@@ -9,6 +9,7 @@ mod collected;
 mod contract;
 mod forwarding;
 mod gossip;
+mod logging;
 mod process;
 mod replica;
 mod shards;
