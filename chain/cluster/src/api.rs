@@ -463,7 +463,7 @@ pub struct Diagnosis {
     /// Round trip to each other voter that has answered the last three probes: the shortest of up to five.
     pub round_trips: BTreeMap<NodeId, Duration>,
     /// Whether this node lacks log entries that it acknowledged, as when its directory was replaced by an
-    /// earlier copy. It receives no new entries from the current leader and should be replaced.
+    /// earlier copy. It receives no new entries from the current leader, and catches up under the next.
     pub log_reverted: bool,
     /// The members whose logs have reverted. Empty unless this node is the leader.
     pub reverted_members: BTreeSet<NodeId>,
@@ -478,6 +478,18 @@ pub struct Diagnosis {
     pub missing_heights: BTreeMap<u16, std::ops::Range<u64>>,
     /// Why this node does not prune to its period, or does not bring its files to the horizon.
     pub pruning_stalled: Option<String>,
+    /// Why this node cannot rely on its files. Meanwhile it neither accepts writes nor acknowledges entries.
+    pub storage_fault: Option<String>,
+    /// The evidence that this node's Raft log has lost entries. It neither votes nor stands for election until it has
+    /// the whole log of a leader that was elected without it.
+    pub lost_entries: Option<String>,
+    /// The evidence that a leader has contradicted this node's committed entries. The node has stopped following and
+    /// voting, and may have the only copy of acknowledged writes.
+    pub diverged: Option<String>,
+    /// The voters whose disks are full. Empty unless this node leads, and refuses writes because no quorum has room.
+    pub full_voters: Vec<NodeId>,
+    /// The members whose chains differ from this node's, each with the evidence.
+    pub forks: BTreeMap<NodeId, String>,
 }
 
 impl Diagnosis {

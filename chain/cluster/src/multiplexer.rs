@@ -53,6 +53,8 @@ pub enum ServiceId {
     Blocks = 9,
     /// Signatures of bases, and older blocks for a node that started from one.
     History = 10,
+    /// Heights and block hashes, which members compare to find forks.
+    Tips = 11,
 }
 
 /// The services of one node, by number.

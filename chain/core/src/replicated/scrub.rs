@@ -7,10 +7,11 @@ use std::ops::Range;
 
 use super::chain::ReplicatedChain;
 use crate::error::ChainError;
-use crate::primitives::ids::Height;
+use crate::primitives::ids::{BlockHash, Height};
+use crate::storage::dir::{DirError, check_readable};
 use crate::storage::error::StoreError;
 use crate::storage::log::records::Records;
-use crate::storage::log::{DamagedRecords, LogError};
+use crate::storage::log::{DamagedRecords, FileLog, HeldFile, LogError};
 use crate::storage::tables::blocks;
 
 /// A scrub reads the whole log in about this many steps, as far as [`STEP_BYTES`] allows.
@@ -34,6 +35,27 @@ impl ReplicatedChain {
         base.into_iter().chain(self.damaged_records().into_values()).collect()
     }
 
+    /// The files of the block log; none before the genesis block.
+    #[must_use]
+    pub fn held_files(&self) -> Vec<HeldFile> {
+        self.chain().store().files().map(FileLog::held_files).unwrap_or_default()
+    }
+
+    /// Whether the next start would refuse the content of the directory's `FORMAT`.
+    #[must_use]
+    pub fn has_unknown_format(&self) -> bool {
+        let checked = self.chain().store().locked_dir().map(check_readable);
+        matches!(checked, Some(Err(DirError::UnknownFormat { .. })))
+    }
+
+    /// The hash of a block, even a pruned one, to compare with another replica's.
+    ///
+    /// # Errors
+    /// There is no such block, or its hash cannot be read.
+    pub fn block_hash(&self, height: Height) -> Result<BlockHash, ChainError> {
+        Ok(self.chain().store().hash(height)?)
+    }
+
     /// Takes a record off the list of damaged ones.
     pub fn mark_repaired(&self, offset: u64) {
         self.damaged().inspect(|damaged| damaged.forget(offset));
@@ -45,7 +67,9 @@ impl ReplicatedChain {
     /// # Errors
     /// The log cannot be opened, or the index cannot be read. Damaged blocks are only noted.
     pub fn scrub(&self, from: Height) -> Result<(Height, u64), ChainError> {
-        let (store, records, tip) = (self.chain().store(), self.records()?, self.chain().height());
+        let store = self.chain().store();
+        let records = self.records()?;
+        let tip = self.chain().height();
         let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
         let budget = (store.log_len() / STEPS).clamp(least, STEP_BYTES.end);
         let first = store.first_height();
@@ -88,7 +112,8 @@ impl ReplicatedChain {
     /// # Errors
     /// As [`read_record`](Self::read_record).
     pub fn read_records(&self, from: u64, to: u64, budget: usize) -> Result<Vec<u8>, ChainError> {
-        let (records, mut bytes) = (self.records()?, self.read_record(from)?);
+        let records = self.records()?;
+        let mut bytes = self.read_record(from)?;
         let to = to.min(self.chain().store().log_len());
         while bytes.len() < budget && from + (bytes.len() as u64) < to {
             bytes.extend(self.read_noting(&records, from + bytes.len() as u64)?);
@@ -101,10 +126,12 @@ impl ReplicatedChain {
     /// # Errors
     /// One of them is damaged, or the range goes beyond the log.
     pub fn read_log(&self, range: Range<u64>) -> Result<Vec<u8>, ChainError> {
-        let (records, mut bytes) = (self.records()?, Vec::new());
         if range.end > self.chain().store().log_len() {
             return Err(StoreError::from(LogError::NoSuchOffset { offset: range.end }).into());
         }
+
+        let records = self.records()?;
+        let mut bytes = Vec::new();
         let mut offset = self.record_around(range.start)?;
         while offset < range.end {
             let record = self.read_noting(&records, offset)?;
@@ -118,12 +145,13 @@ impl ReplicatedChain {
     /// The verified record that starts at an offset of the block log.
     ///
     /// # Errors
-    /// None of the applied blocks starts there, or it is damaged.
+    /// None of the applied blocks starts there, it is damaged, or the log has been removed.
     pub fn read_record(&self, offset: u64) -> Result<Vec<u8>, ChainError> {
         if self.record_around(offset)? != offset {
             return Err(StoreError::from(LogError::NoSuchOffset { offset }).into());
         }
-        Ok(self.read_noting(&self.records()?, offset)?)
+        let records = Records::of(self.chain().store().files()?)?;
+        Ok(self.read_noting(&records, offset)?)
     }
 
     pub(super) fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {
@@ -133,7 +161,8 @@ impl ReplicatedChain {
 
     /// The last offset, up to this one, at which the file header or an applied block starts.
     pub(super) fn record_around(&self, offset: u64) -> Result<u64, ChainError> {
-        let (store, tip) = (self.chain().store(), self.chain().ledger()?.tip().height);
+        let store = self.chain().store();
+        let tip = self.chain().ledger()?.tip().height;
         if let Some(genesis) =
             store.base().filter(|base| offset < base.block.offset).map(|base| base.genesis_frame())
         {
@@ -141,11 +170,16 @@ impl ReplicatedChain {
                 [0, genesis.offset].into_iter().rfind(|start| *start <= offset && offset < genesis.end);
             return Ok(start.ok_or(LogError::NoSuchOffset { offset })?);
         }
-        let (mut heights, mut found) = (store.first_height().0..tip.0.saturating_add(1), 0);
+
+        let mut heights = store.first_height().0..tip.0.saturating_add(1);
+        let mut found = 0;
         while !heights.is_empty() {
             let middle = heights.start.midpoint(heights.end);
             match self.offset_of(Height(middle))? {
-                start if start <= offset => (found, heights.start) = (start, middle + 1),
+                start if start <= offset => {
+                    found = start;
+                    heights.start = middle + 1;
+                }
                 _ => heights.end = middle,
             }
         }
@@ -156,8 +190,9 @@ impl ReplicatedChain {
         blocks::get(self.chain().store().index(), height)?.ok_or(StoreError::Misplaced { height })
     }
 
+    /// They stay readable after the files are removed, so that a running node can still save them.
     pub(super) fn records(&self) -> Result<Records, StoreError> {
-        Ok(Records::of(self.chain().store().files()?)?)
+        Ok(Records::through_handles(self.chain().store().files()?))
     }
 
     fn damaged(&self) -> Option<&DamagedRecords> {

@@ -1,9 +1,11 @@
 //! Reads of this node's copy of the store, and its status.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tensor_chain::NodeId;
 use tensor_chain::hash::Hash;
+use tensor_chain::log::HeldFile;
 use tensor_kernels::{Decimal, Metric};
 
 use super::{Gossip, GossipError};
@@ -130,6 +132,13 @@ impl Gossip {
     ) -> Result<Vec<(String, Pattern)>, GossipError> {
         let after = after.map(str::to_owned);
         self.shared.blocking(move |shared| shared.store.conflicts(after.as_deref(), limit)).await
+    }
+
+    /// A function that describes the store's file while it is open. It may block.
+    #[doc(hidden)]
+    pub fn file_source(&self) -> impl Fn() -> Option<HeldFile> + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.upgrade()?.store.held_file()
     }
 
     /// The whole store as bytes for [`Store::restore`](store::Store::restore).

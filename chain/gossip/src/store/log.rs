@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans};
+use tensor_chain::log::HeldFile;
 
 use super::{StoreError, frames};
 
@@ -83,6 +84,11 @@ impl Log {
 
     pub(super) const fn length(&self) -> u64 {
         self.length
+    }
+
+    pub(super) fn held_file(&self) -> HeldFile {
+        let path = self.directory.file.clone();
+        HeldFile { path, min_len: self.length, handle: self.file.metadata().ok() }
     }
 
     /// Appends one frame and flushes it.

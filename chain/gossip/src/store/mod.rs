@@ -41,6 +41,7 @@ use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 use tensor_chain::hash::{Hash, sha256};
+use tensor_chain::log::HeldFile;
 
 pub use backup::{check_export, export_dir};
 pub use checkpoint::{Adopted, Checkpoint};
@@ -198,6 +199,11 @@ impl Store {
     /// The disk fails, or has failed before.
     pub(crate) fn seal(&self) -> Result<(), StoreError> {
         self.committer()?.log.as_ref().map_or(Ok(()), Log::seal)
+    }
+
+    /// Its file, unless it has none or has failed. Waits for a commit in progress.
+    pub(crate) fn held_file(&self) -> Option<HeldFile> {
+        self.committer().ok()?.log.as_ref().map(Log::held_file)
     }
 
     /// Sizes and counters.

@@ -65,6 +65,7 @@ impl ReplicaHost {
             Gossip::start(config, identity, store, links, Arc::<Self>::clone(self)).map_err(failure)?;
         replica.register(ServiceId::Gossip, gossip.gossip_service());
         replica.register(ServiceId::Repair, gossip.repair_service());
+        replica.watch_file(gossip.file_source());
         Ok(gossip)
     }
 

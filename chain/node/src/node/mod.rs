@@ -318,19 +318,37 @@ impl Node {
     /// its storage.
     ///
     /// # Errors
-    /// Storage cannot be written. Acknowledged writes are still durable.
+    /// Storage cannot be written, though acknowledged writes are still durable. Or the node has a storage fault, so
+    /// its directory may lack them.
     pub async fn shutdown(self) -> Result<(), Failure> {
         shards::transfer_leadership(&self.shards).await;
         self.stop_http.send_replace(true);
         // Until the API has ended: writes that it has taken still get their outcomes.
         self.stop_http.closed().await;
+        let intact = self.check_storage().await;
         self.gossip.shutdown().await;
         let others = self.shards.shutdown().await;
         let closed = self.replica.shutdown().await.and(others);
         self.transport.shutdown().await;
         // They watch a replica that has stopped.
         self.tasks.ended().await;
+        intact?;
         Ok(closed?)
+    }
+
+    /// Fails if any replica has a storage fault.
+    async fn check_storage(&self) -> Result<(), Failure> {
+        let hosted = self.shards.hosted();
+        for local in hosted.values() {
+            if let Some(fault) = local.replica().check_storage().await {
+                let message = format!(
+                    "the node stopped with a storage fault: {fault}. Its directory may lack acknowledged writes; \
+                     keep what is left of it"
+                );
+                return Err(Failure::new(Exit::Corruption, message));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -51,6 +51,10 @@ impl Replica {
             return Err(AdminError::TooManyVoters { limit: MAX_VOTERS });
         }
         members.iter().try_for_each(check_addresses)?;
+        // Its log may be empty, but it has belonged to a cluster.
+        if self.inner.recovery.evidence().is_some() {
+            return Err(AdminError::AlreadyInitialized);
+        }
         let members: BTreeMap<RaftNode, Addresses> =
             members.iter().map(|peer| (peer.node.into(), peer.into())).collect();
         if let Some(joining) = &self.inner.joining
@@ -299,8 +303,12 @@ impl Replica {
     /// Triggers a snapshot and log compaction on this node. Does not wait for them.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// The node has stopped, or has a storage fault.
     pub async fn snapshot(&self) -> Result<(), AdminError> {
+        // A snapshot that cannot be written stops the node.
+        if let Some(reason) = self.check_storage().await {
+            return Err(AdminError::SnapshotFailed { reason });
+        }
         self.raft().trigger().snapshot().await.map_err(|_| AdminError::Stopped)
     }
 
@@ -319,6 +327,11 @@ impl Replica {
     /// As [`export`](Self::export).
     #[doc(hidden)]
     pub async fn export_omitting(&self, held: HeldLog, may_omit: MayOmit) -> Result<Export, AdminError> {
+        self.inner.disk.sample();
+        if self.inner.disk.check().is_err() || self.check_storage().await.is_some() {
+            return self.export_from_memory(held, may_omit).await;
+        }
+
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
         let nothing = || failed("the chain has no genesis block yet".to_owned());
         let wanted = self.status().applied.ok_or_else(nothing)?;
@@ -332,11 +345,14 @@ impl Replica {
             };
             match wait.metrics(reached, "a snapshot of what is applied").await {
                 Ok(_) => break,
+                Err(_) if let Some(failure) = self.failure() => return Err(failed(failure.to_string())),
                 Err(_) if Instant::now() < deadline => {}
                 Err(error) => return Err(failed(error.to_string())),
             }
         }
-        let (snapshots, chain) = (Arc::clone(self.snapshots()), Arc::clone(&self.inner.chain));
+
+        let snapshots = Arc::clone(self.snapshots());
+        let chain = Arc::clone(&self.inner.chain);
         let export = tokio::task::spawn_blocking(move || snapshots.export(&chain, held, may_omit)).await;
         match export.map_err(|error| failed(error.to_string()))? {
             Ok(export) => export.ok_or_else(nothing),

@@ -3,14 +3,20 @@
 mod admin;
 #[cfg(test)]
 mod admin_tests;
+mod admission;
 #[cfg(test)]
 mod append_tests;
 #[cfg(test)]
 mod conformance_tests;
+mod contradiction;
+mod export;
 pub(super) mod genesis;
 mod joining;
 mod membership_checks;
+mod open;
 mod peer_service;
+mod quorum_room;
+mod recovery;
 pub(super) mod restore;
 pub(super) mod retention;
 mod route;
@@ -20,6 +26,7 @@ pub mod simulation;
 mod start;
 mod start_repair;
 mod statistics;
+mod storage;
 pub(super) mod tokens;
 #[cfg(test)]
 mod transfer_tests;
@@ -53,18 +60,24 @@ use crate::raft::log::store::{Hold, LogFigures};
 use crate::raft::proposer::{Queue, propose_entry};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::{Confirmations, index_of_sole_member};
+use crate::raft::replica::admission::Admission;
+use crate::raft::replica::contradiction::Contradiction;
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::peer_service::Service;
+use crate::raft::replica::quorum_room::QuorumRoom;
+use crate::raft::replica::recovery::Recovery;
 use crate::raft::replica::version::Versions;
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network;
 use crate::raft::rpc::retention::History;
-use crate::raft::rpc::reversion::{LostEntry, RevertedFollowers};
+use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
+use crate::raft::tasks::forks::Forks;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::tasks::round_trips::RoundTrips;
+use crate::raft::tasks::storage_check::StorageCheck;
 use crate::raft::types::{Addresses, LogId, Metrics, RaftNode, TypeConfig, peer};
 
 /// How long the tasks of the library may take to end.
@@ -97,8 +110,13 @@ struct Inner {
     counters: Arc<Counters>,
     monitor: Arc<HealthMonitor>,
     round_trips: Arc<RoundTrips>,
+    forks: Forks,
+    /// `None` in a simulation.
+    storage: Option<Arc<StorageCheck>>,
     reverted: Arc<RevertedFollowers>,
-    lost: Arc<LostEntry>,
+    recovery: Arc<Recovery>,
+    contradiction: Arc<Contradiction>,
+    quorum_room: Arc<QuorumRoom>,
     joining: Option<Arc<joining::Joining>>,
     admits: OnceLock<fn(&ReplicatedChain, &Changeset) -> bool>,
     disk: Arc<DiskGuard>,
@@ -117,14 +135,21 @@ impl Replica {
     #[must_use]
     pub fn service(&self) -> Arc<dyn PeerService> {
         let Inner { raft, chain, snapshots, monitor, counters, confirmations, config, .. } = &*self.inner;
+        let admission = Arc::new(Admission {
+            raft: raft.clone(),
+            recovery: Arc::clone(&self.inner.recovery),
+            contradiction: Arc::clone(&self.inner.contradiction),
+            counters: Arc::clone(counters),
+            disk: Arc::clone(&self.inner.disk),
+            snapshots: Arc::clone(snapshots),
+        });
         let raft = Arc::new(Service {
             raft: raft.clone(),
             chain: Arc::downgrade(chain),
             snapshots: Arc::clone(snapshots),
             monitor: Arc::clone(monitor),
-            counters: Arc::clone(counters),
             confirmations: Arc::clone(confirmations),
-            lost: Arc::clone(&self.inner.lost),
+            admission,
             joining: self.inner.joining.clone(),
             deadline: config.write_timeout,
         });
@@ -147,8 +172,11 @@ impl Replica {
     /// Checks that this node's disk is below its usage limit, for writes that bypass the log.
     ///
     /// # Errors
-    /// [`SubmitError::DiskFull`].
+    /// [`SubmitError::DiskFull`]; [`SubmitError::Retry`] while the node cannot rely on its files.
     pub fn check_disk(&self) -> Result<(), SubmitError> {
+        if self.inner.counters.storage_fault.get().is_some() {
+            return Err(SubmitError::Retry);
+        }
         self.inner.disk.check()
     }
 
@@ -213,6 +241,10 @@ impl Replica {
         let deadline = tokio::time::Instant::now() + self.inner.config.read_timeout;
         let index = tokio::time::timeout_at(deadline, self.read_index()).await;
         let index = index.map_err(|_| ReadError::NoQuorum)??;
+        // The leader's index says nothing about another log.
+        if self.inner.contradiction.evidence().is_some() {
+            return Err(ReadError::NoQuorum);
+        }
         let mut applied = self.inner.raft.watch_apply_progress();
         let reached = applied.wait_until(|applied| applied.as_ref().is_some_and(|id| id.index() >= index));
         match tokio::time::timeout_at(deadline, reached).await {
@@ -270,11 +302,12 @@ impl Replica {
         members.flatten().map(NodeId::from).collect()
     }
 
-    /// Whether the leader's disk has room for a write. A follower names the leader instead, even if its own disk is
-    /// full.
+    /// Whether the leader and a quorum have room for a write. A follower names the leader instead, even if its own
+    /// disk is full.
     fn check_room(&self) -> Result<(), SubmitError> {
         let leads = || self.inner.raft.metrics().borrow_watched().state == ServerState::Leader;
-        self.inner.disk.check().or_else(|full| if leads() { Err(full) } else { Ok(()) })
+        let room = self.check_disk().and_then(|()| self.inner.quorum_room.check());
+        room.or_else(|full| if leads() { Err(full) } else { Ok(()) })
     }
 
     /// Returns the storage error that stopped this replica, if any.

@@ -10,10 +10,10 @@ use futures_util::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Raft, ServerState};
+use tensor_chain::ChainError;
 use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::replicated::two_phase::ShardId;
-use tensor_chain::{ChainError, Identity, StoreError, StoreOptions, TensorStore};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tracing::Instrument;
 
 use super::{Inner, Replica};
@@ -25,23 +25,23 @@ use crate::raft::config::ReplicaConfig;
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::disk_guard::DiskGuard;
-use crate::raft::log::store::LogStore;
 use crate::raft::proposer::{self, Queue};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::genesis::PendingGenesis;
-use crate::raft::replica::joining::Joining;
+use crate::raft::replica::open::{Opened, Sibling};
+use crate::raft::replica::quorum_room::QuorumRoom;
+use crate::raft::replica::start_repair;
 use crate::raft::replica::version::{VersionService, Versions};
-use crate::raft::replica::{start_repair, truncation};
 use crate::raft::rpc::network::Network;
 use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::rpc::retention::{History, Sources};
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
-use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::block_repair::{BlockService, Scrubber};
 use crate::raft::tasks::checkpoints::CheckpointSigner;
+use crate::raft::tasks::forks::Forks;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::tasks::heartbeats::send_heartbeats;
 use crate::raft::tasks::joint_membership::finish_changes;
@@ -50,17 +50,11 @@ use crate::raft::tasks::leader_transfer::LeaderTransfer;
 use crate::raft::tasks::retention::Retention;
 use crate::raft::tasks::round_trips::RoundTrips;
 use crate::raft::tasks::snapshot_trigger::snapshot_after;
+use crate::raft::tasks::storage_check::StorageCheck;
 use crate::raft::types::TypeConfig;
 
 /// Between attempts of a leader to begin the chain.
 const BEGIN_PAUSE: Duration = Duration::from_millis(10);
-
-/// What a further replica of a node takes from the first.
-#[derive(Clone)]
-struct Sibling {
-    identity: Arc<Identity>,
-    count: ShardId,
-}
 
 impl Replica {
     /// Opens the data directory and rejoins its cluster. A new replica waits to be initialized or added to
@@ -124,49 +118,26 @@ impl Replica {
         let mut raft_config = config.raft().map_err(ReplicaError::Config)?;
         let session_offset = session_offset(&config)?;
         let failure = FirstFailure::default();
-        let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
-        let open = move || -> Result<_, ReplicaError> {
-            let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
-            let is_sibling = sibling.is_some();
-            let store = open_store(&opening, sibling).map_err(ChainError::from)?;
-            let node = store.identity().map_err(ChainError::from)?.node_id();
-            let chain = Arc::new(ReplicatedChain::open(store, opening.chain)?);
-            let snapshots = Snapshots::open(&opening.dir, &chain).map_err(|error| {
-                match chain.chain().store().divergence() {
-                    Some(&divergence) => ReplicaError::Chain(divergence.into()),
-                    None => ReplicaError::Snapshot(error),
-                }
-            })?;
-            let log = LogStore::open_shared(&opening.dir.join("raft"), counting, first_failure, shares);
-            let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
-            #[cfg(feature = "simulation")]
-            let log = log.on(opening.simulated.map(|simulated| simulated.disk));
-            truncation::check(&opening.dir.join("raft"), &log, &chain, &snapshots, node)?;
-            log.restore_backlog(chain.applied()?.map(|position| position.index));
-            let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
-            // A restored replica has a chain, though its log is empty.
-            let is_new = log.is_empty() && !chain.has_begun();
-            // A node's first replica has a new id whenever it has a new log.
-            let joining = if is_sibling { Joining::load(&opening.dir, is_new) } else { Ok(None) };
-            Ok((
-                node,
-                chain,
-                Arc::new(snapshots),
-                log,
-                Arc::new(genesis),
-                joining.map_err(ReplicaError::Log)?,
-            ))
+        let open = {
+            let config = config.clone();
+            let counters = Arc::clone(&counters);
+            let failure = failure.clone();
+            move || Opened::new(&config, sibling, counters, failure)
         };
-        let lost = |error: JoinError| ReplicaError::Raft(error.to_string());
-        let (node, chain, snapshots, log, genesis, joining) = blocking(open).await.map_err(lost)??;
-        Arc::make_mut(&mut raft_config).enable_elect = joining.is_none();
+        let opened = blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
+        Arc::make_mut(&mut raft_config).enable_elect = opened.may_stand_for_election();
+        let Opened { node, chain, snapshots, log, genesis, joining, recovery, contradiction } = opened;
+
         let peer_timeout = config.timing.peer_timeout();
-        let (hold, durable, backlog) = (log.hold(), log.durable(), log.backlog());
+        let hold = log.hold();
+        let durable = log.durable();
+        let disk = Arc::new(DiskGuard::new(&config, log.backlog()));
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
         let reverted = Arc::<RevertedFollowers>::default();
         let sources = Sources {
             chain: Arc::downgrade(&chain),
             log: hold.clone(),
+            disk: Arc::clone(&disk),
             clock: Arc::downgrade(&config.chain.clock),
         };
         let history = Arc::new(History::new(node, sources, &link));
@@ -198,11 +169,16 @@ impl Replica {
         if let Some(joining) = joining.clone() {
             tasks.spawn(stop_on_panic("joining", joining.run(raft.clone()), raft.clone()));
         }
+        let recovering = Arc::clone(&recovery).run(raft.clone(), Arc::clone(&link), peer_timeout);
+        tasks.spawn(stop_on_panic("recovery", recovering, raft.clone()));
         let proposing = proposer::run(end, raft.clone(), Arc::clone(&chain));
         tasks.spawn(stop_on_panic("proposer", proposing, raft.clone()));
         let services = Arc::<Services>::default();
         services.register(ServiceId::Version, Arc::new(VersionService));
-        services.register(ServiceId::Blocks, Arc::new(BlockService(Arc::downgrade(&chain))));
+        let blocks = BlockService { chain: Arc::downgrade(&chain), counters: Arc::clone(&counters) };
+        services.register(ServiceId::Blocks, Arc::new(blocks));
+        let forks = Forks::new(&chain);
+        services.register(ServiceId::Tips, Arc::new(forks.clone()));
         services.register(ServiceId::History, history.clone());
         let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
         tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
@@ -230,7 +206,6 @@ impl Replica {
         let growing =
             snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
         tasks.spawn(stop_on_panic("snapshot_trigger", growing, raft.clone()));
-        let disk = Arc::new(DiskGuard::new(&config, backlog));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));
         let monitor = Arc::new(HealthMonitor::new(
@@ -256,9 +231,19 @@ impl Replica {
             every: config.look_every,
         };
         tasks.spawn(stop_on_panic("retention", retention.run(), raft.clone()));
-        // A simulated disk damages nothing, and rereading it every virtual second would take real time.
-        if !config.is_simulated() {
+        let quorum_room = Arc::new(QuorumRoom::new(&raft, &history, &config));
+        // A simulated disk is never full or damaged, and rereading it every virtual second would take real time.
+        let storage = (!config.is_simulated()).then(|| {
+            Arc::new(StorageCheck::new(&config.dir, Arc::clone(&chain), hold.clone(), Arc::clone(&counters)))
+        });
+        if let Some(storage) = &storage {
+            let checking = Arc::clone(storage).run(config.look_every);
+            tasks.spawn(stop_on_panic("storage_check", checking, raft.clone()));
+            let comparing = forks.clone().run(raft.clone(), Arc::clone(&link), config.look_every);
+            tasks.spawn(stop_on_panic("forks", comparing, raft.clone()));
+            tasks.spawn(stop_on_panic("quorum_room", Arc::clone(&quorum_room).run(), raft.clone()));
             let scrubber = Scrubber {
+                storage: Arc::clone(storage),
                 raft: raft.clone(),
                 chain: Arc::clone(&chain),
                 link: Arc::clone(&link),
@@ -289,8 +274,12 @@ impl Replica {
                 counters,
                 monitor,
                 round_trips,
+                forks,
+                storage,
                 reverted,
-                lost: Arc::default(),
+                recovery,
+                contradiction,
+                quorum_room,
                 joining,
                 admits: OnceLock::new(),
                 disk,
@@ -316,17 +305,6 @@ fn stop_on_panic(
         }
     };
     guarded.in_current_span()
-}
-
-fn open_store(config: &ReplicaConfig, sibling: Option<Sibling>) -> Result<TensorStore, StoreError> {
-    let options = sibling.map_or_else(StoreOptions::default, |Sibling { identity, count }| {
-        StoreOptions::default().with_identity(identity).with_memory_shares(count.into())
-    });
-    #[cfg(feature = "simulation")]
-    if let Some(simulated) = &config.simulated {
-        return TensorStore::open_replicated_over_with(&config.dir, simulated.disk.index(), &options);
-    }
-    TensorStore::open_replicated_with(&config.dir, &options)
 }
 
 /// Random, except in a simulation, which must be a function of its seed.

@@ -28,9 +28,14 @@ impl Replica {
             damaged_blocks: inner.chain.damage(),
             missing_heights: (!missing.is_empty()).then_some((shard, missing)).into_iter().collect(),
             pruning_stalled: inner.counters.files_stall.get().or_else(|| inner.counters.period_stall.get()),
+            forks: inner.forks.current(),
+            storage_fault: inner.counters.storage_fault.get(),
+            diverged: inner.contradiction.evidence().cloned(),
+            lost_entries: inner.recovery.evidence(),
+            full_voters: inner.quorum_room.full_voters(),
             repaired_blocks: inner.counters.repaired_blocks.load(Ordering::Relaxed),
             round_trips: inner.round_trips.current(),
-            log_reverted: inner.lost.exists(),
+            log_reverted: inner.recovery.is_reverted(),
             reverted_members: inner.reverted.current(&self.raft().metrics().borrow_watched()),
         }
     }

@@ -8,6 +8,7 @@
 //! clearly healthier voter, and only if the other healthy voters form a quorum. If all nodes are degraded,
 //! nothing changes. A damaged leader waits less and needs only one healthy voter: it holds up no write as a follower,
 //! but as the leader it can bring no new member up to date.
+//! A leader with a storage fault waits as little, and takes any voter that can commit writes without it.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Raft, ServerState};
 use tensor_chain::{Height, NodeId};
@@ -28,13 +29,13 @@ use crate::raft::rpc::messages::{HealthReport, Request, Response, SyncLatency};
 use crate::raft::rpc::network;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::tasks::block_repair::is_damaged;
+use crate::raft::tasks::block_repair::{FileState, file_state};
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 
 /// Health-check intervals before a new leader may transfer, and between two attempts.
 const COOL_DOWN: u32 = 30;
-/// The same for a leader with a damaged block.
+/// The same for a leader with a damaged block or a storage fault.
 const DAMAGED_COOL_DOWN: u32 = 3;
 /// A log is slow if a sync takes at least 1/`SLOW` of the interval between two looks.
 const SLOW: u32 = 2;
@@ -60,8 +61,7 @@ struct Voter {
     matched: Option<u64>,
     /// `None` where it did not answer.
     report: Option<HealthReport>,
-    /// Whether it has a damaged block. Asked only by a leader that has one.
-    is_damaged: bool,
+    files: FileState,
 }
 
 /// The leader's view of the cluster, which decides on a transfer.
@@ -70,8 +70,8 @@ struct ClusterView {
     /// From when on a log is slow.
     slow: Duration,
     own: HealthReport,
-    /// Whether the leader has a damaged block that it could not repair.
-    is_damaged: bool,
+    /// The leader's own. Damage counts only once a repair has failed.
+    files: FileState,
     /// The last entry of the leader's log, before it asked.
     last_log: Option<u64>,
     /// How long it has led, or since it asked somebody else to lead.
@@ -85,6 +85,7 @@ struct ClusterView {
 /// Why a leader is degraded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Degradation {
+    StorageFault,
     DamagedBlock,
     DiskFull,
     /// The lowest sync latency among the recent samples.
@@ -94,6 +95,7 @@ enum Degradation {
 impl fmt::Display for Degradation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::StorageFault => f.write_str("it has a storage fault"),
             Self::DamagedBlock => f.write_str("it has a damaged block"),
             Self::DiskFull => f.write_str("its disk is full"),
             Self::SlowLog(took) => write!(f, "its log syncs take {} ms", took.as_millis()),
@@ -119,7 +121,7 @@ impl HealthReport {
     /// Whether it is far from what is wrong with another.
     fn clearly_lacks(&self, degradation: Degradation) -> bool {
         match degradation {
-            Degradation::DamagedBlock => true,
+            Degradation::StorageFault | Degradation::DamagedBlock => true,
             Degradation::DiskFull => self.room == DiskHeadroom::Ample,
             Degradation::SlowLog(took) => {
                 self.sync.is_some_and(|sync| sync.worst.saturating_mul(CLEARLY) <= took)
@@ -133,22 +135,27 @@ impl ClusterView {
     /// similar state, then the most advanced, then the lowest id. `nearness` is the similarity of the state at a
     /// height.
     fn heir(&self, nearness: impl Fn(Height) -> f64) -> Option<(NodeId, Degradation)> {
-        let degradation =
-            self.is_damaged.then_some(Degradation::DamagedBlock).or(self.own.degradation(self.slow))?;
+        let degradation = match self.files {
+            FileState::Faulty => Degradation::StorageFault,
+            FileState::Damaged => Degradation::DamagedBlock,
+            FileState::Sound => self.own.degradation(self.slow)?,
+        };
         if self.calm < self.cool_down {
             return None;
         }
+
         let end = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
         let caught_up = |index| end(self.last_log).saturating_sub(end(index)) <= MAX_LAG;
         let report = |voter: &Voter| {
-            let report = voter.report.filter(|report| report.is_healthy(self.slow) && !voter.is_damaged)?;
+            let report = voter.report.filter(|report| self.accepts(voter.files, report))?;
             (caught_up(voter.matched) && caught_up(report.applied)).then_some(report)
         };
         let well: Vec<_> = self.others.iter().filter_map(|voter| Some((voter, report(voter)?))).collect();
         // Otherwise every write would wait for this node as before, or for another that is no better.
-        if !self.is_damaged && 2 * well.len() <= self.others.len() + 1 {
+        if self.files != FileState::Damaged && !self.is_quorum(well.len()) {
             return None;
         }
+
         let better = well.into_iter().filter(|(_, report)| report.clearly_lacks(degradation));
         let near = better.map(|(voter, report)| (nearness(Height(report.height)), voter));
         let (_, heir) = near.max_by(|(near, voter), (other_near, other)| {
@@ -157,13 +164,35 @@ impl ClusterView {
         })?;
         Some((heir.node, degradation))
     }
+
+    /// Whether a voter is healthy enough to take over from this leader.
+    fn accepts(&self, files: FileState, report: &HealthReport) -> bool {
+        match (self.files, files) {
+            // Even a slow or damaged leader is better than one that takes no writes.
+            (FileState::Faulty, files) => files != FileState::Faulty,
+            (FileState::Damaged, FileState::Damaged) | (FileState::Sound, FileState::Faulty) => false,
+            // If writes wait for the end of its fault anyway, it will then be the better leader.
+            (FileState::Damaged, FileState::Faulty) if self.commits_without_faulty_voters() => false,
+            _ => report.is_healthy(self.slow),
+        }
+    }
+
+    fn commits_without_faulty_voters(&self) -> bool {
+        let acknowledges = |voter: &&Voter| voter.report.is_some() && voter.files != FileState::Faulty;
+        self.is_quorum(1 + self.others.iter().filter(acknowledges).count())
+    }
+
+    const fn is_quorum(&self, voters: usize) -> bool {
+        2 * voters > self.others.len() + 1
+    }
 }
 
 impl LeaderTransfer {
     /// Looks until the replica stops.
     pub(in crate::raft) async fn run(self) {
         let every = self.monitor.every;
-        let (mut reign, mut since) = (None, Instant::now());
+        let mut reign = None;
+        let mut since = Instant::now();
         loop {
             sleep(every).await;
             self.monitor.sample(&self.raft);
@@ -173,21 +202,24 @@ impl LeaderTransfer {
             }
             let leads = reign_of(&metrics);
             if reign != leads {
-                (reign, since) = (leads, Instant::now());
+                reign = leads;
+                since = Instant::now();
             }
-            let is_damaged = self.monitor.counters.stays_damaged.load(Ordering::Relaxed);
-            let cool_down = every.saturating_mul(if is_damaged { DAMAGED_COOL_DOWN } else { COOL_DOWN });
-            let (own, slow) = (self.monitor.report(&self.raft), every / SLOW);
+
+            let counters = &self.monitor.counters;
+            let files = FileState::of(counters, counters.stays_damaged.load(Ordering::Relaxed));
+            let is_sound = files == FileState::Sound;
+            let cool_down = every.saturating_mul(if is_sound { COOL_DOWN } else { DAMAGED_COOL_DOWN });
+            let own = self.monitor.report(&self.raft);
+            let slow = every / SLOW;
             // Avoid querying the voters needlessly.
-            if leads.is_none()
-                || since.elapsed() < cool_down
-                || !is_damaged && own.degradation(slow).is_none()
-            {
+            if leads.is_none() || since.elapsed() < cool_down || is_sound && own.degradation(slow).is_none() {
                 continue;
             }
-            let Some(others) = self.ask_others(&metrics, is_damaged).await else { continue };
-            let (last_log, calm) = (metrics.last_log_index, since.elapsed());
-            let view = ClusterView { slow, own, is_damaged, last_log, calm, cool_down, others };
+
+            let Some(others) = self.ask_others(&metrics).await else { continue };
+            let last_log = metrics.last_log_index;
+            let view = ClusterView { slow, own, files, last_log, calm: since.elapsed(), cool_down, others };
             let chain = Arc::clone(self.monitor.chain.chain());
             let nearness = move |height| chain.nearness(height).unwrap_or(UNKNOWN_NEARNESS);
             let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
@@ -203,23 +235,25 @@ impl LeaderTransfer {
     }
 
     /// The other voters; `None` while who votes is being changed, or does not include this node.
-    async fn ask_others(&self, metrics: &Metrics, about_damage: bool) -> Option<Vec<Voter>> {
+    async fn ask_others(&self, metrics: &Metrics) -> Option<Vec<Voter>> {
         let members = metrics.membership_config.membership();
         let [voters] = members.get_joint_config().as_slice() else { return None };
         let matched = metrics.replication.as_ref().filter(|_| voters.contains(&metrics.id))?;
         let others = members.nodes().filter(|(node, _)| voters.contains(node) && **node != metrics.id);
         let ask = |(node, at): (&RaftNode, &Addresses)| {
-            let (node, peer) = (*node, peer(node.to_owned(), at));
+            let node = *node;
+            let peer = peer(node, at);
             let matched = matched.get(&node).and_then(Option::as_ref).map(|id| id.index());
             async move {
-                let (request, deadline) = (Request::HealthReport, self.monitor.every);
-                let asked = network::ask(&*self.link, &peer, Channel::Urgent, &request, deadline);
-                let report = match asked.await {
+                let deadline = self.monitor.every;
+                let asked =
+                    network::ask(&*self.link, &peer, Channel::Urgent, &Request::HealthReport, deadline);
+                let (response, files) = join(asked, file_state(&self.link, &peer, deadline)).await;
+                let report = match response {
                     Ok(Response::HealthReport(report)) => Some(report),
                     _ => None,
                 };
-                let is_damaged = about_damage && is_damaged(&self.link, &peer, deadline).await;
-                Voter { node: node.into(), matched, report, is_damaged }
+                Voter { node: node.into(), matched, report, files }
             }
         };
         Some(join_all(others.map(ask)).await)
@@ -255,12 +289,16 @@ mod tests {
 
     /// A leader in this condition that has led for long, and others in theirs, numbered from 1.
     fn view<const N: usize>(own: HealthReport, others: [Option<HealthReport>; N]) -> ClusterView {
-        let voter =
-            |(number, report)| Voter { node: node(number), matched: Some(100), report, is_damaged: false };
+        let voter = |(number, report)| Voter {
+            node: node(number),
+            matched: Some(100),
+            report,
+            files: FileState::Sound,
+        };
         ClusterView {
             slow: SLOW,
             own,
-            is_damaged: false,
+            files: FileState::Sound,
             last_log: Some(100),
             calm: COOL_DOWN,
             cool_down: COOL_DOWN,
@@ -297,11 +335,27 @@ mod tests {
 
     #[test]
     fn a_damaged_leader_needs_one_voter_without_damage() {
-        let mut two = ClusterView { is_damaged: true, ..view(WELL, [Some(WELL); 2]) };
-        two.others[0].is_damaged = true;
+        let mut two = ClusterView { files: FileState::Damaged, ..view(WELL, [Some(WELL); 2]) };
+        two.others[0].files = FileState::Damaged;
         assert_eq!(two.heir(near), Some((node(2), Degradation::DamagedBlock)));
-        two.others[1].is_damaged = true;
+        two.others[1].files = FileState::Damaged;
         assert_eq!(heir(&two), None);
+    }
+
+    #[test]
+    fn a_storage_fault_moves_leadership_only_towards_a_quorum_that_commits() {
+        use FileState::{Damaged, Faulty, Sound};
+        for (files, others, expected) in [
+            (Faulty, [Damaged, Damaged], Some(1)),
+            (Faulty, [Faulty, Sound], None),
+            (Damaged, [Faulty, Sound], Some(2)),
+            (Damaged, [Faulty, Damaged], None),
+            (Sound, [Faulty, Sound], None),
+        ] {
+            let mut two = ClusterView { files, ..view(SLOW_LOG, [Some(WELL); 2]) };
+            two.others.iter_mut().zip(others).for_each(|(voter, files)| voter.files = files);
+            assert_eq!(heir(&two), expected, "{files:?} with {others:?}");
+        }
     }
 
     #[test]
@@ -384,7 +438,7 @@ mod tests {
         ) -> ClusterView {
             let voter = |(number, (matched, height, report)): (u8, (u64, u64, Option<HealthReport>))| {
                 let report = report.map(|report| HealthReport { height, ..report });
-                Voter { node: node(number), matched: Some(matched), report, is_damaged: false }
+                Voter { node: node(number), matched: Some(matched), report, files: FileState::Sound }
             };
             ClusterView {
                 last_log: Some(last_log),

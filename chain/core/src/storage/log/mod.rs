@@ -13,6 +13,7 @@ mod failure_tests;
 mod file;
 mod file_changes;
 mod frame;
+mod held_file;
 mod marker;
 mod memory;
 pub(crate) mod packed;
@@ -31,6 +32,8 @@ pub use base::{Base, BaseSignature, SignedDigest};
 pub use error::{Damage, LogError, Poison};
 pub use file::{FileLog, TornTail};
 pub use frame::{MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES};
+#[doc(hidden)]
+pub use held_file::HeldFile;
 pub use marker::CleanMarker;
 pub(crate) use marker::FILE_NAME as MARKER_FILE_NAME;
 pub use memory::MemoryLog;

@@ -131,7 +131,12 @@ impl Records {
     /// Those of an open log, whose files may change.
     pub(crate) fn of(log: &FileLog) -> Result<Self, LogError> {
         log.segments.check_last()?;
-        Ok(Self { segments: Arc::clone(&log.segments) })
+        Ok(Self::through_handles(log))
+    }
+
+    /// Like [`of`](Self::of), also if the log's files have been removed.
+    pub(crate) fn through_handles(log: &FileLog) -> Self {
+        Self { segments: Arc::clone(&log.segments) }
     }
 
     pub(crate) fn base(&self) -> Option<Arc<Base>> {

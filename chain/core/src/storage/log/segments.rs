@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use super::base::Base;
 use super::frame::{FRAME_HEADER_BYTES, FrameHeader, file_header};
 use super::reader::FILE_NAME;
-use super::{Damage, Frame, LogError};
+use super::{Damage, Frame, HeldFile, LogError};
 use crate::primitives::atomic_io::{AtomicWriter, sync_dir};
 use crate::primitives::ids::Height;
 use crate::primitives::platform::FileExt;
@@ -287,6 +287,35 @@ impl Segments {
         fs::metadata(path).map(drop).map_err(|error| LogError::io(path, error))
     }
 
+    /// Opens every segment if all can stay open, so that their blocks can be rescued after the files are removed.
+    pub(super) fn keep_open(&self) {
+        let ranges = self.ranges();
+        if ranges.len() <= MOST_OPEN {
+            // A failure is reported by the read that needs the file.
+            ranges.iter().for_each(|bytes| drop(self.locate(bytes.start)));
+        }
+    }
+
+    /// The files of all segments but the last.
+    pub(super) fn closed_files(&self) -> Vec<HeldFile> {
+        let listing = self.read();
+        let Some((_, closed)) = listing.segments.split_last() else { return Vec::new() };
+        let first = listing.base.as_ref().map_or(0, |base| base.block.offset);
+
+        let held = |Segment { bytes, path, position, file, .. }: &Segment| {
+            // Fetching older blocks replaces the files below the base.
+            if bytes.start < first {
+                return HeldFile { path: path.clone(), min_len: 1, handle: None };
+            }
+            HeldFile {
+                path: path.clone(),
+                min_len: position + (bytes.end - bytes.start),
+                handle: file.as_ref().and_then(|file| file.metadata().ok()),
+            }
+        };
+        closed.iter().filter(|segment| !segment.bytes.is_empty()).map(held).collect()
+    }
+
     /// The open file that has an offset, the position in it, and how many bytes lie before the next segment.
     pub(super) fn locate(&self, offset: u64) -> io::Result<(Arc<File>, u64, u64)> {
         let place = |listing: &Listing, number: usize, file: Arc<File>| {
@@ -302,11 +331,12 @@ impl Segments {
         }
         drop(listing);
         let mut listing = self.write();
+        let number = listing.number_at(offset);
+        // Before the others are closed: if the files are gone, their handles are all that is left of them.
+        let file = Arc::new(File::open(&listing.segments[number].path)?);
         if listing.segments.iter().filter(|segment| segment.file.is_some()).count() >= MOST_OPEN {
             listing.segments.iter_mut().for_each(|segment| segment.file = None);
         }
-        let number = listing.number_at(offset);
-        let file = Arc::new(File::open(&listing.segments[number].path)?);
         listing.segments[number].file = Some(Arc::clone(&file));
         place(&listing, number, file)
     }

@@ -32,7 +32,7 @@ use sha2::{Digest, Sha256};
 pub(crate) use writer::{BaseWriter, Unsigned, write_signed};
 
 use super::frame::{FRAME_HEADER_BYTES, FrameHeader, file_header};
-use super::{Damage, Frame, LogError};
+use super::{Damage, Frame, HeldFile, LogError};
 use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::encoding::{Decode, DecodeError, Reader};
@@ -252,6 +252,11 @@ impl Base {
 
     pub(crate) const fn unsigned_len(&self) -> u64 {
         self.digested
+    }
+
+    pub(super) fn held_file(&self) -> HeldFile {
+        let Parts { file, path, within, .. } = &self.bytes;
+        HeldFile { path: path.clone(), min_len: within.end, handle: file.metadata().ok() }
     }
 
     /// Its file, and where in that it starts.
