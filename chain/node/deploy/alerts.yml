@@ -66,7 +66,24 @@ groups:
       - alert: TensorchainLogReverted
         expr: tensorchain_raft_log_reverted == 1
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} has lost log entries that it acknowledged; replace the node" }
+        annotations: { summary: "{{ $labels.instance }} has lost log entries that it acknowledged; transfer leadership so that it catches up" }
+      - alert: TensorchainForked
+        expr: tensorchain_members_forked > 0
+        labels: { severity: critical }
+        annotations: { summary: "the chain of {{ $labels.instance }} differs from another member's; keep every data directory" }
+      - alert: TensorchainStorageFault
+        expr: tensorchain_storage_fault == 1
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} cannot use its files; save its data before you stop it" }
+      - alert: TensorchainEntriesLost
+        expr: tensorchain_raft_entries_lost == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has lost log entries and may not vote; start the other voters" }
+      - alert: TensorchainQuorumFull
+        expr: tensorchain_raft_quorum_full == 1
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} refuses writes because no quorum has disk space" }
       - alert: TensorchainBlocksDamaged
         expr: tensorchain_blocks_damaged > 0
         for: 1m
@@ -185,6 +202,10 @@ groups:
           increase(tensorchain_kernel_fallback_total{reason!~"no_version|too_wide|too_few|slower|not_ready|absent|out_of_memory"}[5m]) > 0
         labels: { severity: warning }
         annotations: { summary: "the GPU of {{ $labels.instance }} failed ({{ $labels.reason }}); it fell back to the CPU" }
+      - alert: TensorchainLogLinesDropped
+        expr: increase(tensorchain_log_lines_dropped_total[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} drops log lines because they are not read" }
       - alert: TensorchainFewDescriptors
         expr: process_open_fds{job="tensorchain"} / process_max_fds{job="tensorchain"} > 0.8
         for: 5m

@@ -1,6 +1,9 @@
 //! `cluster status`: reports the members as the cluster sees them, through any one endpoint. Prints a report
 //! even if no node responds.
 
+mod forks;
+mod outage;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -8,9 +11,11 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::Serialize;
 use tensor_client::{ClientConfig, ClientError, Ledger, LedgerError, wire};
-use tensor_server::monitor::{QUORUM_MISSING, REMOVED_CHECK};
+use tensor_server::monitor::{FORKED_CHECK, QUORUM_MISSING, REMOVED_CHECK, degrades_cluster};
 use tensor_tools::output;
 
+use self::forks::Fork;
+use self::outage::Outage;
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -24,7 +29,7 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(6);
 enum Health {
     /// Every member answers and is healthy.
     Healthy,
-    /// A majority of the voters has a leader, and not everyone is healthy.
+    /// A majority of the voters has a leader, but not everyone is healthy, or the chain has forked.
     Degraded,
     /// No majority of the voters answers and knows a leader.
     NoQuorum,
@@ -34,8 +39,21 @@ enum Health {
 
 /// Whether a node follows or leads with a quorum. Those that have lost it still name the last leader.
 fn is_led(status: &wire::Status) -> bool {
-    let mut checks = status.health.checks.iter();
-    status.leader.is_some() && !checks.any(|check| check.name == QUORUM_MISSING && check.value > 0.0)
+    status.leader.is_some() && !fails(status, QUORUM_MISSING)
+}
+
+/// Whether a check has found anything, whatever its thresholds.
+fn fails(status: &wire::Status, name: &str) -> bool {
+    status.health.checks.iter().any(|check| check.name == name && check.value > 0.0)
+}
+
+fn has_check(status: &wire::Status, name: &str) -> bool {
+    status.health.checks.iter().any(|check| check.name == name)
+}
+
+/// The reports of the members that respond.
+fn statuses(members: &[MemberStatus]) -> Vec<&wire::Status> {
+    members.iter().filter_map(|member| member.said.status()).collect()
 }
 
 impl Health {
@@ -44,27 +62,22 @@ impl Health {
         if members.is_empty() {
             return Self::Unknown;
         }
-        let voters = members.iter().filter(|member| member.voter);
+
         // Over a slow or one-way link, followers still hear a leader that no longer hears them.
-        let statuses = members.iter().filter_map(|member| member.said.status());
-        let lost = statuses.filter(|status| status.role == "leader" && !is_led(status));
+        let lost = statuses(members).into_iter().filter(|status| status.role == "leader" && !is_led(status));
         let lost_term = lost.map(|leader| leader.term).max();
-        let (mut count, mut led) = (0, 0);
-        for voter in voters {
-            count += 1;
-            // One that answers and hears no leader is of no more use to a client than one that does not answer.
-            led += usize::from(
-                voter.said.status().is_some_and(|status| is_led(status) && Some(status.term) != lost_term),
-            );
+        // One that answers and hears no leader is of no more use to a client than one that does not answer.
+        let follows = |status: &wire::Status| is_led(status) && Some(status.term) != lost_term;
+        let voters = || members.iter().filter(|member| member.voter);
+        let led = voters().filter(|voter| voter.said.status().is_some_and(follows)).count();
+        if led * 2 <= voters().count() {
+            return Self::NoQuorum;
         }
-        let healthy = |member: &MemberStatus| {
-            member.said.status().is_some_and(|status| status.health.status == wire::Band::Healthy)
+
+        let is_healthy = |member: &MemberStatus| {
+            member.said.status().is_some_and(|status| !degrades_cluster(&status.health))
         };
-        match (members.iter().all(healthy), led * 2 > count) {
-            (_, false) => Self::NoQuorum,
-            (true, true) => Self::Healthy,
-            (false, true) => Self::Degraded,
-        }
+        if members.iter().all(is_healthy) { Self::Healthy } else { Self::Degraded }
     }
 
     const fn exit(self) -> Exit {
@@ -108,6 +121,13 @@ impl Said {
 #[derive(Serialize)]
 struct ClusterStatus {
     health: Health,
+    /// Whether this command or any member has found a fork.
+    forked: bool,
+    /// Those that this command has found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    forks: Vec<Fork>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    no_quorum: Option<Outage>,
     /// The node that asked the members; `None` if this command had to.
     reported_by: Option<String>,
     from_leader: bool,
@@ -151,7 +171,8 @@ impl EndpointStatus {
 
 impl fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "cluster {}", self.health)?;
+        let fork = if self.forked { ": its chain has forked" } else { "" };
+        writeln!(f, "cluster {}{fork}", self.health)?;
         self.write_members(f)?;
         if let Some(versions) = &self.versions {
             write!(f, "{versions}")?;
@@ -179,19 +200,17 @@ impl fmt::Display for ClusterStatus {
                 Said::Status(status) => writeln!(f, "node {:.12} is not a member", status.node)?,
             }
         }
+
+        self.write_forks(f)?;
         let mut answers = self.endpoints.iter().filter_map(|endpoint| endpoint.said.status());
-        let removed =
-            answers.find(|status| status.health.checks.iter().any(|check| check.name == REMOVED_CHECK));
+        let removed = answers.find(|status| has_check(status, REMOVED_CHECK));
         if let Some(wire::Status { node, .. }) = removed {
             writeln!(
                 f,
                 "node {node:.12} has been removed from the cluster: stop it, and ask a current member"
             )?;
-        } else if self.health == Health::NoQuorum {
-            writeln!(
-                f,
-                "no majority of the voters has a leader: restart the nodes that are down, and do not wipe their data"
-            )?;
+        } else if let Some(outage) = &self.no_quorum {
+            write!(f, "{outage}")?;
         }
         Ok(())
     }
@@ -211,6 +230,20 @@ impl ClusterStatus {
             self.members.iter().any(|member| endpoint.is_of(&member.http_address) && is_shown(member))
         };
         self.endpoints.iter().filter(move |endpoint| !is_known(endpoint))
+    }
+
+    fn write_forks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for fork in &self.forks {
+            writeln!(f, "{fork}")?;
+        }
+        if self.forked {
+            writeln!(
+                f,
+                "each side of the fork may have acknowledged writes that the other lacks: stop the clients, keep \
+                 every data directory, and run `tensorchain snapshot save FILE --stale` at a node of each side"
+            )?;
+        }
+        Ok(())
     }
 
     /// A line a member, and one for each value that is not as it should be.
@@ -252,7 +285,7 @@ impl ClusterStatus {
 }
 
 pub(super) fn run(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
-    let found = ledger.ask(|_| look(config).map(Ok))?;
+    let found = ledger.ask(|_| assess(config).map(Ok))?;
     if found.members.is_empty() && found.endpoints.iter().any(|asked| asked.bad_credentials) {
         // That says nothing about the cluster, so fail like any other command, with the remedy.
         ledger.ask(|client| client.status())?;
@@ -264,35 +297,64 @@ pub(super) fn run(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
     }
 }
 
+/// The members' reports, and what follows from comparing them.
+async fn assess(config: &Config) -> ClusterStatus {
+    let mut found = collect(config).await;
+    if found.forks.iter().any(Fork::needs_confirmation) {
+        let suspected = found.forks;
+        found = collect(config).await;
+        found.forks.retain(|fork| !fork.needs_confirmation() || suspected.contains(fork));
+    }
+
+    let is_reported = statuses(&found.members).iter().any(|status| fails(status, FORKED_CHECK));
+    found.forked = is_reported || !found.forks.is_empty();
+    found.health = match Health::of(&found.members) {
+        Health::Healthy if found.forked => Health::Degraded,
+        health => health,
+    };
+    if found.health == Health::NoQuorum {
+        found.no_quorum = Some(Outage::of(&found.members, found.forked));
+    }
+    found
+}
+
 /// Asks the endpoints for their own status, and the best informed one for the cluster's.
-async fn look(config: &Config) -> ClusterStatus {
-    let endpoints = ask_endpoints(config).await;
-    let (mut reported_by, mut from_leader, mut views, mut scheme) = (None, false, Vec::new(), "http");
-    let mut versions = None;
-    if let Some((endpoint, status)) = best_informed(&endpoints) {
-        scheme = if endpoint.starts_with("https://") { "https" } else { "http" };
-        let (view, reported) = ask_view(config, endpoint).await;
-        versions = reported;
-        match view {
-            Some(view) => {
-                (reported_by, from_leader, views) = (Some(view.reported_by), view.from_leader, view.members);
-            }
-            None => {
-                let listed = status.members.iter().cloned();
-                views = listed.map(|m| wire::MemberView::new(m.node, m.http_address, m.voter)).collect();
-            }
+async fn collect(config: &Config) -> ClusterStatus {
+    let mut found = ClusterStatus {
+        health: Health::Unknown,
+        forked: false,
+        forks: Vec::new(),
+        no_quorum: None,
+        reported_by: None,
+        from_leader: false,
+        versions: None,
+        members: Vec::new(),
+        endpoints: ask_endpoints(config).await,
+        scheme: "http",
+    };
+    let Some((endpoint, status)) = best_informed(&found.endpoints) else { return found };
+    if endpoint.starts_with("https://") {
+        found.scheme = "https";
+    }
+
+    let (view, versions) = ask_view(config, endpoint).await;
+    found.versions = versions;
+    let views = match view {
+        Some(view) => {
+            found.reported_by = Some(view.reported_by);
+            found.from_leader = view.from_leader;
+            view.members
         }
-    }
-    let members = join_all(views.into_iter().map(|view| member(config, view, scheme, &endpoints))).await;
-    ClusterStatus {
-        health: Health::of(&members),
-        reported_by,
-        from_leader,
-        versions,
-        members,
-        endpoints,
-        scheme,
-    }
+        None => {
+            let listed = status.members.iter().cloned();
+            listed.map(|m| wire::MemberView::new(m.node, m.http_address, m.voter)).collect()
+        }
+    };
+
+    let members = views.into_iter().map(|view| member(config, view, found.scheme, &found.endpoints));
+    found.members = join_all(members).await;
+    found.forks = Fork::among(&statuses(&found.members));
+    found
 }
 
 async fn ask_endpoints(config: &Config) -> Vec<EndpointStatus> {
@@ -392,7 +454,8 @@ mod tests {
         for (term, health) in [(1, Health::NoQuorum), (0, Health::Degraded)] {
             let mut leader = member(true, Some((false, Critical)));
             if let Said::Status(status) = &mut leader.said {
-                (status.role, status.term) = ("leader".to_owned(), term);
+                status.role = "leader".to_owned();
+                status.term = term;
             }
             let follower = || member(true, Some((true, Healthy)));
             assert_eq!(Health::of(&[leader, follower(), follower()]), health, "a leader of term {term}");

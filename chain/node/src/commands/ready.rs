@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use tensor_client::wire::Problem;
 use tensor_client::{AttemptError, ClientConfig, ClientError, Ledger, LedgerError};
-use tensor_server::monitor::LOG_REVERTED_CHECK;
+use tensor_server::monitor::{ENTRIES_LOST_CHECK, FORKED_CHECK, LOG_REVERTED_CHECK, STORAGE_FAULT_CHECK};
 use tensor_tools::output;
 
 use super::{cluster, source};
@@ -56,7 +56,7 @@ fn not_ready(ledger: &Ledger, waited: bool, error: LedgerError) -> Failure {
         && let ClientError::Unavailable { last } = &**error
         && !error.is_tls_failure()
     {
-        let why = reverted_log(ledger, last).unwrap_or_else(|| last.to_string());
+        let why = failing_check(ledger, last).unwrap_or_else(|| last.to_string());
         return Failure::new(
             if waited { Exit::Timeout } else { Exit::Unavailable },
             format!("not ready: {why}"),
@@ -65,10 +65,12 @@ fn not_ready(ledger: &Ledger, waited: bool, error: LedgerError) -> Failure {
     error.into()
 }
 
-/// A node whose log has reverted answers like one without a leader. Its health check has the cause and the remedy.
-fn reverted_log(ledger: &Ledger, last: &AttemptError) -> Option<String> {
+/// A node that has diverged, or lost files or entries, answers like one without a leader. Its health says more.
+fn failing_check(ledger: &Ledger, last: &AttemptError) -> Option<String> {
     let AttemptError::Problem { endpoint, problem: Problem::NoLeader } = last else { return None };
     let checks = ledger.ask(|client| client.status()).ok()?.health.checks;
-    let check = checks.into_iter().find(|check| check.name == LOG_REVERTED_CHECK && check.value > 0.0)?;
+    let failing = |name| checks.iter().find(|check| check.name == name && check.value > 0.0);
+    let causes = [STORAGE_FAULT_CHECK, FORKED_CHECK, LOG_REVERTED_CHECK, ENTRIES_LOST_CHECK];
+    let check = causes.into_iter().find_map(failing)?;
     Some(format!("{endpoint}: {}", check.what))
 }

@@ -54,16 +54,20 @@ pub(super) async fn call(
     handler: &MethodRouter,
     request: Request<Body>,
 ) -> Response {
-    let (service, scope) = (&api.service, route.scope(request.method()));
+    let service = &api.service;
+    let scope = route.scope(request.method());
     let needs_cluster = scope != Scope::Node || route.needs_cluster;
     if service.upstream.is_removed() && needs_cluster && !is_stale(&request) {
         return responses::removed();
     }
-    if scope == Scope::Node || named.is_none() && is_unsharded(service) {
-        return forward::call(api, handler, request).await;
-    }
-    // Boxed, to keep the future of every other request small.
-    Box::pin(call_sharded(api, (route, named), handler, request)).await.into_response()
+
+    let response = if scope == Scope::Node || named.is_none() && is_unsharded(service) {
+        forward::call(api, handler, request).await
+    } else {
+        // Boxed, to keep the future of every other request small.
+        Box::pin(call_sharded(api, (route, named), handler, request)).await.into_response()
+    };
+    responses::with_local_cause(response, service)
 }
 
 fn is_stale(request: &Request<Body>) -> bool {

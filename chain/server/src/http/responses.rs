@@ -4,7 +4,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tensor_client::wire::{Problem, ProblemBody, RefusedBody};
 
-use crate::monitor::advice::REMOVED;
+use crate::monitor::advice::{self, REMOVED};
+use crate::service::Service;
 use crate::service::refusal::Refusal;
 
 /// The leader's address. It is attached to a response until the request's URI is available for the redirect.
@@ -54,6 +55,22 @@ pub(super) fn redirect(mut response: Response, scheme: &str, target: &str) -> Re
     if let Ok(location) = HeaderValue::try_from(format!("{scheme}://{address}{target}")) {
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(header::LOCATION, location);
+    }
+    response
+}
+
+/// Replaces the message of a `no_leader` if this node's own state explains the refusal.
+pub(super) fn with_local_cause(mut response: Response, service: &Service) -> Response {
+    let lacks_leader = response.status() == StatusCode::SERVICE_UNAVAILABLE
+        && response.extensions().get::<NeedsLeader>().is_some();
+    if !lacks_leader {
+        return response;
+    }
+
+    let diagnosis = service.diagnosis();
+    if let Some(why) = advice::out_of_service(&diagnosis).or_else(|| advice::lost_entries(&diagnosis)) {
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        *response.body_mut() = cannot_follow(&why).into_body();
     }
     response
 }

@@ -1,15 +1,27 @@
 //! Explanations and remedies for the findings of a [`Diagnosis`].
+//!
+//! A node cannot know that another has all its data, so no remedy deletes a directory.
 
+use tensor_chain::NodeId;
 use tensor_cluster::Timing;
 use tensor_cluster::api::Diagnosis;
 
 /// What to do with a node whose log has reverted.
 pub(crate) const LOG_REVERTED: &str = "this node has lost log entries that it acknowledged, as when its directory \
-    is put back to an earlier copy: run `tensorchain cluster remove` for it, then join with an empty directory";
+    is put back to an earlier copy. It catches up under another leader (`tensorchain cluster transfer`). Or run \
+    `tensorchain cluster remove` for it and join with an empty directory, but keep the old one";
 
 /// For a node that its members refuse.
 pub(crate) const REMOVED: &str =
     "this node has been removed from the cluster: stop it, and use a current member";
+
+/// The remedy that needs neither a quorum nor the history.
+const RESCUE: &str = "save its data with `tensorchain snapshot save FILE --stale` at its endpoint";
+
+/// As `cluster status` shows it.
+fn short_id(node: &NodeId) -> String {
+    format!("{:.12}", node.to_string())
+}
 
 /// The longest measured round trip as a multiple of the timing's limit, to two decimals.
 pub(crate) fn round_trip_ratio(diagnosis: &Diagnosis) -> Option<f64> {
@@ -31,21 +43,93 @@ pub(crate) fn round_trip(diagnosis: &Diagnosis) -> Option<String> {
             Timing::wan().max_round_trip().as_millis()
         ),
     };
-    let (node, measured, limit) = (node.to_string(), round_trip.as_millis(), limit.as_millis());
     Some(format!(
-        "the round trip to node {node:.12} is {measured} ms, and the timing allows {limit} ms{remedy}"
+        "the round trip to node {} is {} ms, and the timing allows {} ms{remedy}",
+        short_id(&node),
+        round_trip.as_millis(),
+        limit.as_millis()
     ))
 }
 
 /// Names the first damaged block, and the remedy.
 pub(crate) fn damaged_blocks(diagnosis: &Diagnosis) -> Option<String> {
     let first = diagnosis.damaged_blocks.first()?;
-    Some(format!("damaged blocks: bring up a member that has sound copies, or replace this node; {first}"))
+    Some(format!(
+        "damaged blocks: bring up a member that has sound copies. If there is none, keep this node running and \
+         {RESCUE}; {first}"
+    ))
+}
+
+/// Names the storage fault, and what to do before the process ends.
+pub(crate) fn storage_fault(diagnosis: &Diagnosis) -> Option<String> {
+    let fault = diagnosis.storage_fault.as_ref()?;
+    Some(format!(
+        "this node takes no writes because of a storage fault: {fault}. Do not stop it yet, since its open files may \
+         be the only copy: first {RESCUE}"
+    ))
+}
+
+/// Says why this node does not vote, and what ends that.
+pub(crate) fn lost_entries(diagnosis: &Diagnosis) -> Option<String> {
+    let evidence = diagnosis.lost_entries.as_ref()?;
+    Some(format!(
+        "this node may not vote until it has caught up with a leader that was elected without it: start the other \
+         voters, and keep every data directory; {evidence}"
+    ))
+}
+
+/// Says why this node cannot serve clients whoever leads, if that is so.
+pub(crate) fn out_of_service(diagnosis: &Diagnosis) -> Option<String> {
+    if diagnosis.storage_fault.is_some() {
+        return storage_fault(diagnosis);
+    }
+    if diagnosis.diverged.is_some() {
+        return forks(diagnosis);
+    }
+    diagnosis.log_reverted.then(|| LOG_REVERTED.to_owned())
+}
+
+/// The number of members whose chains are known to differ. A leader that has contradicted this node is one.
+pub(crate) fn forked_members(diagnosis: &Diagnosis) -> usize {
+    diagnosis.forks.len().max(usize::from(diagnosis.diverged.is_some()))
+}
+
+/// Gives the evidence of a fork.
+pub(crate) fn forks(diagnosis: &Diagnosis) -> Option<String> {
+    let mut forks = Vec::new();
+    if let Some(evidence) = &diagnosis.diverged {
+        forks.push(format!("this node has diverged, and neither follows nor votes: {evidence}"));
+    }
+    for (node, evidence) in &diagnosis.forks {
+        forks.push(format!("node {} has diverged from this one: {evidence}", short_id(node)));
+    }
+    if forks.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "the chain has forked, so stop the clients and keep every data directory; {}",
+        forks.join("; ")
+    ))
+}
+
+/// Names the voters whose full disks keep this leader from committing.
+pub(crate) fn full_voters(diagnosis: &Diagnosis) -> Option<String> {
+    if diagnosis.full_voters.is_empty() {
+        return None;
+    }
+    let nodes: Vec<_> = diagnosis.full_voters.iter().map(short_id).collect();
+    Some(format!(
+        "writes are refused because no quorum has disk space: run `tensorchain prune`, or add space on {}. Delete \
+         nothing in a data directory",
+        nodes.join(" and ")
+    ))
 }
 
 /// Names the heights that a node lacks in each shard, and how to give them up.
 pub(crate) fn missing_history(diagnosis: &Diagnosis) -> Option<String> {
-    let (mut ranges, mut commands) = (Vec::new(), Vec::new());
+    let mut ranges = Vec::new();
+    let mut commands = Vec::new();
     for (shard, heights) in &diagnosis.missing_heights {
         ranges.push(format!("{} to {} of shard {shard}", heights.start, heights.end - 1));
         commands.push(format!("`tensorchain prune --before {} --shard {shard}`", heights.end));
@@ -53,7 +137,7 @@ pub(crate) fn missing_history(diagnosis: &Diagnosis) -> Option<String> {
     (!ranges.is_empty()).then(|| {
         format!(
             "this node is still fetching the heights {}, so it is no copy of them. If no member has them any \
-             more, give them up with {}",
+             more, not even one that is down, give them up with {}",
             ranges.join(", "),
             commands.join(", ")
         )
@@ -62,12 +146,12 @@ pub(crate) fn missing_history(diagnosis: &Diagnosis) -> Option<String> {
 
 /// Names the members whose logs have reverted, and the remedy.
 pub(crate) fn reverted_members(diagnosis: &Diagnosis) -> Option<String> {
-    let nodes: Vec<_> =
-        diagnosis.reverted_members.iter().map(|node| format!("{:.12}", node.to_string())).collect();
+    let nodes: Vec<_> = diagnosis.reverted_members.iter().map(short_id).collect();
     (!nodes.is_empty()).then(|| {
         format!(
-            "members that have lost log entries which they acknowledged: run `tensorchain cluster remove` for \
-             {}, then join with an empty directory",
+            "members that have lost log entries which they acknowledged. They catch up under another leader \
+             (`tensorchain cluster transfer`). Or run `tensorchain cluster remove` for {} and join with an empty \
+             directory, but keep the old one",
             nodes.join(" and ")
         )
     })
@@ -76,8 +160,6 @@ pub(crate) fn reverted_members(diagnosis: &Diagnosis) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use tensor_chain::NodeId;
 
     use super::*;
 

@@ -25,6 +25,10 @@ const LEAST_WRITES: u64 = 50;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Measure {
     QuorumMissing,
+    Forked,
+    StorageFault,
+    EntriesLost,
+    QuorumFull,
     LogReverted,
     BlocksDamaged,
     Removed,
@@ -60,10 +64,26 @@ pub const QUORUM_MISSING: &str = "quorum_missing";
 pub const LOG_REVERTED_CHECK: &str = "log_reverted";
 /// The check that only a removed node has.
 pub const REMOVED_CHECK: &str = "removed";
+/// Name of the check that counts the members whose chains differ from a node's.
+pub const FORKED_CHECK: &str = "members_forked";
+/// Name of the check that says whether a node cannot read, write or scrub its files.
+pub const STORAGE_FAULT_CHECK: &str = "storage_fault";
+/// Name of the check that says whether a node may not vote because its log has lost entries.
+pub const ENTRIES_LOST_CHECK: &str = "entries_lost";
+/// Name of the check that counts a node's damaged blocks.
+pub const BLOCKS_DAMAGED_CHECK: &str = "blocks_damaged";
+/// Name of the check that counts a node's shards without a leader. Only a sharded cluster has it.
+pub const SHARDS_WITHOUT_LEADER_CHECK: &str = "shards_without_leader";
+/// Accompanies `conflict_ratio` if its threshold is set to the default, which the check itself cannot show.
+const CONFLICT_THRESHOLD_SET: &str = "conflict_threshold_set";
 
 /// In order of importance.
-const MEASURES: [Measure; 28] = [
+const MEASURES: [Measure; 32] = [
     Measure::QuorumMissing,
+    Measure::Forked,
+    Measure::StorageFault,
+    Measure::EntriesLost,
+    Measure::QuorumFull,
     Measure::LogReverted,
     Measure::Removed,
     Measure::BlocksDamaged,
@@ -125,9 +145,13 @@ impl Measure {
     const fn name(self) -> &'static str {
         match self {
             Self::QuorumMissing => QUORUM_MISSING,
+            Self::Forked => FORKED_CHECK,
+            Self::StorageFault => STORAGE_FAULT_CHECK,
+            Self::EntriesLost => ENTRIES_LOST_CHECK,
+            Self::QuorumFull => "quorum_full",
             Self::LogReverted => LOG_REVERTED_CHECK,
             Self::Removed => REMOVED_CHECK,
-            Self::BlocksDamaged => "blocks_damaged",
+            Self::BlocksDamaged => BLOCKS_DAMAGED_CHECK,
             Self::MembersReverted => "members_reverted",
             Self::RoundTrip => "round_trip_ratio",
             Self::ReplicationQueueDepth => "replication_queue_depth",
@@ -146,7 +170,7 @@ impl Measure {
             Self::KernelFaults => "kernel_faults",
             Self::MembersFailed => "members_failed",
             Self::Partitioned => "partitioned",
-            Self::ShardsWithoutLeader => "shards_without_leader",
+            Self::ShardsWithoutLeader => SHARDS_WITHOUT_LEADER_CHECK,
             Self::ShardsDegraded => "shards_degraded",
             Self::VotersChanging => "voters_changing",
             Self::HistoryMissing => "history_missing_blocks",
@@ -158,6 +182,10 @@ impl Measure {
     const fn says(self) -> &'static str {
         match self {
             Self::QuorumMissing => "no leader is known, or it is out of contact",
+            Self::Forked => "members whose chains differ from this node's",
+            Self::StorageFault => "1 if this node cannot read, write or scrub its files",
+            Self::EntriesLost => "1 while this node may not vote because its log has lost entries",
+            Self::QuorumFull => "1 while this leader refuses writes because no quorum has disk space",
             Self::Removed => "1 if the members refuse this node because it has been removed",
             Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
             Self::BlocksDamaged => "damaged blocks and bases on this node that are not repaired yet",
@@ -191,6 +219,10 @@ impl Measure {
     /// The description with the findings and their remedy, where there are any.
     fn advice(self, diagnosis: &Diagnosis) -> Option<String> {
         match self {
+            Self::Forked => advice::forks(diagnosis),
+            Self::StorageFault => advice::storage_fault(diagnosis),
+            Self::EntriesLost => advice::lost_entries(diagnosis),
+            Self::QuorumFull => advice::full_voters(diagnosis),
             Self::LogReverted => diagnosis.log_reverted.then(|| advice::LOG_REVERTED.to_owned()),
             Self::BlocksDamaged => advice::damaged_blocks(diagnosis),
             Self::MembersReverted => advice::reverted_members(diagnosis),
@@ -205,6 +237,7 @@ impl Measure {
     const fn bounds(self) -> Bounds {
         let (warning, critical) = match self {
             Self::QuorumMissing | Self::LogReverted | Self::Removed | Self::BlocksDamaged => (1.0, 1.0),
+            Self::Forked | Self::StorageFault | Self::EntriesLost | Self::QuorumFull => (1.0, 1.0),
             // The measurement includes the time that both nodes take to process the probe.
             Self::RoundTrip => (1.1, f64::INFINITY),
             Self::ReplicationQueueDepth => (1_000.0, 100_000.0),
@@ -241,6 +274,10 @@ impl Measure {
         let behind = |from: Option<u64>, to: Option<u64>| to.unwrap_or(0).saturating_sub(from.unwrap_or(0));
         match self {
             Self::QuorumMissing => Some(f64::from(u8::from(!is_led(status, statistics)))),
+            Self::Forked => Some(advice::forked_members(seen.diagnosis) as f64),
+            Self::StorageFault => Some(f64::from(seen.diagnosis.storage_fault.is_some())),
+            Self::EntriesLost => Some(f64::from(seen.diagnosis.lost_entries.is_some())),
+            Self::QuorumFull => Some(f64::from(!seen.diagnosis.full_voters.is_empty())),
             Self::Removed => seen.is_removed.then_some(1.0),
             Self::LogReverted => Some(f64::from(u8::from(seen.diagnosis.log_reverted))),
             Self::BlocksDamaged => Some(seen.diagnosis.damaged_blocks.len() as f64),
@@ -325,11 +362,15 @@ fn largest_lag(followers: &[Follower]) -> Option<f64> {
 
 /// Thresholds of the health checks.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HealthLimits([Bounds; MEASURES.len()]);
+pub struct HealthLimits {
+    bounds: [Bounds; MEASURES.len()],
+    /// Whether the configuration gives `conflict_ratio` the threshold that it has anyway.
+    repeats_conflict_default: bool,
+}
 
 impl Default for HealthLimits {
     fn default() -> Self {
-        Self(MEASURES.map(Measure::bounds))
+        Self { bounds: MEASURES.map(Measure::bounds), repeats_conflict_default: false }
     }
 }
 
@@ -355,7 +396,7 @@ impl FromStr for HealthLimits {
                     MEASURES.map(Measure::name).join(", ")
                 )
             };
-            let place = limits.0.get_mut(place.ok_or_else(unknown)?).ok_or_else(wrong)?;
+            let place = limits.bounds.get_mut(place.ok_or_else(unknown)?).ok_or_else(wrong)?;
             *place = Bounds { warning: bound(warning)?, critical: bound(critical)? };
             if name == Measure::ConflictRatio.name() && place.critical.is_finite() {
                 return Err(format!(
@@ -364,6 +405,9 @@ impl FromStr for HealthLimits {
             }
             if place.warning > place.critical {
                 return Err(format!("{part:?}: the warning threshold is above the critical threshold"));
+            }
+            if name == Measure::ConflictRatio.name() {
+                limits.repeats_conflict_default = *place == Measure::ConflictRatio.bounds();
             }
         }
         Ok(limits)
@@ -384,9 +428,35 @@ impl HealthLimits {
                 critical: Some(bounds.critical).filter(|bound| bound.is_finite()),
             })
         };
-        let checks: Vec<_> = MEASURES.into_iter().zip(self.0).filter_map(check).collect();
+        let mut checks: Vec<_> = MEASURES.into_iter().zip(self.bounds).filter_map(check).collect();
+        if self.repeats_conflict_default {
+            checks.push(Check {
+                name: CONFLICT_THRESHOLD_SET.to_owned(),
+                what: "the threshold of conflict_ratio is configured, so it can degrade the cluster"
+                    .to_owned(),
+                value: 1.0,
+                band: Band::Healthy,
+                warning: None,
+                critical: None,
+            });
+        }
+
         let status = checks.iter().map(|check| check.band).max().unwrap_or(Band::Healthy);
         Health { status, checks }
+    }
+}
+
+/// Whether a node's health makes its cluster degraded. Clients cause conflicts, so a warning of those counts only if
+/// the operator has set its threshold.
+#[must_use]
+pub fn degrades_cluster(health: &Health) -> bool {
+    let failing: Vec<_> = health.checks.iter().filter(|check| check.band != Band::Healthy).collect();
+    match failing[..] {
+        [only] if only.name == Measure::ConflictRatio.name() => {
+            only.warning != Some(Measure::ConflictRatio.bounds().warning)
+                || health.checks.iter().any(|check| check.name == CONFLICT_THRESHOLD_SET)
+        }
+        _ => health.status != Band::Healthy,
     }
 }
 
@@ -434,8 +504,12 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 28] = [
+        let table: [(Measure, &[(f64, Band)]); 32] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::Forked, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::StorageFault, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::EntriesLost, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::QuorumFull, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::BlocksDamaged, &[(0.0, Healthy), (1.0, Critical)]),
@@ -478,9 +552,9 @@ mod tests {
     #[test]
     fn bounds_are_read_and_wrong_ones_are_named() {
         let limits: HealthLimits = "members_silent=2:3, wal_size_bytes=never:never".parse().unwrap();
-        assert_eq!(limits.0[10], Bounds { warning: 2.0, critical: 3.0 });
-        assert_eq!(limits.0[16], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
-        assert_eq!(limits.0[0], Measure::QuorumMissing.bounds());
+        assert_eq!(limits.bounds[14], Bounds { warning: 2.0, critical: 3.0 });
+        assert_eq!(limits.bounds[20], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
+        assert_eq!(limits.bounds[0], Measure::QuorumMissing.bounds());
         assert_eq!("".parse(), Ok(HealthLimits::default()));
         for (wrong, says) in [
             ("members_silent", "is not NAME=WARNING:CRITICAL"),

@@ -6,5 +6,10 @@ pub(crate) mod evaluator;
 pub(crate) mod leader;
 pub(crate) mod metrics;
 
+#[doc(hidden)]
+pub use evaluator::{
+    BLOCKS_DAMAGED_CHECK, ENTRIES_LOST_CHECK, FORKED_CHECK, SHARDS_WITHOUT_LEADER_CHECK, STORAGE_FAULT_CHECK,
+    degrades_cluster,
+};
 pub use evaluator::{LOG_REVERTED_CHECK, QUORUM_MISSING, REMOVED_CHECK, SILENT};
 pub use leader::is_led;

@@ -133,6 +133,7 @@ impl Service {
             metrics: Metrics::new(config.isa(), config.device(), listeners.has_postgres)
                 .with_forwarder(upstream.forwarder())
                 .with_certificate(listeners.tls.as_ref())
+                .with_dropped_log_lines(upstream.dropped_log_lines())
                 .with_shards(upstream.sharding()),
             upstream,
             is_exposed: listeners.is_exposed,

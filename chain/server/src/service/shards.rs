@@ -33,23 +33,12 @@ impl Service {
         self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
     }
 
-    /// The diagnosis of shard 0, with the damage, the missing history and the reverted logs of all replicas on this
-    /// node.
+    /// The diagnosis of shard 0, with the findings of all other replicas on this node.
     pub(crate) fn diagnosis(&self) -> Diagnosis {
         let mut diagnosis = self.upstream.diagnosis();
         let hosted = self.sharded().map(|sharding| sharding.shards.hosted()).unwrap_or_default();
         for (shard, local) in hosted.iter().filter(|(shard, _)| **shard != ROOT) {
-            let other = local.replica().diagnosis();
-            diagnosis.damaged_blocks.extend(other.damaged_blocks);
-            diagnosis
-                .missing_heights
-                .extend(other.missing_heights.into_values().map(|heights| (*shard, heights)));
-            diagnosis.pruning_stalled = diagnosis
-                .pruning_stalled
-                .or(other.pruning_stalled.map(|why| format!("shard {shard}: {why}")));
-            diagnosis.repaired_blocks += other.repaired_blocks;
-            diagnosis.log_reverted |= other.log_reverted;
-            diagnosis.reverted_members.extend(other.reverted_members);
+            merge(&mut diagnosis, *shard, local.replica().diagnosis());
         }
         diagnosis
     }
@@ -66,7 +55,8 @@ impl Service {
                 .collect(),
             None => vec![(ROOT, self.upstream.chain())],
         };
-        let (mut usages, deadline) = (Vec::new(), Instant::now() + COUNT_TIMEOUT);
+        let mut usages = Vec::new();
+        let deadline = Instant::now() + COUNT_TIMEOUT;
         // One at a time, so that scrapes do not pile up behind a long count.
         let Ok(turn) = timeout_at(deadline, Arc::clone(&self.counting).lock_owned()).await else {
             return usages;
@@ -102,7 +92,8 @@ impl Service {
         };
         let wanted = voters(shards.root().replica()).len().min(REPLICAS);
         let is_degraded = |replica: &Replica| {
-            let (voters, statistics) = (voters(replica), replica.statistics());
+            let voters = voters(replica);
+            let statistics = replica.statistics();
             let mut others = statistics.followers.iter().filter(|follower| voters.contains(&follower.node));
             voters.len() < wanted
                 || others.any(|voter| voter.silent_for(&statistics) > SILENT)
@@ -116,6 +107,28 @@ impl Service {
     pub(crate) fn shard_of(&self, key: &str) -> Option<ShardId> {
         self.sharded().map(|sharding| sharding.shards.shard_of(key))
     }
+}
+
+/// Adds the findings of a shard's replica to those of the node. Of several reasons, the first stays.
+fn merge(node: &mut Diagnosis, shard: ShardId, replica: Diagnosis) {
+    let in_shard = |finding: String| format!("shard {shard}: {finding}");
+    node.pruning_stalled = node.pruning_stalled.take().or(replica.pruning_stalled.map(in_shard));
+    node.storage_fault = node.storage_fault.take().or(replica.storage_fault.map(in_shard));
+    node.lost_entries = node.lost_entries.take().or(replica.lost_entries.map(in_shard));
+    node.diverged = node.diverged.take().or(replica.diverged.map(in_shard));
+    for (member, evidence) in replica.forks {
+        node.forks.entry(member).or_insert_with(|| format!("in shard {shard}, {evidence}"));
+    }
+
+    node.damaged_blocks.extend(replica.damaged_blocks);
+    node.repaired_blocks += replica.repaired_blocks;
+    node.missing_heights.extend(replica.missing_heights.into_values().map(|heights| (shard, heights)));
+    node.log_reverted |= replica.log_reverted;
+    node.reverted_members.extend(replica.reverted_members);
+
+    node.full_voters.extend(replica.full_voters);
+    node.full_voters.sort_unstable();
+    node.full_voters.dedup();
 }
 
 /// Refuses a request in which `what` makes sense only for one shard.

@@ -5,12 +5,16 @@ import { Panel, banded, bytes, count, el, figure, percent, plot, quiet, short, t
 
 const PLOTTED_S = 120;
 
-const START_VOTERS = "Start a majority of the voters, and check the network between them.";
+const START_VOTERS = "Start a majority of the voters, and check the network between them. Keep every data directory.";
 const SLOW_NODE = "Check that node's CPU and disk. Lag is normal for a new learner.";
 const SILENT = "Check those machines, their network and their logs.";
 const SNAPSHOTS = "The node's log says why snapshots fail. Check the free space.";
-const REPLACE = "Remove that member, and let it join again with an empty directory.";
+const REPLACE = "Transfer leadership, so that it catches up. Or replace that member, but keep its directory.";
 const REMEDIES = {
+  members_forked: "Stop the clients. Keep every data directory: each side may have acknowledged writes that the other lacks.",
+  storage_fault: "Save the node's data before you stop it. Then put its files back, or replace it.",
+  entries_lost: "Start the other voters. The node then catches up by itself.",
+  quorum_full: "Add space on those voters, or give up old history with tensorchain prune.",
   quorum_missing: START_VOTERS,
   quorum_acked_seconds: START_VOTERS,
   partitioned: START_VOTERS,
@@ -52,6 +56,8 @@ function memberTable({ members, from_leader, reported_by }) {
     percent(check(status, "disk_used_ratio")),
   ];
   return [
+    members.some(({ status }) => check(status, "members_forked") > 0) &&
+      el("p", { className: "critical" }, "The chain has forked. Keep every data directory."),
     !from_leader && el("p", { className: "critical" }, "No leader responds. This is the view of ", short(reported_by), "."),
     table(["node", "address", "role", "health", "term", "height", "lag in entries", "disk, of its limit"], members.map(row)),
   ];

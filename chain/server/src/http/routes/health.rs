@@ -12,7 +12,7 @@ use tensor_client::wire::{Band, Leader, Problem};
 
 use crate::http::request::Params;
 use crate::http::responses::{cannot_follow, removed};
-use crate::monitor::advice::LOG_REVERTED;
+use crate::monitor::advice;
 use crate::monitor::leader::is_led;
 use crate::service::Service;
 use crate::service::refusal::Refusal;
@@ -46,8 +46,8 @@ pub(super) async fn ready(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadyParams>,
 ) -> Response {
-    if service.diagnosis().log_reverted {
-        return cannot_follow(LOG_REVERTED);
+    if let Some(why) = advice::out_of_service(&service.diagnosis()) {
+        return cannot_follow(&why);
     }
     if service.upstream.is_removed() && params.noleader.is_none() {
         return removed();
@@ -80,7 +80,8 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
 #[cfg_attr(test, utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str,
     content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8"))))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
-    let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
+    let status = service.upstream.status();
+    let statistics = service.upstream.statistics();
     // A new node has no chain yet.
     let contract = service.upstream.chain().contract_stats().ok();
     let text = service.metrics.text(

@@ -10,8 +10,8 @@ use tensor_cluster::histogram::Distribution;
 
 use super::collected::Writer;
 use super::{Fallbacks, role_name};
-use crate::monitor::device_use;
 use crate::monitor::leader::is_led;
+use crate::monitor::{advice, device_use};
 
 #[derive(Debug, EncodeLabelSet)]
 struct RoleLabels {
@@ -131,6 +131,22 @@ impl Replica {
         out.gauge(
             ("raft_log_reverted", "1 if this node has lost log entries that it acknowledged"),
             u64::from(*log_reverted),
+        )?;
+        out.gauge(
+            ("raft_entries_lost", "1 while this node may not vote because its log has lost entries"),
+            u64::from(self.diagnosis.lost_entries.is_some()),
+        )?;
+        out.gauge(
+            ("raft_quorum_full", "Leader only: 1 while it refuses writes because no quorum has disk space"),
+            u64::from(!self.diagnosis.full_voters.is_empty()),
+        )?;
+        out.gauge(
+            ("members_forked", "Members whose chains differ from this node's, in any shard"),
+            advice::forked_members(&self.diagnosis),
+        )?;
+        out.gauge(
+            ("storage_fault", "1 if this node cannot read, write or scrub its files"),
+            u64::from(self.diagnosis.storage_fault.is_some()),
         )?;
         out.gauge(
             (
