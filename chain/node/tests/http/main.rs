@@ -17,6 +17,7 @@ mod moody;
 mod parameters;
 mod past;
 mod raw;
+mod retries;
 mod routes;
 mod rule_commands;
 mod sharded;

@@ -13,6 +13,7 @@ mod console;
 mod dispatch;
 mod forward;
 mod guard;
+mod notice;
 mod outgoing;
 mod peer_service;
 mod preconditions;

@@ -59,6 +59,15 @@ impl Scope {
     }
 }
 
+/// How a route recognises the retry of a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deduplication {
+    /// By `x-client-id` and `x-sequence`.
+    Session,
+    /// By `idempotency-key`.
+    IdempotencyKey,
+}
+
 /// A path and its methods.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Route {
@@ -73,6 +82,8 @@ pub(super) struct Route {
     pub(super) is_query: bool,
     /// Its writes evaluate `If-Match` and `If-None-Match`.
     pub(super) is_conditional: bool,
+    /// What its handlers use. A write that relies on anything else gets a notice.
+    pub(super) deduplication: Option<Deduplication>,
     /// Why its writes refuse a session.
     pub(super) no_session: Option<&'static str>,
     /// A removed node refuses it, although its scope is [`Scope::Node`].
@@ -93,6 +104,7 @@ impl Route {
             narrowed: Vec::new(),
             is_query: false,
             is_conditional: false,
+            deduplication: None,
             no_session: None,
             needs_cluster: false,
             is_local: false,
@@ -146,6 +158,14 @@ impl Route {
 
     pub(super) fn conditional(self) -> Self {
         Self { is_conditional: true, ..self }
+    }
+
+    pub(super) fn with_session(self) -> Self {
+        Self { deduplication: Some(Deduplication::Session), ..self }
+    }
+
+    pub(super) fn with_idempotency_key(self) -> Self {
+        Self { deduplication: Some(Deduplication::IdempotencyKey), ..self }
     }
 
     pub(super) fn without_session(self, why: &'static str) -> Self {
@@ -208,7 +228,8 @@ mod tests {
 
     #[test]
     fn an_unstated_method_needs_admin_and_no_write_runs_on_a_replica() {
-        let (read, admin) = (Need::Role(AccessRole::Read), Need::Role(AccessRole::Admin));
+        let read = Need::Role(AccessRole::Read);
+        let admin = Need::Role(AccessRole::Admin);
         let route = Route::new("/a", Scope::OnShard).get(read, async || ()).put(admin, async || ());
         assert_eq!([Method::HEAD, Method::POST].map(|method| route.need(&method)), [read, admin]);
         assert_eq!(

@@ -16,6 +16,7 @@ use tracing::Instrument;
 
 use super::api::Api;
 use super::guard::guard;
+use super::notice::Notice;
 use super::request::Segment;
 use super::route::Route;
 use super::{admission, console, dispatch, outgoing, preconditions, relay, responses, routes};
@@ -37,7 +38,8 @@ pub(super) struct Router {
 
 impl Router {
     pub(super) fn new(api: Api, scheme: &'static str) -> Self {
-        let (routes, mut patterns) = (routes::all(), matchit::Router::new());
+        let routes = routes::all();
+        let mut patterns = matchit::Router::new();
         for (position, route) in routes.iter().enumerate() {
             let inserted = patterns.insert(pattern(route.path), (position, route.handler(api.clone())));
             debug_assert_eq!(inserted, Ok(()));
@@ -52,10 +54,11 @@ impl Router {
     /// Serves the requests that nodes relay to the replicas on this one.
     pub(super) fn serve_relayed(self: &Arc<Self>) -> Box<ServeRelayed> {
         // Budgets of their own: a request that is relayed within this node already holds room in the others.
-        let (router, budgets) =
-            (Arc::clone(self), Api::new(Arc::clone(self.service()), &SqlConfig::default()));
+        let budgets = Api::new(Arc::clone(self.service()), &SqlConfig::default());
+        let router = Arc::clone(self);
         Box::new(move |service, relayed, body| {
-            let (router, api) = (Arc::clone(&router), Api { service, ..budgets.clone() });
+            let router = Arc::clone(&router);
+            let api = Api { service, ..budgets.clone() };
             async move {
                 let route = router.routes.iter().find(|route| route.path == relayed.route);
                 relay::serve(api, route, relayed, body).await
@@ -71,7 +74,8 @@ impl Router {
     /// Serves a request of a client, or one that another node has forwarded.
     pub(super) async fn route(&self, mut request: Request<Body>) -> Response {
         let Self { api: api @ Api { service, .. }, scheme, routes, patterns } = self;
-        let (method, began) = (request.method().clone(), Instant::now());
+        let method = request.method().clone();
+        let began = Instant::now();
         // A copy: the address itself would keep the connection's buffer from being used again.
         let asked = request.uri().path_and_query().map_or("/", |target| target.as_str()).to_owned();
         let swap = swap_address(&method, request.uri().path());
@@ -86,12 +90,18 @@ impl Router {
             })
             .await;
         };
+
         let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
         request.extensions_mut().insert(segment.unwrap_or_default());
         let route = &routes[*position];
         let span = tracing::debug_span!("http", %method, path = route.path);
         let checked = dispatch::take_shard(&mut request, route.scope(&method))
             .and_then(|shard| preconditions::refuse_ignored(&request, route).map(|()| shard));
+        let notice = Notice::of(&request, route).filter(|_| checked.is_ok());
+        if let Some(notice) = notice {
+            request.extensions_mut().insert(notice);
+        }
+
         let handle = |request| async move {
             match checked {
                 Ok(shard) => {
@@ -102,12 +112,16 @@ impl Router {
             }
         };
         let response = guard(service, Some(route), request, handle).await;
+
         let response = match method {
             // What has been done is said in any case.
             Method::GET => outgoing::hold(&api.shared.outgoing_bytes, response),
             _ => response,
         };
-        let response = responses::redirect(response, scheme, &asked);
+        let mut response = responses::redirect(response, scheme, &asked);
+        if let Some(notice) = notice {
+            notice.add_to(&mut response);
+        }
         service.metrics.answered(route.path, method.as_str(), response.status().as_u16(), began.elapsed());
         response
     }

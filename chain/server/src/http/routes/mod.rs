@@ -41,7 +41,14 @@ const ADMIN: Need = Need::Role(AccessRole::Admin);
 
 /// These writes carry the next epoch, so a retry is not the same changeset.
 const NEXT_EPOCH: &str = "changes of the codebook and the contract take no session";
-const REPEATABLE: &str = "this request takes no session; it can be repeated without one";
+const REPEATED_CREATION: &str =
+    "this request takes no session; a retry changes nothing, unless the collection was dropped meanwhile";
+const REPEATED_DROP: &str = "this request takes no session; a retry also drops a collection that was created again \
+    meanwhile, unless it has `after`";
+const REPEATED_DELETION: &str =
+    "this request takes no session; a retry also deletes matching documents that were written meanwhile";
+const REPEATED_UPDATE: &str =
+    "this request takes no session; a retry overwrites what others have written to the same fields meanwhile";
 const NOT_THE_LEDGER: &str = "the CRDT store takes no session; a write can send idempotency-key";
 
 pub(super) fn all() -> Vec<Route> {
@@ -64,16 +71,18 @@ pub(super) fn all() -> Vec<Route> {
             .get(READ, kv::get)
             .put(WRITE, kv::put)
             .delete(WRITE, kv::delete)
+            .with_session()
             .narrowed()
             .conditional()
             .unqueued(),
-        Route::new("/v1/kv/{key}/cas", Key).post(WRITE, kv::cas).narrowed(),
+        Route::new("/v1/kv/{key}/cas", Key).post(WRITE, kv::cas).with_session().narrowed(),
         Route::new("/v1/vectors/{key}", Key)
             .get(READ, vectors::get)
             .put(WRITE, vectors::put)
+            .with_session()
             .narrowed()
             .conditional(),
-        Route::new("/v1/add/{key}", Key).post(WRITE, vectors::add).narrowed(),
+        Route::new("/v1/add/{key}", Key).post(WRITE, vectors::add).with_session().narrowed(),
         Route::new("/v1/nearest", AnyShard)
             .post(READ, vectors::nearest)
             .narrowed()
@@ -87,11 +96,11 @@ pub(super) fn all() -> Vec<Route> {
             .get(READ, documents::collection)
             .put(WRITE, documents::create)
             .narrowed()
-            .without_session(REPEATABLE),
+            .without_session(REPEATED_CREATION),
         Route::new("/v1/collections/{name}/drop", Ledger)
             .post(WRITE, documents::drop)
             .narrowed()
-            .without_session(REPEATABLE),
+            .without_session(REPEATED_DROP),
         Route::new("/v1/collections/{name}/search", AnyShard)
             .post(READ, documents::search)
             .narrowed()
@@ -102,22 +111,24 @@ pub(super) fn all() -> Vec<Route> {
         Route::new("/v1/collections/{name}/delete", Ledger)
             .post(WRITE, documents::delete_many)
             .narrowed()
-            .without_session(REPEATABLE),
+            .without_session(REPEATED_DELETION),
         Route::new("/v1/collections/{name}/update", Ledger)
             .post(WRITE, documents::update)
             .narrowed()
-            .without_session(REPEATABLE),
+            .without_session(REPEATED_UPDATE),
         Route::new("/v1/documents/{key}", Ledger)
             .get(READ, documents::get)
             .put(WRITE, documents::put)
             .delete(WRITE, documents::delete)
+            .with_session()
             .narrowed(),
         Route::new("/v1/session", Node).post(WRITE, batch::session).narrowed().needing_cluster(),
         Route::new("/v1/begin", AnyShard).get(READ, batch::begin).narrowed().unqueued(),
-        Route::new("/v1/batch", AnyShard).post(WRITE, batch::batch).narrowed(),
-        Route::new("/v1/batches", AnyShard).post(WRITE, batch::batches).narrowed(),
+        Route::new("/v1/batch", AnyShard).post(WRITE, batch::batch).with_session().narrowed(),
+        Route::new("/v1/batches", AnyShard).post(WRITE, batch::batches).with_session().narrowed(),
         Route::new("/v1/tx", Ledger)
             .post(WRITE, transactions::commit)
+            .with_session()
             .narrowed()
             .get(READ, transactions::list)
             .queued_in(Surveys),
@@ -155,6 +166,7 @@ pub(super) fn all() -> Vec<Route> {
             .get(READ, crdt::reads::get)
             .post(WRITE, crdt::writes::write)
             .delete(WRITE, crdt::writes::delete)
+            .with_idempotency_key()
             .queued_in(Local),
         store("/v1/crdt-log/{key}").get(READ, crdt::logs::page).queued_in(Local),
         store("/v1/crdt-trim/{key}").post(WRITE, crdt::logs::trim),
@@ -162,7 +174,7 @@ pub(super) fn all() -> Vec<Route> {
         store("/v1/crdt-search").post(READ, crdt::search::nearest).queued_in(Searches),
         store("/v1/crdt-duplicates").get(READ, crdt::search::duplicates).queued_in(Scans),
         store("/v1/crdt-conflicts").get(READ, crdt::reads::conflicts),
-        store("/v1/crdt-conflicts/{key}").post(WRITE, crdt::writes::resolve),
+        store("/v1/crdt-conflicts/{key}").post(WRITE, crdt::writes::resolve).with_idempotency_key(),
         store("/v1/crdt-status").get(READ, crdt::status::status).queued_in(Local),
         Route::new("/v1/crdt-checkpoint", Ledger)
             .post(ADMIN, crdt::status::checkpoint)

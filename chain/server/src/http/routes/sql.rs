@@ -22,6 +22,7 @@ use super::audit::NoParams;
 use crate::http::api::Api;
 use crate::http::body::Json;
 use crate::http::guard::bearer;
+use crate::http::notice::Notice;
 use crate::http::outgoing;
 use crate::http::request::Params;
 use crate::service::ledger::sql_calls::to_wire;
@@ -55,13 +56,17 @@ pub(super) async fn run(
     request: Request,
 ) -> Result<Response, Refusal> {
     let runtime = threads::runtime().map_err(|_| Problem::Busy)?;
-    let (mut work, node, (answer, answered)) = (Work::default(), Handle::current(), oneshot::channel());
+    let notice = request.extensions().get::<Notice>().copied();
+    let node = Handle::current();
+    let (answer, answered) = oneshot::channel();
+    let mut work = Work::default();
     let running = Arc::clone(&work.running);
+
     let serve = async move {
         let user =
             User { service: Arc::clone(&api.service), secret: bearer(request.headers()).map(str::to_owned) };
         let started = match Json::<SqlRequest>::from_request(request, &api).await {
-            Ok(Json(request)) => start(&api, user, request, node, running),
+            Ok(Json(request)) => start(&api, user, request, notice, node, running),
             Err(refusal) => Err(refusal),
         };
         match started {
@@ -76,6 +81,7 @@ pub(super) async fn run(
             Err(refusal) => drop(answer.send(Err(refusal))),
         }
     };
+
     work.task.spawn_on(serve, runtime);
     Ok(match answered.await.map_err(|_| Problem::UnknownOutcome)?? {
         Answer::Document(response) => response,
@@ -114,6 +120,7 @@ fn start(
     api: &Api,
     user: User,
     request: SqlRequest,
+    notice: Option<Notice>,
     node: Handle,
     running: Running,
 ) -> Result<(BoxStream<'static, SqlEvent>, Option<Collected>), Refusal> {
@@ -129,14 +136,25 @@ fn start(
             Ok((database::session(user, &api.shared.sql, metrics, node), slot))
         }
     };
+
     let memory = session.as_ref().map(|(session, _)| session.reservation()).unwrap_or_default();
     let collected = (!stream).then(|| Arc::new(Mutex::new(memory)));
     let events = match session {
         Ok((session, slot)) => {
             *running.lock().unwrap_or_else(PoisonError::into_inner) = Some(session.canceller());
-            let (api, collected) = (api.clone(), collected.clone());
-            let (script, room) = (Script::new(session, &sql, params), MAX_DOCUMENT_BYTES);
-            Run { api, secret, slot, script, running, keep_open, collected, room, has_failed: false }.events()
+            let run = Run {
+                api: api.clone(),
+                secret,
+                slot,
+                script: Script::new(session, &sql, params),
+                notice,
+                running,
+                keep_open,
+                collected: collected.clone(),
+                room: MAX_DOCUMENT_BYTES,
+                has_failed: false,
+            };
+            run.events()
         }
         Err(error) => stream::iter(failure(error)).boxed(),
     };
@@ -175,6 +193,8 @@ struct Run {
     secret: Option<String>,
     slot: OwnedSemaphorePermit,
     script: Script,
+    /// Goes with the result of the first statement.
+    notice: Option<Notice>,
     keep_open: bool,
     running: Running,
     /// `None` for a stream.
@@ -189,11 +209,20 @@ impl Run {
         let batches = stream::unfold(Some(self), |run| async move {
             let mut run = run?;
             Some(match run.next().await {
-                Some(event) => (vec![event], Some(run)),
+                Some(event) => (run.with_notice(event), Some(run)),
                 None => (run.end(), None),
             })
         });
         batches.flat_map(stream::iter).fuse().boxed()
+    }
+
+    /// The event, preceded by the request's notice if it ends the first statement.
+    fn with_notice(&mut self, event: SqlEvent) -> Vec<SqlEvent> {
+        let ends_statement = matches!(event, SqlEvent::Done(_) | SqlEvent::Error(_));
+        match self.notice.take_if(|_| ends_statement) {
+            Some(Notice(text)) => vec![SqlEvent::Notice(text.to_owned()), event],
+            None => vec![event],
+        }
     }
 
     async fn next(&mut self) -> Option<SqlEvent> {
@@ -256,7 +285,8 @@ fn failure(error: Error) -> Vec<SqlEvent> {
 /// One line for each event. The statements advance only as fast as the client reads.
 async fn send_lines(mut events: BoxStream<'static, SqlEvent>, chunks: mpsc::Sender<Bytes>) {
     while let Some(first) = events.next().await {
-        let (mut lines, mut next) = (Vec::new(), Some(first));
+        let mut lines = Vec::new();
+        let mut next = Some(first);
         while let Some(event) = next.take() {
             // Events consist of strings and JSON values, so this cannot fail.
             let _ = serde_json::to_writer(&mut lines, &event);
