@@ -11,7 +11,7 @@ use tensor_chain::{Changeset, TensorChain};
 use tensor_kernels::{Decimal, DeltaVector, Kernels, Thresholds, ThresholdsBuilder};
 use tensor_tools::classes::{self, Classes};
 use tensor_tools::commands::files::flags::ColumnArgs;
-use tensor_tools::commands::files::thresholds::Sweep;
+use tensor_tools::commands::files::thresholds::{Concurrency, Sweep};
 use tensor_tools::format::{grouped, percent};
 use tensor_tools::{notice, output};
 
@@ -28,6 +28,9 @@ pub struct ConflictsArgs {
     /// The number of transactions that begin together. All pairs within each window of N consecutive deltas are compared.
     #[arg(long, visible_alias = "concurrent", value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
     window: u32,
+    /// With --sweep, count the refusals with N transactions open at any time, as under a steady load, instead of in groups.
+    #[arg(long, requires = "sweep", conflicts_with = "list")]
+    sliding: bool,
     /// For a range of thresholds, show how many transactions would be refused, example pairs, and the `init` command.
     #[arg(long)]
     sweep: bool,
@@ -68,22 +71,28 @@ struct Row {
 
 pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> {
     let window = args.window as usize;
+    let concurrency = if args.sliding { Concurrency::Sliding(window) } else { Concurrency::Groups(window) };
     if args.sweep && args.out.is_some() {
         notice::warning(&config.local(), "--out is only for --list; to save a sweep, redirect --output json");
     }
+
     if let Some(file) = &args.file {
-        let sweep = Sweep::of_file(&config.local(), file, &args.columns.options(), window)?;
+        let sweep = Sweep::of_file_with(&config.local(), file, &args.columns.options(), concurrency)?;
         return Ok(output::answer(config.output, &sweep)?);
     }
+
     let chain = chain_dir::open_for_reading(config)?;
     if args.list {
         return super::conflict_pairs::list(config, &chain, window, args.out.as_deref());
     }
-    let (kernels, own, parameters) =
-        (chain.kernels()?.clone(), chain.params()?.thresholds, chain.params()?.into());
+
+    let kernels = chain.kernels()?.clone();
+    let own = chain.params()?.thresholds;
+    let parameters = chain.params()?.into();
     let (deltas, labels) = deltas(&chain)?;
     // Writers need not wait for the count.
     drop(chain);
+
     let settings = if args.sweep { sweep(&own) } else { vec![Setting::Conflict(own.conflict)] };
     let rows = settings
         .into_iter()
@@ -92,8 +101,9 @@ pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> 
     let windows = deltas.len().div_ceil(window);
     let label = |row: usize| labels[row].clone();
     let transactions = args.sweep && !deltas.is_empty();
-    let transactions =
-        transactions.then(|| Sweep::of(&config.local(), &kernels, &deltas, &label, parameters, window));
+    let transactions = transactions
+        .then(|| Sweep::of_with(&config.local(), &kernels, &deltas, &label, parameters, concurrency));
+
     let answer = Conflicts {
         deltas: deltas.len(),
         window: args.window,
@@ -151,7 +161,8 @@ fn deltas(chain: &TensorChain) -> Result<(Vec<DeltaVector>, Vec<String>), Failur
     for block in chain.iter() {
         let block = block?;
         let labelled = |changeset: &Changeset| {
-            let (delta, key) = (changeset.supplied_delta()?, changeset.transactions().first()?.key());
+            let delta = changeset.supplied_delta()?;
+            let key = changeset.transactions().first()?.key();
             Some((delta.clone(), format!("block {}: {key}", block.header.height)))
         };
         found.extend(block.changesets.iter().filter_map(labelled));

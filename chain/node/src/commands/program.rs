@@ -239,7 +239,7 @@ pub enum AnyCommand {
     Prune(PruneArgs),
     /// Count or list the deltas that would conflict, or choose thresholds for a new chain.
     ///
-    /// Thresholds cannot be changed later, so try them first: `conflicts deltas.npy --sweep --concurrent 100`.
+    /// Thresholds cannot be changed later, so try them first: `conflicts deltas.npy --sweep --concurrent 100 --sliding`.
     Conflicts(ConflictsArgs),
     /// Add, list, remove and try out the geometric rules that every commit must satisfy.
     ///

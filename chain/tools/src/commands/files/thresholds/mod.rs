@@ -1,6 +1,8 @@
 //! `conflicts --sweep`: how many transactions each conflict threshold would refuse.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod refusals;
+
+use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -8,8 +10,10 @@ use std::path::Path;
 use serde::Serialize;
 use tensor_chain::{ConflictFigures, Parameters};
 use tensor_datasets::files::ReadOptions;
-use tensor_kernels::{Decimal, DeltaVector, DeltaWindow, Kernels, SparseVec, Thresholds, ThresholdsBuilder};
+use tensor_kernels::{Decimal, DeltaVector, Kernels, SparseVec, Thresholds, ThresholdsBuilder};
 
+pub use self::refusals::Concurrency;
+use self::refusals::{Refusal, refusals};
 use super::input::Input;
 use crate::config::Config;
 use crate::device;
@@ -20,8 +24,6 @@ use crate::progress::Progress;
 /// The thresholds that are tried besides the chain's own, in hundredths.
 const COSINES: [i32; 9] = [50, 60, 70, 80, 85, 90, 95, 97, 99];
 const JACCARD_INDICES: [i32; 4] = [30, 50, 70, 90];
-/// Deltas in one call of the kernel, like those of a block.
-const BLOCK: usize = 256;
 /// Example pairs for each threshold.
 const EXAMPLES: usize = 2;
 /// The suggested thresholds refuse at most this share.
@@ -34,8 +36,11 @@ const LABEL_WIDTH: usize = 60;
 pub struct Sweep {
     deltas: usize,
     dim: u32,
-    /// The number of transactions that begin together.
+    /// The number of transactions that are open at once.
     concurrent: usize,
+    /// Whether one begins whenever another ends. Otherwise they begin in groups.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    sliding: bool,
     thresholds: Vec<Row>,
     /// The `init` command of the first row that refuses few, from the preset or the chain's thresholds on; null if none
     /// does.
@@ -64,12 +69,22 @@ struct Example {
 }
 
 impl Sweep {
-    /// Tries thresholds on the rows of a file, around the preset that suits them.
+    /// Like [`of_file_with`](Self::of_file_with), for groups of `concurrent` transactions.
     pub fn of_file(
         config: &Config,
         path: &Path,
         options: &ReadOptions,
         concurrent: usize,
+    ) -> Result<Self, Failure> {
+        Self::of_file_with(config, path, options, Concurrency::Groups(concurrent))
+    }
+
+    /// Tries thresholds on the rows of a file, around the preset that suits them.
+    pub fn of_file_with(
+        config: &Config,
+        path: &Path,
+        options: &ReadOptions,
+        concurrency: Concurrency,
     ) -> Result<Self, Failure> {
         let input = Input::load(config, path, options)?;
         let round = |row, vector: Result<SparseVec, _>| {
@@ -90,20 +105,22 @@ impl Sweep {
                     .collect()
             }),
         }?;
+
         let dim = deltas.first().and_then(|delta| NonZeroU32::new(delta.dim()));
         let dim = dim.ok_or_else(|| input.failure("there are no deltas"))?;
         let nnz = deltas.iter().map(DeltaVector::nnz).sum::<usize>() / deltas.len();
         let parameters = Parameters::for_vector(dim, nnz);
         parameters.check().map_err(|error| input.failure(error))?;
+
         let label = |row| {
             input
                 .ids()
                 .map_or_else(|| format!("row {}", input.number(row)), |ids: &[String]| ids[row].clone())
         };
-        Self::of(config, &device::open(config)?, &deltas, &label, parameters, concurrent)
+        Self::of_with(config, &device::open(config)?, &deltas, &label, parameters, concurrency)
     }
 
-    /// Tries thresholds around `own`. Each run of `concurrent` deltas begins together and commits in order.
+    /// Like [`of_with`](Self::of_with), for groups of `concurrent` transactions.
     pub fn of(
         config: &Config,
         kernels: &Kernels,
@@ -112,34 +129,33 @@ impl Sweep {
         own: Parameters,
         concurrent: usize,
     ) -> Result<Self, Failure> {
+        Self::of_with(config, kernels, deltas, label, own, Concurrency::Groups(concurrent))
+    }
+
+    /// Tries thresholds around `own`, on transactions that commit in the order of their deltas.
+    pub fn of_with(
+        config: &Config,
+        kernels: &Kernels,
+        deltas: &[DeltaVector],
+        label: &dyn Fn(usize) -> String,
+        own: Parameters,
+        concurrency: Concurrency,
+    ) -> Result<Self, Failure> {
         let candidates = candidates(own);
         let progress = Progress::new(config, "comparing", candidates.len() * deltas.len());
-        let (mut rows, mut suggestion) = (Vec::new(), None);
+        let mut rows = Vec::new();
+        let mut suggestion = None;
+
         for parameters in candidates {
-            let (conflict, structural) = (parameters.conflict_threshold, parameters.structural_threshold);
+            let conflict = parameters.conflict_threshold;
+            let structural = parameters.structural_threshold;
             let orthogonal = parameters.orthogonal_threshold;
             let thresholds =
                 ThresholdsBuilder { orthogonal, conflict, structural, ..ThresholdsBuilder::default() }
                     .build()?;
-            let mut pairs = Vec::new();
-            for (start, group) in (0..).step_by(concurrent).zip(deltas.chunks(concurrent)) {
-                let refused = refusals(kernels, group, &thresholds, &progress)?;
-                pairs.extend(
-                    refused.into_iter().map(|(accepted, refused)| (start + accepted, start + refused)),
-                );
-            }
-            let figures =
-                |&(a, b): &(usize, usize)| (a, b, ConflictFigures::of(&deltas[a], &deltas[b], &thresholds));
-            let mut pairs: Vec<_> = pairs.iter().map(figures).collect();
-            pairs.sort_by(|a, b| a.2.cosine.abs().total_cmp(&b.2.cosine.abs()));
-            let example = |&(a, b, ConflictFigures { rule, cosine, jaccard, .. })| Example {
-                accepted: label(a),
-                refused: label(b),
-                rule: rule.name(),
-                cosine,
-                jaccard,
-            };
-            let share = pairs.len() as f64 / deltas.len().max(1) as f64;
+
+            let refusals = refusals(kernels, deltas, concurrency, &thresholds, &progress)?;
+            let share = refusals.len() as f64 / deltas.len().max(1) as f64;
             // That few were refused in a sample is no reason for stricter thresholds. Only the pairs can show that.
             if share <= TOLERATED
                 && conflict >= own.conflict_threshold
@@ -147,17 +163,48 @@ impl Sweep {
             {
                 suggestion.get_or_insert_with(|| init_command(parameters));
             }
+
             rows.push(Row {
                 conflict_threshold: conflict.to_f64(),
                 structural_threshold: (structural != Parameters::JACCARD_OFF).then(|| structural.to_f64()),
-                refused: pairs.len(),
+                refused: refusals.len(),
                 share,
-                examples: pairs.iter().take(EXAMPLES).map(example).collect(),
+                examples: examples(&refusals, deltas, label, &thresholds),
                 init: init_command(parameters),
             });
         }
-        Ok(Self { deltas: deltas.len(), dim: own.dim.get(), concurrent, thresholds: rows, suggestion })
+
+        Ok(Self {
+            deltas: deltas.len(),
+            dim: own.dim.get(),
+            concurrent: concurrency.open(),
+            sliding: matches!(concurrency, Concurrency::Sliding(_)),
+            thresholds: rows,
+            suggestion,
+        })
     }
+}
+
+/// The least similar of the refused pairs.
+fn examples(
+    refusals: &[Refusal],
+    deltas: &[DeltaVector],
+    label: &dyn Fn(usize) -> String,
+    thresholds: &Thresholds,
+) -> Vec<Example> {
+    let figures =
+        |pair: &Refusal| ConflictFigures::of(&deltas[pair.accepted], &deltas[pair.refused], thresholds);
+    let mut pairs: Vec<_> = refusals.iter().map(|pair| (pair, figures(pair))).collect();
+    pairs.sort_by(|(_, a), (_, b)| a.cosine.abs().total_cmp(&b.cosine.abs()));
+
+    let examples = pairs.iter().take(EXAMPLES).map(|(pair, figures)| Example {
+        accepted: label(pair.accepted),
+        refused: label(pair.refused),
+        rule: figures.rule.name(),
+        cosine: figures.cosine,
+        jaccard: figures.jaccard,
+    });
+    examples.collect()
 }
 
 /// With the Jaccard rule: its thresholds at the given cosine. Then the cosines without it, ascending.
@@ -180,37 +227,6 @@ fn candidates(own: Parameters) -> Vec<Parameters> {
     candidates.filter(|parameters| parameters.check().is_ok()).collect()
 }
 
-/// The pairs (accepted, refused) of a group, as a chain decides them: a delta that is refused blocks no later one.
-fn refusals(
-    kernels: &Kernels,
-    group: &[DeltaVector],
-    thresholds: &Thresholds,
-    progress: &Progress,
-) -> Result<Vec<(usize, usize)>, Failure> {
-    let mut window = DeltaWindow::new(group.first().map_or(0, DeltaVector::dim));
-    let (mut accepted, mut pairs) = (Vec::new(), Vec::new());
-    for (start, block) in (0..).step_by(BLOCK).zip(group.chunks(BLOCK)) {
-        let deltas: Vec<_> = block.iter().map(|delta| (delta, 0)).collect();
-        let found = kernels.conflict_window(&window, &deltas, thresholds)?.value;
-        let committed = found.first.iter().enumerate();
-        let mut refused_by: BTreeMap<usize, usize> =
-            committed.filter_map(|(at, row)| Some((at, accepted[(*row)? as usize]))).collect();
-        // The pairs are ascending, so the fate of the earlier delta is known.
-        for (earlier, later) in found.within {
-            if !refused_by.contains_key(&(earlier as usize)) {
-                refused_by.entry(later as usize).or_insert(start + earlier as usize);
-            }
-        }
-        for (at, delta) in block.iter().enumerate().filter(|(at, _)| !refused_by.contains_key(at)) {
-            window.push(delta)?;
-            accepted.push(start + at);
-        }
-        pairs.extend(refused_by.into_iter().map(|(at, by)| (by, start + at)));
-        progress.advance(block.len() as _);
-    }
-    Ok(pairs)
-}
-
 fn init_command(parameters: Parameters) -> String {
     let Parameters { dim, conflict_threshold, structural_threshold, orthogonal_threshold, .. } = parameters;
     let mut command = format!("tensorchain init --dim {dim} --conflict-threshold {conflict_threshold}");
@@ -226,14 +242,12 @@ fn init_command(parameters: Parameters) -> String {
 
 impl fmt::Display for Sweep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (deltas, concurrent) =
-            (counted(self.deltas as u64, "transaction"), grouped(self.concurrent as u64));
-        writeln!(
-            f,
-            "{deltas} with deltas of dimension {}, of which {concurrent} at a time begin together",
-            self.dim
-        )?;
+        let deltas = counted(self.deltas as u64, "transaction");
+        let concurrent = grouped(self.concurrent as u64);
+        let overlap = if self.sliding { "are open at any time" } else { "at a time begin together" };
+        writeln!(f, "{deltas} with deltas of dimension {}, of which {concurrent} {overlap}", self.dim)?;
         writeln!(f, "cosine  Jaccard    refused     share  the least similar of the refused pairs")?;
+
         let short = |label: &str| match label.char_indices().nth(LABEL_WIDTH) {
             Some((end, _)) => format!("{:?}...", &label[..end]),
             None => format!("{label:?}"),
@@ -242,7 +256,8 @@ impl fmt::Display for Sweep {
             &self.thresholds
         {
             let jaccard = structural_threshold.map_or("off".to_owned(), |threshold| threshold.to_string());
-            let (refused, percent) = (grouped(*refused as u64), 100.0 * share);
+            let refused = grouped(*refused as u64);
+            let percent = 100.0 * share;
             let mark = if self.suggestion.as_ref() == Some(init) { '*' } else { ' ' };
             write!(f, "{conflict_threshold:<5}{mark}  {jaccard:<7}  {refused:>9}  {percent:>6.2} %")?;
             for (number, Example { accepted, refused, cosine, .. }) in examples.iter().enumerate() {
@@ -251,6 +266,7 @@ impl fmt::Display for Sweep {
             }
             writeln!(f)?;
         }
+
         let tolerated = 100.0 * TOLERATED;
         match &self.suggestion {
             Some(init) => write!(
