@@ -128,6 +128,16 @@ serves() {
   done
 }
 
+# takes_embeddings CLIENT...: two orthogonal vectors of 384 non-zero components are stored, and commit as concurrent deltas.
+takes_embeddings() {
+  local sign vector
+  for sign in 1 -1; do
+    vector="[$(printf "1,$sign,%.0s" {1..191})1,$sign]"
+    "$@" put "item/$sign" --vector "$vector" >/dev/null
+    "$@" tx put "job/$sign" started --begin-height 0 --delta "$vector" >/dev/null
+  done
+}
+
 check_access() {
   local node token before
   echo "tct_$(openssl rand -hex 32)" >"$work/workstation/wrong.token"
@@ -197,7 +207,8 @@ lose_the_leader() {
 # The entry point of the Compose file, with namespaces in place of containers.
 start_as_compose_does() {
   local node script=$repo/chain/node/deploy/docker/compose-node.sh secrets=$work/secrets
-  local environment=(SECRETS_DIR="$secrets" STATE_DIR=state TENSORCHAIN_CA_FILE="$secrets/ca.pem"
+  local environment=(SECRETS_DIR="$secrets" STATE_DIR=state INIT_FLAGS="--dim 384 --preset dense"
+    TENSORCHAIN_CA_FILE="$secrets/ca.pem"
     TENSORCHAIN_TOKEN_FILE="$secrets/admin.token" TENSORCHAIN_ENDPOINT="${everywhere//.example.org/}")
   mkdir "$secrets"
   on workstation "${environment[@]}" "$script" setup >/dev/null
@@ -208,6 +219,7 @@ start_as_compose_does() {
   for node in "${nodes[@]}"; do eventually test -e "$work/$node/state/voter"; done
   eventually on workstation "${environment[@]}" tensorchain cluster status
   expect 3 grep -c ' voter ' "$work/last"
+  takes_embeddings on workstation "${environment[@]}" tensorchain
 }
 
 step() {
@@ -217,6 +229,7 @@ step() {
 step make_network
 step follow_the_manual
 step has_three_voters
+step takes_embeddings cli app "$everywhere"
 step serves healthy "${nodes[@]}"
 step check_access
 step renew_a_certificate

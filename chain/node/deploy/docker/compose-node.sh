@@ -1,6 +1,6 @@
 #!/bin/sh
 # compose-node.sh setup|node1|node2|node3: the entry point of the services in compose.yaml.
-# On its first start node1 creates the cluster, and the others join it and become voters.
+# On its first start node1 creates the cluster with INIT_FLAGS, and the others join it and become voters.
 set -eu
 name=$1 secrets=${SECRETS_DIR:-/etc/tensorchain} state=${STATE_DIR:-/var/lib/tensorchain}
 
@@ -20,7 +20,9 @@ set -- node --data-dir "$state/data" --admin-token-file "$secrets/admin.token" \
 
 become_voter() {
   if [ "$name" = node1 ]; then
-    tensorchain cluster init --endpoint https://node1:8080 || tensorchain ready --endpoint https://node1:8080
+    # shellcheck disable=SC2086 # several flags
+    tensorchain cluster init ${INIT_FLAGS:-} --endpoint https://node1:8080 ||
+      tensorchain ready --endpoint https://node1:8080
   else
     id=$(sed -n 's/^node  *//p' "$state/started") && [ -n "$id" ] && tensorchain cluster promote "$id"
   fi

@@ -1,6 +1,6 @@
 # NOT RUN: no Docker engine was available to test this file.
 # Three nodes on one host, with TLS and an admin token, for trying a cluster out. In this folder:
-#   docker compose up --build --detach
+#   INIT_FLAGS="--dim 384 --preset dense" docker compose up --build --detach
 #   docker compose exec node1 tensorchain cluster status
 #   docker compose exec node1 tensorchain token create app --role write
 #   docker compose cp node1:/etc/tensorchain/ca.pem .
@@ -35,6 +35,8 @@ services:
     ports: ["127.0.0.1:8081:8080"]
     volumes: ["secrets:/etc/tensorchain:ro", "node1:/var/lib/tensorchain"]
     environment: &environment
+      # Flags of `cluster init`. They are permanent: see "Choose the parameters" in docs/guides/cluster.md.
+      INIT_FLAGS: ${INIT_FLAGS:-}
       TENSORCHAIN_ENDPOINT: https://node1:8080,https://node2:8080,https://node3:8080
       TENSORCHAIN_CA_FILE: /etc/tensorchain/ca.pem
       TENSORCHAIN_TOKEN_FILE: /etc/tensorchain/admin.token

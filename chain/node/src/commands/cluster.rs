@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use futures_util::FutureExt;
+use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::{Admin, AttemptError, Client, ClientConfig, ClientError, Ledger, LedgerError, wire};
 use tensor_shards::map::MAX_SHARDS;
+use tensor_tools::config::Format;
 use tensor_tools::progress::Progress;
 use tensor_tools::{notice, output};
 
@@ -155,7 +157,9 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
     let admin = || source::admin(config, ledger);
     let with_member = |id| Ok::<_, Failure>((admin()?, member(config, ledger, id)?));
     match command {
-        ClusterAction::Init(args) => init(config, args.chain.parameters()?, args.shards, &admin()?),
+        ClusterAction::Init(args) => {
+            init(config, args.chain.parameters()?, args.shards.unwrap_or(1), &admin()?)
+        }
         ClusterAction::Rebalance { wait } => shards::rebalance(config, &admin()?, Duration::from_secs(wait)),
         ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &admin()?, discard),
         ClusterAction::Status => cluster_status::run(config, ledger),
@@ -194,7 +198,10 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
         Err(unknown) if unknown.exit() == Exit::Failed => (id, Some(unknown)),
         Err(failure) => return Err(failure),
     };
-    let (started, mut progress, mut may_be_done) = (Instant::now(), None, false);
+
+    let started = Instant::now();
+    let mut progress = None;
+    let mut may_be_done = false;
     while let Err(error) = ledger.administer(|admin| admin.remove(&id)) {
         let error = match error {
             LedgerError::Cluster { error, .. } if error.problem().is_none() => *error,
@@ -228,15 +235,17 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
     done(config, "removed", Ok(()))
 }
 
-fn init(
-    config: &Config,
-    parameters: Parameters,
-    shards: Option<u16>,
-    ledger: &Ledger,
-) -> Result<(), Failure> {
+#[derive(Serialize)]
+struct Initialized {
+    done: &'static str,
+    parameters: wire::Parameters,
+    shards: u16,
+}
+
+fn init(config: &Config, parameters: Parameters, shards: u16, ledger: &Ledger) -> Result<(), Failure> {
     match shards {
-        Some(count @ 2..) => ledger
-            .administer(|admin| admin.initialize_sharded(count, parameters.into()))
+        2.. => ledger
+            .administer(|admin| admin.initialize_sharded(shards, parameters.into()))
             .map_err(shards::failure),
         // Nodes of every version have this route.
         _ if parameters == Parameters::default() => Ok(ledger.administer(Admin::initialize)?),
@@ -244,7 +253,16 @@ fn init(
             .administer(|admin| admin.initialize_with(parameters.into()))
             .map_err(|error| Failure::of_route(error, "which supports only the default parameters")),
     }?;
-    done(config, "initialized", Ok(()))
+
+    let answer = Initialized { done: "initialized", parameters: parameters.into(), shards };
+    output::answer_as(config.output, &answer, &answer.done)?;
+
+    // On stderr, because scripts compare stdout with that one word.
+    if config.output == Format::Table {
+        let shards = if shards > 1 { format!(", {shards} shards") } else { String::new() };
+        notice::info(&config.local(), format_args!("permanent parameters: {parameters}{shards}"));
+    }
+    Ok(())
 }
 
 fn done(config: &Config, what: &str, outcome: Result<(), LedgerError>) -> Result<(), Failure> {

@@ -80,3 +80,25 @@ fn many_conflicts_make_a_health_check_warn_but_not_fail() {
     assert_eq!((&check["band"], &check["value"]), (&json!("warning"), &json!(0.98)));
     assert_eq!(node.get("/health").status, 200);
 }
+
+#[test]
+fn cluster_init_shows_the_parameters_and_keeps_its_word_on_stdout() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("token"), TOKEN).unwrap();
+    let init = |format| {
+        let node = Node::start();
+        run(
+            dir.path(),
+            &["cluster", "init", "--output", format, "--token-file", "token", "--endpoint", &node.url()],
+        )
+    };
+
+    let (_, stdout, stderr) = init("table");
+    assert_eq!(stdout, "initialized\n", "{stderr}");
+    assert!(stderr.contains("dimension 128, conflict threshold 0.7, structural threshold 0.5"), "{stderr}");
+
+    let answer: Value = serde_json::from_str(&init("json").1).unwrap();
+    assert_eq!(answer["done"], "initialized");
+    assert_eq!(answer["parameters"]["dim"], 128);
+    assert_eq!(answer["shards"], 1);
+}
