@@ -102,6 +102,15 @@ impl Head {
         changeset.begin_height().is_some_and(|begin| begin < self.horizon)
     }
 
+    /// Raises the horizon, and frees the deltas and additions up to it. No verdict depends on those: a transaction is
+    /// compared only with the blocks above its begin height, which is at least the horizon.
+    pub(crate) fn raise_horizon(&mut self, horizon: Height) {
+        self.horizon = self.horizon.max(horizon);
+        self.deltas.forget_through(self.horizon);
+        self.additions.forget(self.horizon);
+        self.additions.shrink_to_fit();
+    }
+
     /// Moves on to the next block, whose tip the caller has computed and whose effects the index has.
     pub(crate) fn advance(&mut self, block: &Block, tip: Tip, tree: StateTree) {
         self.tip = tip;

@@ -28,9 +28,14 @@ pub(crate) struct RecentDeltas {
 impl RecentDeltas {
     /// No deltas yet, of the blocks above a height. What came before is in storage if `has_older`, and else unknown.
     pub(crate) fn after(dim: u32, height: Height, has_older: bool) -> Self {
-        let (window, blocks) = (DeltaWindow::new(dim), VecDeque::new());
         let has_older = has_older && height > Height::GENESIS;
-        Self { window, blocks, complete_after: height, expired: Height::GENESIS, has_older }
+        Self {
+            window: DeltaWindow::new(dim),
+            blocks: VecDeque::new(),
+            complete_after: height,
+            expired: Height::GENESIS,
+            has_older,
+        }
     }
 
     pub(crate) const fn window(&self) -> &DeltaWindow {
@@ -82,7 +87,12 @@ impl RecentDeltas {
     pub(crate) fn forget_through(&mut self, height: Height) {
         self.window.forget_before(self.first_row_after(height));
         self.blocks.drain(..self.blocks.partition_point(|&(own, _)| own <= height));
-        (self.complete_after, self.has_older) = (self.complete_after.max(height), false);
+
+        // Otherwise the blocks between the two heights are still to be read from storage.
+        if height >= self.complete_after {
+            self.complete_after = height;
+            self.has_older = false;
+        }
     }
 
     /// The first row of the blocks above a height.
@@ -101,7 +111,8 @@ impl RecentDeltas {
     /// [`complete_after`](Self::complete_after).
     pub(crate) fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         for _ in 0..reader.count(2)? {
-            let (height, delta) = (Height::decode(reader)?, DeltaVector::decode(reader)?);
+            let height = Height::decode(reader)?;
+            let delta = DeltaVector::decode(reader)?;
             if height > self.complete_after {
                 self.add(height, &delta)?;
             }

@@ -39,6 +39,8 @@ pub struct Usage {
     pub first_height: Height,
     /// Whether the files still hold something below the horizon.
     pub is_pruning: bool,
+    /// Bytes of memory that the recent deltas take, which open transactions are compared with.
+    pub delta_window_bytes: u64,
 }
 
 /// The last count of the live keys.
@@ -90,7 +92,8 @@ impl TensorChain {
     #[doc(hidden)]
     pub fn recent_usage(&self) -> Result<Usage, ChainError> {
         let mut last = self.running()?.count.lock().unwrap_or_else(PoisonError::into_inner);
-        let (height, began) = (self.height(), Instant::now());
+        let height = self.height();
+        let began = Instant::now();
         if let Some(count) = last.filter(|count| count.height == height || began < count.valid_until) {
             return self.usage_with(count.keys_and_bytes);
         }
@@ -106,15 +109,28 @@ impl TensorChain {
     }
 
     fn usage_with(&self, (live_keys, live_bytes): (u64, u64)) -> Result<Usage, ChainError> {
-        let (store, base) = (self.store(), self.store().base());
+        let store = self.store();
+        let base = store.base();
         let first = base.as_ref().map_or(0, |base| base.block.offset);
         let end = store.log().filter(|_| !store.is_in_memory()).map_or(0, |log| log.end());
         let blocks = store.files().map_or(end.saturating_sub(first), |files| files.bytes_below(end));
-        let (horizon, first_height) = (store.horizon(), store.first_height());
+
+        let horizon = store.horizon();
+        let first_height = store.first_height();
         let is_pruning = store.is_replicated() && self.is_short_of(horizon)
             || store.files().is_ok() && !self.ledger()?.is_cleared()?;
         let history_bytes = blocks + base.map_or(0, |base| base.len());
-        Ok(Usage { live_keys, live_bytes, history_bytes, horizon, first_height, is_pruning })
+        let delta_window_bytes = self.ledger()?.delta_window_bytes();
+
+        Ok(Usage {
+            live_keys,
+            live_bytes,
+            history_bytes,
+            horizon,
+            first_height,
+            is_pruning,
+            delta_window_bytes,
+        })
     }
 
     /// Whether the base of a horizon is yet to be made. One that a follower got at that very height has more in it.
@@ -149,7 +165,8 @@ impl TensorChain {
 
     /// The plan, and its base unless there is nothing to prune.
     pub(crate) fn plan(&self, before: Height) -> Result<(Pruning, Option<Unsigned>), ChainError> {
-        let (store, old) = (self.store(), self.horizon());
+        let store = self.store();
+        let old = self.horizon();
         let horizon = before.max(old);
         let block = self.get_block(horizon)?.ok_or(ChainError::BlockNotFound(horizon))?;
         let pruning = Pruning { horizon, timestamp_ms: block.header.timestamp_ms, ..Pruning::default() };
@@ -195,7 +212,8 @@ impl TensorChain {
     /// the disk has no room to finish, in which case the error names a horizon that would fit; or an I/O error occurs.
     pub fn prune(&self, before: Height, archive: Option<&Path>) -> Result<Pruning, ChainError> {
         self.refuse_replicated()?;
-        let (ledger, store) = (self.ledger()?, self.store());
+        let ledger = self.ledger()?;
+        let store = self.store();
         let dir = store.locked_dir().ok_or_else(|| {
             ChainError::refusal("".as_ref(), "only a chain in a writable directory can be pruned")
         })?;
@@ -226,7 +244,8 @@ impl TensorChain {
     /// Writes the base of a horizon, which must match the signed digest, and switches to it.
     pub(crate) fn replace_history(&self, horizon: Height, signed: &SignedDigest) -> Result<(), ChainError> {
         let running = self.running()?;
-        let (ledger, files) = (&running.ledger, self.store().files()?);
+        let ledger = &running.ledger;
+        let files = self.store().files()?;
         // While the blocks are there; afterwards an index that is behind has to start over.
         running.vectors.update_used(ledger)?;
         let path = files.scratch_path();

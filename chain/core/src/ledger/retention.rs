@@ -32,7 +32,8 @@ impl Ledger {
     /// Refuses reads below a height, and transactions that began there.
     pub(crate) fn raise_horizon(&self, horizon: Height) {
         let mut head = self.lock_head();
-        head.horizon = head.horizon.max(horizon);
+        head.raise_horizon(horizon);
+        self.measure_delta_window(&head);
         self.store.raise_horizon(horizon);
     }
 
@@ -74,7 +75,8 @@ impl Ledger {
         self.store.raise_format(SEGMENTS_FORMAT)?;
         let mut head = self.writable_head()?;
         self.store.files()?.replace_base(Some((file, height)))?;
-        head.horizon = self.store.horizon();
+        head.raise_horizon(self.store.horizon());
+        self.measure_delta_window(&head);
         Ok(())
     }
 
@@ -89,8 +91,12 @@ impl Ledger {
         &self,
         others: impl FnOnce() -> Result<(), ChainError>,
     ) -> Result<(), ChainError> {
-        let (files, is_cleared) = (self.store.files()?, self.is_cleared()?);
-        let Some(base) = self.store.base().filter(|_| !is_cleared) else { return Ok(()) };
+        let files = self.store.files()?;
+        if self.is_cleared()? {
+            return Ok(());
+        }
+        let Some(base) = self.store.base() else { return Ok(()) };
+
         if files.is_in_last_segment(base.block.offset) {
             let _no_append = self.writable_head()?;
             files.start_segment()?;
@@ -104,7 +110,8 @@ impl Ledger {
 
     /// Jumps ahead to a checked base above the end of the log. Its file is copied, unless it can be linked.
     pub(crate) fn install_base(&self, base: &Base) -> Result<(), ChainError> {
-        let (files, (source, _)) = (self.store.files()?, base.place());
+        let files = self.store.files()?;
+        let (source, _) = base.place();
         let copy = files.scratch_path();
         let link = || -> io::Result<()> {
             drop(fs::remove_file(&copy));

@@ -14,7 +14,7 @@ impl TensorChain {
     /// The similarity of the state at `height` to the state at the tip, from 0 to 1.
     ///
     /// It is (cos + 1) / 2 for two sums of the most recent caller-supplied deltas: one up to `height` and one up to the
-    /// tip. It is 0.5 if either sum is zero.
+    /// tip. It is 0.5 if either sum is zero. Deltas up to the horizon of a pruned chain do not count.
     ///
     /// # Errors
     /// The chain is not initialized, or storage cannot be read.
@@ -23,7 +23,7 @@ impl TensorChain {
         let dim = ledger.embedding_dim();
         let (there, here) = {
             let mut head = ledger.lock_head();
-            let start = Window::start(head.tip.height);
+            let start = Window::start(head.tip.height).max(head.horizon);
             ledger.store().recall_deltas(&mut head, start)?;
             let rows = head.deltas.first_row_after(start)..head.deltas.window().rows().end;
             let latest: Vec<_> = rows.rev().take(LATEST).filter_map(|row| head.deltas.get(row)).collect();

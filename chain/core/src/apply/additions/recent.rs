@@ -88,6 +88,14 @@ impl RecentAdditions {
         }
     }
 
+    /// Releases the capacity that forgotten additions have left.
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.by_age.shrink_to_fit();
+        for of_key in self.by_key.values_mut() {
+            of_key.additions.shrink_to_fit();
+        }
+    }
+
     /// The deltas that blocks above `begin` added to a key, oldest first.
     pub(super) fn since(&self, key: &str, begin: Height) -> impl Iterator<Item = (Height, &DeltaVector)> {
         let additions = self.by_key.get(key).into_iter().flat_map(move |of_key| of_key.since(begin));
@@ -135,9 +143,11 @@ impl Encode for RecentAdditions {
 
 impl Decode for RecentAdditions {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (mut by_key, mut by_age) = (BTreeMap::new(), BTreeSet::new());
+        let mut by_key = BTreeMap::new();
+        let mut by_age = BTreeSet::new();
         for _ in 0..reader.count(3)? {
-            let (key, overwritten) = (reader.str()?.to_owned(), Some(Height::decode(reader)?));
+            let key = reader.str()?.to_owned();
+            let overwritten = Some(Height::decode(reader)?);
             let mut additions = VecDeque::new();
             for _ in 0..reader.count(2)? {
                 let height = Height::decode(reader)?;

@@ -7,6 +7,7 @@ mod readers;
 mod rescue;
 mod room;
 mod seams;
+mod window;
 
 use std::fs;
 use std::os::unix::fs::FileExt;

@@ -29,6 +29,10 @@ impl Collector for Usages {
         gauge(("live_keys", "Keys that have a value"), |usage| usage.live_keys)?;
         gauge(("live_bytes", "Size of the live keys and their values"), |usage| usage.live_bytes)?;
         gauge(("history_bytes", "Size of the blocks and the base on disk"), |usage| usage.history_bytes)?;
+        gauge(
+            ("delta_window_bytes", "Memory of the recent deltas that transactions are compared with"),
+            |usage| usage.delta_window_bytes,
+        )?;
         gauge(("horizon_height", "Lowest height that can be read; 0 unless pruned"), |usage| {
             usage.horizon.0
         })?;
