@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{self, Cursor, Read};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,8 @@ use super::chain::ReplicatedChain;
 use super::snapshot::SnapshotTip;
 use crate::error::ChainError;
 use crate::ledger::base::BaseSpec;
-use crate::primitives::ids::Height;
+use crate::primitives::atomic_io::create_private_dir;
+use crate::primitives::ids::{ChainId, Height};
 use crate::storage::error::StoreError;
 use crate::storage::log::{Base, HeldLog, LogError, PackedStart, SignedDigest};
 
@@ -107,15 +109,31 @@ impl ReplicatedChain {
     /// It is the base of a horizon, which a restore makes it anyway. Any other has the recent deltas and additions,
     /// and those are read from blocks that may be damaged.
     fn temporary_base(&self, height: Height) -> Result<Arc<Base>, ChainError> {
-        let ledger = self.chain().ledger()?;
-        let store = ledger.store();
         let _base_stays = self.hold_base(height, height)?;
+        match self.unlinked_base(height, &self.chain().store().files()?.scratch_path()) {
+            // The data directory may be full, read-only or gone.
+            Err(ChainError::StorageError(error))
+                if matches!(*error, StoreError::Log(LogError::Io { .. })) =>
+            {
+                tracing::warn!(%error, "writing the live data to the temporary directory instead");
+            }
+            written => return written,
+        }
 
-        let path = store.files()?.scratch_path();
-        let base = ledger.write_base(BaseSpec::of_horizon(height), &path, |base| {
-            Ok(SignedDigest::sign(base.digest, store.identity()?))
+        let dir = std::env::temp_dir().join(format!("tensorchain-{}", ChainId::random()?));
+        create_private_dir(&dir).map_err(|error| LogError::atomic(&dir, error))?;
+        let written = self.unlinked_base(height, &dir.join("base"));
+        // An empty directory that stays is no reason to give up the rescue.
+        let _ = fs::remove_dir(&dir);
+        written
+    }
+
+    fn unlinked_base(&self, height: Height, path: &Path) -> Result<Arc<Base>, ChainError> {
+        let ledger = self.chain().ledger()?;
+        let base = ledger.write_base(BaseSpec::of_horizon(height), path, |base| {
+            Ok(SignedDigest::sign(base.digest, ledger.store().identity()?))
         })?;
-        fs::remove_file(&path).map_err(|error| LogError::io(&path, error))?;
+        fs::remove_file(path).map_err(|error| LogError::io(path, error))?;
         Ok(base)
     }
 

@@ -163,8 +163,11 @@ fn a_rescue_needs_no_delta_addition_or_deletion_from_a_damaged_block() {
             assert_eq!(exported(&restored, &state), rows);
             assert!(exported(&restored, "documents --collection notes")[0].contains("east"));
             restored.join();
-            assert_verdicts_from(&restored, tip);
+            assert_verdicts_from(&restored, shard, tip);
             restored.await_same_state();
+
+            // The second rescue cannot write its base into the data directory.
+            fs::create_dir_all(cluster.nodes[0].dir.join(log).with_file_name("base.new")).unwrap();
         }
         assert_eq!(exported(&cluster, &state), rows);
         assert!(exported(&cluster, "documents --collection notes")[0].contains("east"));
@@ -172,13 +175,11 @@ fn a_rescue_needs_no_delta_addition_or_deletion_from_a_damaged_block() {
 }
 
 /// Transactions that began below the horizon are refused, and those that began there meet each other.
-fn assert_verdicts_from(cluster: &Cluster, horizon: u64) {
-    let delta = |key: &str, begin| {
-        run(cluster, &format!("tx put {{alice}}{key} 1 --delta [1,0] --begin-height {begin}"))
-    };
-    let add = |vector: &str, begin| {
-        run(cluster, &format!("add {{alice}}sum --vector {vector} --begin-height {begin}"))
-    };
+fn assert_verdicts_from(cluster: &Cluster, shard: u16, horizon: u64) {
+    let commit =
+        |write: String, begin| run(cluster, &format!("{write} --shard {shard} --begin-height {begin}"));
+    let delta = |key: &str, begin| commit(format!("tx put {{alice}}{key} 1 --delta [1,0]"), begin);
+    let add = |vector: &str, begin| commit(format!("add {{alice}}sum --vector {vector}"), begin);
 
     for too_old in [delta("early", horizon - 1), add("[0,4]", horizon - 1)] {
         assert!(too_old.as_ref().is_err_and(|said| said.contains("began")), "{too_old:?}");
