@@ -47,6 +47,8 @@ mod raft;
 
 #[doc(hidden)]
 pub use fuzz::fuzz_peer_decoders;
+#[doc(hidden)]
+pub use raft::check_replica;
 #[cfg(feature = "simulation")]
 pub use raft::simulation;
 pub use raft::{

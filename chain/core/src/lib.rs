@@ -115,6 +115,8 @@ pub use storage::thresholds::uses_small_storage;
 pub use tensor_kernels::ConflictClass;
 pub use transaction::manager::{MergeCandidate, TransactionManager};
 pub use transaction::workspace::TransactionWorkspace;
+#[doc(hidden)]
+pub use verify::files as verify_files;
 pub use verify::report::{VerifyDepth, VerifyReport};
 pub use verify::{dump_dir, verify_dir, verify_dir_with};
 

@@ -48,6 +48,15 @@ impl Command {
         kept.map_or_else(|| LogEntry::from_bytes(&self.0.bytes).map(Arc::new), Ok)
     }
 
+    /// The signature of the block that it makes, if it can make one above genesis. It [takes](Self::take) the entry.
+    pub(super) fn block_signature(&self) -> Option<[u8; 64]> {
+        match &*self.take().ok()? {
+            LogEntry::Chain(ReplicatedEntry::Batch(batch)) => Some(batch.stamp().signature),
+            LogEntry::TwoPhase(step) => step.stamp().map(|stamp| stamp.signature),
+            _ => None,
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.bytes.len()
     }

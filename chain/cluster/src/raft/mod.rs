@@ -9,6 +9,7 @@
 //! The Raft log, not the block log, is the source of truth until a snapshot has made the blocks and the state
 //! durable.
 
+mod check;
 mod command;
 mod config;
 mod counters;
@@ -31,6 +32,7 @@ pub const LIBRARY_TARGET: &str = "openraft";
 /// or that arrives during shutdown.
 pub const LIBRARY_NOISE: [&str; 2] = ["openraft::raft", "openraft::core::heartbeat"];
 
+pub use check::check_replica;
 pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;

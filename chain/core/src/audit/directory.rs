@@ -37,6 +37,9 @@ pub struct DirAudit {
     pub first_height: Height,
     /// The nodes that signed the base.
     pub base_signers: Vec<NodeId>,
+    /// The signature of the last block, which identifies its entry in a Raft log.
+    #[doc(hidden)]
+    pub tip_signature: [u8; 64],
 }
 
 /// A key that signed blocks.
@@ -153,7 +156,8 @@ fn audit_log(
     trusted: Option<&TrustedKeys>,
     checkpoint: Option<&SignedCheckpoint>,
 ) -> Result<DirAudit, AuditError> {
-    let (chain, head) = (params.chain_id, checkpoint.map(SignedCheckpoint::head));
+    let chain = params.chain_id;
+    let head = checkpoint.map(SignedCheckpoint::head);
     if let Some(trusted) = trusted {
         same_chain(chain, trusted.chain())?;
         checkpoint.map(|checkpoint| checkpoint.verify(trusted)).transpose()?;
@@ -161,9 +165,11 @@ fn audit_log(
     head.map_or(Ok(()), |head| same_chain(chain, head.chain))?;
 
     let covered = head.map_or(0, |head| head.size);
-    let (mut tree, mut untrusted) = (Tree::default(), None);
+    let mut tree = Tree::default();
+    let mut untrusted = None;
     let mut signers: BTreeMap<NodeId, Signer> = BTreeMap::new();
-    let (base, first_height) = (log.base(), log.base().map_or(Height::GENESIS, |base| base.height()));
+    let base = log.base();
+    let first_height = base.as_ref().map_or(Height::GENESIS, |base| base.height());
     let base_signers = base.as_ref().map_or_else(Vec::new, |base| base.signed.signers());
     while let Some(base) = base.as_ref().filter(|_| tree.size() < covered.min(first_height.0)) {
         let wanted = (covered.min(first_height.0) - tree.size()) as usize;
@@ -176,7 +182,10 @@ fn audit_log(
     {
         untrusted = Some(AuditError::UntrustedSigner { height: first_height, node });
     }
+
+    let mut tip_signature = [0; 64];
     let mut visit = |header: &BlockHeader| {
+        tip_signature = header.signature;
         let (height, node) = (header.height, header.proposer);
         let is_signer = |key: &VerifierKey| key.public().to_bytes() == header.proposer_key;
         if tree.size() < covered {
@@ -205,7 +214,7 @@ fn audit_log(
     }
     let mut signers: Vec<Signer> = signers.into_values().collect();
     signers.sort_by_key(|signer| signer.first);
-    untrusted.map_or(Ok(DirAudit { report, chain, signers, first_height, base_signers }), Err)
+    untrusted.map_or(Ok(DirAudit { report, chain, signers, first_height, base_signers, tip_signature }), Err)
 }
 
 /// Reads the key pair of a data directory, and its public key as auditors need it. Takes no lock and writes nothing, so

@@ -107,6 +107,16 @@ impl Identity {
         }
     }
 
+    /// Checks a key file, and returns its public key. The file's mode is neither checked nor changed.
+    ///
+    /// # Errors
+    /// The file is missing, corrupt or unreadable.
+    #[doc(hidden)]
+    pub fn public_in(path: &Path) -> Result<PublicIdentity, IdentityError> {
+        let file = fs::File::open(path).map_err(|error| io_error(path)(error.into()))?;
+        Ok(Self::read(file, path)?.public())
+    }
+
     fn load(file: fs::File, path: &Path) -> Result<Self, IdentityError> {
         let fail = |error: io::Error| io_error(path)(error.into());
         if let Some(mode) = platform::shared_mode(&file).map_err(fail)? {
@@ -116,6 +126,11 @@ impl Identity {
             }
             tracing::warn!(file = %path.display(), "the private key had mode {mode:03o}; restored mode 600");
         }
+        Self::read(file, path)
+    }
+
+    fn read(file: fs::File, path: &Path) -> Result<Self, IdentityError> {
+        let fail = |error: io::Error| io_error(path)(error.into());
         let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES + 1));
         file.take(FILE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(fail)?;
         let corrupt = || IdentityError::CorruptFile { file: path.to_owned() };

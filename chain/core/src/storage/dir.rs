@@ -43,6 +43,7 @@ pub(crate) const DOCUMENTS_FORMAT: u32 = 8;
 /// From this format on, transactions that began before the window may have a supplied delta, and bases have version 2.
 pub(crate) const DELTA_BLOCKS_FORMAT: u32 = 9;
 pub(crate) const INDEX: &str = "index";
+pub(crate) const QUARANTINE: &str = "QUARANTINE";
 pub(crate) const VECTORS: &str = "vectors";
 #[doc(hidden)]
 pub const IDENTITY_FILE: &str = "identity.key";
@@ -173,7 +174,7 @@ impl DataDir {
     /// Path of the file that exists if the chain has diverged from its cluster.
     #[must_use]
     pub fn quarantine_path(&self) -> PathBuf {
-        self.path.join("QUARANTINE")
+        self.path.join(QUARANTINE)
     }
 
     /// Path of the index directory.

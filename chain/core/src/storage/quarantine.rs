@@ -3,10 +3,11 @@
 use std::fmt;
 use std::fs;
 use std::io;
+use std::path::Path;
 
 use crate::primitives::atomic_io::atomic_write;
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::dir::{DataDir, DirError};
+use crate::storage::dir::{DataDir, DirError, QUARANTINE};
 use crate::storage::error::StoreError;
 
 /// The point at which a chain differs from what a quorum of voters signed. The cause, such as a faulty CPU, GPU or
@@ -50,12 +51,17 @@ pub(crate) fn mark(dir: &DataDir, divergence: &Divergence) -> Result<(), StoreEr
 
 /// Refuses a directory that is marked.
 pub(crate) fn refuse(dir: &DataDir) -> Result<(), StoreError> {
-    match fs::read(dir.quarantine_path()) {
+    refuse_path(dir.path())
+}
+
+/// Like [`refuse`], without the directory's lock.
+pub(crate) fn refuse_path(dir: &Path) -> Result<(), StoreError> {
+    match fs::read(dir.join(QUARANTINE)) {
         Ok(text) => {
             let reason = String::from_utf8_lossy(&text).trim_end().to_owned();
-            Err(StoreError::Quarantined { dir: dir.path().to_owned(), reason })
+            Err(StoreError::Quarantined { dir: dir.to_owned(), reason })
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(DirError::Io { dir: dir.path().to_owned(), source: error.into() }.into()),
+        Err(error) => Err(DirError::Io { dir: dir.to_owned(), source: error.into() }.into()),
     }
 }

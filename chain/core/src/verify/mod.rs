@@ -2,6 +2,7 @@
 //!
 //! It reads only the log, writes nothing, and does not trust the index.
 
+pub mod files;
 pub(crate) mod report;
 mod verifier;
 

@@ -80,7 +80,9 @@ fn check_source(source: &Path, target: &Path) -> Result<(), Failure> {
     }
     if source.join("REPLICATED").exists() {
         // Its blocks alone would lack the sessions, the tokens and possibly the last writes.
-        return Err(failed(source, "belongs to a cluster: use `snapshot save` and `snapshot restore`"));
+        let why = "belongs to a cluster: use `snapshot save` and `snapshot restore`. If its Raft log is damaged, \
+                   copy it with `backup`, and migrate the copy";
+        return Err(failed(source, why));
     }
     if is_within(target, source).map_err(|error| failed(source, error))? {
         let why = "is left unchanged: name a new directory outside it with --data-dir";
@@ -91,7 +93,8 @@ fn check_source(source: &Path, target: &Path) -> Result<(), Failure> {
 
 /// Whether `path`, which need not exist, is `dir` or lies below it.
 fn is_within(path: &Path, dir: &Path) -> io::Result<bool> {
-    let (path, dir) = (std::path::absolute(path)?, dir.canonicalize()?);
+    let path = std::path::absolute(path)?;
+    let dir = dir.canonicalize()?;
     let existing = path.ancestors().find_map(|ancestor| ancestor.canonicalize().ok());
     Ok(existing.is_some_and(|existing| existing.starts_with(dir)))
 }

@@ -1,5 +1,7 @@
-//! `verify` and `dump`: read the block log directly, without opening the chain or writing anything. Only the
-//! [comparison of shards](super::verify_shards) opens them.
+//! `verify` and `dump`: read the block log and the [other files](files) directly, without opening the chain or writing
+//! anything. Only the [comparison of shards](super::verify_shards) opens them.
+
+mod files;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,20 +10,22 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::audit::{DirAudit, audit_dir, audit_dir_with_archive};
+use tensor_chain::audit::{DirAudit, SignedCheckpoint, TrustedKeys, audit_dir, audit_dir_with_archive};
 use tensor_chain::log::Damage;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
+use tensor_kernels::Kernels;
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
 use tensor_tools::format::counted;
 use tensor_tools::{notice, output};
 
+use self::files::{FileChecker, Findings};
 use super::trust::{TrustArgs, read_checkpoint};
-use super::verify_shards::{self, Misplaced, Outcomes};
+use super::verify_shards::{self, Holders, Misplaced, Outcomes};
 use crate::config::{Config, Format};
 use crate::device;
 use crate::exit::{Exit, Failure};
-use crate::node::backup_folder;
+use crate::node::backup_folder::{self, Chosen};
 use crate::node::crdt_files::SnapshotFile;
 use crate::node::in_shard;
 use tensor_client::answers;
@@ -61,14 +65,24 @@ struct Signer {
     last_height: u64,
 }
 
-impl fmt::Display for Verified {
+/// One chain, and the files around it.
+#[derive(Serialize)]
+struct VerifiedChain<'v> {
+    #[serde(flatten)]
+    chain: &'v Verified,
+    #[serde(flatten)]
+    findings: &'v Findings,
+}
+
+impl fmt::Display for VerifiedChain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { blocks, operations, height, tip_hash, depth, torn_tail_bytes, checkpoint_blocks, .. } =
-            self;
-        let first_read = self.base.as_ref().map_or(0, |base| base.height);
+        let Verified {
+            blocks, operations, height, tip_hash, depth, torn_tail_bytes, checkpoint_blocks, ..
+        } = self.chain;
+        let first_read = self.chain.base.as_ref().map_or(0, |base| base.height);
         let read = blocks - first_read;
         writeln!(f, "ok: {read} blocks, {operations} operations: {depth}")?;
-        if let Some(Base { height, signers }) = &self.base {
+        if let Some(Base { height, signers }) = &self.chain.base {
             writeln!(
                 f,
                 "started from the base at height {height}, which matches its state root; signed by {}",
@@ -81,14 +95,14 @@ impl fmt::Display for Verified {
                 "a crash left {torn_tail_bytes} bytes of an unfinished block; the next open moves them to a separate file"
             )?;
         }
-        for Signer { node, blocks, first_height, last_height, .. } in &self.signers {
+        for Signer { node, blocks, first_height, last_height, .. } in &self.chain.signers {
             writeln!(f, "signer {node}: {blocks} of the blocks {first_height} to {last_height}")?;
         }
         if *checkpoint_blocks > 0 {
-            let signed = if self.trusted { ", which a quorum of the trusted keys signed" } else { "" };
+            let signed = if self.chain.trusted { ", which a quorum of the trusted keys signed" } else { "" };
             writeln!(f, "the first {checkpoint_blocks} blocks match the checkpoint{signed}")?;
         }
-        if !self.trusted {
+        if !self.chain.trusted {
             writeln!(f, "any signer was accepted: pass --trust KEYS to accept only known ones")?;
         } else if checkpoint_blocks < blocks {
             if *checkpoint_blocks < first_read {
@@ -104,6 +118,7 @@ impl fmt::Display for Verified {
                 "blocks {first} to {height} are signed by trusted keys; to rule out removed or reordered writes, pass a --checkpoint that covers them"
             )?;
         }
+        self.findings.fmt(f)?;
         write!(f, "tip {height} {tip_hash}")
     }
 }
@@ -117,11 +132,16 @@ struct VerifiedShards<'v> {
     transactions: &'v Outcomes,
     /// `None` if there may be some that could not be seen.
     misplaced_keys: Option<&'v [Misplaced]>,
+    #[serde(flatten)]
+    findings: &'v Findings,
 }
 
 impl fmt::Display for VerifiedShards<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.shards.iter().try_for_each(|(shard, verified)| writeln!(f, "shard {shard}\n{verified}\n"))?;
+        for (shard, chain) in self.shards {
+            writeln!(f, "shard {shard}\n{}\n", VerifiedChain { chain, findings: &Findings::default() })?;
+        }
+        self.findings.fmt(f)?;
         self.transactions.fmt(f)
     }
 }
@@ -168,138 +188,224 @@ fn perhaps_a_gap(failure: Failure) -> Failure {
 
 pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     let VerifyArgs { dir, full, keys, checkpoint, with, archive } = args;
-    let (depth, says) = match full {
-        false => (VerifyDepth::Links, "hashes, links, times and signatures"),
-        true => (VerifyDepth::Full, "hashes, links, times, signatures, verdicts and state roots"),
-    };
     if keys.quorum.is_some() && checkpoint.is_none() {
         return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
     }
-    let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
+    let trusted = keys.load()?;
+    let checkpoint = checkpoint.as_deref().map(read_checkpoint).transpose()?;
     if let Some(archive) = archive.as_ref().filter(|archive| !archive.is_dir()) {
         return Err(Failure::new(
             Exit::Usage,
             format!("--archive: there is no folder {}", archive.display()),
         ));
     }
+
     let chosen = dir.as_deref().map(backup_folder::choose).transpose()?;
-    if let Some(file) = chosen.as_ref().map(|chosen| &chosen.path).filter(|path| path.is_file()) {
-        if archive.is_some() {
+    let depth = if full { VerifyDepth::Full } else { VerifyDepth::Links };
+    let kernels = device::open(config)?;
+    let verifier = Verifier { config, depth, kernels, trusted, checkpoint, with, archive };
+    match chosen {
+        Some(backup) if backup.path.is_file() => verifier.verify_backup(&backup),
+        Some(dir) => verifier.verify_dir(&shard_dir(&dir.path, config.client.shard.unwrap_or(ROOT))),
+        // `--shard` has already been applied to the data directory.
+        None => verifier.verify_dir(&config.data_dir),
+    }
+}
+
+/// The arguments of `verify`, with their files loaded.
+struct Verifier<'c> {
+    config: &'c Config,
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<TrustedKeys>,
+    checkpoint: Option<SignedCheckpoint>,
+    with: Vec<PathBuf>,
+    archive: Option<PathBuf>,
+}
+
+impl Verifier<'_> {
+    fn verify_dir(&self, dir: &Path) -> Result<(), Failure> {
+        let mut files = FileChecker::new(dir, self.trusted.is_some() || self.checkpoint.is_some());
+        let holders = verify_shards::holders(dir, &self.with)?;
+        let shard = self.config.client.shard;
+        // A node of a sharded cluster may hold only shard 0.
+        let is_sharded = verify_shards::is_sharded(dir);
+        let is_alone = holders.len() == 1 && (self.checkpoint.is_some() || !is_sharded);
+        if !is_alone && shard.is_none() {
+            return self.verify_shards(dir, &holders, files);
+        }
+
+        let audit = self.audit(dir, shard.unwrap_or(ROOT))?;
+        files.check_dir(dir, Some(&audit));
+        if shard.is_some_and(|shard| shard != ROOT) {
+            files.findings.leave_out("the other shards, and the node's own files");
+        } else if is_sharded {
+            files.findings.leave_out("the other shards");
+        }
+        self.report_chain(&audit, &files.findings)
+    }
+
+    fn verify_shards(&self, dir: &Path, holders: &Holders, mut files: FileChecker) -> Result<(), Failure> {
+        self.refuse_checkpoint()?;
+        let mut shards = BTreeMap::new();
+        for (&shard, data) in holders {
+            let replica = shard_dir(data, shard);
+            let audit = self.audit(&replica, shard).map_err(|failure| in_shard(shard, &failure))?;
+            files.check_dir(&replica, Some(&audit));
+            shards.insert(shard, self.summarize(&audit));
+        }
+        for shard in verify_shards::hosted(dir)? {
+            let replica = shard_dir(dir, shard);
+            if !verify_shards::has_blocks(&replica) {
+                files.check_dir(&replica, None);
+            }
+        }
+
+        let transactions = self.compare(holders, &files.findings)?;
+        self.report_shards(&shards, &transactions, &files.findings)?;
+        if transactions.misplaced.is_empty() {
+            return Ok(());
+        }
+        let keys = counted(transactions.misplaced.len() as u64, "key");
+        let message =
+            format!("{keys} in the wrong shard: start the node, and run `tensorchain cluster repair-keys`");
+        Err(Failure::new(Exit::Mismatch, message))
+    }
+
+    /// Compares the shards if they can be opened, which writes to them.
+    fn compare(&self, holders: &Holders, findings: &Findings) -> Result<Outcomes, Failure> {
+        if findings.has_damage() {
+            return Ok(Outcomes::skipped("a damaged directory is not opened"));
+        }
+        match verify_shards::compare(holders, &self.kernels) {
+            Err(failure) if failure.exit() == Exit::NoSpace => Ok(Outcomes::skipped("the disk is full")),
+            outcomes => outcomes,
+        }
+    }
+
+    /// Verifies the blocks in the directory of one shard.
+    fn audit(&self, dir: &Path, shard: ShardId) -> Result<DirAudit, Failure> {
+        let kernels = self.kernels.clone();
+        let trusted = self.trusted.as_ref();
+        let checkpoint = self.checkpoint.as_ref();
+        let Some(archive) = &self.archive else {
+            return Ok(audit_dir(dir, self.depth, kernels, trusted, checkpoint)?);
+        };
+
+        let audit = audit_dir_with_archive(
+            (dir, &shard_dir(archive, shard)),
+            self.depth,
+            kernels,
+            trusted,
+            checkpoint,
+        )
+        .map_err(|error| perhaps_a_gap(error.into()))?;
+        let first = audit.first_height;
+        if first.0 > 0 {
+            notice::warning(
+                &self.config.local(),
+                format_args!("the archive lacks blocks below height {first}, so none of those were verified"),
+            );
+        }
+        Ok(audit)
+    }
+
+    fn verify_backup(&self, backup: &Chosen) -> Result<(), Failure> {
+        if self.archive.is_some() {
             return Err(Failure::new(
                 Exit::Usage,
                 "--archive needs a data directory: restore this backup first",
             ));
         }
-        let (kernels, trusted, checkpoint) = (device::open(config)?, trusted.as_ref(), checkpoint.as_ref());
-        let snapshot = SnapshotFile::open(file)?;
-        let verify_shard = |shard| {
-            let audit = snapshot.check(shard, depth, kernels.clone(), trusted, checkpoint)?;
-            Ok(summarize(&audit, says, trusted.is_some(), checkpoint.map_or(0, |signed| signed.head().size)))
-        };
-        return verify_snapshot(config, &snapshot, (&with, checkpoint.is_some()), verify_shard);
-    }
-    // `--shard` has already been applied to the data directory.
-    let dir = &dir
-        .map_or_else(|| config.data_dir.clone(), |dir| shard_dir(&dir, config.client.shard.unwrap_or(ROOT)));
-    let kernels = device::open(config)?;
-    let verify_chain = |dir: &Path, shard| -> Result<_, Failure> {
-        let (kernels, keys, signed) = (kernels.clone(), trusted.as_ref(), checkpoint.as_ref());
-        let audit = match &archive {
-            Some(archive) => {
-                audit_dir_with_archive((dir, &shard_dir(archive, shard)), depth, kernels, keys, signed)
-                    .map_err(|error| perhaps_a_gap(error.into()))?
-            }
-            None => audit_dir(dir, depth, kernels, keys, signed)?,
-        };
-        if archive.is_some() && audit.first_height.0 > 0 {
-            let first = audit.first_height;
-            notice::warning(
-                &config.local(),
-                format_args!("the archive lacks blocks below height {first}, so none of those were verified"),
-            );
+        let snapshot = SnapshotFile::open(&backup.path)?;
+        if !self.with.is_empty() {
+            return Err(Failure::new(Exit::Usage, "--with is for directories: a snapshot has all shards"));
         }
-        Ok(summarize(
-            &audit,
-            says,
-            trusted.is_some(),
-            checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.head().size),
-        ))
-    };
-    let holders = verify_shards::holders(dir, &with)?;
-    // A node of a sharded cluster may hold only shard 0.
-    let is_alone = holders.len() == 1 && (checkpoint.is_some() || !verify_shards::is_sharded(dir));
-    if is_alone || config.client.shard.is_some() {
-        return Ok(output::answer(config.output, &verify_chain(dir, config.client.shard.unwrap_or(ROOT))?)?);
-    }
-    if checkpoint.is_some() {
-        return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
-    }
-    let mut shards = BTreeMap::new();
-    for (&shard, data) in &holders {
-        shards.insert(
-            shard,
-            verify_chain(&shard_dir(data, shard), shard).map_err(|failure| in_shard(shard, &failure))?,
-        );
-    }
-    let transactions = &verify_shards::compare(&holders, &kernels)?;
-    let misplaced_keys = transactions.knows_misplaced().then_some(&transactions.misplaced[..]);
-    let verified = VerifiedShards { root: shards.get(&ROOT), shards: &shards, transactions, misplaced_keys };
-    output::answer(config.output, &verified)?;
-    if transactions.misplaced.is_empty() {
-        return Ok(());
-    }
-    let keys = counted(transactions.misplaced.len() as u64, "key");
-    let message =
-        format!("{keys} in the wrong shard: start the node, and run `tensorchain cluster repair-keys`");
-    Err(Failure::new(Exit::Mismatch, message))
-}
 
-fn verify_snapshot(
-    config: &Config,
-    snapshot: &SnapshotFile<'_>,
-    (with, has_checkpoint): (&[PathBuf], bool),
-    verify_shard: impl Fn(ShardId) -> Result<Verified, Failure>,
-) -> Result<(), Failure> {
-    if !with.is_empty() {
-        return Err(Failure::new(Exit::Usage, "--with is for directories: a snapshot has all shards"));
-    }
-    if let Some(shard) = config.client.shard.or(snapshot.shards.is_empty().then_some(ROOT)) {
-        return Ok(output::answer(config.output, &verify_shard(shard)?)?);
-    }
-    if has_checkpoint {
-        return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
-    }
-    let shards = snapshot.shard_ids().map(|shard| Ok((shard, verify_shard(shard)?)));
-    let shards = &shards.collect::<Result<BTreeMap<_, _>, Failure>>()?;
-    let transactions = &Outcomes::skipped("restore the snapshot, and verify that directory");
-    let verified = VerifiedShards { root: shards.get(&ROOT), shards, transactions, misplaced_keys: None };
-    Ok(output::answer(config.output, &verified)?)
-}
+        let mut findings = Findings::default();
+        if backup.older > 0 {
+            let older = counted(backup.older as u64, "older backup");
+            findings.leave_out(format!("{older} in this folder; to verify one, name its file"));
+        }
+        let audit = |shard| {
+            snapshot.check(
+                shard,
+                self.depth,
+                self.kernels.clone(),
+                self.trusted.as_ref(),
+                self.checkpoint.as_ref(),
+            )
+        };
+        if let Some(shard) = self.config.client.shard.or(snapshot.shards.is_empty().then_some(ROOT)) {
+            if !snapshot.shards.is_empty() {
+                findings.leave_out("the other shards");
+            }
+            return self.report_chain(&audit(shard)?, &findings);
+        }
 
-fn summarize(audit: &DirAudit, depth: &'static str, trusted: bool, checkpoint_blocks: u64) -> Verified {
-    let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } = audit.report.clone();
-    let signers = audit.signers.iter().map(|signer| Signer {
-        node: signer.key.node().to_string(),
-        key: signer.key.to_string(),
-        blocks: signer.blocks,
-        first_height: signer.first.0,
-        last_height: signer.last.0,
-    });
-    Verified {
-        blocks,
-        operations: transactions,
-        height: height.0,
-        tip_hash: tip_hash.to_string(),
-        depth,
-        torn_tail_bytes: torn_tail.map_or(0, |tail| tail.bytes),
-        chain_id: audit.chain.to_string(),
-        signers: signers.collect(),
-        trusted,
-        checkpoint_blocks,
-        base: (audit.first_height.0 > 0).then(|| Base {
-            height: audit.first_height.0,
-            signers: audit.base_signers.iter().map(ToString::to_string).collect(),
-        }),
+        self.refuse_checkpoint()?;
+        let mut shards = BTreeMap::new();
+        for shard in snapshot.shard_ids() {
+            shards.insert(shard, self.summarize(&audit(shard)?));
+        }
+        let transactions = Outcomes::skipped("restore the snapshot, and verify that directory");
+        self.report_shards(&shards, &transactions, &findings)
+    }
+
+    fn refuse_checkpoint(&self) -> Result<(), Failure> {
+        if self.checkpoint.is_some() {
+            return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
+        }
+        Ok(())
+    }
+
+    /// Prints the result even if a file is damaged: the tip tells an operator which copy is the most complete.
+    fn report_chain(&self, audit: &DirAudit, findings: &Findings) -> Result<(), Failure> {
+        output::answer(self.config.output, &VerifiedChain { chain: &self.summarize(audit), findings })?;
+        findings.verdict()
+    }
+
+    fn report_shards(
+        &self,
+        shards: &BTreeMap<ShardId, Verified>,
+        transactions: &Outcomes,
+        findings: &Findings,
+    ) -> Result<(), Failure> {
+        let misplaced_keys = transactions.knows_misplaced().then_some(&transactions.misplaced[..]);
+        let verified =
+            VerifiedShards { root: shards.get(&ROOT), shards, transactions, misplaced_keys, findings };
+        output::answer(self.config.output, &verified)?;
+        findings.verdict()
+    }
+
+    fn summarize(&self, audit: &DirAudit) -> Verified {
+        let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } = audit.report.clone();
+        let signers = audit.signers.iter().map(|signer| Signer {
+            node: signer.key.node().to_string(),
+            key: signer.key.to_string(),
+            blocks: signer.blocks,
+            first_height: signer.first.0,
+            last_height: signer.last.0,
+        });
+        Verified {
+            blocks,
+            operations: transactions,
+            height: height.0,
+            tip_hash: tip_hash.to_string(),
+            depth: match self.depth {
+                VerifyDepth::Links => "hashes, links, times and signatures",
+                VerifyDepth::Full => "hashes, links, times, signatures, verdicts and state roots",
+            },
+            torn_tail_bytes: torn_tail.map_or(0, |tail| tail.bytes),
+            chain_id: audit.chain.to_string(),
+            signers: signers.collect(),
+            trusted: self.trusted.is_some(),
+            checkpoint_blocks: self.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.head().size),
+            base: (audit.first_height.0 > 0).then(|| Base {
+                height: audit.first_height.0,
+                signers: audit.base_signers.iter().map(ToString::to_string).collect(),
+            }),
+        }
     }
 }
 
@@ -323,11 +429,13 @@ pub(super) fn dump(config: &Config, args: DumpArgs) -> Result<(), Failure> {
 }
 
 fn write_line(format: Format, block: &Block) -> Result<(), Failure> {
-    let (header, hash) = (&block.header, block.hash());
+    let hash = block.hash();
     match format {
         Format::Table => {
             let operations: Vec<_> = block.operations().map(super::read::describe).collect();
-            let (height, time, operations) = (header.height.0, header.timestamp_ms, operations.join("; "));
+            let operations = operations.join("; ");
+            let height = block.header.height.0;
+            let time = block.header.timestamp_ms;
             Ok(output::bytes(format!("{height:>8} {hash} {time} {operations}\n").as_bytes())?)
         }
         Format::Json => Ok(output::json_line(&answers::block_with_delta(block)?)?),

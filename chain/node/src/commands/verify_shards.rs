@@ -40,15 +40,21 @@ pub(super) fn holders(dir: &Path, others: &[PathBuf]) -> Result<Holders, Failure
     }
     let mut holders = Holders::from([(ROOT, dir.to_owned())]);
     for data in [dir].into_iter().chain(others.iter().map(PathBuf::as_path)).filter(|data| data.is_dir()) {
-        let shards = shards_in(data)
-            .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", data.display())))?;
-        // A replica that waits to be added has no blocks yet.
-        let has_blocks = |shard: &ShardId| shard_dir(data, *shard).join(LOG_FILE_NAME).exists();
-        for shard in shards.into_iter().filter(has_blocks) {
+        for shard in hosted(data)?.into_iter().filter(|shard| has_blocks(&shard_dir(data, *shard))) {
             holders.entry(shard).or_insert_with(|| data.to_owned());
         }
     }
     Ok(holders)
+}
+
+/// The shards above 0 that have a replica in a data directory.
+pub(super) fn hosted(data: &Path) -> Result<Vec<ShardId>, Failure> {
+    shards_in(data).map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", data.display())))
+}
+
+/// Whether a replica has blocks, or had some when it was closed. One that waits to be added has none yet.
+pub(super) fn has_blocks(replica: &Path) -> bool {
+    [LOG_FILE_NAME, "CLEAN"].iter().any(|name| replica.join(name).exists())
 }
 
 /// Whether a node has marked its directory as that of a sharded cluster.
@@ -141,6 +147,9 @@ pub(super) fn compare(holders: &Holders, kernels: &Kernels) -> Result<Outcomes, 
         };
         // Fails unless the directory is a node's, so that no key is created.
         stored_ids(data)?;
+        if !dir.identity_path().exists() {
+            return skipped(format!("{} is missing", dir.identity_path().display()));
+        }
         identities
             .insert(data, Arc::new(Identity::load_or_create(dir.identity_path()).map_err(StoreError::from)?));
     }

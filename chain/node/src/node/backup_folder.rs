@@ -221,6 +221,8 @@ impl<'p> BackupFolder<'p> {
 /// A path that is to be restored or verified. While this lives, nobody changes the folder of backups that it is in.
 pub(crate) struct Chosen {
     pub(crate) path: PathBuf,
+    /// The number of older backups that were passed over.
+    pub(crate) older: usize,
     _lock: Option<File>,
 }
 
@@ -228,11 +230,14 @@ pub(crate) struct Chosen {
 pub(crate) fn choose(path: &Path) -> Result<Chosen, Failure> {
     let dir = if path.is_dir() { Some(path.to_owned()) } else { folder_of(path) };
     let Some(dir) = dir.filter(|dir| !dir.join(FORMAT_FILE).exists() && !backups_in(dir).is_empty()) else {
-        return Ok(Chosen { path: path.to_owned(), _lock: None });
+        return Ok(Chosen { path: path.to_owned(), older: 0, _lock: None });
     };
     let lock = File::open(&dir).and_then(|folder| folder.lock_shared().map(|()| folder));
     let lock = lock.map_err(|error| failed(&dir, error))?;
-    Ok(Chosen { path: backups_in(path).pop().unwrap_or_else(|| path.to_owned()), _lock: Some(lock) })
+
+    let mut backups = backups_in(path);
+    let path = backups.pop().unwrap_or_else(|| path.to_owned());
+    Ok(Chosen { path, older: backups.len(), _lock: Some(lock) })
 }
 
 /// The folder of a file, if that has blocks which a backup could refer to.

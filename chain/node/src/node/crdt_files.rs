@@ -11,6 +11,7 @@ use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
 use crate::node::restore::of_snapshot;
+use crate::node::stored_ids;
 use tensor_server::upstream::crdt_files::read_store;
 use tensor_server::upstream::shard_files::{self, Section};
 
@@ -50,7 +51,18 @@ impl StoreCopy {
     pub(crate) fn of_dir(data_dir: &Path) -> Result<Self, Failure> {
         let export = store::export_dir(&data_dir.join(DIR_NAME));
         let copy = export.and_then(|export| export.map(Self::verify).transpose());
-        Ok(copy.map_err(|error| failure(&error))?.unwrap_or_default())
+        match copy {
+            Ok(copy) => Ok(copy.unwrap_or_default()),
+            // The error's own advice is for a node, which has peers.
+            Err(StoreError::Damaged { path: Some(path), offset, reason })
+                if stored_ids(data_dir).is_err() =>
+            {
+                let advice = "use another backup, or move this file away to go on without the CRDT store";
+                let message = format!("{} is damaged at byte {offset}: {reason}; {advice}", path.display());
+                Err(Failure::new(Exit::Corruption, message))
+            }
+            Err(error) => Err(failure(&error)),
+        }
     }
 
     fn verify(export: Vec<u8>) -> Result<Self, StoreError> {

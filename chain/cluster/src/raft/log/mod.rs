@@ -1,6 +1,7 @@
 //! The Raft log on disk.
 
 pub(super) mod backlog;
+pub(super) mod check;
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;

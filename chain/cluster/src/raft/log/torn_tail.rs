@@ -69,7 +69,7 @@ pub(in crate::raft) fn cut(config: &Arc<Config>) -> io::Result<bool> {
 }
 
 /// Whether a sector was never written, of those in which the record is that begins here.
-fn has_hole(file: &File, start: u64) -> io::Result<bool> {
+pub(super) fn has_hole(file: &File, start: u64) -> io::Result<bool> {
     let (record, zeros) = match entry_len(file, start)? {
         Some(entry) => (entry, ZEROS_OF_AN_ENTRY),
         None => (SMALL_RECORD, ZEROS_OF_A_VOTE),

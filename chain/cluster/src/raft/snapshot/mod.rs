@@ -9,6 +9,7 @@
 //! is between two log entries. It is complete once the state has its own name. A power loss can bring back any
 //! part of `installing/` after that, which is only removed.
 
+mod check;
 pub(super) mod files;
 pub(super) mod receiver;
 
@@ -25,7 +26,7 @@ use tensor_chain::replicated::{
 };
 
 use crate::api::Export;
-use crate::raft::snapshot::files::{STATE, SnapshotFiles, damaged, in_file};
+use crate::raft::snapshot::files::{STATE, SnapshotFiles, in_file};
 use crate::raft::snapshot::receiver::Receiving;
 
 const INSTALLING: &str = "installing";
@@ -86,20 +87,6 @@ impl Snapshots {
         let header = SnapshotHeader::read(BufReader::new(File::open(&state)?));
         let position = header.map_err(|error| in_file(&state, error))?.position;
         Ok(self.states()?.pop().is_none_or(|(newest, _)| newest < position.map_or(0, |at| at.index)))
-    }
-
-    /// Checks every byte of the newest snapshot: it is what others are sent, and what this node began from.
-    fn check(&self) -> io::Result<()> {
-        let Some((index, state)) = self.states()?.pop() else { return Ok(()) };
-        let header = SnapshotHeader::check(BufReader::new(File::open(&state)?))
-            .map_err(|error| in_file(&state, error))?;
-        match header.position.map_or(0, |position| position.index) {
-            named if named == index => Ok(()),
-            other => Err(damaged(
-                &state,
-                format!("the header has log index {other}, which does not match the file name"),
-            )),
-        }
     }
 
     /// Takes a snapshot of the chain's current state.

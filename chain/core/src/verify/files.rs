@@ -1,0 +1,34 @@
+//! Read-only checks of what opening a directory needs besides the blocks that verification reads.
+
+use std::path::Path;
+
+use crate::storage::error::StoreError;
+use crate::storage::log::records::{Records, first_record};
+use crate::storage::{dir, quarantine};
+
+/// Checks `FORMAT`, if there is one.
+///
+/// # Errors
+/// It is damaged, of a later release, or unreadable.
+pub fn check_format(path: &Path) -> Result<(), StoreError> {
+    Ok(dir::check_readable(path)?)
+}
+
+/// Checks that a replica has not been marked as diverged.
+///
+/// # Errors
+/// It has been, or the mark is unreadable.
+pub fn check_quarantine(path: &Path) -> Result<(), StoreError> {
+    quarantine::refuse_path(path)
+}
+
+/// Checks the genesis block in a log with a base. Verification starts at the base, but opening reads this block.
+///
+/// # Errors
+/// It is damaged or unreadable.
+pub fn check_genesis(path: &Path) -> Result<(), StoreError> {
+    if let Some(base) = Records::open(path)?.base() {
+        Records::of_segments(path)?.read(first_record(&base.params).len() as u64)?;
+    }
+    Ok(())
+}
