@@ -7,7 +7,7 @@ use tensor_chain::atomic_io::AtomicIoError;
 use tensor_chain::{ChainError, CommitError, StoreError, VectorError};
 use tensor_client::answers::QueryError;
 use tensor_client::wire::{Problem, Refused};
-use tensor_client::{ClientError, LedgerError};
+use tensor_client::{AttemptError, ClientError, LedgerError};
 use tensor_cluster::ReplicaError;
 use tensor_datasets::fetch::FetchError;
 use tensor_datasets::files::LoadError;
@@ -176,9 +176,20 @@ impl From<LedgerError> for Failure {
                     format!("an admin creates one with `tensorchain token create NAME --role {needs}`");
                 Self::new(exit, format!("the request needs a token with the role {needs}; {remedy}"))
             }
+            _ if has_no_leader(&error) => {
+                Self::new(exit, format!("{error}; `tensorchain cluster status` says why"))
+            }
             _ => Self::new(exit, error),
         }
     }
+}
+
+/// A node whose own disk keeps it out of service also responds like this.
+const fn has_no_leader(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::Unavailable { last: AttemptError::Problem { problem: Problem::NoLeader, .. } }
+    )
 }
 
 #[cfg(test)]

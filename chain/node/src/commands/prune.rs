@@ -77,7 +77,7 @@ pub(super) fn run(config: &Config, args: &PruneArgs) -> Result<(), Failure> {
     let ledger = source::open_with(config, Freshness::default(), || open(config))?;
     if !dry_run && ledger.chain().is_some_and(|chain| chain.store().is_replicated()) {
         let remedy = "this is a node's directory: start it, and prune with --endpoint. If its disk is too full \
-                      for it to start, free some space or replace the node";
+                      for it to start, grow the volume or remove other files from it";
         return Err(Failure::new(Exit::Usage, remedy));
     }
     let is_sharded = is_sharded(&ledger)?;

@@ -82,7 +82,7 @@ fn many_conflicts_make_a_health_check_warn_but_not_fail() {
 }
 
 #[test]
-fn cluster_init_shows_the_parameters_and_keeps_its_word_on_stdout() {
+fn cluster_init_shows_the_parameters_without_changing_its_result() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("token"), TOKEN).unwrap();
     let init = |format| {

@@ -112,7 +112,7 @@ async fn fetch_base(
             Some(wanted) => match fetch_from(&link, &peers, wanted, FETCHED_AT_ONCE).await {
                 Some(bytes) => blocking(move || writing.append(&bytes).map(|()| false)).await?,
                 None if peers.is_empty() || Instant::now() > deadline => {
-                    let remedy = "start one that has it, copy it into `repair/`, or replace this node";
+                    let remedy = "start one that has it, copy it into `repair/`, or replace this node but keep its directory";
                     return Err(format!("no member has sent it; {remedy}").into());
                 }
                 None => {
