@@ -95,6 +95,9 @@ fn waits_for_the_sound_copy(loss: Loss, stop: fn(&mut Cluster, usize)) {
     cluster.start(lagging);
     assert_refuses_reads(&cluster, lagging);
     assert!(reports_loss(&cluster, damaged));
+    let status =
+        tensorchain(&["cluster", "status", "--endpoint", &cluster.endpoint(lagging)]).output().unwrap();
+    assert!(String::from_utf8_lossy(&status.stdout).contains("may have more blocks"), "{status:?}");
 
     cluster.start(leader);
     cluster.await_status(0);

@@ -47,10 +47,10 @@ impl Fork {
 }
 
 fn compare(one: &Status, other: &Status, last_entry: Option<u64>) -> Option<Evidence> {
-    if !has_tip(one) || !has_tip(other) || one.tip_hash == other.tip_hash {
+    if one.tip_hash.is_empty() || other.tip_hash.is_empty() || one.tip_hash == other.tip_hash {
         return None;
     }
-    if one.height == other.height {
+    if one.height == other.height && has_tip(one) && has_tip(other) {
         return Some(Evidence::Height(one.height));
     }
 
@@ -97,6 +97,11 @@ mod tests {
         let one = status(31, 18, "aa");
         assert_eq!(compare(&one, &status(30, 18, "bb"), Some(40)), Some(Evidence::Height(18)));
         assert_eq!(compare(&one, &status(31, 19, "bb"), Some(31)), Some(Evidence::Applied(31)));
+        assert_eq!(
+            compare(&one, &status(31, 0, "00"), Some(31)),
+            Some(Evidence::Applied(31)),
+            "it has no blocks"
+        );
         assert_eq!(compare(&one, &status(31, 19, "bb"), Some(32)), None, "it is applying entry 32");
         assert_eq!(compare(&one, &status(30, 17, "bb"), Some(31)), None, "it lags");
         assert_eq!(compare(&one, &status(31, 18, ""), Some(31)), None, "it reports no hash");

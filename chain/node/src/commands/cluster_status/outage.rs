@@ -121,6 +121,12 @@ impl fmt::Display for Outage {
                 "  the log entries up to {last_log} are not applied yet, and may hold acknowledged writes"
             )?;
         }
+        if !self.may_not_vote.is_empty() {
+            writeln!(
+                f,
+                "  a node that has lost entries may have more blocks: `tensorchain verify DIR` counts them"
+            )?;
+        }
         if !self.all_respond {
             writeln!(f, "  a member that is down may have more: keep every data directory")?;
         }
