@@ -77,7 +77,10 @@ pub enum StoreError {
         dir: PathBuf,
     },
     /// Applying the replicated log produced a different block than the one stored at that height.
-    #[error("the block stored at height {height} differs from the one that was applied")]
+    #[error(
+        "the block stored at height {height} differs from the one that was applied; keep this directory, \
+         which may have the only copy of that block"
+    )]
     OtherBlock {
         /// The block's height.
         height: Height,

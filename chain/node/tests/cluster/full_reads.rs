@@ -11,8 +11,9 @@ use tempfile::TempDir;
 use tensor_chain::index::{DiskIndex, Index, IndexError, IndexOp, Keyspace};
 use tensor_chain::{TensorChain, TensorStore};
 
-use crate::disk::SmallDisk;
+use crate::disk::{SmallDisk, files_below};
 use crate::process::{Cluster, Setup, await_that, seed, tensorchain};
+use crate::strace::{Fault, WRITES, can_trace, injecting};
 
 const DISK_MIB: u32 = 64;
 
@@ -98,6 +99,29 @@ fn a_full_node_answers_reads_and_saves_a_snapshot() {
 
     let restored = Cluster::restored(backup.as_ref(), Setup::default());
     assert_eq!(restored.run(&["get", "greeting"]), "hello");
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn an_idle_node_exits_when_a_background_flush_has_failed_for_good() {
+    if !can_trace() {
+        return;
+    }
+    let small_storage = Setup { env: vec![("TENSOR_CHAIN_TEST_SMALL_STORAGE", "1")], ..Setup::default() };
+    let mut cluster = Cluster::of(1, small_storage);
+    cluster.run(&["put", "key", "value"]);
+    cluster.terminate(0);
+    let index_files = files_below(&cluster.nodes[0].dir.join("index"));
+    cluster.try_start(0, &injecting(Fault::Eio, WRITES, 1, &index_files)).unwrap();
+
+    // One block with enough bytes of keys to start a flush. The node may exit before it responds.
+    let rows: Vec<_> = (0..10).map(|number| format!("('{number:0500}', 'value')")).collect();
+    let _ =
+        cluster.try_run(&["sql", "-c", &format!("INSERT INTO kv (key, value) VALUES {}", rows.join(", "))]);
+
+    let ended = cluster.await_end(0);
+    assert_eq!(ended.status.code(), Some(21), "{ended:?}");
+    assert!(ended.said.contains("the index: Input/output error"), "{ended:?}");
 }
 
 #[test]

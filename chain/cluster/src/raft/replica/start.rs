@@ -203,8 +203,13 @@ impl Replica {
         tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node).in_current_span());
         let noting = hold.clone().flush_commit_index(config.look_every);
         tasks.spawn(stop_on_panic("flush_commit_index", noting, raft.clone()));
-        let growing =
-            snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
+        let growing = snapshot_after(
+            config.snapshot_every_bytes,
+            config.look_every,
+            hold.clone(),
+            Arc::clone(&chain),
+            raft.clone(),
+        );
         tasks.spawn(stop_on_panic("snapshot_trigger", growing, raft.clone()));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));

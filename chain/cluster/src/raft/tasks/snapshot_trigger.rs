@@ -2,10 +2,12 @@
 //! range from 100 bytes to 1 MiB: the log could reach 10 GB, all of which is read at every start. For the same
 //! reason it limits the bytes of the entries that are kept after a snapshot.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
+use tensor_chain::replicated::ReplicatedChain;
 
 use crate::raft::log::store::Hold;
 use crate::raft::runtime::blocking::blocking;
@@ -22,6 +24,7 @@ pub(in crate::raft) async fn snapshot_after(
     bytes: u64,
     every: Duration,
     log: Hold,
+    chain: Arc<ReplicatedChain>,
     raft: Raft<TypeConfig, StateMachine>,
 ) {
     // Growth, not length: a snapshot does not shorten a log whose entries are kept for followers.
@@ -41,8 +44,10 @@ pub(in crate::raft) async fn snapshot_after(
                 return;
             }
         }
+
         least = now.min(least);
-        if now - least > bytes {
+        // Only the next flush reports a failed background flush. A snapshot flushes, and stops the node with the cause.
+        if now - least > bytes || chain.chain().store().is_poisoned() {
             least = now;
             if raft.trigger().snapshot().await.is_err() {
                 return;

@@ -75,6 +75,10 @@ impl Index for BehindLog {
         self.index.flush()
     }
 
+    fn is_poisoned(&self) -> bool {
+        self.index.is_poisoned()
+    }
+
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
         self.index.retain(keep)
     }

@@ -165,6 +165,14 @@ impl TensorStore {
         self.divergence.get()
     }
 
+    /// Whether the log or the index has failed for good, perhaps in the background. A sync then returns the cause.
+    /// Does not block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_poisoned(&self) -> bool {
+        self.index.is_poisoned() || self.files().is_ok_and(FileLog::is_poisoned)
+    }
+
     /// Puts the store out of use: its directory is refused from now on.
     pub(crate) fn quarantine(&self, divergence: Divergence) -> Result<(), StoreError> {
         let divergence = self.divergence.get_or_init(|| divergence);

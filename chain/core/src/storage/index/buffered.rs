@@ -362,6 +362,10 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         self.below.flush()
     }
 
+    fn is_poisoned(&self) -> bool {
+        self.below.is_poisoned()
+    }
+
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
         self.settle_all()?;
         self.below.retain(keep)

@@ -223,6 +223,11 @@ impl Database {
         matches!(*self.lock_mode(), Mode::TablesOnly).then(|| self.dir.clone())
     }
 
+    /// Whether it refuses all writes. False while one is in progress.
+    pub(super) fn has_failed(&self) -> bool {
+        self.mode.try_lock().is_ok_and(|mode| matches!(*mode, Mode::Failed(_)))
+    }
+
     fn lock_mode(&self) -> MutexGuard<'_, Mode> {
         self.mode.lock().unwrap_or_else(PoisonError::into_inner)
     }

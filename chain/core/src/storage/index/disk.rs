@@ -262,6 +262,10 @@ impl Index for DiskIndex {
         self.reopen_if_recovered()
     }
 
+    fn is_poisoned(&self) -> bool {
+        self.database.try_read().is_ok_and(|database| database.as_deref().is_none_or(Database::has_failed))
+    }
+
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
         let generation = generation::current(&self.dir).map_err(classify)? + 1;
         let path = generation::path(&self.dir, generation);

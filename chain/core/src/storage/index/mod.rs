@@ -165,6 +165,12 @@ pub trait Index: Lookup {
     /// An I/O error occurs.
     fn flush(&self) -> Result<(), IndexError>;
 
+    /// Whether a failure is known after which no write can succeed. Does not block.
+    #[doc(hidden)]
+    fn is_poisoned(&self) -> bool {
+        false
+    }
+
     /// Removes the entries that `keep` refuses, while others write. On disk, no file has a removed or replaced value
     /// afterwards. Entries that are written meanwhile may stay.
     ///

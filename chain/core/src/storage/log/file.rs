@@ -326,6 +326,11 @@ impl FileLog {
         }
     }
 
+    /// Whether it refuses all writes. False while one is in progress.
+    pub(crate) fn is_poisoned(&self) -> bool {
+        self.writer.try_lock().is_ok_and(|state| state.poison.is_some())
+    }
+
     /// Notes a record for repair, unless it has been pruned.
     pub(crate) fn note(&self, offset: u64, error: &LogError) {
         if !matches!(error, LogError::NoSuchOffset { .. }) {
