@@ -8,6 +8,7 @@ mod cluster_id;
 pub(crate) mod crdt_files;
 mod exposure;
 mod gossip;
+pub(crate) mod lost_files;
 mod membership;
 mod open_files;
 pub(crate) mod relocation;
@@ -366,6 +367,7 @@ fn failure_of(replica: &Replica) -> Failure {
 
 /// The cluster and the identity of the node whose data are in a directory.
 fn prepare(dir: &Path, ticket: Option<&Ticket>) -> Result<(ChainId, Arc<Identity>), Failure> {
+    lost_files::check(dir, ticket.is_some())?;
     let data_dir = DataDir::open(dir).map_err(StoreError::from)?;
     // Refused before anything of the cluster is put beside it.
     if holds_chain(dir) && !data_dir.replicated_path().exists() {

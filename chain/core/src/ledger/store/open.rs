@@ -143,8 +143,9 @@ impl TensorStore {
             (true, true) => Source::Cluster,
             (true, false) => Source::StoppedNode,
         };
-        if source == Source::Commits {
-            // A cluster's log may have lost blocks that were not synced: the replicated log leads to them again.
+        // A cluster's log may have lost blocks that were not synced: the replicated log leads to them again. But no
+        // crash removes the log itself, and the node would skip the entries that its index has applied.
+        if source == Source::Commits || log.get().is_none() {
             let file = dir.path().join(LOG_FILE_NAME);
             tip::refuse_loss(&*index, log.get().map(AsRef::as_ref), &file)?;
         }

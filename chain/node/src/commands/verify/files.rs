@@ -16,6 +16,7 @@ use tensor_cluster::check_replica;
 
 use crate::exit::{Exit, Failure};
 use crate::node::crdt_files::StoreCopy;
+use crate::node::lost_files::has_seen_members;
 use crate::node::stored_ids;
 
 /// A running node may replace a file while it is read, so only a check that fails this often has found damage.
@@ -125,6 +126,8 @@ impl FileChecker {
         let mut owner = None;
         if dir.join("cluster").exists() {
             owner = self.check(dir, &["cluster"], || stored_ids(dir)).map(|(_, node)| node);
+        } else if has_seen_members(dir) && !self.is_audit {
+            self.missing(&dir.join("cluster"));
         } else if dir.join("ADDRESSES").exists() {
             self.warn(
                 &dir.join("cluster"),

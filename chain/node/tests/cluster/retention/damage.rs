@@ -1,11 +1,11 @@
-//! Damage to a base, and to the blocks from which one is to be made.
+//! Damage to a base, and to the blocks from which one is to be made, and files that are missing.
 
 use std::fs;
 
 use super::{
     assert_history, await_horizon, failed_check, flip, flip_value, prune, setup, usage, verify, write,
 };
-use crate::process::{Cluster, await_that};
+use crate::process::{Cluster, await_that, tensorchain};
 
 #[test]
 #[ignore = "slow tier"]
@@ -84,4 +84,33 @@ fn a_node_starts_with_damage_at_either_end_of_its_base() {
         assert_history(&cluster.endpoint(follower), 4..=6);
     }
     assert_eq!(verify(&cluster.nodes[follower].dir, &[])["height"], 6);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_node_names_a_missing_file_and_starts_once_it_is_back() {
+    let mut cluster = Cluster::of(1, setup());
+    let follower = cluster.join();
+    write(&cluster, 1..=4);
+    cluster.await_same_state();
+    // This flushes the index, which then proves that there were blocks.
+    prune(&cluster, 2);
+    cluster.kill(follower);
+
+    let dir = cluster.nodes[follower].dir.clone();
+    let aside = dir.with_extension("aside");
+    for name in ["FORMAT", "REPLICATED", "cluster", "blocks.log"] {
+        let file = dir.join(name);
+        fs::rename(&file, &aside).unwrap();
+        assert!(!tensorchain(&["verify"]).arg(&dir).output().unwrap().status.success(), "{name}");
+
+        let ended = cluster.try_start(follower, &[]).expect_err(name);
+        assert_eq!(ended.status.code(), Some(20), "{ended:?}");
+        assert!(ended.said.contains(file.to_str().unwrap()), "{ended:?}");
+        fs::rename(&aside, &file).unwrap();
+    }
+
+    cluster.start(follower);
+    write(&cluster, 5..=6);
+    assert_history(&cluster.endpoint(follower), 2..=6);
 }
