@@ -22,12 +22,7 @@ pub fn to_a_stopped_voter(run: &mut Run) {
         run.work();
     }
 
-    // The first wait keeps the last write out of a snapshot, and the second leaves its trace in the victim's chain.
-    run.await_caught_up(victim);
-    let write = run.draw_write_of(400);
-    let last_value = write.value.clone().unwrap();
-    run.commit(write);
-    run.await_caught_up(victim);
+    let last_value = leave_a_trace(run, victim);
 
     let leader = run.model.pick(&[Leader::MayBeTheSame, Leader::IsNew, Leader::IsNew]);
     run.stop(victim);
@@ -88,6 +83,20 @@ pub fn to_a_running_voter(run: &mut Run) {
     run.stop(victim);
     run.restart(victim);
     recover(run, victim, Leader::MayBeTheSame);
+}
+
+/// Makes a write that the victim has in its Raft log and in its chain, and returns the value.
+fn leave_a_trace(run: &mut Run, victim: usize) -> String {
+    // Otherwise a pruning might purge the entry.
+    run.await_caught_up(victim);
+
+    let write = run.draw_write_of(400);
+    let value = write.value.clone().unwrap();
+    run.commit(write);
+
+    // Only the status is asked. Other requests may flush the index, and the block is often to be the only evidence.
+    run.wait_until("the victim has applied the write", |run| run.has_applied_all(victim));
+    value
 }
 
 fn check_without_a_sound_majority(run: &mut Run, victim: usize) {

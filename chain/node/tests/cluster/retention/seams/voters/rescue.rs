@@ -7,9 +7,9 @@ use tensor_client::Consistency;
 use super::damage::has_sound_blocks;
 use super::files::{Location, Part, locate};
 use super::oracle::Write;
-use super::run::Run;
+use super::run::{Run, setup};
 use crate::process::Cluster;
-use crate::retention::{flip, setup};
+use crate::retention::flip;
 
 pub fn from_a_damaged_survivor(run: &mut Run) {
     let voters = run.leader_and_followers();

@@ -12,9 +12,9 @@ use tensor_client::wire::{Band, Problem, Status};
 use super::oracle::{INIT_FLAGS, Oracle, Write};
 use crate::disk::SmallDisk;
 use crate::http::try_send;
-use crate::process::{Cluster, DEADLINE, Ended, tensorchain};
+use crate::process::{Cluster, DEADLINE, Ended, Setup, tensorchain};
 use crate::retention::seams::model::Model;
-use crate::retention::{running, setup, usage, verify};
+use crate::retention::{self, running, usage, verify};
 
 pub const VOTERS: [usize; 3] = [0, 1, 2];
 const DISK_MEGABYTES: [u32; 3] = [80, 96, 128];
@@ -251,8 +251,12 @@ impl<'m> Run<'m> {
         self.wait_until(&format!("node {node} has caught up"), |run| run.has_caught_up(node));
     }
 
+    pub fn has_applied_all(&self, node: usize) -> Attempt {
+        require(self.status(node)?.height >= self.oracle.height(), "it lacks writes")
+    }
+
     pub fn has_caught_up(&self, node: usize) -> Attempt {
-        require(self.status(node)?.height >= self.oracle.height(), "it lacks writes")?;
+        self.has_applied_all(node)?;
         let usage = usage(&self.cluster.endpoint(node)).ok_or("it does not report its usage")?;
         require(usage.first_height == self.horizon && !usage.pruning, "it is pruning or fetching blocks")
     }
@@ -284,6 +288,13 @@ impl<'m> Run<'m> {
             assert_eq!(verify(&self.cluster.nodes[node].dir, &[])["height"], self.oracle.height());
         }
     }
+}
+
+/// Nodes start often here, and would look for a GPU each time.
+pub fn setup() -> Setup {
+    let mut setup = retention::setup();
+    setup.env.push(("TENSORCHAIN_DEVICE", "simd"));
+    setup
 }
 
 pub fn require(holds: bool, otherwise: &str) -> Attempt {
