@@ -11,7 +11,7 @@ use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::{DirError, check_readable};
 use crate::storage::error::StoreError;
 use crate::storage::log::records::Records;
-use crate::storage::log::{DamagedRecords, FileLog, HeldFile, LogError};
+use crate::storage::log::{Damage, DamagedRecords, FileLog, HeldFile, LOG_FILE_NAME, LogError};
 use crate::storage::tables::blocks;
 
 /// A scrub reads the whole log in about this many steps, as far as [`STEP_BYTES`] allows.
@@ -81,8 +81,7 @@ impl ReplicatedChain {
         let start = self.offset_of(height)?;
         records.evict(start, budget);
         if height == first {
-            drop(self.read_noting(&records, 0));
-            drop(self.read_noting(&records, self.offset_of(Height::GENESIS)?));
+            self.scrub_start(&records)?;
         }
         let mut offset = start;
         while height <= tip && offset.saturating_sub(start) < budget {
@@ -152,6 +151,26 @@ impl ReplicatedChain {
         }
         let records = Records::of(self.chain().store().files()?)?;
         Ok(self.read_noting(&records, offset)?)
+    }
+
+    /// Rereads the file header and the genesis block.
+    fn scrub_start(&self, records: &Records) -> Result<(), StoreError> {
+        let files = self.chain().store().files()?;
+        for offset in [0, self.offset_of(Height::GENESIS)?] {
+            match records.read(offset) {
+                Ok(_) => {}
+                // Missing bytes below a base count as pruned, but these two records are always kept.
+                Err(LogError::NoSuchOffset { .. }) => {
+                    let file = files.dir().join(LOG_FILE_NAME);
+                    files.note(
+                        offset,
+                        &LogError::Corrupt { file, offset, height: None, reason: Damage::Truncated },
+                    );
+                }
+                Err(error) => files.note(offset, &error),
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {

@@ -114,3 +114,27 @@ fn a_node_names_a_missing_file_and_starts_once_it_is_back() {
     write(&cluster, 5..=6);
     assert_history(&cluster.endpoint(follower), 2..=6);
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn a_pruned_node_repairs_a_shortened_genesis_block() {
+    let mut cluster = Cluster::of(1, setup());
+    let follower = cluster.join();
+    write(&cluster, 1..=4);
+    prune(&cluster, 2);
+
+    let log = cluster.nodes[follower].dir.join("blocks.log");
+    let whole = fs::read(&log).unwrap();
+    let shorten =
+        |len: usize| fs::File::options().write(true).open(&log).unwrap().set_len(len as u64).unwrap();
+    for len in [whole.len() - 1, 10] {
+        shorten(len);
+        await_that("the running node repairs its log", || fs::read(&log).unwrap() == whole);
+    }
+
+    cluster.kill(follower);
+    shorten(whole.len() / 2);
+    cluster.start(follower);
+    await_that("the restarted node repairs its log", || fs::read(&log).unwrap() == whole);
+    cluster.await_status(0);
+}

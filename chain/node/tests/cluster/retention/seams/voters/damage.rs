@@ -1,5 +1,6 @@
 //! One voter has a damaged file. It recovers by itself, or names the damage and is replaced as the runbook says.
 
+use tensor_chain::verify_files::check_genesis;
 use tensor_chain::{VerifyDepth, verify_dir};
 use tensor_client::Consistency;
 
@@ -159,6 +160,8 @@ fn reports_damage(run: &Run, node: usize) -> Attempt {
 }
 
 pub fn has_sound_blocks(run: &Run, node: usize) -> Attempt {
-    let report = verify_dir(&run.cluster.nodes[node].dir, VerifyDepth::Links)?;
+    let dir = &run.cluster.nodes[node].dir;
+    check_genesis(dir)?;
+    let report = verify_dir(dir, VerifyDepth::Links)?;
     require(report.height.0 >= run.oracle.height(), "its block log ends early")
 }
