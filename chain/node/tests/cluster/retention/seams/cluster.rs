@@ -40,7 +40,8 @@ impl Folder {
 }
 
 pub fn sequence(model: &mut Model, shards: u16) {
-    let (clocks, mut setup) = (Clocks::new(), setup());
+    let clocks = Clocks::new();
+    let mut setup = setup();
     setup.env.extend(clocks.env().into_iter().chain([("TENSORCHAIN_TIMING", "default")]));
     let cluster = Cluster::initialized_with(&["--shards", &shards.to_string()], 1, setup.clone());
     let folders = [(); 2].map(|()| Folder::new(model));
@@ -222,7 +223,8 @@ impl Run<'_> {
     }
 
     fn expire(&mut self) {
-        let (folder, keep) = (self.folders[0].path.clone(), self.model.pick(&["1", "2", "3"]));
+        let folder = self.folders[0].path.clone();
+        let keep = self.model.pick(&["1", "2", "3"]);
         let is_inside = |path: &Path| path.starts_with(&folder);
         let Some(newest) = self.model.backups.keys().rfind(|path| is_inside(path)).cloned() else { return };
         let output = self.command(&["snapshot", "expire", &folder, "--keep", keep]);
@@ -240,7 +242,8 @@ impl Run<'_> {
     /// While it is stopped, while it runs, or just before the voter removes its copies.
     fn damage_learner(&mut self) {
         self.settle();
-        let (dir, moment) = (self.cluster.nodes[LEARNER].dir.clone(), self.model.below(3));
+        let dir = self.cluster.nodes[LEARNER].dir.clone();
+        let moment = self.model.below(3);
         if moment == 0 {
             self.model.steps.push("stop the learner".to_owned());
             self.cluster.terminate(LEARNER);
@@ -252,7 +255,11 @@ impl Run<'_> {
             _ => {}
         }
         self.settle();
-        await_that("the learner is repaired", || verify_dir(&dir, VerifyDepth::Links).is_ok());
+
+        // To a reader of the files, damage to a block that is not synced yet looks like a torn tail.
+        let is_sound =
+            |dir: &Path| verify_dir(dir, VerifyDepth::Links).is_ok_and(|report| report.torn_tail.is_none());
+        await_that("the learner is repaired", || is_sound(&dir));
         self.check_nodes();
     }
 
