@@ -27,7 +27,8 @@ const MARGIN_PERCENT: u8 = 15;
 const RESERVE_FROM_PERCENT: u8 = 5;
 /// What even a small disk keeps free: room to purge the Raft log, and for the votes and entries that lead up to that.
 const MIN_KEPT_BYTES: u64 = ROOM_TO_END_A_FILE + (256 << 10);
-const MIN_RESERVE_BYTES: u64 = 2 * MIN_KEPT_BYTES;
+/// Beyond that, the smallest reserve holds the largest write, in the Raft log and in the block log.
+const MIN_RESERVE_BYTES: u64 = MIN_KEPT_BYTES + (2_304 << 10);
 /// While there is ample room, fewer bytes are taken without asking the disk.
 const UNCHECKED_BYTES: u64 = 64 << 10;
 

@@ -61,6 +61,9 @@ const SEND_BYTES: usize = 1 << 20;
 /// Entries that are read at once to be applied.
 const APPLY_ENTRIES: u64 = 64;
 
+const KEEP_THE_DIRECTORY: &str =
+    "keep this node's directory, which may have the only copy of acknowledged writes";
+
 /// The Raft log, shared by its writer and its readers.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct LogStore {
@@ -142,7 +145,7 @@ impl LogStore {
         let log = log.map_err(|error| match error.raw_os_error() {
             Some(_) => error,
             // Damage, which the library names without saying where.
-            None => io::Error::new(error.kind(), format!("{}: {error}", dir.display())),
+            None => io::Error::new(error.kind(), format!("{}: {error}; {KEEP_THE_DIRECTORY}", dir.display())),
         })?;
         warn_of_torn_tail(dir, &before)?;
         if !has_version {
@@ -377,6 +380,17 @@ impl Hold {
         let Some(log) = self.log.upgrade() else { return LogFigures::default() };
         let log = log.lock().unwrap_or_else(PoisonError::into_inner);
         LogFigures { bytes: log.on_disk_size(), syncs: log.stat().flush_metrics.sync_batch_count }
+    }
+
+    /// Whether the log has this entry, or has purged its index.
+    pub(in crate::raft) fn contains(&self, entry: &LogId) -> bool {
+        let Some(log) = self.log.upgrade() else { return false };
+        let log = log.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = entry.index();
+        if log.log_state().purged().is_some_and(|purged| index <= purged.0.index) {
+            return true;
+        }
+        matches!(log.read(index, index + 1).next(), Some(Ok((place, _))) if place == RecordPosition::from(entry))
     }
 
     /// The last entry that must go for those up to `last` to fit in `bytes`. `None` if they fit, or cannot be read.
@@ -650,7 +664,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if let Some(committed) = committed.filter(|committed| *committed >= from) {
             let message = format!(
                 "the cluster has diverged: this node was told to give up the committed entries {from} to {committed}; \
-                 keep its directory, which may have the only copy of acknowledged writes"
+                 {KEEP_THE_DIRECTORY}"
             );
             return Err(self
                 .failure

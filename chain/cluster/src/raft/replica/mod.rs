@@ -140,6 +140,7 @@ impl Replica {
             recovery: Arc::clone(&self.inner.recovery),
             contradiction: Arc::clone(&self.inner.contradiction),
             counters: Arc::clone(counters),
+            log: self.inner.log.clone(),
             disk: Arc::clone(&self.inner.disk),
             snapshots: Arc::clone(snapshots),
         });

@@ -203,18 +203,18 @@ impl PeerService for Service {
         let appends = requests
             .map(move |frame| {
                 let request = span.in_scope(|| question(&admission.raft, from, &frame))?;
-                if !matches!(&request, Request::Append(append) if speaks_for_itself(from, &append.vote)) {
-                    return None;
-                }
+                let may_answer = is_admitted && admission.may_answer(from, &request);
+                let append = match request {
+                    Request::Append(append) if speaks_for_itself(from, &append.vote) => append,
+                    _ => return None,
+                };
+
                 // Once one is dropped, so are the rest, until the leader times out and starts again. If the stream
                 // ended instead, the leader would keep the entries in flight and could never purge its log.
-                is_admitted = is_admitted
-                    && admission.may_answer(from, &request)
-                    && admission.can_store(from, &request, frame.len());
-                let append = match request {
-                    Request::Append(append) if is_admitted => append,
-                    _ => return Some(None),
-                };
+                is_admitted = may_answer && admission.can_append(&append, saw_entries.load(Ordering::SeqCst));
+                if !is_admitted {
+                    return Some(None);
+                }
 
                 if admission.raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
                     admission.counters.hear_leader();

@@ -144,7 +144,11 @@ impl QuorumRoom {
     fn publish(&self, full: BTreeMap<NodeId, FullDisk>) {
         let mut published = self.lock();
         if published.is_empty() && !full.is_empty() {
-            tracing::error!(voters = ?full.keys(), "DISK FULL: no quorum has room, so writes are refused; prune or free some space");
+            let voters: Vec<_> = full.keys().map(NodeId::to_string).collect();
+            tracing::error!(
+                ?voters,
+                "DISK FULL: no quorum has room, so writes are refused; prune or free some space"
+            );
         }
         *published = full;
     }

@@ -66,13 +66,27 @@ impl SmallFollowers {
 #[test]
 #[ignore = "slow tier"]
 fn pruning_cures_a_majority_of_full_followers() {
-    for (megabytes, left_kib) in [(200, 5_500), (24, 3_000)] {
+    for (megabytes, left_kib) in [(200, 5_500), (24, 4_000)] {
         let parent = tempfile::tempdir().unwrap();
         let Some(nodes) = SmallFollowers::new(parent.path(), megabytes) else { return };
         nodes.disks.iter().for_each(|disk| disk.fill(left_kib));
         nodes.overwrite_until_refused();
         nodes.assert_cured_by_pruning();
     }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn full_followers_that_lose_their_leader_serve_reads_and_prune() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(mut nodes) = SmallFollowers::new(parent.path(), 200) else { return };
+    nodes.disks.iter().for_each(|disk| disk.fill(3_000));
+    nodes.cluster.kill(nodes.leader);
+    nodes.leader = nodes.cluster.leader();
+
+    let node = client(&[nodes.cluster.endpoint(nodes.leader)]);
+    assert_eq!(node.wait(node.client().get("key")).unwrap().height, TIP);
+    nodes.assert_cured_by_pruning();
 }
 
 #[test]

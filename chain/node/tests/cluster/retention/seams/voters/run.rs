@@ -17,7 +17,7 @@ use crate::retention::seams::model::Model;
 use crate::retention::{self, running, usage, verify};
 
 pub const VOTERS: [usize; 3] = [0, 1, 2];
-const DISK_MEGABYTES: [u32; 3] = [80, 96, 128];
+const DISK_MEGABYTES: [u32; 3] = [96, 112, 128];
 const KEYS: u64 = 8;
 /// Several sequences share the processors, so they poll less often than other tests.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
