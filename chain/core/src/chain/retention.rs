@@ -110,6 +110,14 @@ impl TensorChain {
 
     fn usage_with(&self, (live_keys, live_bytes): (u64, u64)) -> Result<Usage, ChainError> {
         let store = self.store();
+        // A caller may go on to verify a node's files, where damage to an unsynced block would pass for a torn tail. The
+        // answer does not depend on this sync, and a log that has failed for good stops its node.
+        if let Some(log) = store.log().filter(|_| store.is_led())
+            && let Err(error) = log.sync()
+        {
+            tracing::debug!(%error, "cannot sync the block log");
+        }
+
         let base = store.base();
         let first = base.as_ref().map_or(0, |base| base.block.offset);
         let end = store.log().filter(|_| !store.is_in_memory()).map_or(0, |log| log.end());
