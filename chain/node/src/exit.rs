@@ -176,19 +176,21 @@ impl From<LedgerError> for Failure {
                     format!("an admin creates one with `tensorchain token create NAME --role {needs}`");
                 Self::new(exit, format!("the request needs a token with the role {needs}; {remedy}"))
             }
-            _ if has_no_leader(&error) => {
-                Self::new(exit, format!("{error}; `tensorchain cluster status` says why"))
+            _ if is_explained_by_status(&error) => {
+                Self::new(exit, format!("{error}; `tensorchain cluster status` names the nodes at fault"))
             }
             _ => Self::new(exit, error),
         }
     }
 }
 
-/// A node whose own disk keeps it out of service also responds like this.
-const fn has_no_leader(error: &ClientError) -> bool {
+/// The cause of a missing leader may be the node's own disk, and a full disk may be another voter's.
+const fn is_explained_by_status(error: &ClientError) -> bool {
     matches!(
         error,
-        ClientError::Unavailable { last: AttemptError::Problem { problem: Problem::NoLeader, .. } }
+        ClientError::Unavailable {
+            last: AttemptError::Problem { problem: Problem::NoLeader | Problem::DiskFull { .. }, .. }
+        }
     )
 }
 

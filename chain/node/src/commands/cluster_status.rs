@@ -11,7 +11,9 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::Serialize;
 use tensor_client::{ClientConfig, ClientError, Ledger, LedgerError, wire};
-use tensor_server::monitor::{FORKED_CHECK, QUORUM_MISSING, REMOVED_CHECK, degrades_cluster};
+use tensor_server::monitor::{
+    FORKED_CHECK, QUORUM_MISSING, REMOVED_CHECK, SHARDS_WITHOUT_LEADER_CHECK, degrades_cluster,
+};
 use tensor_tools::output;
 
 use self::forks::Fork;
@@ -211,6 +213,12 @@ impl fmt::Display for ClusterStatus {
             )?;
         } else if let Some(outage) = &self.no_quorum {
             write!(f, "{outage}")?;
+        } else if statuses(&self.members).iter().any(|status| fails(status, SHARDS_WITHOUT_LEADER_CHECK)) {
+            writeln!(
+                f,
+                "a shard may have no quorum: restart the nodes that are down, and replace no node until \
+                 `tensorchain shards` shows a leader for each"
+            )?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::disk::files_below;
 use crate::http::send;
 use crate::process::{Cluster, Setup, await_that, client, tensorchain};
+use crate::shards::await_placement;
 
 const SECTOR: usize = 512;
 
@@ -73,9 +74,16 @@ fn reports_loss(cluster: &Cluster, node: usize) -> bool {
     health["checks"].as_array().unwrap().iter().any(is_loss)
 }
 
-fn run_on(cluster: &Cluster, node: usize, args: &[&str]) {
+fn status_at(cluster: &Cluster, node: usize) -> String {
+    let output = tensorchain(&["cluster", "status", "--endpoint", &cluster.endpoint(node)]).output().unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns the command's warnings.
+fn run_on(cluster: &Cluster, node: usize, args: &[&str]) -> String {
     let output = tensorchain(args).args(["--endpoint", &cluster.endpoint(node)]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
 }
 
 /// The only other copy of some writes is on a leader that is down.
@@ -95,9 +103,10 @@ fn waits_for_the_sound_copy(loss: Loss, stop: fn(&mut Cluster, usize)) {
     cluster.start(lagging);
     assert_refuses_reads(&cluster, lagging);
     assert!(reports_loss(&cluster, damaged));
-    let status =
-        tensorchain(&["cluster", "status", "--endpoint", &cluster.endpoint(lagging)]).output().unwrap();
-    assert!(String::from_utf8_lossy(&status.stdout).contains("may have more blocks"), "{status:?}");
+    assert!(status_at(&cluster, lagging).contains("may have more blocks"));
+    let backup = cluster.nodes[damaged].dir.with_extension("backup");
+    let warnings = run_on(&cluster, damaged, &["snapshot", "save", backup.to_str().unwrap(), "--stale"]);
+    assert!(warnings.contains("may lack acknowledged writes"), "{warnings}");
 
     cluster.start(leader);
     cluster.await_status(0);
@@ -204,6 +213,28 @@ fn torn_tails_on_all_nodes_are_no_loss() {
     assert_has_the_writes(&cluster, 0);
 }
 
+#[test]
+#[ignore = "slow tier"]
+fn a_loss_in_one_shard_stops_that_shard_and_the_status_says_so() {
+    let mut cluster = Cluster::initialized_with(&["--shards", "2"], 3, Setup::default());
+    await_placement(&cluster);
+    let [down, damaged, other] = roles(&cluster);
+    write_through(&cluster, damaged);
+    (0..3).for_each(|node| cluster.kill(node));
+    Loss::Everything.inflict(&cluster.nodes[damaged].dir.join("shards/1"));
+
+    cluster.start(damaged);
+    cluster.start(other);
+    await_that("the status warns of the shard", || {
+        status_at(&cluster, other).contains("a shard may have no quorum")
+    });
+    assert!(reports_loss(&cluster, damaged));
+
+    cluster.start(down);
+    cluster.await_status(0);
+    assert_has_the_writes(&cluster, damaged);
+}
+
 /// No node can detect alone that it has started from an old disk image.
 #[test]
 #[ignore = "slow tier"]
@@ -231,6 +262,10 @@ fn a_node_that_is_told_to_give_up_committed_entries_keeps_them() {
     (0..3).for_each(|node| cluster.terminate(node));
     cluster.start(sound);
     assert!(cluster.nodes[sound].said().contains("keep its directory"), "after a restart");
+
+    let history = dir.with_extension("csv");
+    run_on(&cluster, sound, &["export", "history", "--out", history.to_str().unwrap(), "--stale"]);
+    assert!(fs::read_to_string(history).unwrap().contains("n9"));
 
     let backup = dir.with_extension("backup");
     run_on(&cluster, sound, &["snapshot", "save", backup.to_str().unwrap(), "--stale"]);

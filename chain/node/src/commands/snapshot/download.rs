@@ -9,6 +9,7 @@ use tensor_chain::atomic_io::AtomicWriter;
 use tensor_chain::log::HeldLog;
 use tensor_client::wire::Problem;
 use tensor_client::{ClientConfig, ExportError, Ledger};
+use tensor_server::monitor::ENTRIES_LOST_CHECK;
 use tensor_tools::interrupt::InTheMaking;
 use tensor_tools::notice;
 
@@ -75,6 +76,9 @@ pub(super) fn from_any_node<T>(
             ClientConfig { attempt_timeout: TIMEOUT, deadline: TIMEOUT },
         );
         let ledger = source::connect(config, &in_order, timeouts)?.with_admin_token(token);
+        if wanted.stale {
+            warn_of_lost_entries(config, &ledger);
+        }
         let failure = match save(&Source { ledger, wanted: Wanted { allow_partial, ..wanted } }) {
             Ok(saved) => return Ok(saved),
             Err(Failed::Final(failure)) => return Err(failure),
@@ -92,6 +96,21 @@ pub(super) fn from_any_node<T>(
             );
         }
         first_failure.get_or_insert(failure);
+    }
+}
+
+/// A snapshot ends at the applied index, and such a node can have later blocks.
+fn warn_of_lost_entries(config: &Config, ledger: &Ledger) {
+    let Ok(status) = ledger.ask(|client| client.status()) else { return };
+    if status.health.checks.iter().any(|check| check.name == ENTRIES_LOST_CHECK && check.value > 0.0) {
+        notice::warning(
+            &config.local(),
+            format_args!(
+                "node {:.12} has lost log entries, so this snapshot may lack acknowledged writes that its blocks or \
+                 other nodes have. Keep every data directory, and compare them with `tensorchain verify`",
+                status.node
+            ),
+        );
     }
 }
 
