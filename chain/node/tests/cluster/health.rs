@@ -218,7 +218,13 @@ fn a_node_whose_directory_is_removed_refuses_writes_and_can_be_rescued() {
         let value = "v".repeat(300);
         fill(&cluster, &value);
         add(&client(&cluster.endpoints()), "visits", 3);
-        fs::remove_dir_all(&cluster.nodes[0].dir).unwrap();
+
+        // The node writes this file after its first write, which would get in the way of the removal.
+        let dir = &cluster.nodes[0].dir;
+        await_that("the node has noted its shards", || dir.join("shard-count").exists());
+        let removed = dir.with_extension("removed");
+        fs::rename(dir, &removed).unwrap();
+        fs::remove_dir_all(removed).unwrap();
 
         await_critical(&cluster, 0, "storage_fault", "snapshot save FILE --stale");
         let http = &cluster.nodes[0].http;
