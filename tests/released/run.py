@@ -19,6 +19,7 @@ TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
 BUILT = TARGET / "debug"
 FOLDER = TARGET / "released"
 BINARIES = ["tensorchain", "tensor-bench", "tensor-tools"]
+BOTH_TIERS = ["-m", "slow or not slow"]
 SLOW_TEST = re.compile(r'#\[ignore = "slow tier"\].*?\bfn (\w+)', re.DOTALL)
 # Today's tests of what one release broke and no test of the earlier ones covers: the program, and a filter of names.
 RESTORED = {"files": "released::", "layering": "the_embedded_ledger_needs_no_c_compiler"}
@@ -113,12 +114,12 @@ def passes(program: Program, excluded: list[str]) -> bool:
     if program.name == "outputs":
         return outputs.check(program.files, BUILT / "tensorchain", excluded)
     if program.name == "restored/python":
-        return call(".ci/python-package", BUILT, "tests/test_restored.py")
+        files = sorted(ROOT.glob("chain/python/tests/test_restored*.py"))
+        return call(".ci/python-package", BUILT, *files, *BOTH_TIERS)
     if program.name == "python":
         tests = program.files[0].parent
         skips = [f"--deselect=tests/{test}" for test in excluded]
-        both_tiers = ["-m", "slow or not slow"]
-        return call(".ci/python-package", BUILT, "-c", tests.parent / "pyproject.toml", tests, *both_tiers, *skips)
+        return call(".ci/python-package", BUILT, "-c", tests.parent / "pyproject.toml", tests, *BOTH_TIERS, *skips)
     return passes_both_tiers(program, excluded)
 
 
