@@ -74,13 +74,13 @@ pub mod roofs {
 /// File operations that the index shares with the ledger and the commands.
 #[doc(hidden)]
 pub mod files {
-    pub use crate::platform::files::{Directory, replace};
+    pub use crate::platform::files::{Directory, ignore_unsupported, replace, sync_file};
 }
 
 /// The allocator of this project's programs.
 #[doc(hidden)]
 pub mod allocator {
-    pub use crate::platform::allocator::{Watched, exit_at_once, on_failure};
+    pub use crate::platform::allocator::{Watched, exit_at_once, on_failure, use_one_arena};
 }
 
 #[doc(hidden)]

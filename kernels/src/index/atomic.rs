@@ -1,4 +1,4 @@
-//! Replaces a file atomically: writes a temporary file beside it, syncs that, and renames it.
+//! Replaces a file atomically: writes a temporary file beside it, syncs that if the volume can, and renames it.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::IndexError;
 use super::file::require_little_endian;
-use crate::platform::files::{Directory, replace};
+use crate::platform::files::{Directory, ignore_unsupported, replace, sync_file};
 
 pub(super) fn save<T>(path: &Path, write: &dyn Fn(&File) -> io::Result<T>) -> Result<T, IndexError> {
     let failed = |error| IndexError::Io { action: "save", path: path.to_owned(), error };
@@ -25,12 +25,12 @@ fn replace_file<T>(path: &Path, write: &dyn Fn(&File) -> io::Result<T>) -> io::R
             file.set_permissions(old.permissions())?;
         }
         let written = write(&file)?;
-        file.sync_all()?;
+        ignore_unsupported(sync_file(&file))?;
         replace(&temporary, path).map(|()| written)
     };
     let written = commit().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
 
-    Directory::open(dir)?.sync()?;
+    ignore_unsupported(Directory::open(dir)?.sync())?;
     Ok(written)
 }
 

@@ -9,6 +9,7 @@ use bytemuck::{Pod, Zeroable, bytes_of, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
 use super::IndexError;
+use super::checked_range::CheckedRange;
 use super::file::{Header, read_array};
 use super::open_file::{MappedFiles, OpenFile};
 use crate::dense::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
@@ -182,6 +183,9 @@ fn read_file(
         let mut matrix = Matrix::zeroed(bands(dim) * BAND, dim);
         matrix.words.copy_from_slice(cast_slice(&weights));
         let projection = Arc::new(Projection { dim, matrix, step: header.step, defect: header.defect });
+
+        let crc = crc32c(cast_slice(&crcs));
+        opened.watch(CheckedRange::of_records(start..start + block_bytes, Codes::block_bytes(dim), crc));
         let blocks = opened.part(start, block_bytes)?;
         codes = OnceLock::from(Codes { projection, profile: header.profile, blocks });
     }

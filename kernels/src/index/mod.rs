@@ -25,6 +25,7 @@
 mod approximate;
 mod atomic;
 mod calibration;
+mod checked_range;
 mod checks;
 mod codes_file;
 mod dense_rows;

@@ -7,6 +7,7 @@ use std::path::Path;
 use bytemuck::cast_slice;
 use crc32c::crc32c_append;
 
+use super::checked_range::CheckedRange;
 use super::checks::LazyChecks;
 use super::dense_rows::DenseSegmentRows;
 use super::file::{
@@ -15,7 +16,7 @@ use super::file::{
 };
 use super::graph_file::GraphHeader;
 use super::lists::IvfLists;
-use super::open_file::{MAP_ALL, MIN_MAPPED_BYTES, MappedFiles, OpenFile};
+use super::open_file::{MAP_ALL, MAP_NONE, MIN_MAPPED_BYTES, MappedFiles, OpenFile};
 use super::segment::Segment;
 use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::{Index, IndexError, codes_file};
@@ -85,14 +86,22 @@ impl Index {
     /// # Mapped files
     /// Larger ones are memory-mapped. Their file may be replaced by a rename, as `save` does, but not modified in
     /// place, as `cp` does. Searching, adding, preparing, training and saving compare its length, modification time and
-    /// header before and after their work, and fail with [`FileChanged`](crate::KernelError::FileChanged) from the
-    /// first difference on. That cannot protect a call during which the file is truncated, or the slices that
-    /// [`get`](Self::get) and [`iter`](Self::iter) lend: see [`MappedRows`].
+    /// header before and after their work. If only the time differs, as after `touch`, they verify the checksums again.
+    /// Once the content differs, they fail with [`FileChanged`](crate::KernelError::FileChanged). That cannot protect a
+    /// call during which the file is truncated, or overwritten and restored, nor the slices that [`get`](Self::get) and
+    /// [`iter`](Self::iter) lend: see [`MappedRows`].
     ///
     /// # Errors
     /// The file cannot be read, is not an index, has a newer format, is truncated or is damaged.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
         Ok(Self::read(path.as_ref(), OpenMode::Verified, MIN_MAPPED_BYTES)?.0)
+    }
+
+    /// [`open`](Self::open) for a caller that will delete the files: it loads them whatever their size, if it gets the
+    /// memory.
+    #[doc(hidden)]
+    pub fn open_loaded(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Ok(Self::read(path.as_ref(), OpenMode::Verified, MAP_NONE)?.0)
     }
 
     /// [`open`](Self::open) for a caller that is short of memory: it maps the files whatever their size.
@@ -126,6 +135,7 @@ impl Index {
         let mut uncovered = None;
         if header.version != VERSION {
             row_crcs = Some(file.part(sections.row_crcs_at, 4 * u64::from(header.rows)).map_err(failed)?);
+            file.watch(CheckedRange::whole(sections.row_crcs_at..sections.training_at, header.values_crc));
             uncovered = index.read_training(&mut file, path, &header, &sections)?;
         }
 
@@ -172,6 +182,10 @@ impl Index {
     ) -> Result<Option<Vec<u32>>, IndexError> {
         let failed = |error| IndexError::opening(path, error);
         self.attachment = Some(file.part(sections.attachment_at, header.attachment_bytes).map_err(failed)?);
+        // Lists share a checksum with the attachment, and a graph has its own.
+        let checked_from =
+            if sections.graph.is_some() { sections.attachment_at } else { sections.training_at };
+        file.watch(CheckedRange::whole(checked_from..sections.end, header.training_crc));
 
         file.handle.seek(SeekFrom::Start(sections.training_at)).map_err(failed)?;
         let changed_rows = header.nnz as usize & MAX_CHANGED_ROWS;
@@ -230,6 +244,13 @@ fn check_training_crc(path: &Path, header: &Header, parts: &[&[u8]]) -> Result<(
 
 /// The rows of a dense file that is long enough, unchecked.
 pub(super) fn rows_of(file: &mut OpenFile, header: &Header) -> io::Result<MappedRows> {
-    let bytes = file.part(HEADER_BYTES, 4 * u64::from(header.rows) * u64::from(header.dim))?;
+    let len = 4 * u64::from(header.rows) * u64::from(header.dim);
+    let range = HEADER_BYTES..HEADER_BYTES + len;
+    file.watch(match header.version {
+        VERSION => CheckedRange::whole(range, header.values_crc),
+        _ => CheckedRange::of_records(range, 4 * header.dim as usize, header.values_crc),
+    });
+
+    let bytes = file.part(HEADER_BYTES, len)?;
     Ok(MappedRows::unchecked(bytes, header.rows as usize, header.dim as usize))
 }

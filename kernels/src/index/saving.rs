@@ -28,6 +28,8 @@ impl Index {
     /// this index was opened from. Indexes with the same ids, rows, training, count of
     /// [changed rows](Training::changed_rows) and attachment give the same bytes.
     ///
+    /// On a volume that has no sync, such as some network shares, the file is saved without one.
+    ///
     /// ```
     /// use tensor_kernels::{DenseView, Index};
     /// # let dir = tempfile::tempdir()?;

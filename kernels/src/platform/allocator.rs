@@ -33,6 +33,16 @@ pub fn exit_at_once(code: u8) -> ! {
     _exit(code.into())
 }
 
+/// Makes new threads share the arenas that glibc's allocator has, instead of reserving 64 MiB of addresses for one
+/// each. Call it before the program starts its threads. Other C libraries have no such setting.
+pub fn use_one_arena() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: the call takes no pointer, and only stores a limit that the allocator reads before it creates an arena.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 1);
+    }
+}
+
 /// Runs code that handles a failed allocation itself.
 pub(crate) fn unwatched<T>(work: impl FnOnce() -> T) -> T {
     let before = IS_WATCHED.replace(false);

@@ -1,10 +1,59 @@
-//! Replacing a mapped file and syncing a directory, which differ between Unix and Windows.
+//! Syncing, and replacing a mapped file, which differ between Linux, macOS and Windows.
 //!
 //! `docs/reference/platforms.md` says what each system guarantees.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+
+/// What Windows returns for an operation that a volume does not have.
+const ERROR_INVALID_FUNCTION: i32 = 1;
+
+/// Makes the content and the metadata of a file durable.
+///
+/// On macOS the standard library only tries `F_FULLFSYNC`, which network shares refuse. This falls back to `fsync`.
+pub fn sync_file(file: &File) -> io::Result<()> {
+    match file.sync_all() {
+        #[cfg(target_vendor = "apple")]
+        Err(error) if is_unsupported(&error) => plain_fsync(file),
+        synced => synced,
+    }
+}
+
+#[cfg(target_vendor = "apple")]
+#[expect(unsafe_code, reason = "the standard library has no plain fsync on this system")]
+fn plain_fsync(file: &File) -> io::Result<()> {
+    use std::os::fd::AsRawFd;
+
+    // SAFETY: the call takes no pointer, and the descriptor is open while `file` is borrowed.
+    while unsafe { libc::fsync(file.as_raw_fd()) } != 0 {
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// Accepts that a volume has no sync, but not that a sync failed. This is for results and indexes, never for a ledger.
+pub fn ignore_unsupported(synced: io::Result<()>) -> io::Result<()> {
+    match synced {
+        Err(error) if is_unsupported(&error) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Whether the error of a sync says that the volume has no such operation.
+fn is_unsupported(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    let codes = [libc::EINVAL, libc::ENOSYS, libc::ENOTSUP, libc::ENOTTY, libc::EOPNOTSUPP];
+    #[cfg(not(unix))]
+    let codes = {
+        const ERROR_NOT_SUPPORTED: i32 = 50;
+        [ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]
+    };
+    error.raw_os_error().is_some_and(|code| codes.contains(&code))
+}
 
 /// A directory that is open for a sync.
 #[derive(Debug)]
@@ -33,8 +82,7 @@ impl Directory {
 
     /// Makes the creations, renames and removals in it durable.
     pub fn sync(&self) -> io::Result<()> {
-        const ERROR_INVALID_FUNCTION: i32 = 1;
-        match self.0.sync_all() {
+        match sync_file(&self.0) {
             // A network share has no such operation: its server decides when names are durable.
             Err(error) if cfg!(windows) && error.raw_os_error() == Some(ERROR_INVALID_FUNCTION) => Ok(()),
             synced => synced,

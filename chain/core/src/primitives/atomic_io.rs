@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use tensor_kernels::files::sync_file;
 use uuid::Uuid;
 
 use super::platform::{self, Directory};
@@ -126,7 +127,7 @@ impl AtomicWriter {
     /// See [`AtomicIoError`].
     pub fn settle(&mut self) -> Result<&Path> {
         self.file.flush()?;
-        self.file.get_ref().sync_all().map_err(AtomicIoError::Fsync)?;
+        sync_file(self.file.get_ref()).map_err(AtomicIoError::Fsync)?;
         Ok(&self.temporary)
     }
 
