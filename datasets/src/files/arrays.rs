@@ -11,6 +11,7 @@ use super::error::Fault;
 use super::npy_header::Header;
 use super::npz::Archive;
 use super::source::{Dialect, Source};
+use super::zip_output::write_zip;
 
 /// The names of the arrays in a file.
 #[doc(hidden)]
@@ -36,8 +37,9 @@ impl Arrays {
             return Ok(left_out);
         };
         let written = ZipArchive::new(to.try_clone()?)?;
-        let mut to = ZipWriter::new_append(to)?;
-        let mut copy = || {
+
+        let copied = write_zip(to, |output| {
+            let mut to = ZipWriter::new_append(output).map_err(io::Error::from)?;
             let mut from = Archive::open(source.open()?)?;
             for array in from.arrays()? {
                 let (name, entry) = (&*array.name, format!("{}.npy", array.name));
@@ -54,10 +56,10 @@ impl Arrays {
                 from.array(name, |header, reader| Ok(copy_rows(header, item_bytes, reader, keep, &mut to)?))?;
                 left_out.retain(|&other| other != name);
             }
+            to.finish().map_err(io::Error::from)?;
             Ok::<_, Fault>(())
-        };
-        copy().map_err(|fault| fault.into_io_error(path))?;
-        to.finish()?;
+        });
+        copied.map_err(|fault| fault.into_io_error(path))?;
         Ok(left_out)
     }
 }

@@ -51,6 +51,13 @@ pub(super) enum Mark {
     /// A number of an `.xls` file, whose format the library does not give.
     UnreadFormat,
     Merged,
+    HiddenColumn,
+    /// Some cell of its column has a link.
+    Link,
+    /// Some cell of its column has a comment.
+    Comment,
+    /// Two texts of the column are the same number.
+    Collision,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -114,7 +121,8 @@ pub(super) fn warnings(headings: &[Heading], format: FileFormat, keeps_sheet: bo
 #[rustfmt::skip] // a table
 fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Iterator<Item = &'static str> {
     use Mark::*;
-    let (has, scalar) = (|mark| heading.marks.has(mark), heading.kind.scalar);
+    let has = |mark| heading.marks.has(mark);
+    let scalar = heading.kind.scalar;
     let csv = matches!(format, FileFormat::Csv | FileFormat::Tsv);
     let [json, parquet, excel] = [FileFormat::JsonLines, FileFormat::Parquet, FileFormat::Excel].map(|own| own == format);
     // Whether the output has types, and gives one to the whole column.
@@ -148,6 +156,12 @@ fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Ite
         (has(LeadingZeros) && typed, "numbers that are shown with leading zeros are written as text"),
         (has(UnreadFormat), "number formats such as leading zeros are not read from .xls; save the file as .xlsx"),
         (has(Merged), "a merged cell is repeated in each of its rows"),
+        (has(HiddenColumn) && keeps_sheet, "hidden cells are copied, and stay hidden"),
+        (has(HiddenColumn) && !keeps_sheet, "hidden cells are copied, and become visible"),
+        (has(Link), "links are written as their text, without their address"),
+        (has(Comment), "comments are not copied"),
+        (has(Collision) && typed && !is_text && !(parquet && scalar == Scalar::Json),
+            "distinct texts become the same number, as 1.10 and 1.1 do; .csv keeps them apart"),
     ]
     .into_iter()
     .filter_map(|(applies, change)| applies.then_some(change))

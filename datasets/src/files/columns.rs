@@ -287,6 +287,12 @@ pub(super) fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Resu
     if found.is_empty() {
         found = positions(&|name| name.trim().eq_ignore_ascii_case(wanted.trim()));
     }
+    // Only some headers lose the `# ` before a name, so it is optional.
+    if found.is_empty() {
+        found = positions(&|name| {
+            name.trim_start_matches("# ").eq_ignore_ascii_case(wanted.trim_start_matches("# "))
+        });
+    }
     match *found {
         [only] => Ok(only),
         [] => Err(Fault::usage(format!(

@@ -158,6 +158,16 @@ impl LoadError {
         self.fault.0.usage
     }
 
+    /// The system's error, if the file is sound but its rows could not be written to
+    /// [`ReadOptions::spill`](super::ReadOptions::spill).
+    #[doc(hidden)]
+    pub fn into_spill_error(self) -> Result<io::Error, Self> {
+        match self.fault.0.error {
+            FileError::Io(error) if self.fault.0.in_spill => Ok(error),
+            _ => Err(self),
+        }
+    }
+
     /// The file or folder.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -189,11 +199,17 @@ struct Details {
     error: FileError,
     message: String,
     usage: bool,
+    in_spill: bool,
 }
 
 impl Fault {
     pub(super) fn new(error: impl Into<FileError>, message: impl Into<String>) -> Self {
-        Self(Box::new(Details { error: error.into(), message: message.into(), usage: false }))
+        Self(Box::new(Details {
+            error: error.into(),
+            message: message.into(),
+            usage: false,
+            in_spill: false,
+        }))
     }
 
     /// A fault in the file that no other variant of [`FileError`] describes.
@@ -206,6 +222,13 @@ impl Fault {
     pub(super) fn usage(message: impl Into<String>) -> Self {
         let mut fault = Self::content(message);
         fault.0.usage = true;
+        fault
+    }
+
+    /// Rows that were read could not be written to their temporary file.
+    pub(super) fn spill(error: io::Error) -> Self {
+        let mut fault = Self::from(error);
+        fault.0.in_spill = true;
         fault
     }
 
@@ -235,8 +258,11 @@ impl Fault {
 
     /// For work that reads `input` and writes. An error of the system keeps its kind, which shows a full disk.
     pub(super) fn into_io_error(self, input: &Path) -> io::Error {
+        let is_full = |error: &io::Error| {
+            matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        };
         match self.0.error {
-            FileError::Io(error) if error.raw_os_error().is_some() => error,
+            FileError::Io(error) if error.raw_os_error().is_some() || is_full(&error) => error,
             _ => io::Error::other(LoadError { path: input.to_owned(), fault: self }),
         }
     }

@@ -1,5 +1,6 @@
 //! Picks the decoder for each file of a path, and explains a file that is not what its extension says.
 
+use std::collections::HashSet;
 use std::io;
 use std::path::Path;
 
@@ -7,6 +8,7 @@ use super::elements::{Class, Element};
 use super::error::Fault;
 use super::matrix::Labels;
 use super::source::{Dialect, Source, extension};
+use super::spool::Spool;
 use super::{
     Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, hdf5, npy, npz, parts, safetensors, text,
 };
@@ -35,7 +37,7 @@ impl Format {
             "u8bin" => ("u8bin", Array(|file, to| bin::read(file, Element::U8, to))),
             "i8bin" => ("i8bin", Array(|file, to| bin::read(file, Element::little(Class::Int, 1), to))),
             "f16bin" => ("f16bin", Array(|file, to| bin::read(file, Element::little(Class::Float, 2), to))),
-            "hdf5" | "h5" => ("hdf5", Array(hdf5::read)),
+            "hdf5" | "h5" | "h5ad" => ("hdf5", Array(hdf5::read)),
             "fvecs" => ("fvecs", Array(|file, to| bin::read_vecs(file, Element::F32, to))),
             "ivecs" => ("ivecs", Array(|file, to| bin::read_vecs(file, Element::I32, to))),
             "bvecs" => ("bvecs", Array(|file, to| bin::read_vecs(file, Element::U8, to))),
@@ -72,10 +74,18 @@ pub(super) fn for_each_part(
             None => fault,
         });
     };
+
     let mut rows = 0;
+    let mut spool = Spool::default();
+    let mut given = HashSet::new();
     for part in parts {
         let mut read = || {
-            let mut source = Source::new(&part, dialect, warnings)?;
+            let mut own = Vec::new();
+            let mut source = Source::with_spool(&part, dialect, &mut spool, &mut own)?;
+            own.retain(|warning| given.insert(warning.clone()));
+            let name = part.strip_prefix(path).unwrap_or(&part).display();
+            warnings.extend(own.iter().map(|warning| format!("{warning} (first in part {name})")));
+
             if Format::of(&source.extension).is_none() && parts::is_parquet(&part)? {
                 "parquet".clone_into(&mut source.extension);
             }

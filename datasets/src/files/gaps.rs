@@ -4,25 +4,18 @@ use std::io;
 
 use super::changes::Mark;
 use super::check_memory;
+use super::error_codes::is_error_code;
 use super::field::Field;
 
 /// What programs write for a missing value. `NA` and `None` are also names.
 const MISSING: [&str; 7] = ["N/A", "n/a", "<NA>", "NULL", "null", "NaN", "nan"];
 
-/// Whether a text is what a spreadsheet shows for an error, such as `#REF!`, or `#BEZUG!` in German.
-pub(super) fn is_error_code(text: &str) -> bool {
-    let name = text.strip_prefix('#').and_then(|rest| rest.strip_suffix(['!', '?']));
-    text == "#N/A"
-        || name.is_some_and(|name| {
-            name.len() >= 3 && name.chars().all(|c| c.is_uppercase() || "/0¡¿".contains(c))
-        })
-}
-
 impl Field {
     /// Whether the cell stands for a value that is not known. Our own copies keep some formulas as text.
     pub(super) fn is_unknown(&self) -> bool {
         let text = self.text.as_deref().unwrap_or_default();
-        [Mark::Error, Mark::Uncomputed, Mark::Doubtful].iter().any(|&mark| self.marks.has(mark))
+        self.marks.has(Mark::Error)
+            || self.marks.has(Mark::Uncomputed)
             || (self.marks.has(Mark::FromSheet) && text.starts_with('='))
             || is_error_code(text)
     }
@@ -34,15 +27,36 @@ impl Field {
 pub struct Gaps {
     /// The rows that must be in no pair, ascending.
     pub unmatchable: Vec<usize>,
-    /// For each of [`WARNINGS`], the first such row and their number.
-    counts: [Option<(usize, usize)>; 3],
+    /// The names of the columns, if `--text` chose them.
+    pub(super) columns: Vec<String>,
+    unknown: Tally,
+    unidentified: Tally,
+    incomplete: Tally,
+    /// For each column, the number of unidentified rows that have a text in it.
+    alternatives: Vec<usize>,
 }
 
-const WARNINGS: [&str; 3] = [
-    "rows with an error or an uncomputed formula in their texts match nothing",
-    "rows whose first text is missing, and that have too few others, match nothing",
-    "rows with a missing text are compared by their other columns",
-];
+/// The rows of one kind.
+#[derive(Debug, Default)]
+struct Tally {
+    first: Option<usize>,
+    count: usize,
+}
+
+impl Tally {
+    fn add(&mut self, row: usize) {
+        self.first.get_or_insert(row);
+        self.count += 1;
+    }
+
+    fn warning(&self, what: &str) -> Option<String> {
+        self.first.map(|first| format!("{what} ({} in all, first: row {first})", self.count))
+    }
+}
+
+const UNKNOWN: &str = "rows with an error or an uncomputed formula in their texts match nothing";
+const UNIDENTIFIED: &str = "rows whose first text is missing, and that have too few others, match nothing";
+const INCOMPLETE: &str = "rows with a missing text are compared by their other columns";
 
 impl Gaps {
     /// Looks at the next row. `is_unknown` says that its file marks a cell as an error or as not computed.
@@ -53,22 +67,34 @@ impl Gaps {
         let texts = || cells.iter().map(|cell| cell.as_ref().trim());
         let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
         let is_missing = |text: &&str| is_blank(text) || MISSING.contains(text);
-        let (kind, can_match) = match texts().filter(is_missing).count() {
-            _ if is_unknown || texts().any(is_error_code) => (0, false),
-            // A blank row has no words to match.
-            missing if missing == 0 || texts().all(is_blank) => return Ok(()),
-            missing if texts().next().as_ref().is_some_and(is_missing) && 2 * missing >= cells.len() => {
-                (1, false)
-            }
-            _ => (2, true),
-        };
-        self.counts[kind].get_or_insert((row, 0)).1 += 1;
-        if !can_match {
-            if self.unmatchable.len() == self.unmatchable.capacity() {
-                check_memory(2 * size_of_val(&*self.unmatchable) as u64)?;
-            }
-            self.unmatchable.push(row);
+        if is_unknown || texts().any(is_error_code) {
+            self.unknown.add(row);
+            return self.exclude(row);
         }
+
+        let missing = texts().filter(is_missing).count();
+        // A blank row has no words to match.
+        if missing == 0 || texts().all(is_blank) {
+            return Ok(());
+        }
+        if 2 * missing < cells.len() || !texts().next().as_ref().is_some_and(is_missing) {
+            self.incomplete.add(row);
+            return Ok(());
+        }
+
+        self.unidentified.add(row);
+        self.alternatives.resize(cells.len(), 0);
+        for (count, text) in self.alternatives.iter_mut().zip(texts()) {
+            *count += usize::from(!is_missing(&text));
+        }
+        self.exclude(row)
+    }
+
+    fn exclude(&mut self, row: usize) -> io::Result<()> {
+        if self.unmatchable.len() == self.unmatchable.capacity() {
+            check_memory(2 * size_of_val(&*self.unmatchable) as u64)?;
+        }
+        self.unmatchable.push(row);
         Ok(())
     }
 
@@ -79,7 +105,27 @@ impl Gaps {
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let found = WARNINGS.iter().zip(self.counts).filter_map(|(what, rows)| Some((what, rows?)));
-        found.map(|(what, (first, count))| format!("{what} ({count} in all, first: row {first})"))
+        let unidentified = self.unidentified.warning(UNIDENTIFIED).map(|warning| match self.better_order() {
+            Some(remedy) => format!("{warning}; to compare them as release 0.1.2 did, {remedy}"),
+            None => warning,
+        });
+        [self.unknown.warning(UNKNOWN), unidentified, self.incomplete.warning(INCOMPLETE)]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Suggests the first column that would identify most of the unidentified rows.
+    fn better_order(&self) -> Option<String> {
+        let most = self.alternatives.iter().max().filter(|&&count| count > 0)?;
+        let best = self.alternatives.iter().position(|count| count == most)?;
+        if best >= self.columns.len() {
+            return Some("begin with a column that they have".to_owned());
+        }
+
+        let mut columns = self.columns.clone();
+        columns[..=best].rotate_right(1);
+        let list = columns.join(",");
+        let is_plain = list.chars().all(|c| c.is_alphanumeric() || ",._-".contains(c));
+        Some(if is_plain { format!("use --text {list}") } else { format!("use --text {list:?}") })
     }
 }

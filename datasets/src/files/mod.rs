@@ -17,17 +17,18 @@ mod dense;
 mod elements;
 mod encoding;
 mod error;
+mod error_codes;
 mod field;
 mod format;
 mod gaps;
 mod hdf5;
+mod id_spelling;
 mod matrix;
 mod memory;
 mod non_finite;
 mod npy;
 mod npy_header;
 mod npz;
-mod npz_sparse;
 mod origin;
 #[cfg(feature = "parquet")]
 mod parquet_file;
@@ -36,11 +37,15 @@ mod rounding;
 mod safetensors;
 mod scaling;
 mod source;
+mod sparse;
+mod spelling;
+mod spool;
 mod table;
 mod text;
 mod texts;
 mod workbook;
 pub mod write;
+mod zip_output;
 
 use std::path::{Path, PathBuf};
 
@@ -51,9 +56,10 @@ pub use bits::{BitLayout, BitRows};
 use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
+use error_codes::is_error_code;
 pub use field::Heading;
 pub use gaps::Gaps;
-use gaps::is_error_code;
+pub use id_spelling::IdSpelling;
 pub use memory::fits_in_memory;
 pub(crate) use memory::{Meter, check_io as check_memory};
 pub use npy::{copy_npy, write_npy};
@@ -62,7 +68,8 @@ pub use origin::Origin;
 pub use parts::{PartOrder, files_of};
 pub use scaling::Scaling;
 pub use source::Dialect;
-pub use table::{Cells, Table};
+pub use spelling::CellType;
+pub use table::{Cells, Keys, Table};
 pub use texts::{TextOptions, Texts, load_texts};
 
 /// Rows out of a file.
@@ -182,9 +189,14 @@ pub struct Loaded {
     pub scaling: Option<Scaling>,
     /// The whole table, with the skipped rows. `None` for a file of arrays.
     pub table: Option<Table>,
+    /// How the file says that its rows are compared: the attribute `distance` of ann-benchmarks, such as `angular`.
+    pub distance: Option<String>,
     /// The names of the arrays, in a file that can hold several.
     #[doc(hidden)]
     pub arrays: Arrays,
+    /// Describes the first id or value that depends on [`Dialect::id_spelling`].
+    #[doc(hidden)]
+    pub respelling: Option<String>,
 }
 
 /// The public call that a decoder works for.
@@ -239,6 +251,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         Some(layout) => Rows::Bits(BitRows::from_rows(rows, layout, &context).map_err(refuse)?),
         None => rows,
     };
+    context.warnings.extend(context.respelling.warning());
     let Context {
         element_type,
         source,
@@ -250,6 +263,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         skipped,
         scaling,
         parts,
+        distance,
         arrays,
         ..
     } = context;
@@ -257,6 +271,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         (ids.map(|ids| without(ids, &skipped)), values.map(|values| without(values, &skipped)));
     let table = Table::new(path, parts, rows.rows() + skipped.len());
     Ok(Loaded {
+        respelling: context.respelling.difference,
         rows,
         ids,
         values,
@@ -269,6 +284,7 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
         skipped,
         scaling,
         table,
+        distance,
         arrays,
     })
 }

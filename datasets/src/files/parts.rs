@@ -69,12 +69,18 @@ fn matches(pattern: &str) -> Result<Vec<PathBuf>, Fault> {
     let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
     let found = glob::glob_with(pattern, options).map_err(|error| Fault::usage(error.to_string()))?;
     let mut parts = found.collect::<Result<Vec<_>, _>>().map_err(std::io::Error::from)?;
-    parts.retain(|part| !part.is_dir());
+    let wants_lock_files = is_lock_file(Path::new(pattern));
+    parts.retain(|part| !part.is_dir() && (wants_lock_files || !is_lock_file(part)));
     if parts.is_empty() {
         let message = "no such file, and none matches it as a pattern";
         return Err(std::io::Error::new(std::io::ErrorKind::NotFound, message).into());
     }
     Ok(parts)
+}
+
+/// Excel keeps `~$book.xlsx` beside a workbook that is open.
+fn is_lock_file(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"~$"))
 }
 
 fn in_folder(folder: &Path, warnings: &mut Vec<String>) -> Result<Vec<PathBuf>, Fault> {
@@ -108,7 +114,8 @@ fn collect(folder: &Path, depth: usize, files: &mut Vec<(usize, PathBuf)>) -> Re
     }
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if name == "_delta_log" {
             return Err(Fault::content(
                 "a Delta Lake table (it has `_delta_log`) keeps parts with deleted and replaced rows; export the \

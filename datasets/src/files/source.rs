@@ -4,15 +4,16 @@
 //! headers and columns then exist once.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Read, Seek, Write};
+use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use encoding_rs::Encoding;
 
 use super::error::Fault;
+use super::spool::{self, Segment, Spool};
 use super::workbook::{self, Sheet};
-use super::{PartOrder, text};
+use super::{IdSpelling, PartOrder, text};
 
 /// What a file does not say about itself. By default the readers find it out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,15 +30,20 @@ pub struct Dialect {
     /// The order of the files of a folder or a pattern (`--part-order`). By default it is natural, with a warning where
     /// the orders differ.
     pub part_order: Option<PartOrder>,
+    /// The spelling of ids and values from Arrow and Excel (`--id-spelling`). By default it is the newest, with a
+    /// warning where the spellings differ.
+    pub id_spelling: Option<IdSpelling>,
 }
 
 /// One file.
 #[derive(Debug, Clone)]
 pub(super) struct Source {
     pub(super) path: PathBuf,
-    /// Read in place of the path. It has no name, so nothing is left of it however the process ends.
-    copy: Option<Arc<File>>,
-    /// The extension of the format that [`open`](Self::open) gives, in lower case and without that of a compression.
+    /// The copy of standard input, which is read in place of the path.
+    piped: Option<Arc<File>>,
+    /// A workbook as CSV, or JSON as JSON Lines.
+    converted: Option<Segment>,
+    /// The extension of the format that [`reader`](Self::reader) gives, in lower case and without that of a compression.
     pub(super) extension: String,
     pub(super) is_compressed: bool,
     /// The format that the copy was converted from.
@@ -54,29 +60,43 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Result<Self, Fault> {
+        Self::with_spool(path, dialect, &mut Spool::default(), warnings)
+    }
+
+    /// Like [`new`](Self::new), for one of several files.
+    pub(super) fn with_spool(
+        path: &Path,
+        dialect: &Dialect,
+        spool: &mut Spool,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Fault> {
         let mut source = Self { no_quotes: dialect.no_quotes, ..Self::named(path) };
         if let Some(label) = &dialect.encoding {
             source.encoding = Some(text::encoding(label)?);
         }
         source.given_delimiter = dialect.delimiter.as_deref().map(delimiter).transpose()?;
         if source.is_standard_input() {
-            source.copy = Some(standard_input()?);
+            source.piped = Some(spool::standard_input()?);
             source.sniff()?.clone_into(&mut source.extension);
         } else if !path.metadata()?.is_file() {
             return Err(Fault::content(
                 "not a regular file; save the data to a file first, or pipe it to `-`",
             ));
         }
+
         match &*source.extension {
             "xlsx" | "xlsm" | "xls" if !source.is_compressed => {
                 let from = if source.extension == "xls" { "xls" } else { "xlsx" };
                 let sheet =
                     workbook::read(&source.open()?, from == "xls", dialect.sheet.as_deref(), warnings)?;
-                let copy = source.convert(from, "csv", |out| sheet.write_csv(out))?;
-                Ok(Self { sheet: Some(Arc::new(sheet)), ..copy })
+                let copy = spool.append(|out| sheet.write_csv(out))?;
+                Ok(Self { sheet: Some(Arc::new(sheet)), ..source.converted(from, "csv", copy) })
             }
             _ if dialect.sheet.is_some() => Err(Fault::usage("the file is no workbook; leave out --sheet")),
-            "json" => source.convert("json", "jsonl", |out| text::write_json_lines(&source, out)),
+            "json" => {
+                let copy = spool.append(|out| text::write_json_lines(&source, out))?;
+                Ok(source.converted("json", "jsonl", copy))
+            }
             _ => Ok(source),
         }
     }
@@ -87,7 +107,8 @@ impl Source {
         let is_compressed = matches!(&*outer, "gz" | "zst" | "zstd");
         Self {
             path: path.to_owned(),
-            copy: None,
+            piped: None,
+            converted: None,
             extension: if is_compressed { extension(&path.with_extension("")) } else { outer },
             is_compressed,
             converted_from: None,
@@ -99,18 +120,27 @@ impl Source {
         }
     }
 
-    /// The file, at its start. The handles of a copy share their position, so use one at a time.
+    /// A file that was not converted, at its start. The handles of standard input share their position, so use one
+    /// at a time.
     pub(super) fn open(&self) -> io::Result<File> {
-        let Some(copy) = &self.copy else { return File::open(&self.path) };
+        let Some(copy) = &self.piped else { return File::open(&self.path) };
         let mut file = copy.try_clone()?;
         file.rewind()?;
         Ok(file)
     }
 
+    /// The content of any file, after its conversion.
+    pub(super) fn reader(&self) -> io::Result<Box<dyn Read>> {
+        match &self.converted {
+            Some(segment) => Ok(Box::new(segment.clone())),
+            None => Ok(Box::new(self.open()?)),
+        }
+    }
+
     /// The first 64 bytes, or all of a shorter file.
     pub(super) fn start(&self) -> io::Result<Vec<u8>> {
         let mut start = Vec::new();
-        self.open()?.take(64).read_to_end(&mut start)?;
+        self.reader()?.take(64).read_to_end(&mut start)?;
         Ok(start)
     }
 
@@ -150,19 +180,13 @@ impl Source {
         })
     }
 
-    fn convert(
-        &self,
-        from: &'static str,
-        to: &str,
-        write: impl FnOnce(&mut dyn Write) -> Result<(), Fault>,
-    ) -> Result<Self, Fault> {
-        let copy = temporary()?;
-        let mut out = BufWriter::with_capacity(1 << 16, &copy);
-        write(&mut out)?;
-        out.flush()?;
-        drop(out);
-        let (copy, converted_from) = (Some(Arc::new(copy)), Some(from));
-        Ok(Self { copy, converted_from, extension: to.to_owned(), ..Self::named(&self.path) })
+    fn converted(&self, from: &'static str, to: &str, copy: Segment) -> Self {
+        Self {
+            converted: Some(copy),
+            converted_from: Some(from),
+            extension: to.to_owned(),
+            ..Self::named(&self.path)
+        }
     }
 }
 
@@ -178,21 +202,4 @@ fn delimiter(name: &str) -> Result<u8, Fault> {
 
 pub(super) fn extension(path: &Path) -> String {
     path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase()
-}
-
-/// A copy of standard input. A command may read a file several times, so the first copy is kept.
-fn standard_input() -> Result<Arc<File>, Fault> {
-    static COPY: Mutex<Option<Arc<File>>> = Mutex::new(None);
-    let mut copy = COPY.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(copy) = &*copy {
-        return Ok(Arc::clone(copy));
-    }
-    let mut file = temporary()?;
-    io::copy(&mut io::stdin().lock(), &mut file)?;
-    Ok(Arc::clone(copy.insert(Arc::new(file))))
-}
-
-fn temporary() -> Result<File, Fault> {
-    tempfile::tempfile()
-        .map_err(|error| Fault::from(error).at("cannot create a temporary file").remedy("set TMPDIR"))
 }

@@ -6,10 +6,13 @@ use super::changes::Mark;
 use super::columns::{find, list};
 use super::encoding::{Encoding, Purpose};
 use super::error::Fault;
+use super::field::Field;
 use super::format::for_each_part;
 use super::gaps::Gaps;
+use super::id_spelling::Respelling;
 use super::memory::{self, Meter};
 use super::source::{Dialect, Source};
+use super::spelling::CellType;
 use super::table::{Part, Table};
 use super::{LoadError, NO_ROWS, text};
 
@@ -30,6 +33,9 @@ pub struct TextOptions {
     pub id_column: Option<String>,
     /// What the file does not say about itself.
     pub dialect: Dialect,
+    /// Spell numbers and times as an import stores them, which depends on the format. By default they have one
+    /// spelling in all formats, so that they can be compared.
+    pub as_stored: bool,
 }
 
 impl TextOptions {
@@ -79,6 +85,11 @@ pub struct Texts {
     /// The rows with cells that are missing or unknown.
     #[doc(hidden)]
     pub gaps: Gaps,
+    /// Describes the first id or stored text that depends on [`Dialect::id_spelling`].
+    #[doc(hidden)]
+    pub respelling: Option<String>,
+    /// The type of each column.
+    types: Vec<CellType>,
     /// The length of each cell, row by row, if a text has several.
     cell_lengths: Vec<u32>,
 }
@@ -92,17 +103,62 @@ impl Texts {
 
     /// The cells of all texts, row by row, for [`TermOptions::weights`](crate::TermOptions::weights).
     pub fn cells(&self) -> impl Iterator<Item = &str> {
-        let width = self.width();
-        self.texts.iter().enumerate().flat_map(move |(row, text)| {
-            (row * width..).take(width).scan(&**text, |rest, at| {
-                let length = self.cell_lengths.get(at).map_or(rest.len(), |&length| length as usize);
-                let (cell, after) = rest.split_at_checked(length)?;
-                *rest =
-                    if cell.is_empty() { after } else { after.get(SEPARATOR.len()..).unwrap_or_default() };
-                Some(cell)
-            })
-        })
+        (0..self.texts.len()).flat_map(|row| self.cells_of(row))
     }
+
+    /// The cells of one text, including the empty ones.
+    #[doc(hidden)]
+    pub fn cells_of(&self, row: usize) -> impl Iterator<Item = &str> {
+        let width = self.width();
+        split(&self.texts[row], self.cell_lengths.get(row * width..(row + 1) * width).unwrap_or_default())
+    }
+
+    /// Gives two tables that will be compared one spelling where the types of their columns differ. Beside a column of
+    /// floats, for example, the text `10115.0` of a CSV file becomes `10115`. Columns correspond by position.
+    pub fn align_with(&mut self, other: &mut Self) {
+        if self.types.len() == other.types.len() {
+            self.align(&other.types);
+            other.align(&self.types);
+        }
+    }
+
+    fn align(&mut self, others: &[CellType]) {
+        let types = || self.types.iter().zip(others);
+        if types().all(|(own, &other)| own.beside(other).is_none()) {
+            return;
+        }
+
+        let mut rows_of_lengths = self.cell_lengths.chunks_mut(others.len());
+        let mut cells = Vec::new();
+        for text in &mut self.texts {
+            let lengths = rows_of_lengths.next().unwrap_or_default();
+            cells.extend(split(text, lengths).map(str::to_owned));
+            for (cell, (own, &other)) in cells.iter_mut().zip(types()) {
+                own.align(other, cell);
+            }
+
+            for (length, cell) in lengths.iter_mut().zip(&cells) {
+                *length = cell.len() as u32;
+            }
+            *text = join(&mut cells);
+        }
+    }
+}
+
+/// Takes the cells of a row, and makes one text of them.
+fn join(cells: &mut Vec<String>) -> String {
+    let filled = cells.drain(..).filter(|cell| !cell.is_empty());
+    filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default()
+}
+
+/// Undoes [`join`]. Without `lengths`, the text is one cell.
+fn split<'a>(text: &'a str, lengths: &[u32]) -> impl Iterator<Item = &'a str> {
+    (0..lengths.len().max(1)).scan(text, move |rest, at| {
+        let length = lengths.get(at).map_or(rest.len(), |&length| length as usize);
+        let (cell, after) = rest.split_at_checked(length)?;
+        *rest = if cell.is_empty() { after } else { after.get(SEPARATOR.len()..).unwrap_or_default() };
+        Some(cell)
+    })
 }
 
 /// Reads a column of texts from any table with a header, for [`tfidf`](crate::tfidf()).
@@ -116,12 +172,18 @@ pub fn load_texts(path: &Path, options: &TextOptions) -> Result<Texts, LoadError
 }
 
 fn read(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
-    let (mut found, mut parts, mut options) = (Texts::default(), Vec::new(), options.clone());
-    let (dialect, mut warnings, mut meter) = (options.dialect.clone(), Vec::new(), Meter::default());
-    for_each_part(path, &dialect, &mut warnings, &mut |source, _| {
+    let dialect = &options.dialect;
+    let mut options = options.clone();
+    let mut found = Texts::default();
+    let mut parts = Vec::new();
+    let mut warnings = Vec::new();
+    let mut meter = Meter::default();
+    let mut respelling = Respelling::new(dialect.id_spelling);
+
+    for_each_part(path, dialect, &mut warnings, &mut |source, _| {
         let (format, part) = open(source, &options, &mut found.warnings)?;
         found.format = part.source.converted_from.unwrap_or(format);
-        append(&part, &options, &mut meter, &mut found)?;
+        append(&part, &options, &mut meter, &mut respelling, &mut found)?;
         // Every part must have the columns of the first.
         options.column = found.column.clone().or(options.column.take());
         parts.push(part);
@@ -130,7 +192,9 @@ fn read(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
     if found.texts.is_empty() {
         return Err(Fault::content(NO_ROWS));
     }
+
     warnings.append(&mut found.warnings);
+    warnings.extend(respelling.warning());
     warnings.dedup();
     let mut placeholders = found.texts.iter().filter(|text| PLACEHOLDERS.contains(&text.as_str()));
     if let (Some(first), more @ 1..) = (placeholders.next(), placeholders.count()) {
@@ -139,7 +203,12 @@ fn read(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
             "{count} cells such as `{first}` are compared as texts; empty them if they mean a missing value"
         ));
     }
-    Ok(Texts { table: Table::new(path, parts, found.texts.len()), warnings, ..found })
+    Ok(Texts {
+        table: Table::new(path, parts, found.texts.len()),
+        warnings,
+        respelling: respelling.difference,
+        ..found
+    })
 }
 
 fn open(
@@ -164,7 +233,13 @@ fn open(
     Ok((format, Part { source, encoding }))
 }
 
-fn append(part: &Part, options: &TextOptions, meter: &mut Meter, found: &mut Texts) -> Result<(), Fault> {
+fn append(
+    part: &Part,
+    options: &TextOptions,
+    meter: &mut Meter,
+    respelling: &mut Respelling,
+    found: &mut Texts,
+) -> Result<(), Fault> {
     let names = part.names(false)?;
     if names.is_empty() {
         return Err(Fault::content(NO_ROWS));
@@ -174,32 +249,53 @@ fn append(part: &Part, options: &TextOptions, meter: &mut Meter, found: &mut Tex
     if !matches!(part.encoding, Encoding::Lines) {
         found.column = Some(columns.iter().map(|&at| &*names[at]).collect::<Vec<_>>().join(","));
     }
+    found.gaps.columns = columns.iter().map(|&at| names[at].clone()).collect();
     found.id_column = id.map(|id| names[id].clone());
-    let wanted: Vec<usize> = columns.iter().copied().chain(id).collect();
-    let Texts { texts, ids, warnings, gaps, cell_lengths, .. } = found;
+    found.types.resize(columns.len(), CellType::Missing);
+
+    // Where ids have two spellings, their column is read twice: as it is, and as ids.
+    let has_two_spellings = matches!(found.format, "arrow" | "xlsx");
+    let mut wanted = columns.clone();
+    wanted.extend(id.filter(|_| has_two_spellings));
+    let stores_as_ids = options.as_stored && found.format == "parquet";
+    let purpose = Purpose::Texts(if stores_as_ids { 0 } else { wanted.len() });
+    wanted.extend(id);
+
+    let Texts { texts, ids, warnings, gaps, types, cell_lengths, .. } = found;
     let mut cells = Vec::new();
-    part.scan(&names, &wanted, Purpose::Texts(columns.len()), warnings, &mut |fields| {
-        let mut is_unknown = false;
-        for field in &mut fields[..columns.len()] {
-            is_unknown |= field.is_unknown();
+    part.scan(&names, &wanted, purpose, warnings, &mut |fields| {
+        let (fields, id_fields) = fields.split_at_mut(columns.len());
+        // The first text identifies a row, which a formula that gives 0 in every row cannot do.
+        let is_unknown = fields[0].marks.has(Mark::Doubtful) || fields.iter().any(Field::is_unknown);
+        for ((field, column_type), &at) in fields.iter_mut().zip(&mut *types).zip(&columns) {
             // pandas keeps a missing text as NaN.
             field.text.take_if(|text| {
                 field.marks.has(Mark::Error) || (text == "NaN" && field.marks.has(Mark::NotFinite))
             });
+            if !options.as_stored {
+                *column_type = column_type.join(field.spell());
+            } else if has_two_spellings && let Some(text) = field.text.clone() {
+                field.text = Some(respelling.choose_for(&names[at], text, Some(field)));
+            }
+            cells.push(field.take_text(is_plain));
         }
-        cells.extend(fields.iter_mut().map(|field| match field.text.take().unwrap_or_default() {
-            text if is_plain && text.trim().len() < text.len() => text.trim().to_owned(),
-            text => text,
-        }));
-        if let Some(id) = id.and_then(|_| cells.pop()) {
+
+        if let Some(at) = id
+            && let [as_it_is @ .., as_id] = id_fields
+        {
+            let mut id = as_id.take_text(is_plain);
+            if let [cell] = as_it_is {
+                cell.text = Some(cell.take_text(is_plain));
+                id = respelling.choose(&names[at], id, std::mem::take(cell).into_earlier_id());
+            }
             meter.push(ids.get_or_insert_default(), id.len(), id)?;
         }
+
         gaps.add_row(texts.len(), &cells, is_unknown)?;
         if cells.len() > 1 {
             cells.iter().try_for_each(|cell| memory::push(cell_lengths, cell.len() as u32))?;
         }
-        let filled = cells.drain(..).filter(|cell| !cell.is_empty());
-        let text = filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default();
+        let text = join(&mut cells);
         meter.push(texts, text.len(), text)
     })
 }

@@ -3,12 +3,16 @@
 use std::fs::File;
 use std::io;
 
+use super::collisions::Collisions;
 use super::{Part, Table};
 use crate::files::encoding::{Encoding, Keep, Purpose};
 use crate::files::error::Fault;
 use crate::files::source::Source;
 use crate::files::write::{FileFormat, TableWriter};
 use crate::files::{Heading, arrow_file, changes, text};
+
+const UNREAD_IN_XLS: &str = "links and comments of an .xls file are not copied, and its hidden rows and columns \
+                             become visible; save it as .xlsx to learn whether it has any";
 
 impl Table {
     /// Writes the rows for which `keep` is true, with all columns.
@@ -26,7 +30,12 @@ impl Table {
         file: File,
         format: FileFormat,
     ) -> io::Result<Vec<String>> {
-        let (mut row, mut warnings) = (0, Vec::new());
+        if format.check_rows(self.rows).is_err() {
+            format.check_rows((0..self.rows).filter(|&row| keep(row)).count())?;
+        }
+
+        let mut row = 0;
+        let mut warnings = Vec::new();
         let mut next = || {
             row += 1;
             row <= self.rows && keep(row - 1)
@@ -43,14 +52,13 @@ impl Table {
         format: FileFormat,
         warnings: &mut Vec<String>,
     ) -> Result<(), Fault> {
-        if let Part { source, encoding: Encoding::Csv(shape) } = &self.parts[0]
-            && let names @ [_, ..] = &*shape.padded_names(source)?
-        {
-            warnings.push(format!(
-                "the spaces around the names of columns are removed: `{}`",
-                names.join("`, `")
-            ));
+        if let Part { source, encoding: Encoding::Csv(shape) } = &self.parts[0] {
+            warnings.extend(shape.changed_names(source)?);
         }
+        if self.parts.iter().any(|part| part.source.converted_from == Some("xls")) {
+            warnings.push(UNREAD_IN_XLS.to_owned());
+        }
+
         let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
         let all_are = |is: fn(&Encoding) -> bool| self.parts.iter().all(|part| is(&part.encoding));
         let is_delimited =
@@ -90,8 +98,8 @@ impl Table {
         mut file: File,
     ) -> Result<(), Fault> {
         text::copy_byte_order_mark(&self.parts[0].source, &mut file)?;
-        let (names, mut file) =
-            (self.all_names()?, csv::WriterBuilder::new().delimiter(delimiter).from_writer(file));
+        let names = self.all_names()?;
+        let mut file = csv::WriterBuilder::new().delimiter(delimiter).from_writer(file);
         let mut write = |cells: &mut dyn Iterator<Item = &str>| {
             file.write_record(cells).map_err(|error| match error.into_kind() {
                 csv::ErrorKind::Io(error) => error,
@@ -117,13 +125,25 @@ impl Table {
     fn convert(&self, keep: &mut Keep<'_>, file: File, format: FileFormat) -> Result<Vec<String>, Fault> {
         let names = self.all_names()?;
         let all: Vec<usize> = (0..names.len()).collect();
-        let mut headings = self.scan(&names, &all, Purpose::Typed, &mut |_| Ok(()))?;
+        let mut collisions = Collisions::new(names.len());
+        let mut headings = self.scan(&names, &all, Purpose::Typed, &mut |fields| {
+            collisions.collect(fields);
+            Ok(())
+        })?;
         Heading::make_distinct(&mut headings, &[]);
+
         let mut table = TableWriter::with_headings(file, format, &[], &headings)?;
+        table.keep_columns_hidden()?;
         self.scan(&names, &all, Purpose::Untyped, &mut |fields| {
-            if keep() { Ok(table.copy_row(fields)?) } else { Ok(()) }
+            if keep() {
+                collisions.compare(fields.iter().map(|field| field.text.as_deref()));
+                table.copy_row(fields)?;
+            }
+            Ok(())
         })?;
         table.finish()?;
+
+        collisions.mark(&mut headings);
         Ok(changes::warnings(&headings, format, format == FileFormat::Excel))
     }
 }

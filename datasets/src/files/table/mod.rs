@@ -2,10 +2,14 @@
 //!
 //! It remembers how the file was read, so its rows have the same numbers as those.
 
+mod collisions;
 mod copy;
+mod keys;
 
 use std::path::{Path, PathBuf};
 
+use self::collisions::Collisions;
+pub use self::keys::Keys;
 use super::arrow_file::ArrowFile;
 use super::columnar;
 use super::columns::find;
@@ -207,8 +211,13 @@ impl Table {
             } else {
                 wanted.collect::<Result<_, _>>()?
             };
-            let (mut values, mut unknown, mut meter) = (Vec::new(), Vec::new(), Meter::default());
-            let headings = self.scan(&names, &wanted, Purpose::Typed, &mut |fields| {
+
+            let mut values = Vec::new();
+            let mut unknown = Vec::new();
+            let mut meter = Meter::default();
+            let mut collisions = Collisions::new(wanted.len());
+            let mut headings = self.scan(&names, &wanted, Purpose::Typed, &mut |fields| {
+                collisions.collect(fields);
                 if fields.iter().any(Field::is_unknown) {
                     meter.push(&mut unknown, 0, values.len() / fields.len())?;
                 }
@@ -216,6 +225,11 @@ impl Table {
                     meter.push(&mut values, field.text.as_ref().map_or(0, String::len), field.text.take())
                 })
             })?;
+
+            for row in values.chunks(wanted.len().max(1)) {
+                collisions.compare(row.iter().map(Option::as_deref));
+            }
+            collisions.mark(&mut headings);
             Ok(Cells { headings, values, unknown })
         };
         read().map_err(|fault| self.error(fault))
@@ -243,7 +257,8 @@ impl Table {
         visit: &mut Visit<'_>,
     ) -> Result<Vec<Heading>, Fault> {
         let heading = |&at: &usize| Heading::new(&names[at]);
-        let (mut headings, mut rows) = (wanted.iter().map(heading).collect::<Vec<_>>(), 0);
+        let mut headings: Vec<_> = wanted.iter().map(heading).collect();
+        let mut rows = 0;
         for part in &self.parts {
             let mut typed = |fields: &mut [Field]| {
                 if purpose == Purpose::Typed {

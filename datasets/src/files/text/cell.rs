@@ -2,9 +2,9 @@
 
 use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
-use crate::files::is_error_code;
 use crate::files::matrix::Matrix;
 use crate::files::rounding::Number;
+use crate::files::{ReadOptions, is_error_code};
 
 /// How a file writes its numbers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -126,24 +126,48 @@ impl Cell {
 
 /// The kind of a column by the majority of its cells, so that one bad cell is an error and not a text column.
 pub(super) fn kind(cells: impl Iterator<Item = Cell>) -> Kind {
-    let (mut numbers, mut vectors, mut texts, mut missing) = (0, 0, 0, 0);
-    let (mut integer, mut first_len) = (true, None);
+    let mut numbers = 0;
+    let mut vectors = 0;
+    let mut texts = 0;
+    let mut missing = 0;
+    let mut integer = true;
+    let mut first_len = None;
     for cell in cells {
         match cell {
             Cell::Empty | Cell::Error => {}
             Cell::Missing => missing += 1,
             Cell::Text => texts += 1,
-            Cell::Number { integer: whole } => (numbers, integer) = (numbers + 1, integer && whole),
+            Cell::Number { integer: whole } => {
+                numbers += 1;
+                integer &= whole;
+            }
             Cell::Vector { integer: whole, len } => {
-                (vectors, integer, first_len) = (vectors + 1, integer && whole, first_len.or(Some(len)));
+                vectors += 1;
+                integer &= whole;
+                first_len.get_or_insert(len);
             }
         }
     }
+
     match first_len {
         Some(len) if vectors >= texts && vectors >= numbers => Kind::Vector { integer, len },
         _ if texts > numbers => Kind::Other("text"),
         _ if numbers + missing > 0 => Kind::Number { integer },
         _ => Kind::Other("no values"),
+    }
+}
+
+/// Like [`kind`], but a column of mostly errors is left out where choosing it could only fail.
+pub(super) fn usable_kind(cells: impl Iterator<Item = Cell> + Clone, options: &ReadOptions) -> Kind {
+    let found = kind(cells.clone());
+    let names_columns = options.column.is_some() || !options.columns.is_empty();
+    if options.skip_missing || names_columns || matches!(found, Kind::Other(_)) {
+        return found;
+    }
+
+    match kind(cells.map(|cell| if cell == Cell::Error { Cell::Text } else { cell })) {
+        Kind::Other(_) => Kind::Other("mostly errors"),
+        _ => found,
     }
 }
 

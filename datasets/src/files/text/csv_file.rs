@@ -31,7 +31,7 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
     let sample = sample(&source, delimiter, SAMPLE_BYTES)?;
     let declared_rows = word_count(&sample).filter(|_| delimiter == b' ');
     let top = usize::from(declared_rows.is_some());
-    let layout = Layout::find(&sample[top..], context)?;
+    let layout = Layout::find(&sample[top..], source.sheet.is_some(), context)?;
     let choice = choose(&layout.columns, context)?;
     if layout.header.is_none() {
         context.columns.clear();
@@ -58,25 +58,24 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
         let pushed = record.map_or(Ok(()), |record| push_row(record, &shape, &choice, notation, &mut matrix));
         pushed.and_then(|()| matrix.end_row()).map_err(|fault| fault.at(format_args!("line {line}")))?;
         let cell = |at: usize| record.and_then(|record| record.get(at)).unwrap_or_default();
-        if let Some(id) = choice.id.map(|at| text(cell(at))) {
+        let in_sheet = |at: usize| source.sheet.as_ref().map(|sheet| sheet.cell(line - 1, at));
+        if let Some(at) = choice.id {
+            let id = text(cell(at));
             recoded_ids |= matches!(id, Cow::Owned(_));
-            context.push_id(id.trim().to_owned())?;
+            let id =
+                context.respelling.choose_for(&shape.names[at], id.trim().to_owned(), in_sheet(at).as_ref());
+            context.push_id(id)?;
         }
-        if let Some(value) = choice.value.map(|at| text(cell(at))) {
+        if let Some(at) = choice.value {
+            let value = text(cell(at));
             recoded_values |= matches!(value, Cow::Owned(_));
-            context.push_value(value.into_owned().into_bytes())?;
+            let value =
+                context.respelling.choose_for(&shape.names[at], value.into_owned(), in_sheet(at).as_ref());
+            context.push_value(value.into_bytes())?;
         }
         Ok(())
     })?;
     let rows = matrix.position() - before;
-    if let Some((id, sheet)) = choice.id.zip(source.sheet.as_ref())
-        && sheet.has_leading_zeros(id)
-    {
-        let name = &shape.names[id];
-        warnings.push(format!(
-            "column `{name}`: ids have the leading zeros of their number format, which release 0.1.2 dropped"
-        ));
-    }
     warnings.extend(recoded_ids.then(|| recoded("the ids", "are")));
     warnings.extend(recoded_values.then(|| recoded("the values", "are")));
     warnings.extend(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cell::{Cell, Notation, excerpt, kind};
+use super::cell::{Cell, Notation, excerpt, kind, usable_kind};
 use crate::files::columns::{Column, Kind, is_id};
 use crate::files::error::Fault;
 use crate::files::{Context, NO_ROWS, ReadOptions};
@@ -106,7 +106,7 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    pub(super) fn find(sample: &[Record], context: &mut Context<'_>) -> Result<Self, Fault> {
+    pub(super) fn find(sample: &[Record], is_sheet: bool, context: &mut Context<'_>) -> Result<Self, Fault> {
         let Some(width) = common_width(sample, Record::width) else {
             return Err(Fault::content(match sample.get(1).and(sample.last()) {
                 None => NO_ROWS.to_owned(),
@@ -171,8 +171,12 @@ impl Layout {
                 .push(format!("skipped above the rows: line {line} ({}){more}", excerpt(&texts.join(" "))));
         }
         let header: Option<Vec<String>> = header.map(|at| {
-            let names = sample[at].texts[..sample[at].width()].iter();
-            let names = names.map(|name| name.strip_prefix("# ").unwrap_or(name).to_owned());
+            let mut names = sample[at].texts[..sample[at].width()].to_vec();
+            if let Some(first) = names.first_mut()
+                && !is_sheet
+            {
+                remove_comment_sign(first);
+            }
             short_header.map(|_| String::new()).into_iter().chain(names).collect()
         });
         let column = |at: usize| {
@@ -183,7 +187,7 @@ impl Layout {
                 Some("") => format!("Unnamed: {at}"),
                 Some(name) => name.to_owned(),
             };
-            let kind = kind(sample[skip..].iter().map(|record| record.cell(at)));
+            let kind = usable_kind(sample[skip..].iter().map(|record| record.cell(at)), context.options);
             let is_spacer = kind == Kind::Other("no values") && given.is_none_or(str::is_empty);
             let is_round = |record: &Record| record.texts.get(at).is_some_and(|text| text.starts_with('('));
             let is_text = matches!(kind, Kind::Vector { .. }) && sample[skip..].iter().any(is_round);
@@ -191,6 +195,15 @@ impl Layout {
         };
         let columns = (0..header.as_ref().map_or(width, Vec::len)).map(column).collect();
         Ok(Self { skip, width, columns, header })
+    }
+}
+
+/// `numpy.savetxt` begins its header with `# `. In `# of units`, the sign is a word.
+fn remove_comment_sign(name: &mut String) {
+    if let Some(rest) = name.strip_prefix("# ")
+        && !rest.to_ascii_lowercase().starts_with("of ")
+    {
+        *name = rest.to_owned();
     }
 }
 

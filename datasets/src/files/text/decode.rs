@@ -11,6 +11,8 @@ use crate::files::memory;
 use crate::files::source::Source;
 
 const BUFFER: usize = 1 << 16;
+/// These first bytes decide whether a file is text.
+const SNIFFED_BYTES: usize = 512;
 
 /// The encoding of a label as browsers or Python spell it.
 pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault> {
@@ -35,7 +37,7 @@ pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault
 }
 
 fn decompressed(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
-    let mut reader = buffered(source.open()?);
+    let mut reader = buffered(source.reader()?);
     match *reader.fill_buf()? {
         [0x1f, 0x8b, ..] => reader = buffered(MultiGzDecoder::new(reader)),
         // A frame, or one to skip, which `pzstd` writes first.
@@ -68,6 +70,11 @@ pub(super) fn open_lines(source: &Source) -> Result<(Box<dyn BufRead>, u8), Faul
 }
 
 pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+    if source.converted_from.is_some() {
+        // It is UTF-8, whatever its first cell looks like.
+        return Ok(buffered(source.reader()?));
+    }
+
     let mut reader = decompressed(source)?;
     // The length of the mark, and the encoding unless it is UTF-8.
     let (mark, encoding) = match *reader.fill_buf()? {
@@ -86,10 +93,22 @@ pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
         let decoder = Some(encoding.new_decoder_without_bom_handling());
         reader = buffered(Recoded { inner: reader, decoder, decoded: io::Cursor::default() });
     }
-    if reader.fill_buf()?.iter().take(512).any(|&byte| byte == 0) {
+    if is_binary(reader.fill_buf()?) {
         return Err(Fault::content("the file is not text; check its extension"));
     }
     Ok(reader)
+}
+
+/// A NUL shows binary data, unless it lies within a later line of what is otherwise plain UTF-8.
+fn is_binary(start: &[u8]) -> bool {
+    let start = &start[..start.len().min(SNIFFED_BYTES)];
+    let Some(nul) = start.iter().position(|&byte| byte == 0) else { return false };
+
+    // In UTF-16, a NUL follows the first line break directly.
+    let is_in_later_line = start[..nul.saturating_sub(1)].contains(&b'\n');
+    let is_control = |byte: &u8| *byte != 0 && byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    let is_invalid = str::from_utf8(start).is_err_and(|error| error.error_len().is_some());
+    !is_in_later_line || is_invalid || start.iter().any(is_control)
 }
 
 fn buffered(reader: impl Read + 'static) -> Box<dyn BufRead> {

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::cell::{Cell, Notation, kind, push_number, push_vector};
+use super::cell::{Cell, Notation, kind, push_number, push_vector, usable_kind};
 use super::decode::open_lines;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
@@ -185,7 +185,7 @@ fn sample(source: &Source, options: &ReadOptions) -> Result<Vec<Column>, Fault> 
     })?;
     Ok(columns
         .into_iter()
-        .map(|(column, cells)| Column { kind: kind(cells.into_iter()), ..column })
+        .map(|(column, cells)| Column { kind: usable_kind(cells.iter().copied(), options), ..column })
         .collect())
 }
 

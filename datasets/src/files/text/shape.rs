@@ -106,17 +106,31 @@ impl Shape {
         Ok(())
     }
 
-    /// The columns whose names have spaces around them in the file.
-    pub(in crate::files) fn padded_names(&self, source: &Source) -> Result<Vec<&str>, Fault> {
-        let (mut records, mut padded) = (Records::open(source, self.delimiter)?, Vec::new());
+    /// Warnings about the names that differ from the cells of the header.
+    pub(in crate::files) fn changed_names(&self, source: &Source) -> Result<Vec<String>, Fault> {
+        let mut records = Records::open(source, self.delimiter)?;
+        let mut warnings = Vec::new();
+        let mut padded = Vec::new();
         for _ in 0..self.skip {
             records.advance()?;
-            let cells = self.names.iter().map(String::as_str).zip(records.record.iter().map(text));
-            padded.extend(
-                cells.filter(|(name, cell)| cell.trim() == *name && cell != name).map(|(name, _)| name),
-            );
+            for (name, cell) in self.names.iter().map(String::as_str).zip(records.record.iter().map(text)) {
+                if cell.trim() == name && cell != name {
+                    padded.push(name);
+                } else if cell.trim().strip_prefix("# ") == Some(name) {
+                    warnings.push(format!(
+                        "column `{name}`: the `#` before its name is removed as a comment sign"
+                    ));
+                }
+            }
         }
-        Ok(padded)
+
+        if !padded.is_empty() {
+            warnings.push(format!(
+                "the spaces around the names of columns are removed: `{}`",
+                padded.join("`, `")
+            ));
+        }
+        Ok(warnings)
     }
 
     /// Whether a record has a cell beyond the last column.
@@ -145,7 +159,7 @@ impl Shape {
             }
             fields.clear();
             if let Some(sheet) = &source.sheet {
-                fields.extend(wanted.iter().map(|&at| sheet.cell(line - 1, at).cloned().unwrap_or_default()));
+                fields.extend(wanted.iter().map(|&at| sheet.cell(line - 1, at)));
                 return visit(&mut fields);
             }
             for &at in wanted {

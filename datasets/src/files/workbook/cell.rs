@@ -8,6 +8,8 @@ use crate::files::field::{Field, NumberFormat, Original, Scalar, parse_time};
 /// The ids of a workbook's own formats begin here.
 const FIRST_CUSTOM_FORMAT: u32 = 164;
 const DAYS_FROM_1900_TO_1904: f64 = 1_462.0;
+/// The number that 1 January 10000 would have.
+const END_OF_CALENDAR: f64 = 2_958_466.0;
 
 /// `None` for `General`.
 pub(super) fn number_format(style: &Style) -> Option<NumberFormat> {
@@ -54,22 +56,25 @@ fn number(value: f64, format: Option<&NumberFormat>) -> Field {
 
 fn time(time: &ExcelDateTime, format: Option<&NumberFormat>, is_1904: bool) -> Field {
     let days = time.as_f64();
-    if days < 0.0 {
+    let has_date = days >= 1.0 && time.is_datetime();
+    let serial = if has_date && is_1904 { days + DAYS_FROM_1900_TO_1904 } else { days };
+    // Such as 20240131, typed into a column of dates.
+    if days < 0.0 || (has_date && serial >= END_OF_CALENDAR) {
         return number(days, format);
     }
+
     let (year, month, day, hour, minute, second, milli) = time.to_ymd_hms_milli();
     let fraction = if milli > 0 { format!(".{milli:03}") } else { String::new() };
-    let (date, clock) =
-        (format!("{year:04}-{month:02}-{day:02}"), format!("{minute:02}:{second:02}{fraction}"));
-    let has_date = days >= 1.0 && time.is_datetime();
+    let date = format!("{year:04}-{month:02}-{day:02}");
+    let clock = format!("{minute:02}:{second:02}{fraction}");
     let text = match (hour, minute, second, milli) {
         _ if !has_date => format!("{:02}:{clock}", (days * 86_400_000.0).round() as u64 / 3_600_000),
         (0, 0, 0, 0) => date,
         _ => format!("{date} {hour:02}:{clock}"),
     };
-    let days = if has_date && is_1904 { days + DAYS_FROM_1900_TO_1904 } else { days };
+
     let format = format.cloned().unwrap_or_else(|| NumberFormat::of_time(&text));
-    Field { original: Some(Box::new(Original::Number(days, format))), ..of_time_text(text) }
+    Field { original: Some(Box::new(Original::Number(serial, format))), ..of_time_text(text) }
 }
 
 fn of_time_text(text: String) -> Field {

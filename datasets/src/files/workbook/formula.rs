@@ -8,7 +8,9 @@ const POSITIONAL_FUNCTIONS: [&str; 8] =
 /// number belongs. `None` if it may depend on anything else: another row, another sheet, a table or a name.
 pub(super) fn movable(formula: &str, row: u32, columns: &[u32]) -> Option<Vec<String>> {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '$' | '_' | '.' | ':');
-    let (mut rest, mut pieces, mut piece) = (formula, Vec::new(), String::new());
+    let mut rest = formula;
+    let mut pieces = Vec::new();
+    let mut piece = String::new();
     while let Some(first) = rest.chars().next() {
         let length = match first {
             '"' => rest[1..].find('"')? + 2,
@@ -47,7 +49,11 @@ pub(super) fn movable(formula: &str, row: u32, columns: &[u32]) -> Option<Vec<St
 
 /// The column of a reference such as `B7` or `$B7`, if it is in `row`.
 fn column_of(reference: &str, row: u32) -> Option<u32> {
-    let letters = reference.strip_suffix(&(u64::from(row) + 1).to_string())?.trim_matches('$');
+    column_number(reference.strip_suffix(&(u64::from(row) + 1).to_string())?.trim_matches('$'))
+}
+
+/// The inverse of [`column_name`].
+pub(super) fn column_number(letters: &str) -> Option<u32> {
     let is_column =
         (1..=3).contains(&letters.len()) && letters.bytes().all(|letter| letter.is_ascii_uppercase());
     is_column

@@ -3,14 +3,17 @@
 
 mod cell;
 mod formula;
+mod layout;
 mod sheet;
 
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
 
-use calamine::{Reader, SheetType, SheetVisible, Xls, Xlsx};
+use calamine::{Reader, SheetType, SheetVisible, WorkbookProperties, Xls, Xlsx};
 
+use self::layout::Layout;
+use self::sheet::Placeholders;
 pub(super) use self::sheet::Sheet;
 use super::changes::Mark;
 use super::columns::{find, list};
@@ -23,8 +26,8 @@ pub(super) fn read(
     wanted: Option<&str>,
     warnings: &mut Vec<String>,
 ) -> Result<Sheet, Fault> {
-    let read = if is_xls { read_xls } else { read_xlsx };
-    let sheet = without_panic(|| read(file, wanted))?;
+    let sheet =
+        without_panic(|| if is_xls { read_xls(file, wanted) } else { read_xlsx(file, wanted, warnings) })?;
     warnings.extend(sheet.warnings());
     Ok(sheet)
 }
@@ -34,7 +37,9 @@ fn read_xls(file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
     memory::check(file.metadata()?.len() * 12)?;
     let mut book = Xls::new(BufReader::new(file)).map_err(unreadable)?;
     let (name, others) = choose(book.sheets_metadata(), wanted)?;
-    let (mut sheet, values) = (sheet::Builder::default(), book.worksheet_range(&name).map_err(unreadable)?);
+
+    let mut sheet = sheet::Builder::default();
+    let values = book.worksheet_range(&name).map_err(unreadable)?;
     let (top, left) = values.start().unwrap_or_default();
     for (row, column, value) in values.used_cells() {
         let field = cell::field(value, None, book.has_1904_epoch());
@@ -44,6 +49,7 @@ fn read_xls(file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
             field.marked_if(is_number, Mark::UnreadFormat),
         )?;
     }
+
     let formulas = book.worksheet_formula(&name).map_err(unreadable)?;
     let (top, left) = formulas.start().unwrap_or_default();
     for (row, column, text) in formulas.used_cells() {
@@ -55,16 +61,24 @@ fn read_xls(file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
             None,
         )?;
     }
-    sheet.finish(&book.merge_cells_by_sheet_name(&name).map_err(unreadable)?, false, others)
+
+    // Spreadsheet programs save properties such as a date, and xlwt saves none.
+    let has_properties = book.workbook_properties().is_ok_and(|own| own != WorkbookProperties::default());
+    let placeholders = if has_properties { Placeholders::None } else { Placeholders::EmptySheet };
+    let merged = book.merge_cells_by_sheet_name(&name).map_err(unreadable)?;
+    sheet.finish(Layout::of_merged_cells(merged), placeholders, others)
 }
 
-fn read_xlsx(mut file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
+fn read_xlsx(mut file: &File, wanted: Option<&str>, warnings: &mut Vec<String>) -> Result<Sheet, Fault> {
     let asks_to_compute = inspect(file)?;
     file.rewind()?;
     let mut book = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
-    let ((name, others), is_1904) = (choose(book.sheets_metadata(), wanted)?, book.has_1904_epoch());
+    let (name, others) = choose(book.sheets_metadata(), wanted)?;
+    let is_1904 = book.has_1904_epoch();
+
     // The library gives a cell with its style or with its formula, so the styles take a pass of their own.
-    let (mut reader, mut styled) = (book.worksheet_cells_reader(&name).map_err(unreadable)?, Vec::new());
+    let mut reader = book.worksheet_cells_reader(&name).map_err(unreadable)?;
+    let mut styled = Vec::new();
     let formats: Vec<_> = reader.styles().iter().map(cell::number_format).collect();
     let has_formats = formats.iter().any(Option::is_some);
     while has_formats && let Some((row, column, style)) = reader.next_style_id().map_err(unreadable)? {
@@ -73,7 +87,9 @@ fn read_xlsx(mut file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
         }
     }
     drop(reader);
-    let (mut sheet, mut styled) = (sheet::Builder::default(), styled.into_iter().peekable());
+
+    let mut sheet = sheet::Builder::default();
+    let mut styled = styled.into_iter().peekable();
     // `worksheet_range` would allocate the empty cells too.
     let mut reader = book.worksheet_cells_reader(&name).map_err(unreadable)?;
     while let Some(cell) = reader.next_cell_with_formula().map_err(unreadable)? {
@@ -85,7 +101,18 @@ fn read_xlsx(mut file: &File, wanted: Option<&str>) -> Result<Sheet, Fault> {
         }
     }
     drop(reader);
-    sheet.finish(&book.merge_cells_by_sheet_name(&name).map_err(unreadable)?, asks_to_compute, others)
+
+    let layout = match Layout::read(file, &name) {
+        Ok(layout) => layout,
+        // The values are sound all the same.
+        Err(fault) => {
+            warnings
+                .push(format!("hidden cells, links and comments are not detected ({})", fault.into_error()));
+            Layout::of_merged_cells(book.merge_cells_by_sheet_name(&name).map_err(unreadable)?)
+        }
+    };
+    let placeholders = if asks_to_compute { Placeholders::BlankColumns } else { Placeholders::None };
+    sheet.finish(layout, placeholders, others)
 }
 
 /// Checks that the shared texts fit in memory, and returns whether the workbook asks to be computed when it is opened.

@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use calamine::{Data, Dimensions};
 
 use super::formula::{column_name, movable};
-use crate::files::changes::Mark;
+use super::layout::Layout;
+use crate::files::changes::{Mark, Marks};
 use crate::files::error::Fault;
 use crate::files::field::{Field, NumberFormat, Original};
 use crate::files::memory::Meter;
@@ -23,21 +24,23 @@ pub(in crate::files) struct Sheet {
     cells: Vec<(Position, Field)>,
     /// The columns that hold something. The others are left out.
     columns: Vec<u32>,
+    /// The marks of all cells in each of these columns, including the empty ones.
+    column_marks: Vec<Marks>,
+    /// Those that hold something.
+    hidden_rows: Vec<u32>,
     /// Names the other sheets, unless the user chose this one.
     pub(in crate::files) note_on_others: Option<String>,
 }
 
 impl Sheet {
     /// The cell in one of the columns that hold something.
-    pub(in crate::files) fn cell(&self, row: u64, column: usize) -> Option<&Field> {
-        let position = (u32::try_from(row).ok()?, *self.columns.get(column)?);
-        Some(&self.cells[find(&self.cells, position)?].1)
-    }
-
-    pub(in crate::files) fn has_leading_zeros(&self, column: usize) -> bool {
-        self.cells.iter().any(|((_, own), field)| {
-            self.columns.get(column) == Some(own) && field.marks.has(Mark::LeadingZeros)
-        })
+    pub(in crate::files) fn cell(&self, row: u64, column: usize) -> Field {
+        let Some(position) = u32::try_from(row).ok().zip(self.columns.get(column).copied()) else {
+            return Field::default();
+        };
+        let mut field = find(&self.cells, position).map(|at| self.cells[at].1.clone()).unwrap_or_default();
+        field.marks |= self.column_marks[column];
+        field
     }
 
     /// The number of rows from `first` to the last one that has a formula without a result.
@@ -55,7 +58,9 @@ impl Sheet {
         if u64::from(last_row) * self.columns.len() as u64 > MAX_CELLS {
             return Err(Fault::content(format!("the sheet spans more than {MAX_CELLS} cells; split it")));
         }
-        let (mut writer, mut cells) = (csv::Writer::from_writer(out), self.cells.iter().peekable());
+
+        let mut writer = csv::Writer::from_writer(out);
+        let mut cells = self.cells.iter().peekable();
         for row in 0..=last_row {
             let text = |&column: &u32| {
                 let cell = cells.next_if(|(position, _)| *position == (row, column));
@@ -67,20 +72,41 @@ impl Sheet {
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        const COMPUTE: &str = "; open the file in a spreadsheet program, recalculate it and save it";
-        let warning = |(mark, what, remedy): (Mark, &str, &str)| {
-            let mut cells = self.cells.iter().filter(|(_, field)| field.marks.has(mark));
-            let &((row, column), _) = cells.next()?;
-            let (count, column, row) = (cells.count() + 1, column_name(column), u64::from(row) + 1);
-            Some(format!("{what} ({count} in all, the first in {column}{row}){remedy}"))
-        };
-        let kinds = [
-            (Mark::Uncomputed, "formulas without a saved result are read as empty cells", COMPUTE),
-            (Mark::Doubtful, "every formula gives 0, as formulas without a saved result can", COMPUTE),
-            (Mark::Error, "error cells are read as missing values", ""),
-        ];
-        self.note_on_others.clone().into_iter().chain(kinds.into_iter().filter_map(warning))
+        const COMPUTE: &str = "open the file in a spreadsheet program, recalculate it and save it";
+        let uncomputed = self.locate(Mark::Uncomputed).map(|cells| {
+            format!("formulas without a saved result are read as empty cells ({cells}); {COMPUTE}")
+        });
+        let doubtful = self.locate(Mark::Doubtful).map(|cells| {
+            format!("every formula gives 0, as formulas without a saved result can ({cells}); if 0 is wrong, {COMPUTE}")
+        });
+        let errors =
+            self.locate(Mark::Error).map(|cells| format!("error cells are read as missing values ({cells})"));
+        let hidden = self.hidden_rows.first().map(|&first| {
+            format!(
+                "hidden rows are read too ({} in all, the first on line {}); a copy shows them, and can keep one in \
+                 place of its visible duplicate",
+                self.hidden_rows.len(),
+                u64::from(first) + 1
+            )
+        });
+        [self.note_on_others.clone(), uncomputed, doubtful, errors, hidden].into_iter().flatten()
     }
+
+    /// Says how many cells have a mark, and where the first one is.
+    fn locate(&self, mark: Mark) -> Option<String> {
+        let mut cells = self.cells.iter().filter(|(_, field)| field.marks.has(mark));
+        let &((row, column), _) = cells.next()?;
+        Some(format!(
+            "{} in all, the first in {}{}",
+            cells.count() + 1,
+            column_name(column),
+            u64::from(row) + 1
+        ))
+    }
+}
+
+fn has_row(cells: &[(Position, Field)], row: u32) -> bool {
+    cells.binary_search_by_key(&row, |&((row, _), _)| row).is_ok()
 }
 
 fn find(cells: &[(Position, Field)], position: Position) -> Option<usize> {
@@ -91,12 +117,21 @@ fn find(cells: &[(Position, Field)], position: Position) -> Option<usize> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Saved {
     Nothing,
-    /// XlsxWriter's placeholder.
     Zero,
-    /// xlwt's placeholder.
     EmptyText,
     Error,
     Value,
+}
+
+/// Which saved results are mere placeholders. That depends on what wrote the file.
+#[derive(Clone, Copy)]
+pub(super) enum Placeholders {
+    /// A spreadsheet program has computed them.
+    None,
+    /// Zeros and empty texts in a column without another result, as XlsxWriter saves them.
+    BlankColumns,
+    /// Empty texts in a sheet without another result, as xlwt saves them.
+    EmptySheet,
 }
 
 struct Formula {
@@ -144,16 +179,18 @@ impl Builder {
 
     pub(super) fn finish(
         mut self,
-        merged: &[Dimensions],
-        asks_to_compute: bool,
+        layout: Layout,
+        placeholders: Placeholders,
         note_on_others: Option<String>,
     ) -> Result<Sheet, Fault> {
         self.sort();
-        let uncomputed = self.take_uncomputed(asks_to_compute);
+        let uncomputed = self.take_uncomputed(placeholders);
         let mut columns = BTreeSet::new();
         columns.extend(self.cells.iter().map(|&((_, column), _)| column));
         columns.extend(uncomputed.iter().map(|formula| formula.position.1));
         let columns = Vec::from_iter(columns);
+        let column_marks = self.column_marks(&columns, &layout);
+
         self.cells.retain(|(_, field)| !field.marks.has(Mark::Uncomputed));
         for Formula { position, text, format, .. } in uncomputed {
             let pieces = movable(&text, position.0, &columns);
@@ -169,9 +206,25 @@ impl Builder {
             self.add_cell(position, Field { original: Some(Box::new(original)), ..field })?;
         }
         self.sort();
-        self.fill_down(merged)?;
+        self.fill_down(&layout.merged)?;
         self.sort();
-        Ok(Sheet { cells: self.cells, columns, note_on_others })
+
+        let mut hidden_rows = layout.hidden_rows;
+        hidden_rows.retain(|&row| has_row(&self.cells, row));
+        Ok(Sheet { cells: self.cells, columns, column_marks, hidden_rows, note_on_others })
+    }
+
+    fn column_marks(&self, columns: &[u32], layout: &Layout) -> Vec<Marks> {
+        let mut marks: Vec<Marks> = columns.iter().map(|&column| layout.marks_of(column)).collect();
+        for formula in &self.formulas {
+            if let Ok(at) = columns.binary_search(&formula.position.1) {
+                marks[at].add_if(true, Mark::FormulaResult);
+            }
+        }
+        for own in &mut marks {
+            own.add_if(true, Mark::FromSheet);
+        }
+        marks
     }
 
     fn sort(&mut self) {
@@ -179,41 +232,43 @@ impl Builder {
         self.cells.dedup_by_key(|&mut (position, _)| position);
     }
 
-    /// Marks the results of formulas, and returns the formulas that have only a placeholder.
-    fn take_uncomputed(&mut self, asks_to_compute: bool) -> Vec<Formula> {
-        let (mut formulas, mut computed_columns) = (std::mem::take(&mut self.formulas), BTreeSet::new());
-        computed_columns.extend(
-            formulas.iter().filter(|formula| formula.saved == Saved::Value).map(|formula| formula.position.1),
-        );
-        let [all_zero, all_empty] = [Saved::Zero, Saved::EmptyText]
-            .map(|saved| formulas.iter().all(|formula| formula.saved == saved));
-        formulas.retain(|&Formula { position, saved, .. }| {
-            let is_uncomputed = match saved {
-                Saved::Nothing => true,
-                Saved::Zero | Saved::EmptyText => {
-                    all_empty || (asks_to_compute && !computed_columns.contains(&position.1))
-                }
-                Saved::Error | Saved::Value => false,
-            };
-            if let Some(at) = find(&self.cells, position) {
+    /// Removes the formulas that have only a placeholder, and marks their cells and the doubtful results.
+    fn take_uncomputed(&mut self, placeholders: Placeholders) -> Vec<Formula> {
+        let with_values = self.formulas.iter().filter(|formula| formula.saved == Saved::Value);
+        let mut computed_columns = BTreeSet::new();
+        computed_columns.extend(with_values.map(|formula| formula.position.1));
+        let all_zero = self.formulas.iter().all(|formula| formula.saved == Saved::Zero);
+        let all_empty = self.formulas.iter().all(|formula| formula.saved == Saved::EmptyText);
+        let is_uncomputed = |formula: &Formula| match formula.saved {
+            Saved::Nothing => true,
+            Saved::Error | Saved::Value => false,
+            Saved::Zero | Saved::EmptyText => match placeholders {
+                Placeholders::None => false,
+                Placeholders::BlankColumns => !computed_columns.contains(&formula.position.1),
+                Placeholders::EmptySheet => all_empty,
+            },
+        };
+
+        for formula in &self.formulas {
+            if let Some(at) = find(&self.cells, formula.position) {
                 let marks = &mut self.cells[at].1.marks;
-                marks.add_if(true, if is_uncomputed { Mark::Uncomputed } else { Mark::FormulaResult });
+                marks.add_if(is_uncomputed(formula), Mark::Uncomputed);
+                // A program can save XlsxWriter's zeros again without computing them.
                 marks.add_if(all_zero, Mark::Doubtful);
             }
-            is_uncomputed
-        });
-        formulas
+        }
+        self.formulas.extract_if(.., |formula| is_uncomputed(formula)).collect()
     }
 
     /// A merged cell belongs to each of its rows, in its first column. One that has a row to itself and spans several
     /// columns is a title.
     fn fill_down(&mut self, merged: &[Dimensions]) -> Result<(), Fault> {
-        let (own, last_row) = (self.cells.len(), self.cells.last().map_or(0, |&((row, _), _)| row));
+        let own = self.cells.len();
+        let last_row = self.cells.last().map_or(0, |&((row, _), _)| row);
         for &Dimensions { start, end } in merged {
             let Some(at) = find(&self.cells[..own], start) else { continue };
             for row in (start.0..=end.0.min(last_row)).skip(1) {
-                let has_others = self.cells[..own].binary_search_by_key(&row, |&((row, _), _)| row).is_ok();
-                if start.1 == end.1 || has_others {
+                if start.1 == end.1 || has_row(&self.cells[..own], row) {
                     self.add_cell((row, start.1), self.cells[at].1.clone().marked(Mark::Merged))?;
                 }
             }

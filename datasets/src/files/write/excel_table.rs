@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{self, BufWriter, ErrorKind};
 
 use rust_xlsxwriter::{Format, Formula, Workbook, Worksheet, XlsxError};
 
@@ -11,8 +11,10 @@ use crate::files::changes::Mark;
 use crate::files::field::{
     Field, Heading, NumberFormat, Original, Scalar, Type, parse_time, significant_digits,
 };
+use crate::files::spool::temporary_file_error;
+use crate::files::zip_output::write_zip;
 
-const MAX_ROWS: u32 = 1 << 20;
+const MAX_ROWS: usize = 1 << 20;
 const MAX_COLUMNS: usize = 1 << 14;
 /// The digits of a number that Excel shows.
 const MAX_DIGITS: usize = 15;
@@ -45,6 +47,13 @@ pub(in crate::files) fn fits_excel(kind: Type, text: &str) -> bool {
         }
         Scalar::Null | Scalar::UtcTimestamp | Scalar::Text => false,
     }
+}
+
+pub(super) fn check_rows(rows: usize) -> io::Result<()> {
+    if rows >= MAX_ROWS {
+        return Err(beyond_limit("a sheet holds at most 1,048,575 rows below its header"));
+    }
+    Ok(())
 }
 
 pub(super) struct ExcelTable {
@@ -129,7 +138,9 @@ impl ExcelTable {
         let mut sheet = book.new_worksheet_with_constant_memory().map_err(io_error)?;
         // The default of 0 would pass for a result.
         sheet.set_formula_result_default("").set_freeze_panes(1, 0).map_err(io_error)?;
-        let (widths, formats) = (vec![0; names.len()], HashMap::new());
+
+        let widths = vec![0; names.len()];
+        let formats = HashMap::new();
         let mut table = Self { file, book, sheet, names: names.clone(), widths, formats, row: 0, column: 0 };
         names.iter().try_for_each(|name| table.push(Value::Text(name), name.len()))?;
         Ok(table)
@@ -167,13 +178,19 @@ impl ExcelTable {
         })
     }
 
-    fn next_row(&mut self) -> io::Result<()> {
-        (self.row, self.column) = (self.row + 1, 0);
-        if self.row < MAX_ROWS {
-            Ok(())
-        } else {
-            Err(beyond_limit("a sheet holds at most 1,048,575 rows below its header"))
+    pub(super) fn keep_columns_hidden(&mut self, headings: &[Heading]) -> io::Result<()> {
+        for (column, heading) in (0..).zip(headings) {
+            if heading.marks.has(Mark::HiddenColumn) {
+                self.sheet.set_column_hidden(column).map_err(io_error)?;
+            }
         }
+        Ok(())
+    }
+
+    fn next_row(&mut self) -> io::Result<()> {
+        self.row += 1;
+        self.column = 0;
+        check_rows(self.row as usize)
     }
 
     fn push_as(&mut self, kind: Type, text: Option<&str>) -> io::Result<()> {
@@ -181,7 +198,8 @@ impl ExcelTable {
     }
 
     fn push(&mut self, value: Value<'_>, mut width: usize) -> io::Result<()> {
-        let (row, column, sheet) = (self.row, self.column, &mut self.sheet);
+        let Self { row, column, .. } = *self;
+        let sheet = &mut self.sheet;
         // A format can add a currency, separators or the name of a month.
         if matches!(&value, Value::Number(_, format) | Value::Formula(_, format) if *format != GENERAL) {
             width += 8;
@@ -209,16 +227,13 @@ impl ExcelTable {
                 .map(drop),
         };
         let at = usize::from(column);
-        (self.widths[at], self.column) = (self.widths[at].max(width), column + 1);
+        self.widths[at] = self.widths[at].max(width);
+        self.column += 1;
         written.map_err(|error| match error {
             XlsxError::MaxStringLengthExceeded => beyond_limit(&format!(
                 "column `{:.60}`: a cell holds at most 32,767 characters",
                 self.names[at]
             )),
-            XlsxError::IoError(error) => io::Error::new(
-                error.kind(),
-                format!("cannot write a temporary file ({error}); free some space, or set TMPDIR"),
-            ),
             other => io_error(other),
         })
     }
@@ -229,9 +244,7 @@ impl ExcelTable {
             sheet.set_column_width(column, (width + 2).clamp(WIDTHS.0, WIDTHS.1) as f64).map_err(io_error)?;
         }
         book.push_worksheet(sheet);
-        let mut file = BufWriter::new(file);
-        book.save_to_writer(&mut file).map_err(io_error)?;
-        file.flush()
+        write_zip(BufWriter::new(file), |output| book.save_to_writer(output).map_err(io_error))
     }
 }
 
@@ -246,10 +259,10 @@ fn beyond_limit(limit: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, format!("{limit}; write .parquet or .csv instead"))
 }
 
-/// Unwraps an I/O error, by whose kind callers recognise a full disk.
+/// The library sees no error of the output, so an I/O error is one of its temporary file.
 fn io_error(error: XlsxError) -> io::Error {
     match error {
-        XlsxError::IoError(error) | XlsxError::ZipError(zip::result::ZipError::Io(error)) => error,
+        XlsxError::IoError(error) | XlsxError::TempFileError(_, error) => temporary_file_error(error),
         other => io::Error::other(other),
     }
 }

@@ -1,6 +1,9 @@
 //! The file formats that can be written, chosen by extension.
 
+use std::io;
 use std::path::Path;
+
+use super::excel_table;
 
 /// A file format that can be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +41,12 @@ impl FileFormat {
     pub fn of(path: &Path) -> Option<Self> {
         let extension = path.extension()?;
         Self::MATRICES.iter().copied().find(|format| extension.eq_ignore_ascii_case(format.extension()))
+    }
+
+    /// Refuses more rows than the format holds, so that a caller who knows their number need not write them first.
+    #[doc(hidden)]
+    pub fn check_rows(self, rows: usize) -> io::Result<()> {
+        if self == Self::Excel { excel_table::check_rows(rows) } else { Ok(()) }
     }
 
     /// The extension, without the dot.

@@ -12,6 +12,7 @@ use super::record::{Cell, Column, ColumnType};
 use super::table::TableWriter;
 use crate::files::npy_header::Header;
 use crate::files::write_npy;
+use crate::files::zip_output::{ZipOutput, write_zip};
 
 /// Writes a matrix of f32.
 ///
@@ -27,18 +28,18 @@ pub fn write_matrix(
     ids: Option<&[String]>,
 ) -> io::Result<()> {
     check_ids(ids, rows.rows())?;
+    format.check_rows(rows.rows())?;
+
     match format {
         FileFormat::Npy => {
             let mut file = BufWriter::new(file);
             write_npy(&mut file, rows)?;
             file.flush()
         }
-        FileFormat::Npz => {
-            let mut archive = Archive::new(file);
+        FileFormat::Npz => Archive::write(file, ids, |archive| {
             let values = rows.iter().flatten().map(|value| value.to_le_bytes());
-            archive.array("vectors", "<f4", &[rows.rows(), rows.dim()], values)?;
-            archive.finish(ids)
-        }
+            archive.array("vectors", "<f4", &[rows.rows(), rows.dim()], values)
+        }),
         _ => {
             let id = ids.map(|_| Column::new("id", ColumnType::Text));
             let vector = Column::new("vector", ColumnType::Vector(rows.dim()));
@@ -61,16 +62,17 @@ pub fn write_matrix(
 /// An I/O error, or a number of ids other than the number of rows.
 pub fn write_int8(file: File, rows: &Int8Rows, ids: Option<&[String]>) -> io::Result<()> {
     check_ids(ids, rows.rows())?;
-    let mut archive = Archive::new(file);
-    let codes = rows.codes().iter().map(|code| code.to_le_bytes());
-    archive.array("codes", "|i1", &[rows.rows(), rows.dim()], codes)?;
-    let scales = rows.scales().iter().map(|row| row.scale.to_le_bytes());
-    archive.array("scales", "<f4", &[rows.rows()], scales)?;
-    if rows.mode() == Int8Mode::MinMax {
-        let offsets = rows.scales().iter().map(|row| row.offset.to_le_bytes());
-        archive.array("offsets", "<f4", &[rows.rows()], offsets)?;
-    }
-    archive.finish(ids)
+    Archive::write(file, ids, |archive| {
+        let codes = rows.codes().iter().map(|code| code.to_le_bytes());
+        archive.array("codes", "|i1", &[rows.rows(), rows.dim()], codes)?;
+        let scales = rows.scales().iter().map(|row| row.scale.to_le_bytes());
+        archive.array("scales", "<f4", &[rows.rows()], scales)?;
+        if rows.mode() == Int8Mode::MinMax {
+            let offsets = rows.scales().iter().map(|row| row.offset.to_le_bytes());
+            archive.array("offsets", "<f4", &[rows.rows()], offsets)?;
+        }
+        Ok(())
+    })
 }
 
 fn check_ids(ids: Option<&[String]>, rows: usize) -> io::Result<()> {
@@ -83,11 +85,19 @@ fn check_ids(ids: Option<&[String]>, rows: usize) -> io::Result<()> {
 }
 
 /// An uncompressed `.npz`, as NumPy's `savez` writes it.
-struct Archive(ZipWriter<BufWriter<File>>);
+struct Archive<'a>(ZipWriter<&'a mut ZipOutput<BufWriter<File>>>);
 
-impl Archive {
-    fn new(file: File) -> Self {
-        Self(ZipWriter::new(BufWriter::new(file)))
+impl Archive<'_> {
+    fn write(
+        file: File,
+        ids: Option<&[String]>,
+        add_arrays: impl FnOnce(&mut Archive<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        write_zip(BufWriter::new(file), |output| {
+            let mut archive = Archive(ZipWriter::new(output));
+            add_arrays(&mut archive)?;
+            archive.finish(ids)
+        })
     }
 
     fn array<const N: usize>(

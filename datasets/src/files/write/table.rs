@@ -104,6 +104,14 @@ impl TableWriter {
         }
     }
 
+    /// In a copy of a whole table to a workbook, hides the columns that were hidden in the input.
+    pub(in crate::files) fn keep_columns_hidden(&mut self) -> io::Result<()> {
+        match &mut self.encoder {
+            Encoder::Excel(table) => table.keep_columns_hidden(&self.headings),
+            _ => Ok(()),
+        }
+    }
+
     /// Appends a whole row of an input table.
     pub(in crate::files) fn copy_row(&mut self, fields: &[Field]) -> io::Result<()> {
         match &mut self.encoder {
