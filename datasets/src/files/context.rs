@@ -3,6 +3,7 @@
 use super::columns::Column;
 use super::encoding::Encoding;
 use super::error::Fault;
+use super::id_spelling::Respelling;
 use super::matrix::{Labels, Matrix};
 use super::memory::Meter;
 use super::source::Source;
@@ -20,6 +21,7 @@ pub(super) struct Context<'a> {
     pub(super) matrix: Option<Matrix>,
     pub(super) parts: Vec<Part>,
     pub(super) arrays: Arrays,
+    pub(super) distance: Option<String>,
     /// The columns that the first part chose.
     pub(super) chosen: Vec<Column>,
     pub(super) element_type: String,
@@ -29,6 +31,7 @@ pub(super) struct Context<'a> {
     pub(super) ids: Option<Vec<String>>,
     pub(super) values: Option<Vec<Vec<u8>>>,
     pub(super) id_column: Option<String>,
+    pub(super) respelling: Respelling,
     pub(super) skipped: Vec<usize>,
     pub(super) scaling: Option<Scaling>,
     pub(super) warnings: Vec<String>,
@@ -44,6 +47,7 @@ impl<'a> Context<'a> {
             matrix: None,
             parts: Vec::new(),
             arrays: Arrays::default(),
+            distance: None,
             chosen: Vec::new(),
             element_type: String::new(),
             source: None,
@@ -51,6 +55,7 @@ impl<'a> Context<'a> {
             ids: None,
             values: None,
             id_column: None,
+            respelling: Respelling::new(options.dialect.id_spelling),
             skipped: Vec::new(),
             scaling: None,
             warnings: Vec::new(),

@@ -35,20 +35,19 @@ pub(super) fn squeeze(shape: &[u64]) -> Vec<u64> {
     shape
 }
 
+pub(super) fn not_a_matrix(shape: &[u64]) -> Fault {
+    let error = FileError::Dimensions { what: "the array", got: shape.len(), expected: 2 };
+    let remedy = "save one vector per row, such as array.reshape(len(array), -1)";
+    Fault::new(error, format!("the array has shape {shape:?}, not that of a matrix; {remedy}"))
+}
+
 impl Array {
     /// An array of one dimension is one row.
     pub(super) fn new(element: Element, shape: &[u64], column_major: bool) -> Result<Self, Fault> {
         let (rows, dim) = match *squeeze(shape) {
             [dim] => (u64::from(dim > 0), dim),
             [rows, dim] => (rows, dim),
-            _ => {
-                let error = FileError::Dimensions { what: "the array", got: shape.len(), expected: 2 };
-                let remedy = "save one vector per row, such as array.reshape(len(array), -1)";
-                return Err(Fault::new(
-                    error,
-                    format!("the array has shape {shape:?}, not that of a matrix; {remedy}"),
-                ));
-            }
+            _ => return Err(not_a_matrix(shape)),
         };
         let bytes = rows.checked_mul(dim).and_then(|count| count.checked_mul(element.size.max(4) as u64));
         // An empty matrix may declare any length on its other side.

@@ -12,7 +12,8 @@ use super::columns::{NamedArray, choose_array, read_row_arrays};
 use super::elements::Element;
 use super::error::{DAMAGED, Fault};
 use super::npy_header::Header;
-use super::{Arrays, Context, FileError, Rows, memory, npy, npz_sparse};
+use super::sparse::{self, Layout, Member, Members};
+use super::{Arrays, Context, FileError, Rows, memory, npy};
 
 /// Deflate packs at most this many bytes into one.
 const MAX_RATIO: u64 = 1_032;
@@ -29,7 +30,7 @@ pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault>
             None,
             arrays.iter().map(|array| &*array.name).filter(|name| !SPARSE_ARRAYS.contains(name)),
         );
-        Rows::Sparse(npz_sparse::read(&mut archive, context)?)
+        read_sparse(&mut archive, context)?
     } else {
         let arrays = archive.arrays()?;
         let name = &arrays[choose_array(&arrays, context)?].name;
@@ -40,6 +41,18 @@ pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault>
         read_row_arrays(&arrays, rows.rows(), context, |position, _| archive.texts(&arrays[position].name))?;
     }
     Ok(rows)
+}
+
+fn read_sparse(archive: &mut Archive, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    let format = archive.texts("format")?.concat();
+    let layout = match &*format {
+        "csr" => Layout::Csr,
+        "csc" => Layout::Csc,
+        "coo" => Layout::Coo,
+        _ => return Err(Fault::from(FileError::NotCsr { got: format }).remedy("save matrix.tocsr()")),
+    };
+    let shape = sparse::integers(archive, "shape", "lengths in the shape", Some(2))?;
+    sparse::read(archive, layout, [shape[0], shape[1]], context).map(Rows::Sparse)
 }
 
 /// The zip, and its arrays by name.
@@ -142,6 +155,28 @@ impl Archive {
                 texts.push(text.trim_end_matches('\0').to_owned());
             }
             Ok(texts)
+        })
+    }
+}
+
+impl Members for Archive {
+    fn contains(&self, name: &str) -> bool {
+        self.has(name)
+    }
+
+    fn read<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(&Member<'_>, &mut dyn Read) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        self.array(name, |header, reader| {
+            let member = Member {
+                element: Element::of(&header.descr)?,
+                type_name: &header.descr,
+                shape: &header.shape,
+                column_major: header.fortran_order,
+            };
+            read(&member, reader)
         })
     }
 }

@@ -1,32 +1,64 @@
-//! A SciPy sparse matrix in an `.npz`: CSR, CSC or COO, with indices in any order.
+//! A sparse matrix in the arrays of SciPy, as an `.npz` or AnnData stores them. Indices may be in any order.
+
+use std::io::Read;
 
 use tensor_kernels::{KernelError, SparseBatch};
 
 use super::elements::{Class, Element};
 use super::error::{DAMAGED, Fault};
-use super::npz::Archive;
 use super::rounding::{self, Number};
 use super::{Context, FileError, Mode, memory};
 
-pub(super) fn read(archive: &mut Archive, context: &mut Context<'_>) -> Result<SparseBatch<'static>, Fault> {
-    let format = archive.texts("format")?.concat();
-    if !matches!(&*format, "csr" | "csc" | "coo") {
-        return Err(Fault::from(FileError::NotCsr { got: format }).remedy("save matrix.tocsr()"));
-    }
-    let shape: Vec<u64> = integers(archive, "shape", "lengths in the shape", Some(2))?;
-    let (rows, dim) = (limit("rows", shape[0])?, limit("dimension", shape[1])?);
-    let (indptr, indices, (values, class)) = if format == "csr" {
-        let (indptr, indices) = compressed(archive, rows)?;
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layout {
+    Csr,
+    Csc,
+    Coo,
+}
+
+/// One array of a matrix, such as `indptr`.
+pub(super) struct Member<'a> {
+    pub(super) element: Element,
+    /// The type as the file names it.
+    pub(super) type_name: &'a str,
+    pub(super) shape: &'a [u64],
+    pub(super) column_major: bool,
+}
+
+/// The arrays of a matrix, by name.
+pub(super) trait Members {
+    fn contains(&self, name: &str) -> bool;
+
+    /// Calls `read` with an array's description and its numbers.
+    fn read<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(&Member<'_>, &mut dyn Read) -> Result<T, Fault>,
+    ) -> Result<T, Fault>;
+}
+
+pub(super) fn read(
+    members: &mut impl Members,
+    layout: Layout,
+    shape: [u64; 2],
+    context: &mut Context<'_>,
+) -> Result<SparseBatch<'static>, Fault> {
+    let rows = limit("rows", shape[0])?;
+    let dim = limit("dimension", shape[1])?;
+
+    let (indptr, indices, (values, class)) = if layout == Layout::Csr {
+        let (indptr, indices) = compressed(members, rows)?;
         let place = |at| (indptr.partition_point(|&start| start <= at).saturating_sub(1), indices[at]);
-        let values = values(archive, indices.len(), place, context)?;
+        let values = values(members, indices.len(), place, context)?;
         (indptr, indices, values)
     } else {
-        let (entry_rows, columns) = if format == "csc" { csc(archive, dim)? } else { coo(archive)? };
+        let (entry_rows, columns) = if layout == Layout::Csc { csc(members, dim)? } else { coo(members)? };
         let (values, class) =
-            values(archive, columns.len(), |at| (entry_rows[at] as usize, columns[at]), context)?;
+            values(members, columns.len(), |at| (entry_rows[at] as usize, columns[at]), context)?;
         let (indptr, indices, values) = by_row(rows, &entry_rows, &columns, &values)?;
         (indptr, indices, (values, class))
     };
+
     let batch = SparseBatch::from_unsorted(dim, indptr, indices, values)?;
     if class == Class::Bool && batch.values().iter().any(|&value| value > 1.0) {
         // True stored twice is still true.
@@ -37,20 +69,21 @@ pub(super) fn read(archive: &mut Archive, context: &mut Context<'_>) -> Result<S
 }
 
 fn limit(what: &'static str, got: u64) -> Result<u32, KernelError> {
-    let (limit, as_usize) = (u32::MAX as usize, usize::try_from(got).unwrap_or(usize::MAX));
+    let limit = u32::MAX as usize;
+    let as_usize = usize::try_from(got).unwrap_or(usize::MAX);
     u32::try_from(got).map_err(|_| KernelError::TooLarge { what, got: as_usize, limit })
 }
 
 /// The pointers and indices of `lines` rows or columns.
-fn compressed(archive: &mut Archive, lines: u32) -> Result<(Vec<usize>, Vec<u32>), Fault> {
-    let indptr: Vec<usize> = integers(archive, "indptr", "row pointers", Some(u64::from(lines) + 1))?;
+fn compressed(members: &mut impl Members, lines: u32) -> Result<(Vec<usize>, Vec<u32>), Fault> {
+    let indptr: Vec<usize> = integers(members, "indptr", "row pointers", Some(u64::from(lines) + 1))?;
     let count = limit("entries", indptr.last().map_or(0, |&end| end as u64))?;
-    Ok((indptr, integers(archive, "indices", "indices", Some(count.into()))?))
+    Ok((indptr, integers(members, "indices", "indices", Some(count.into()))?))
 }
 
 /// Row and column of each entry of a CSC matrix.
-fn csc(archive: &mut Archive, dim: u32) -> Result<(Vec<u32>, Vec<u32>), Fault> {
-    let (indptr, rows) = compressed(archive, dim)?;
+fn csc(members: &mut impl Members, dim: u32) -> Result<(Vec<u32>, Vec<u32>), Fault> {
+    let (indptr, rows) = compressed(members, dim)?;
     if indptr[0] != 0 || !indptr.is_sorted() {
         return Err(Fault::content(format!("the column pointers do not ascend from 0; {DAMAGED}")));
     }
@@ -63,14 +96,14 @@ fn csc(archive: &mut Archive, dim: u32) -> Result<(Vec<u32>, Vec<u32>), Fault> {
 }
 
 /// Row and column of each entry of a COO matrix, from two arrays or, in newer SciPy, from one of two rows.
-fn coo(archive: &mut Archive) -> Result<(Vec<u32>, Vec<u32>), Fault> {
-    if archive.has("coords") {
-        let mut rows: Vec<u32> = integers(archive, "coords", "indices", None)?;
+fn coo(members: &mut impl Members) -> Result<(Vec<u32>, Vec<u32>), Fault> {
+    if members.contains("coords") {
+        let mut rows: Vec<u32> = integers(members, "coords", "indices", None)?;
         let columns = rows.split_off(rows.len().div_ceil(2));
         return Ok((rows, columns));
     }
-    let rows: Vec<u32> = integers(archive, "row", "indices", None)?;
-    let columns = integers(archive, "col", "indices", Some(rows.len() as u64))?;
+    let rows: Vec<u32> = integers(members, "row", "indices", None)?;
+    let columns = integers(members, "col", "indices", Some(rows.len() as u64))?;
     Ok((rows, columns))
 }
 
@@ -91,10 +124,12 @@ fn by_row(rows: u32, entry_rows: &[u32], columns: &[u32], values: &[f32]) -> Res
         *pointer = end;
     }
     // Filling each row from its end leaves its pointer at its start.
-    let (mut indices, mut sorted) = (vec![0; end], vec![0.0; end]);
+    let mut indices = vec![0; end];
+    let mut sorted = vec![0.0; end];
     for (row, (&column, &value)) in entries().rev() {
         indptr[row] -= 1;
-        (indices[indptr[row]], sorted[indptr[row]]) = (column, value);
+        indices[indptr[row]] = column;
+        sorted[indptr[row]] = value;
     }
     Ok((indptr, indices, sorted))
 }
@@ -108,34 +143,35 @@ fn count(shape: &[u64], what: &'static str, expected: Option<u64>) -> Result<usi
     }
 }
 
-fn integers<T: TryFrom<i64>>(
-    archive: &mut Archive,
+pub(super) fn integers<T: TryFrom<i64>>(
+    members: &mut impl Members,
     name: &str,
     what: &'static str,
     expected: Option<u64>,
 ) -> Result<Vec<T>, Fault> {
-    archive.array(name, |header, reader| {
-        let element = Element::of(&header.descr)?;
+    members.read(name, |member, reader| {
+        let element = member.element;
         if !matches!(element.class, Class::Int | Class::UInt) {
             return Err(FileError::UnsupportedType {
-                got: header.descr.clone(),
+                got: member.type_name.to_owned(),
                 expected: "an integer type",
             }
             .into());
         }
-        if header.fortran_order && header.shape.len() > 1 {
+        if member.column_major && member.shape.len() > 1 {
             return Err(FileError::FortranOrder.into());
         }
         let mut list = Vec::new();
-        element.stream(reader, count(&header.shape, what, expected)?, |number| {
+        element.stream(reader, count(member.shape, what, expected)?, |number| {
             let value = match number {
                 Number::Int(value) => Some(value),
                 Number::UInt(value) => i64::try_from(value).ok(),
                 _ => None,
             };
             let Some(value) = value.and_then(|value| T::try_from(value).ok()) else {
-                let (position, got, expected) =
-                    (list.len(), number.to_string(), "an index from 0 to 2^32 - 1");
+                let position = list.len();
+                let got = number.to_string();
+                let expected = "an index from 0 to 2^32 - 1";
                 return Err(FileError::Value { what: "index", position, got, expected }.into());
             };
             memory::push(&mut list, value)
@@ -146,16 +182,19 @@ fn integers<T: TryFrom<i64>>(
 
 /// The values as f32, and their class. `place` gives the row and column of a position.
 fn values(
-    archive: &mut Archive,
+    members: &mut impl Members,
     expected: usize,
     place: impl Fn(usize) -> (usize, u32),
     context: &mut Context<'_>,
 ) -> Result<(Vec<f32>, Class), Fault> {
-    archive.array("data", |header, reader| {
-        let element = Element::of(&header.descr)?;
-        let (mut values, mut vanished, mut worst) = (Vec::new(), 0_usize, (0.0, 0));
-        element.stream(reader, count(&header.shape, "values", Some(expected as u64))?, |number| {
-            let (position, (rounded, error)) = (values.len(), number.round());
+    members.read("data", |member, reader| {
+        let element = member.element;
+        let mut values = Vec::new();
+        let mut vanished = 0_usize;
+        let mut worst = (0.0, 0);
+        element.stream(reader, count(member.shape, "values", Some(expected as u64))?, |number| {
+            let position = values.len();
+            let (rounded, error) = number.round();
             let vanishes = rounded == 0.0 && error > 0.0;
             if !number.fits((rounded, error), context.mode) || (vanishes && context.mode != Mode::Load) {
                 let (row, column) = place(position);
@@ -167,6 +206,7 @@ fn values(
             }
             memory::push(&mut values, rounded)
         })?;
+
         context.element_type = element.name();
         if worst.0 >= 1.0 {
             context.warnings.push(rounding::warning(&place(worst.1).1.to_string(), worst.0));
