@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use numpy::PyArray1;
 use pyo3::prelude::*;
 use tensor_datasets::files::{
-    Dialect, FileError, LoadError, PartOrder, ReadOptions, Rows, TextOptions, load, load_texts,
+    Dialect, FileError, IdSpelling, LoadError, PartOrder, ReadOptions, Rows, TextOptions, load, load_texts,
 };
 
 use crate::engine::abandonable;
@@ -18,8 +18,18 @@ type Contents<'py> =
     ((usize, usize), Bound<'py, PyAny>, Option<Structure<'py>>, Option<Vec<String>>, Vec<usize>, Vec<String>);
 /// Texts, ids and warnings.
 type Texts = (Vec<String>, Option<Vec<String>>, Vec<String>);
-/// The encoding, whether there are no quotes, the sheet, the delimiter, and whether parts are in alphabetical order.
-type PyDialect = (Option<String>, bool, Option<String>, Option<String>, Option<bool>);
+
+/// What a file does not say about itself, from a dictionary whose names Python has checked.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+pub(crate) struct PyDialect {
+    encoding: Option<String>,
+    quotes: bool,
+    sheet: Option<String>,
+    delimiter: Option<String>,
+    part_order: Option<String>,
+    id_spelling: Option<String>,
+}
 
 /// Reads any format that `tensor-datasets` knows.
 #[pyfunction]
@@ -80,10 +90,18 @@ pub(crate) fn read_texts(
 
 fn as_dialect(given: PyDialect) -> Dialect {
     let mut dialect = Dialect::default();
-    dialect.part_order = given
-        .4
-        .map(|is_alphabetical| if is_alphabetical { PartOrder::Alphabetical } else { PartOrder::Natural });
-    (dialect.encoding, dialect.no_quotes, dialect.sheet, dialect.delimiter, _) = given;
+    dialect.encoding = given.encoding;
+    dialect.no_quotes = !given.quotes;
+    dialect.sheet = given.sheet;
+    dialect.delimiter = given.delimiter;
+    dialect.part_order = given.part_order.map(|order| match &*order {
+        "alphabetical" => PartOrder::Alphabetical,
+        _ => PartOrder::Natural,
+    });
+    dialect.id_spelling = given.id_spelling.map(|release| match &*release {
+        "0.1.2" => IdSpelling::V0_1_2,
+        _ => IdSpelling::V0_1_3,
+    });
     dialect
 }
 
@@ -108,7 +126,11 @@ fn as_arguments(message: &str) -> String {
         "delimiter",
         "part-order",
     ];
-    flags.iter().fold(message.replace("--no-quotes", "quotes=False"), |message, flag| {
+    let message = message
+        .replace("--no-quotes", "quotes=False")
+        .replace("--id-spelling 0.1.2", "id_spelling='0.1.2'")
+        .replace("--id-spelling 0.1.3", "id_spelling='0.1.3'");
+    flags.iter().fold(message, |message, flag| {
         message.replace(&format!("--{flag}"), &format!("{}=", flag.replace('-', "_")))
     })
 }

@@ -27,6 +27,7 @@ def read(
     sheet: str | None = None,
     delimiter: str | None = None,
     part_order: str | None = None,
+    id_spelling: str | None = None,
 ) -> Any:
     """Reads the vectors or the texts of a file in any format that the command line reads.
 
@@ -44,6 +45,8 @@ def read(
         delimiter: The character between the cells of CSV. By default it is found from the content.
         part_order: ``natural`` reads ``part-2`` before ``part-10``, and ``alphabetical`` after it. The default is
             the natural order, with a warning where they differ.
+        id_spelling: ``0.1.2`` or ``0.1.3`` spells ids from Arrow and Excel as that release did. The default is the
+            latter, with a warning where they differ.
 
     Returns:
         A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,
@@ -60,9 +63,17 @@ def read(
     """
     if isinstance(columns, str):
         raise TypeError(f"columns: got {columns!r}, expected a list of names; for a column of vectors use column=")
-    orders = ("natural", "alphabetical")
-    is_alphabetical = None if part_order is None else choice("part_order", part_order, orders) == "alphabetical"
-    path, dialect = os.fspath(path), (encoding, not quotes, sheet, delimiter, is_alphabetical)
+
+    path = os.fspath(path)
+    dialect = {
+        "encoding": encoding,
+        "quotes": bool(quotes),
+        "sheet": sheet,
+        "delimiter": delimiter,
+        "part_order": None if part_order is None else choice("part_order", part_order, ("natural", "alphabetical")),
+        "id_spelling": None if id_spelling is None else choice("id_spelling", id_spelling, ("0.1.2", "0.1.3")),
+    }
+
     rows: Any
     if text is not False:
         if column is not None or columns or skip_missing or standardize:

@@ -139,6 +139,11 @@ impl Leaf {
         }
     }
 
+    /// The bytes of a cell that is a UUID.
+    pub(super) fn uuid<'a>(&'a self, root: &'a ArrayRef, row: usize) -> Option<&'a [u8]> {
+        self.value(root, row).filter(|value| value.is(extension::UUID))?.binary()
+    }
+
     /// Binary as it is, and anything else as text.
     pub(super) fn bytes(&self, root: &ArrayRef, row: usize, as_id: bool) -> Result<Vec<u8>, Fault> {
         let binary = self.value(root, row).filter(|value| !value.is(extension::UUID)).and_then(Value::binary);

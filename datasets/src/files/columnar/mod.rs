@@ -25,7 +25,8 @@ pub(super) type TakeBatch<'a> = dyn FnMut(&RecordBatch) -> Result<(), Fault> + '
 
 /// An open file whose batches can be read once.
 pub(super) trait Columnar {
-    /// Whether values and texts are spelled as [ids](ids::id) are. Imports have stored both spellings.
+    /// Whether stored values are spelled as [ids](ids::id) are. Where they are not, release 0.1.2 spelled the ids as
+    /// the values.
     const SPELLS_VALUES_AS_IDS: bool;
 
     fn schema(&self) -> SchemaRef;
@@ -88,10 +89,10 @@ pub(super) fn read<F: Columnar>(
     let mut matrix = context.take_matrix(choice.labels(columns));
     let wanted: Vec<usize> = choice.components.iter().copied().chain(choice.id).chain(choice.value).collect();
     let mut numbers = vec![Vec::new(); choice.components.len()];
-    let mut checks_spelling = !F::SPELLS_VALUES_AS_IDS;
     for_each_batch(file, &wanted, |arrays, rows| {
         let (components, others) = arrays.split_at(choice.components.len());
-        let (id, value) = (choice.id.and(others.first()), choice.value.and(others.last()));
+        let id = choice.id.and(others.first());
+        let value = choice.value.and(others.last());
         let (first, first_array) = components[0];
         for row in 0..rows {
             if columns[choice.components[0]].is_text {
@@ -110,21 +111,12 @@ pub(super) fn read<F: Columnar>(
                 numbers.iter().try_for_each(|strip| matrix.push_or_gap(strip[row % STRIP]))?;
             }
             matrix.end_row()?;
+
             if let Some((leaf, array)) = id {
-                let id = leaf.id(array, row)?.text.unwrap_or_default();
-                if checks_spelling && let Some(cell) = leaf.field(array, row)?.text.filter(|cell| *cell != id)
-                {
-                    checks_spelling = false;
-                    context.warnings.push(format!(
-                        "column `{}`: ids are spelled as from Parquet, so {cell:?} is {id:?}; release 0.1.2 took the \
-                         former, and so does a column of strings",
-                        leaf.name
-                    ));
-                }
-                context.push_id(id)?;
+                push_id::<F>(leaf, array, row, context)?;
             }
             if let Some((leaf, array)) = value {
-                context.push_value(leaf.bytes(array, row, F::SPELLS_VALUES_AS_IDS)?)?;
+                push_value::<F>(leaf, array, row, context)?;
             }
         }
         Ok(())
@@ -132,15 +124,42 @@ pub(super) fn read<F: Columnar>(
     Ok(matrix)
 }
 
+fn push_id<F: Columnar>(
+    leaf: &Leaf,
+    array: &ArrayRef,
+    row: usize,
+    context: &mut Context<'_>,
+) -> Result<(), Fault> {
+    let mut id = leaf.id(array, row)?.text.unwrap_or_default();
+    if !F::SPELLS_VALUES_AS_IDS && context.respelling.is_needed() {
+        id = context.respelling.choose(&leaf.name, id, leaf.field(array, row)?.into_earlier_id());
+    }
+    context.push_id(id)
+}
+
+fn push_value<F: Columnar>(
+    leaf: &Leaf,
+    array: &ArrayRef,
+    row: usize,
+    context: &mut Context<'_>,
+) -> Result<(), Fault> {
+    let mut value = leaf.bytes(array, row, F::SPELLS_VALUES_AS_IDS)?;
+    if !F::SPELLS_VALUES_AS_IDS
+        && let Some(uuid) = leaf.uuid(array, row)
+    {
+        value = context.respelling.choose(&leaf.name, value, uuid.to_vec());
+    }
+    context.push_value(value)
+}
+
 /// Visits the `wanted` cells of each row.
-pub(super) fn scan<F: Columnar>(
-    file: F,
+pub(super) fn scan(
+    file: impl Columnar,
     wanted: &[usize],
     purpose: Purpose,
     visit: &mut Visit<'_>,
 ) -> Result<(), Fault> {
-    let is_id =
-        |at: usize| matches!(purpose, Purpose::Texts(texts) if at >= texts || F::SPELLS_VALUES_AS_IDS);
+    let is_id = |at: usize| matches!(purpose, Purpose::Texts(texts) if at >= texts);
     let mut fields = Vec::new();
     for_each_batch(file, wanted, |arrays, rows| {
         for row in 0..rows {

@@ -55,6 +55,11 @@ impl Marker {
         Ok(Start { row, height })
     }
 
+    /// Whether this import was begun, whether or not it was finished.
+    pub(super) fn exists(&self, ledger: &Ledger) -> Result<bool, Failure> {
+        Ok(self.read(ledger, false)?.row > 0)
+    }
+
     fn parse(&self, counter: &[u8]) -> Result<usize, Failure> {
         let row = String::from_utf8_lossy(counter).parse::<usize>().ok();
         let is_counter = |row: &usize| (1..self.rows).contains(row) && row.to_string().as_bytes() == counter;

@@ -1,13 +1,15 @@
 //! `import`: writes the rows of a data file to a chain.
 //!
-//! `table` loads and checks the whole file first. `batches` turns its rows into changesets, each of which also
-//! advances the `marker` that makes the import resumable. `spread` finds their shards, and `columns` compares the
-//! file's columns with those of earlier imports.
+//! `contents` reads the whole file first, and `table` checks it. `batches` turns its rows into changesets, each of
+//! which also advances the `marker` that makes the import resumable. `spread` finds their shards. `columns` and
+//! `spelling` compare the file's columns and keys with those of earlier imports.
 
 mod batches;
 mod columns;
+mod contents;
 mod documents;
 mod marker;
+mod spelling;
 mod spread;
 mod table;
 mod texts;
@@ -28,10 +30,11 @@ use tensor_tools::progress::Progress;
 use tensor_tools::{interrupt, notice, output};
 
 use self::batches::Batches;
+use self::contents::Contents;
 use self::marker::Marker;
 use self::spread::Spread;
-use self::table::Table;
 pub(super) use self::table::VALUE_PREFIX;
+use self::table::{Table, untouched};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -139,8 +142,13 @@ impl fmt::Display for Imported {
 }
 
 pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
-    let mut table = Table::load(config, args)?;
-    let mut fingerprint = table.check(config)?;
+    let spelling = args.dialect.dialect().id_spelling.unwrap_or_default();
+    let contents = Contents::read(config, args, spelling).map_err(|failure| untouched(&failure))?;
+    contents.announce(config, args);
+    let mut table = Table::new(args, contents)?;
+    table.check(config)?;
+    table.warn_of_repeated_keys(config);
+
     let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
     if let Some(delta) = table.delta(table.rows() - 1)? {
         super::source::warn_of_delta(config, &ledger, delta.dim(), delta.nnz());
@@ -148,12 +156,16 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let mut collection = None;
     if let Some(name) = args.collection.as_deref() {
         let created = spread::open_collection(config, &ledger, &table, name, args.metric)?;
-        // An import into a collection that has been dropped since counts for nothing.
-        fingerprint ^= u128::from(created);
         collection = Some((name, created));
     }
-    let marker = Marker::new(fingerprint, table.rows(), &spread);
+
+    // An import into a collection that has been dropped since counts for nothing.
+    let created = collection.map_or(0, |(_, created)| u128::from(created));
+    let marker_of = |table: &Table<'_>| Marker::new(table.fingerprint() ^ created, table.rows(), &spread);
+    let table = spelling::settle(config, args, &ledger, table, marker_of)?;
+    let marker = marker_of(&table);
     let start = marker.read(&ledger, args.again)?;
+
     let rules = match ledger.contract() {
         // Clusters of release 0.1.0 have no contracts.
         Err(error) if error.is_old_node() => Ok(Vec::new()),
@@ -163,6 +175,7 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
         ledger.close()?;
         return Err(failure);
     }
+
     let mut imported = Imported {
         file: args.file.display().to_string(),
         rows: table.rows(),

@@ -12,16 +12,16 @@ use tensor_chain::{
     MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation,
 };
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
-use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
-use tensor_datasets::fixed_point_warnings;
+use tensor_datasets::files::{Loaded, Rows};
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
-use tensor_tools::format::{counted, grouped};
+use tensor_tools::format::counted;
 use tensor_tools::notice;
 use tensor_tools::progress::Progress;
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::contents::Contents;
 use super::documents::Metadata;
-use super::{ImportArgs, ImportKind, marker, texts};
+use super::{ImportArgs, ImportKind, marker};
 use crate::commands::documents::METRIC_PROPERTY;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -72,51 +72,45 @@ pub(super) struct Table<'a> {
     metadata: Option<Metadata>,
     /// The stored length of each document without its vector, once it is checked.
     lengths: Vec<usize>,
+    fingerprint: u128,
 }
 
 impl<'a> Table<'a> {
-    pub(super) fn load(config: &Config, args: &'a ImportArgs) -> Result<Self, Failure> {
-        let mut options = ReadOptions::default();
-        options.column.clone_from(&args.column);
-        options.columns.clone_from(&args.columns);
-        options.dialect = args.dialect.dialect();
-        if args.texts.is_none() {
-            options.id_column.clone_from(&args.key_column);
-            options.value_column.clone_from(&args.value_column);
-        }
-        let progress = Progress::spinner(&config.local(), "reading");
-        let mut loaded = load(&args.file, &options).map_err(unreadable)?;
-        drop(progress);
-        let is_value = |name: &&String| args.texts.is_none() && args.value_columns.contains(name);
-        if let Some(name) = loaded.columns.iter().find(is_value).filter(|_| args.columns.is_empty()) {
-            let message =
-                format!("the column `{name}` would also be part of the vectors: name theirs with --columns");
-            return Err(untouched(&Failure::new(Exit::Usage, message)));
-        }
-        let texts = texts::add(config, args, &mut loaded).map_err(|failure| untouched(&failure))?;
-        let metadata = args.collection.as_ref().map(|_| Metadata::read(args, &loaded, texts));
-        let metadata = metadata.transpose().map_err(|failure| untouched(&failure))?;
-
-        let (file, rows, dim) = (args.file.display(), loaded.rows.rows(), loaded.rows.dim());
-        let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
-        let shape = format!("{} x {} {}", grouped(rows as u64), grouped(dim as u64), loaded.element_type);
-        notice::info(&config.local(), format_args!("read {file}: {shape}{source}"));
-
+    pub(super) fn new(args: &'a ImportArgs, contents: Contents) -> Result<Self, Failure> {
+        let Contents { loaded, metadata, .. } = contents;
+        let file = args.file.display();
+        let dim = loaded.rows.dim();
         let supported = u32::try_from(dim).ok().filter(|&dim| dim <= MAX_EMBEDDING_DIM);
         let dim = supported.and_then(NonZeroU32::new).ok_or_else(|| {
             let message =
                 format!("{file}: the rows have {dim} components; a chain has at most {MAX_EMBEDDING_DIM}");
             Failure::new(Exit::Failed, message)
         })?;
-        let coarse = fixed_point_warnings((&loaded.rows).into(), &loaded.columns);
-        for warning in loaded.warnings.iter().chain(&coarse) {
-            notice::warning(&config.local(), format_args!("{file}: {warning}"));
-        }
+
         let prefix = args.prefix.as_deref().unwrap_or_default();
         let columns = loaded.columns.iter().filter(|_| args.series);
         let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();
         let all_indices = (0..dim.get()).collect();
-        Ok(Self { args, loaded, dim, all_indices, column_keys, metadata, lengths: Vec::new() })
+        Ok(Self {
+            args,
+            loaded,
+            dim,
+            all_indices,
+            column_keys,
+            metadata,
+            lengths: Vec::new(),
+            fingerprint: 0,
+        })
+    }
+
+    /// Identifies everything that the import writes, once the rows are [checked](Self::check).
+    pub(super) const fn fingerprint(&self) -> u128 {
+        self.fingerprint
+    }
+
+    /// Describes the first key or value that releases have spelled differently.
+    pub(super) fn respelling(&self) -> Option<&str> {
+        self.loaded.respelling.as_deref()
     }
 
     /// The metric of the collection that the file was exported from.
@@ -185,12 +179,13 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
-    /// Checks every row, and returns a fingerprint of everything that the import writes.
+    /// Checks every row, and computes the fingerprint.
     ///
     /// An unfinished import is found by its fingerprint, so later versions have to compute the same one.
-    pub(super) fn check(&mut self, config: &Config) -> Result<u128, Failure> {
+    pub(super) fn check(&mut self, config: &Config) -> Result<(), Failure> {
         let progress = Progress::new(&config.local(), "checking", self.rows());
-        let (mut hash, mut bytes) = (Xxh3Default::new(), Vec::new());
+        let mut hash = Xxh3Default::new();
+        let mut bytes = Vec::new();
         let mut add = |part: &[u8]| add_part(&mut hash, part);
         add(&[self.mode() as u8, self.args.log_returns.into(), self.loaded.values.is_some().into()]);
         add(&self.dim.get().to_le_bytes());
@@ -208,7 +203,8 @@ impl<'a> Table<'a> {
                 add(&stored);
                 self.lengths.push(stored.len());
             }
-            let (key, (indices, values)) = (self.key(row), self.stored(row));
+            let key = self.key(row);
+            let (indices, values) = self.stored(row);
             self.check_row(row, &key).map_err(|failure| untouched(&failure))?;
             add(key.as_bytes());
             add(self.value(row).unwrap_or_default());
@@ -223,8 +219,8 @@ impl<'a> Table<'a> {
         }
         drop(progress);
         self.check_overwrites().map_err(|failure| untouched(&failure))?;
-        self.warn_of_repeated_keys(config);
-        Ok(hash.digest128())
+        self.fingerprint = hash.digest128();
+        Ok(())
     }
 
     fn check_row(&self, row: usize, key: &str) -> Result<(), Failure> {
@@ -280,13 +276,13 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
-    fn warn_of_repeated_keys(&self, config: &Config) {
+    pub(super) fn warn_of_repeated_keys(&self, config: &Config) {
         let mut seen = HashSet::new();
         let ids = self.loaded.ids.iter().flatten().enumerate();
         let mut repeated = ids.filter(|&(_, id)| !seen.insert(id));
         if let Some((first, _)) = repeated.next() {
-            let (file, count) =
-                (self.args.file.display(), counted(repeated.count() as u64 + 1, "repeated key"));
+            let file = self.args.file.display();
+            let count = counted(repeated.count() as u64 + 1, "repeated key");
             notice::warning(
                 &config.local(),
                 format_args!("{file}: {count} (first: row {first}); the last row wins"),
@@ -405,7 +401,7 @@ impl<'a> Table<'a> {
         round(vector).map_err(|error| self.failure(row, error))
     }
 
-    fn key(&self, row: usize) -> String {
+    pub(super) fn key(&self, row: usize) -> String {
         let prefix = self.args.prefix.as_deref().unwrap_or_default();
         match &self.loaded.ids {
             Some(ids) => format!("{prefix}{}", ids[row]),
@@ -482,13 +478,6 @@ fn check_key(key: &str) -> Result<(), String> {
     }
 }
 
-/// The readers name the flag as the other commands spell it.
-fn unreadable(error: LoadError) -> Failure {
-    let failure = Failure::from(error);
-    let message = failure.message().unwrap_or_default().replace("--id-column", "--key-column");
-    untouched(&Failure::new(failure.exit(), message))
-}
-
-fn untouched(failure: &Failure) -> Failure {
+pub(super) fn untouched(failure: &Failure) -> Failure {
     Failure::new(failure.exit(), format!("{}; nothing was written", failure.message().unwrap_or_default()))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use tensor_datasets::Terms;
-use tensor_datasets::files::{Dialect, PartOrder, ReadOptions};
+use tensor_datasets::files::{Dialect, IdSpelling, PartOrder, ReadOptions};
 
 /// What a file does not say about itself.
 #[derive(Debug, Args)]
@@ -22,9 +22,20 @@ pub struct DialectArgs {
     /// The character between the cells of CSV, or `tab` [default: found from the content].
     #[arg(long, value_name = "CHAR")]
     delimiter: Option<String>,
+    /// Spell ids from Arrow and Excel as this release did.
+    #[arg(long, value_name = "RELEASE")]
+    id_spelling: Option<IdSpellingArg>,
     /// The order of the files of a folder or a pattern. In natural order, 2 comes before 10 [default: natural].
     #[arg(long, value_name = "ORDER")]
     part_order: Option<PartOrderArg>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum IdSpellingArg {
+    #[value(name = "0.1.2")]
+    V0_1_2,
+    #[value(name = "0.1.3")]
+    V0_1_3,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -36,8 +47,14 @@ enum PartOrderArg {
 impl DialectArgs {
     pub fn dialect(&self) -> Dialect {
         let mut dialect = Dialect::default();
-        (dialect.encoding, dialect.sheet) = (self.encoding.clone(), self.sheet.clone());
-        (dialect.no_quotes, dialect.delimiter) = (self.no_quotes, self.delimiter.clone());
+        dialect.encoding.clone_from(&self.encoding);
+        dialect.sheet.clone_from(&self.sheet);
+        dialect.no_quotes = self.no_quotes;
+        dialect.delimiter.clone_from(&self.delimiter);
+        dialect.id_spelling = self.id_spelling.map(|spelling| match spelling {
+            IdSpellingArg::V0_1_2 => IdSpelling::V0_1_2,
+            IdSpellingArg::V0_1_3 => IdSpelling::V0_1_3,
+        });
         dialect.part_order = self.part_order.map(|order| match order {
             PartOrderArg::Natural => PartOrder::Natural,
             PartOrderArg::Alphabetical => PartOrder::Alphabetical,
@@ -91,7 +108,8 @@ pub(super) struct VectorArgs {
 impl VectorArgs {
     pub(super) fn options(&self) -> ReadOptions {
         let mut options = self.columns.options();
-        (options.skip_missing, options.standardize) = (self.skip_missing, self.standardize);
+        options.skip_missing = self.skip_missing;
+        options.standardize = self.standardize;
         options
     }
 }
@@ -160,10 +178,14 @@ impl InputArgs {
     }
 }
 
-/// The kinds of sets that only `search`, `pairs` and `dedupe` read.
+/// The ways of reading rows that only `search`, `pairs` and `dedupe` have.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Input options")]
 pub(super) struct SetArgs {
+    /// Ignore signs and the punctuation in numbers: 555.12 equals 555-12.
+    #[arg(long, requires = "text")]
+    #[arg(conflicts_with_all = ["sets", "shingles", "packed", "column", "columns", "skip_missing", "standardize"])]
+    pub(super) split_numbers: bool,
     /// With --text, compare the sets of all runs of N words instead, such as 5 for near-duplicate articles.
     #[arg(long, value_name = "N", value_parser = crate::format::positive, requires = "text")]
     #[arg(conflicts_with_all = ["terms", "sets", "packed", "column", "columns", "skip_missing", "standardize"])]
@@ -209,7 +231,8 @@ impl SecondArgs {
     /// Overrides the options where the queries are the only data file.
     pub(super) fn apply(&self, options: &mut ReadOptions) {
         if self.query_column.is_some() || !self.query_columns.is_empty() {
-            (options.column, options.columns) = (self.query_column.clone(), self.query_columns.clone());
+            options.column.clone_from(&self.query_column);
+            options.columns.clone_from(&self.query_columns);
         }
         options.id_column = self.query_id_column.clone().or(options.id_column.take());
         options.dialect.encoding = self.query_encoding.clone().or(options.dialect.encoding.take());

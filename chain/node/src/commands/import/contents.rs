@@ -1,0 +1,79 @@
+//! Reads the files of an import: its vectors, with their keys, values and metadata.
+
+use tensor_chain::MAX_EMBEDDING_DIM;
+use tensor_datasets::files::{IdSpelling, LoadError, Loaded, ReadOptions, load};
+use tensor_datasets::fixed_point_warnings;
+use tensor_tools::format::grouped;
+use tensor_tools::notice;
+use tensor_tools::progress::Progress;
+
+use super::documents::Metadata;
+use super::{ImportArgs, texts};
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+
+pub(super) struct Contents {
+    pub(super) loaded: Loaded,
+    /// If the rows become documents.
+    pub(super) metadata: Option<Metadata>,
+    /// Each begins with the name of its file.
+    text_warnings: Vec<String>,
+}
+
+impl Contents {
+    pub(super) fn read(config: &Config, args: &ImportArgs, spelling: IdSpelling) -> Result<Self, Failure> {
+        let mut options = ReadOptions::default();
+        options.column.clone_from(&args.column);
+        options.columns.clone_from(&args.columns);
+        options.dialect = args.dialect.dialect();
+        options.dialect.id_spelling = Some(spelling);
+        if args.texts.is_none() {
+            options.id_column.clone_from(&args.key_column);
+            options.value_column.clone_from(&args.value_column);
+        }
+
+        let progress = Progress::spinner(&config.local(), "reading");
+        let mut loaded = load(&args.file, &options).map_err(unreadable)?;
+        drop(progress);
+
+        let is_value = |name: &&String| args.texts.is_none() && args.value_columns.contains(name);
+        if let Some(name) = loaded.columns.iter().find(is_value).filter(|_| args.columns.is_empty()) {
+            let message =
+                format!("the column `{name}` would also be part of the vectors: name theirs with --columns");
+            return Err(Failure::new(Exit::Usage, message));
+        }
+
+        let mut text_warnings = Vec::new();
+        let texts = texts::add(args, &options.dialect, &mut loaded, &mut text_warnings)?;
+        let metadata = args.collection.as_ref().map(|_| Metadata::read(args, &loaded, texts)).transpose()?;
+        Ok(Self { loaded, metadata, text_warnings })
+    }
+
+    /// Says on stderr what was read.
+    pub(super) fn announce(&self, config: &Config, args: &ImportArgs) {
+        let Loaded { rows, element_type, source, columns, warnings, .. } = &self.loaded;
+        for warning in &self.text_warnings {
+            notice::warning(&config.local(), warning);
+        }
+
+        let file = args.file.display();
+        let source = source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
+        let shape =
+            format!("{} x {} {element_type}", grouped(rows.rows() as u64), grouped(rows.dim() as u64));
+        notice::info(&config.local(), format_args!("read {file}: {shape}{source}"));
+
+        // Wider rows are refused, and their columns need not fit in memory.
+        if rows.dim() <= MAX_EMBEDDING_DIM as usize {
+            for warning in warnings.iter().chain(&fixed_point_warnings(rows.into(), columns)) {
+                notice::warning(&config.local(), format_args!("{file}: {warning}"));
+            }
+        }
+    }
+}
+
+/// The readers name the flag as the other commands spell it.
+fn unreadable(error: LoadError) -> Failure {
+    let failure = Failure::from(error);
+    let message = failure.message().unwrap_or_default().replace("--id-column", "--key-column");
+    Failure::new(failure.exit(), message)
+}
