@@ -19,6 +19,7 @@ mod memory;
 mod read;
 mod rows;
 mod search;
+mod spelling;
 
 use pyo3::prelude::*;
 
@@ -29,6 +30,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     ledger::register(module)?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<index::Index>()?;
+    module.add_class::<spelling::ColumnType>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
     module.add_function(wrap_pyfunction!(command::run_command, module)?)?;
@@ -41,14 +43,18 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans::kmeans_labels, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
     module.add_function(wrap_pyfunction!(matching::error_cells, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::number_punctuation_warning, module)?)?;
     module.add_function(wrap_pyfunction!(matching::one_to_one, module)?)?;
     module.add_function(wrap_pyfunction!(matching::shingles, module)?)?;
     module.add_function(wrap_pyfunction!(matching::text_gaps, module)?)?;
     module.add_function(wrap_pyfunction!(matching::tfidf, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::unmatched_keys, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;
     module.add_function(wrap_pyfunction!(rows::fixed_point_warnings, module)?)?;
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
+    module.add_function(wrap_pyfunction!(spelling::align, module)?)?;
+    module.add_function(wrap_pyfunction!(spelling::spell, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_bytes, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_results, module)?)?;
     Ok(())

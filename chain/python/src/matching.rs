@@ -9,9 +9,9 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::files::Gaps;
 use tensor_datasets::matching::{
-    Block, Duplicates, JoinOptions, Joiner, Links, Pair, RowMetric, RowsView, blocks, join,
+    Block, Duplicates, JoinOptions, Joiner, Links, Pair, RowMetric, RowsView, UnmatchedKeys, blocks, join,
 };
-use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows};
+use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows, text_warnings};
 use tensor_kernels::{Kernels, SparseBatch, SparseMetric, Threads};
 
 use crate::engine::Engine;
@@ -25,8 +25,8 @@ const LABEL_CHARS: usize = 300;
 
 type Array<'py, T> = Bound<'py, PyArray1<T>>;
 type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
-/// The removed rows, the rows that are kept in their place, their scores, the report, and a warning.
-type Removed<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Option<String>);
+/// The removed rows, the rows that are kept in their place, their scores, the report, and the warnings.
+type Removed<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Vec<String>);
 /// Left rows, right rows and scores.
 type Linked<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
 
@@ -38,6 +38,7 @@ pub(crate) fn tfidf<'py>(
     terms: &str,
     fold_accents: bool,
     weights: Vec<f32>,
+    split_numbers: bool,
 ) -> Result<(usize, Vec<Csr<'py>>)> {
     let terms = match terms {
         "sets" => Terms::Items,
@@ -48,6 +49,7 @@ pub(crate) fn tfidf<'py>(
     let mut options = TermOptions::new(terms);
     options.fold_accents = fold_accents;
     options.weights = weights;
+    options.whole_numbers = !split_numbers;
 
     let found =
         py.detach(|| TextRows::with_options(&lists, &options)).map_err(|error| match error.kind() {
@@ -55,6 +57,14 @@ pub(crate) fn tfidf<'py>(
             _ => too_large(error),
         })?;
     Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
+}
+
+/// A warning if `split_numbers` would make some texts of the one or two lists equal.
+#[pyfunction]
+pub(crate) fn number_punctuation_warning(py: Python<'_>, lists: Vec<Vec<PyBackedStr>>) -> Option<String> {
+    let left = lists.first()?;
+    let right = lists.get(1).map(Vec::as_slice);
+    py.detach(|| text_warnings::of_number_punctuation(left, right, "split_numbers=True"))
 }
 
 /// The number of columns, and the set of shingles of each text.
@@ -100,6 +110,19 @@ pub(crate) fn error_cells(cells: Vec<PyBackedStr>) -> Vec<usize> {
     (0..cells.len()).filter(|&at| Gaps::is_error(&cells[at])).collect()
 }
 
+/// A warning if some `right` rows have a key that no `left` row has.
+#[pyfunction]
+pub(crate) fn unmatched_keys(left: Vec<PyBackedStr>, right: Vec<PyBackedStr>) -> Result<Option<String>> {
+    let blocks = blocks(&left, &right).map_err(too_large)?;
+    let warning = |UnmatchedKeys { rows, example, first_example }| {
+        format!(
+            "rows with a value that block lacks match nothing ({rows} in all), such as {example}; block has \
+             {first_example}"
+        )
+    };
+    Ok(UnmatchedKeys::find(&blocks, &left, &right).map(warning))
+}
+
 /// Those of the pairs that link two lists one to one. A higher score is better.
 #[pyfunction]
 pub(crate) fn one_to_one<'py>(
@@ -133,7 +156,7 @@ pub(crate) struct DedupeOptions {
 }
 
 /// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. The
-/// numbers in `texts` are checked.
+/// warnings are about the cells of `text_columns`, if there are any.
 #[pyfunction]
 pub(crate) fn duplicates<'py>(
     py: Python<'py>,
@@ -142,7 +165,7 @@ pub(crate) fn duplicates<'py>(
     options: DedupeOptions,
     keys: Option<Vec<PyBackedStr>>,
     labels: Option<Vec<PyBackedStr>>,
-    texts: Option<Vec<PyBackedStr>>,
+    text_columns: Vec<Vec<PyBackedStr>>,
 ) -> Result<Removed<'py>> {
     let rows = rows.borrow()?;
     let metric: RowMetric = options.metric.parse().map_err(Error::value)?;
@@ -150,7 +173,7 @@ pub(crate) fn duplicates<'py>(
     let mut join_options = JoinOptions::new(metric, threshold);
     join_options.skip_empty_rows = true;
 
-    let (removed, kept, scores, page, warning) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+    let (removed, kept, scores, page, warnings) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let sparse = rows.is_sparse().then(|| rows.sparse()).transpose()?;
         let rows = match &sparse {
             Some(rows) => RowsView::Sparse(rows),
@@ -170,7 +193,9 @@ pub(crate) fn duplicates<'py>(
             }
         }
 
-        let warning = texts.as_deref().and_then(|texts| found.warning_of_numbers(texts));
+        let cells = |row: usize| text_columns.iter().map(|column| &*column[row]).collect();
+        let warnings = text_warnings::of_dropped_rows(found.removed(), cells);
+
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
         let scores: Vec<f64> = found.removed().map(|(row, _)| found.score(row, rows, metric)).collect();
@@ -181,9 +206,9 @@ pub(crate) fn duplicates<'py>(
             found.report("Duplicates", rows, (metric, threshold), &|row| format!("row {row}{}", text(row)))
         };
         let page = labels.as_ref().map(report).unwrap_or_default();
-        Ok(((removed, kept, scores, page, warning), joiner.frontend.info))
+        Ok(((removed, kept, scores, page, warnings), joiner.frontend.info))
     })?;
-    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warning))
+    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings))
 }
 
 struct Join<'a> {

@@ -16,7 +16,7 @@ pub(super) enum Purpose {
     Typed,
     /// Only their texts, so that the types of CSV need not be inferred.
     Untyped,
-    /// So many texts to compare, and then ids.
+    /// So many cells as they are, and then cells that are spelled as ids.
     Texts(usize),
 }
 

@@ -14,6 +14,7 @@ pub mod page;
 mod rows;
 mod search;
 mod sparse;
+mod unmatched;
 
 pub use batches::Batches;
 pub use duplicates::Duplicates;
@@ -25,3 +26,4 @@ pub use links::{Link, Links};
 pub use metric::RowMetric;
 pub use rows::{Block, RowsView, blocks};
 pub use search::{NeighborOptions, SearchStages, search};
+pub use unmatched::UnmatchedKeys;

@@ -9,6 +9,7 @@ mod bits;
 mod parquet;
 mod released;
 mod sparse;
+mod spelling;
 mod tables;
 mod text;
 mod texts;

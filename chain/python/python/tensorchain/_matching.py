@@ -13,10 +13,11 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._bits import as_bits, check_any_metric
+from ._cells import Column
 from ._engine import engine
 from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn, warn_if_packed
 from ._search import without_self
-from ._texts import Column, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
+from ._texts import aligned, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 
@@ -55,6 +56,7 @@ def match(
     terms: str = "trigrams",
     shingles: int | None = None,
     fold_accents: bool = False,
+    split_numbers: bool = False,
     block: Column = None,
     right_block: Column = None,
     threads: int | None = None,
@@ -64,6 +66,7 @@ def match(
     Args:
         left: Texts, or a table whose cells are joined row by row. A missing or empty text matches nothing. Nor does
             a row with an error such as ``#REF!``, or one without its first cell and half of its cells or more.
+            Numbers and dates are spelled as the commands spell them, such as ``10115`` and ``1990-01-02``.
         right: Texts to match them with. By default `left` is matched with itself.
         threshold: From 0.0001 to 1.
         k: Only the best `k` matches of each left text, best first. By default all pairs, in ascending order, and
@@ -77,6 +80,8 @@ def match(
             for near-duplicate articles. A shorter text is one run. Runs are hashed to 32 bits, and count as equal if
             their hashes are.
         fold_accents: Makes ``Müller`` equal to ``Muller``.
+        split_numbers: Ignores signs and the punctuation in numbers, which otherwise count. ``555.1234`` then equals
+            ``555-1234``, but ``1.5`` also equals ``5.1``.
         block: A column or table with a key for each left text. Only texts with the same key are compared.
         right_block: The keys of the right texts.
         threads: All cores by default. Results never depend on it.
@@ -102,13 +107,12 @@ def match(
     if right is not None:
         right = right if weights is None else in_order_of(column_names(left), "right", right)
         lists.append(as_texts("right", right, terms))
-    sides = text_rows(pool, lists, terms, shingles, fold_accents, weights)
+    sides = text_rows(pool, aligned(lists), terms, shingles, fold_accents, weights, split_numbers)
     if Decimal(limit) > 1:
         return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
     if block is not None:
         right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
-        named = zip(("block", "right_block"), (block, right_block), sides, strict=False)
-        sides = _in_blocks(sides, [as_keys(name, keys, rows.rows) for name, keys, rows in named])
+        sides = _in_blocks(sides, as_keys(block, right_block, sides))
     filled = [_without_empty(rows) for rows in sides]
     (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
     if k is None:
@@ -138,6 +142,7 @@ def dedupe(
     terms: str | None = None,
     shingles: int | None = None,
     fold_accents: bool = False,
+    split_numbers: bool = False,
     block: Column = None,
     labels: Column = None,
     report: str | os.PathLike[str] | None = None,
@@ -153,7 +158,7 @@ def dedupe(
         packed: As for `search`.
         chains: Keeps one row of each chain of neighbours, however far apart its ends are.
         nearest: Makes `kept` and `score` those of the nearest row that stays, instead of the first within `threshold`.
-        terms: As for `match`, and so are `weights`, `shingles`, `fold_accents` and `block`.
+        terms: As for `match`, and so are `weights`, `shingles`, `fold_accents`, `split_numbers` and `block`.
         labels: What the report shows of each row. By default its text.
         report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
 
@@ -168,6 +173,7 @@ def dedupe(
         raise ValueError("nearest: cannot be combined with chains")
 
     texts = None
+    text_columns = []
     if terms is not None or shingles is not None or holds_texts(data):
         if packed:
             raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
@@ -178,11 +184,15 @@ def dedupe(
         terms = "trigrams" if terms is None else terms
         table = as_texts("data", data, terms)
         texts = table.joined
-        [rows] = text_rows(pool, [table], terms, shingles, fold_accents, weights)
+        if terms != "sets" and shingles is None:
+            text_columns = table.columns
+        [rows] = text_rows(pool, [table], terms, shingles, fold_accents, weights, split_numbers)
     elif weights is not None:
         raise ValueError("weights: are for columns of texts, but data holds none")
     elif fold_accents:
         raise ValueError("fold_accents: got True, but data holds no texts")
+    elif split_numbers:
+        raise ValueError("split_numbers: got True, but data holds no texts")
     elif packed or metric == "hamming":
         rows, _ = as_bits("data", data, packed)
     else:
@@ -198,16 +208,15 @@ def dedupe(
         "nearest": bool(nearest),
         "unmatchable": [] if texts is None else _unmatchable_texts(rows, metric, limit),
     }
-    keys = None if block is None else as_keys("block", block, rows.rows)
-    names = texts if terms != "sets" and shingles is None else None
+    keys = None if block is None else as_keys(block, None, [rows])[0]
     if labels is not None:
         texts = as_texts("labels", labels, "words").joined
         if len(texts) != rows.rows:
             raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
     shown = None if report is None else texts or []
 
-    removed, kept, scores, page, note = _native.duplicates(pool, rows, options, keys, shown, names)
-    if note is not None:
+    removed, kept, scores, page, notes = _native.duplicates(pool, rows, options, keys, shown, text_columns)
+    for note in notes:
         warn(f"data: {note}")
     if report is not None:
         pathlib.Path(report).write_text(page, encoding="utf-8")

@@ -1,8 +1,8 @@
 //! `--block`: the sets of rows that are compared with each other.
 
 use clap::Args;
-use tensor_datasets::files::Rows;
-use tensor_datasets::matching::{Block, RowsView, blocks};
+use tensor_datasets::files::{Keys, Rows};
+use tensor_datasets::matching::{Block, RowsView, UnmatchedKeys, blocks};
 
 use super::input::Input;
 use crate::config::Config;
@@ -24,7 +24,9 @@ impl BlockArgs {
         first: &Input,
         second: Option<(&Input, &[String])>,
     ) -> Result<Vec<Block>, Failure> {
-        let (mut blocks, second) = (self.of(config, first, second)?, second.map(|(input, _)| input));
+        let mut blocks = self.of(config, first, second)?;
+        let second = second.map(|(input, _)| input);
+
         std::iter::once(first)
             .chain(second)
             .for_each(|input| input.add_warnings(config, input.text_gaps.warnings()));
@@ -44,46 +46,42 @@ impl BlockArgs {
             let whole = Block::whole(first.rows(), second.map_or(0, |(input, _)| input.rows()));
             return Ok(vec![whole.map_err(first.too_large())?]);
         }
-        let own = keys(config, first, 0, "--block", &self.block)?;
-        let others = match second {
-            Some((input, [])) => keys(config, input, 1, "--block", &self.block)?,
-            Some((input, columns)) if columns.len() == self.block.len() => {
-                keys(config, input, 1, "--query-block", columns)?
-            }
-            Some(_) => {
-                return Err(Failure::new(Exit::Usage, "--query-block needs as many columns as --block"));
-            }
-            None => Vec::new(),
+
+        let mut own = read_cells(config, first, "--block", &self.block)?;
+        let Some((second, columns)) = second else {
+            return blocks(&keys(first, 0, &own)?, &[]).map_err(first.too_large());
         };
+        let mut others = match columns {
+            [] => read_cells(config, second, "--block", &self.block)?,
+            _ if columns.len() == self.block.len() => read_cells(config, second, "--query-block", columns)?,
+            _ => return Err(Failure::new(Exit::Usage, "--query-block needs as many columns as --block")),
+        };
+        own.align_with(&mut others);
+
+        let own = keys(first, 0, &own)?;
+        let others = keys(second, 1, &others)?;
         let blocks = blocks(&own, &others).map_err(first.too_large())?;
-        let unmatched = others.len() - blocks.iter().map(|block| block.second.len()).sum::<usize>();
-        if let Some((input, _)) = second.filter(|_| unmatched > 0) {
-            let (rows, first) = (counted(unmatched as u64, "row"), first.path.display());
-            input.warn(
-                config,
-                format_args!("{rows} with a value of --block that {first} lacks, and so without a match"),
+
+        if let Some(UnmatchedKeys { rows, example, first_example }) =
+            UnmatchedKeys::find(&blocks, &own, &others)
+        {
+            let rows = counted(rows as u64, "row");
+            let first = first.path.display();
+            let warning = format!(
+                "{rows} with a value of --block that {first} lacks, and so without a match, such as {example}; \
+                 {first} has {first_example}"
             );
+            second.add_warnings(config, [warning]);
         }
         Ok(blocks)
     }
 }
 
-/// The key of each row. Spaces around a cell do not count, and a null equals an empty cell. A row with an unknown
-/// cell gets a key of its own, which `side` tells from those of the other file.
-fn keys(
-    config: &Config,
-    input: &Input,
-    side: u8,
-    flag: &str,
-    columns: &[String],
-) -> Result<Vec<String>, Failure> {
+fn read_cells(config: &Config, input: &Input, flag: &str, columns: &[String]) -> Result<Keys, Failure> {
     let no_table =
         || Failure::new(Exit::Usage, format!("{flag}: {} has no named columns", input.path.display()));
-    let cells = input.table.as_ref().ok_or_else(no_table)?.read(flag, columns)?;
-    let texts =
-        |row| cells.row(input.number(row)).iter().map(|cell| cell.as_deref().unwrap_or_default().trim());
-    let bytes: usize = (0..input.rows()).flat_map(texts).map(|text| text.len() + 48).sum();
-    input.check_memory(bytes as u64, "the blocks")?;
+    let cells = input.table.as_ref().ok_or_else(no_table)?.keys(flag, columns)?;
+
     let unknown = cells.unknown_rows();
     let warning = |first| {
         format!(
@@ -92,10 +90,20 @@ fn keys(
         )
     };
     input.add_warnings(config, unknown.first().map(warning));
+    Ok(cells)
+}
+
+/// The key of each row. A row with an unknown cell gets a key of its own, which `side` tells from those of the other
+/// file.
+fn keys(input: &Input, side: u8, cells: &Keys) -> Result<Vec<String>, Failure> {
+    let texts = |row| cells.row(input.number(row));
+    let bytes: usize = (0..input.rows()).flat_map(texts).map(|text| text.len() + 48).sum();
+    input.check_memory(bytes as u64, "the blocks")?;
+
     // No other key begins with a space.
-    let key = |row| match unknown.binary_search(&input.number(row)) {
+    let key = |row| match cells.unknown_rows().binary_search(&input.number(row)) {
         Ok(_) => format!(" {side} {row}"),
-        Err(_) => texts(row).collect::<Vec<_>>().join("\0"),
+        Err(_) => texts(row).join("\0"),
     };
     Ok((0..input.rows()).map(key).collect())
 }

@@ -8,7 +8,9 @@ use tensor_datasets::files::{
     BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, fits_in_memory,
     load_texts,
 };
-use tensor_datasets::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles};
+use tensor_datasets::{
+    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, text_warnings,
+};
 
 use super::comparison::MetricArg;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
@@ -19,7 +21,7 @@ use crate::format::{counted, grouped};
 use crate::progress::Progress;
 
 /// Extensions of files that hold arrays, not tables with named columns.
-const ARRAY_FILES: [&str; 13] = [
+const ARRAY_FILES: [&str; 14] = [
     "npy",
     "npz",
     "safetensors",
@@ -33,6 +35,7 @@ const ARRAY_FILES: [&str; 13] = [
     "f16bin",
     "hdf5",
     "h5",
+    "h5ad",
 ];
 
 /// What a command reads.
@@ -68,7 +71,12 @@ impl<'a> Loading<'a> {
     /// file.
     pub(super) fn with_sets(self, sets: &SetArgs, metric: MetricArg) -> Self {
         let unpacked = (metric == MetricArg::Hamming).then_some(BitLayout::Unpacked);
-        Self { shingles: sets.shingles, bits: sets.packed.then_some(BitLayout::Packed).or(unpacked), ..self }
+        Self {
+            whole_numbers: !sets.split_numbers,
+            shingles: sets.shingles,
+            bits: sets.packed.then_some(BitLayout::Packed).or(unpacked),
+            ..self
+        }
     }
 
     fn options(&self) -> ReadOptions {
@@ -101,7 +109,10 @@ impl<'a> Loading<'a> {
         // A numeric column of `--block` need not hold bits, and is known as such only after the first reading.
         let deferred = options.bits.take_if(|_| !self.block.is_empty());
         let mut loaded = read(config, self.first, &options)?;
-        let is_block = |name: &String| self.block.contains(name);
+        // A first column such as `# of units` may be named without its sign.
+        let is_block = |name: &String| {
+            self.block.iter().any(|block| block.trim_start_matches("# ") == name.trim_start_matches("# "))
+        };
         let includes_block = options.columns.is_empty()
             && loaded.columns.iter().any(is_block)
             && !loaded.columns.iter().all(is_block);
@@ -131,7 +142,9 @@ impl<'a> Loading<'a> {
         let mut options = self.options();
         let array_kind = |path| Some(extension(path)).filter(|kind| ARRAY_FILES.contains(&kind.as_str()));
         if array_kind(path) != array_kind(self.first) {
-            (options.column, options.columns, options.id_column) = (None, Vec::new(), None);
+            options.column = None;
+            options.columns.clear();
+            options.id_column = None;
         }
         options.scaling.clone_from(&first.scaling);
         options.dialect = second_dialect(options.dialect, path, own);
@@ -184,7 +197,10 @@ impl<'a> Loading<'a> {
         let progress = Progress::spinner(config, "reading");
         let ReadOptions { id_column, dialect, .. } = self.args.vectors.options();
         let mut options = TextOptions::default();
-        (options.column, options.id_column, options.dialect) = (column, id_column, dialect);
+        options.column = column;
+        options.id_column = id_column;
+        options.dialect = dialect;
+
         let named = |error: LoadError| match Failure::from(error) {
             // The reader knows only one flag.
             failure if terms == Terms::Items => Failure::new(
@@ -199,15 +215,22 @@ impl<'a> Loading<'a> {
         };
         let mut files = vec![(self.first, load_texts(self.first, &options).map_err(named)?)];
         if let Some((path, own)) = self.second {
-            files.push((path, self.second_texts(path, own, options)?));
+            let mut second = self.second_texts(path, own, options)?;
+            second.align_with(&mut files[0].1);
+            files.push((path, second));
         }
+
         let (rows, names, element_type) = if let Some(words) = self.shingles {
             let mut options = ShingleOptions::new(words);
-            (options.fold_accents, options.threads) = (self.args.fold_accents, config.threads);
+            options.fold_accents = self.args.fold_accents;
+            options.threads = config.threads;
             let rows: io::Result<Vec<_>> =
                 files.iter().map(|(_, found)| shingles(&found.texts, &options)).collect();
             (rows.map_err(|error| self.failure(&error))?, Vec::new(), SHINGLES)
         } else {
+            if self.whole_numbers && terms != Terms::Items {
+                warn_of_number_punctuation(&mut files);
+            }
             let found = self.weigh_terms(&files, terms)?;
             let element_type = match terms {
                 Terms::Items => "sets",
@@ -217,6 +240,7 @@ impl<'a> Loading<'a> {
             (found.rows, found.terms, element_type)
         };
         drop(progress);
+
         let input = |((path, found), rows)| Input::from_texts(config, path, found, rows, element_type);
         let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
         inputs[0].columns = names.into_iter().map(String::from).collect();
@@ -225,7 +249,8 @@ impl<'a> Loading<'a> {
 
     fn weigh_terms(&self, files: &[(&Path, Texts)], terms: Terms) -> Result<TextRows, Failure> {
         let mut options = TermOptions::new(terms);
-        (options.fold_accents, options.whole_numbers) = (self.args.fold_accents, self.whole_numbers);
+        options.fold_accents = self.args.fold_accents;
+        options.whole_numbers = self.whole_numbers;
         options.stop_words = match &self.args.stop_words {
             None => String::new(),
             Some(None) => ENGLISH_STOP_WORDS.to_owned(),
@@ -239,10 +264,8 @@ impl<'a> Loading<'a> {
         let mut cells = Vec::new();
         for (path, found) in files {
             if found.width() != options.weights.len() {
-                let (weights, columns) = (
-                    counted(options.weights.len() as u64, "weight"),
-                    counted(found.width() as u64, "text column"),
-                );
+                let weights = counted(options.weights.len() as u64, "weight");
+                let columns = counted(found.width() as u64, "text column");
                 return Err(Failure::new(
                     Exit::Usage,
                     format!("--text-weights: got {weights} for {columns} of {}", path.display()),
@@ -273,7 +296,9 @@ impl<'a> Loading<'a> {
         mut options: TextOptions,
     ) -> Result<Texts, Failure> {
         if extension(path) == "txt" && extension(self.first) != "txt" {
-            (options.column, options.id_column, options.dialect.delimiter) = (None, None, None);
+            options.column = None;
+            options.id_column = None;
+            options.dialect.delimiter = None;
         }
         options.dialect = second_dialect(options.dialect, path, own);
         options.column = own.query_text.clone().unwrap_or(options.column);
@@ -295,6 +320,13 @@ impl<'a> Loading<'a> {
             false => error.into(),
         })
     }
+}
+
+/// Adds a warning to the first file if `--split-numbers` would make some texts equal.
+fn warn_of_number_punctuation(files: &mut [(&Path, Texts)]) {
+    let [(_, first), others @ ..] = files else { return };
+    let second = others.first().map(|(_, found)| &*found.texts);
+    first.warnings.extend(text_warnings::of_number_punctuation(&first.texts, second, "--split-numbers"));
 }
 
 /// Refuses a second file whose vectors are not as long as those of the first.

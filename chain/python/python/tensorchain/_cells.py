@@ -1,0 +1,138 @@
+"""Takes the cells out of lists, arrays and data frames. The native module spells them, as it does those of files."""
+
+from __future__ import annotations
+
+import datetime as dt
+import json
+import math
+import re
+from collections.abc import Set as AbstractSet
+from decimal import Decimal
+from typing import Any, TypeAlias
+
+import numpy as np
+
+from . import _native
+from ._inputs import from_dlpack
+
+Column: TypeAlias = Any
+"""A value for each row: a list, an array, or a pandas, Polars or Arrow column. A table gives several."""
+
+_NARROW_FLOAT = re.compile(r"float(32|16|\b)", re.IGNORECASE)
+_POLARS_NANOSECONDS = re.compile(r"(Datetime|Duration)\(time_unit='ns'")
+_NANOSECONDS_PER_SECOND = 10**9
+
+
+def columns_of(name: str, data: Column) -> list[list[Any]]:
+    if hasattr(type(data), "column_names"):
+        return [_to_list(column) for column in data.columns]
+    if hasattr(type(data), "iloc") and data.ndim == 2:
+        return [_to_list(column) for _, column in data.items()]
+    if hasattr(type(data), "get_columns"):
+        return [_to_list(column) for column in data.get_columns()]
+    return [values_of(name, data)]
+
+
+def values_of(name: str, column: Column) -> list[Any]:
+    column = from_dlpack(name, column)
+    # The elements of a tensor are tensors again, which would not pass for single values.
+    if hasattr(type(column), "__dlpack__") and hasattr(column, "ndim"):
+        column = np.asanyarray(column)
+    if isinstance(column, (str, bytes, set, frozenset, dict)) or not hasattr(column, "__iter__"):
+        raise TypeError(f"{name}: got {column!r:.60}, expected a list or a column with a value for each row")
+    return _to_list(column)
+
+
+def is_missing(value: Any) -> bool:
+    if isinstance(value, (float, np.floating)):
+        return math.isnan(value)
+    if isinstance(value, (np.datetime64, np.timedelta64)):
+        return bool(np.isnat(value))
+    return value is None or type(value).__name__ in ("NAType", "NaTType")
+
+
+def spell(name: str, values: list[Any]) -> tuple[list[str], _native.ColumnType | None]:
+    """The text of each value, and the type of the column unless it holds strings."""
+    texts = [value if isinstance(value, str) else "" for value in values if isinstance(value, str) or is_missing(value)]
+    if len(texts) == len(values):
+        return texts, None
+    return _native.spell([_typed_text(name, value) for value in values])
+
+
+def spell_set(name: str, value: Any) -> Any:
+    """A collection as JSON, which the native module splits into its items. Any other value stays."""
+    if not isinstance(value, (list, tuple, AbstractSet, np.ndarray)):
+        return value
+    items, _ = spell(name, [item for item in value if isinstance(item, str) or not is_missing(item)])
+    return json.dumps(sorted(items), ensure_ascii=False)
+
+
+def _to_list(column: Column) -> list[Any]:
+    convert = getattr(column, "to_pylist", None) or getattr(column, "to_list", None)
+    if convert is None:
+        return list(column)
+
+    dtype = repr(column.dtype if hasattr(column, "dtype") else getattr(column, "type", None))
+    # Python's own times end at microseconds.
+    if _POLARS_NANOSECONDS.match(dtype):
+        return list(column.to_numpy())
+    values: list[Any] = convert()
+    return list(map(_narrowed, values)) if _NARROW_FLOAT.search(dtype) else values
+
+
+def _narrowed(value: Any) -> Any:
+    """As a Python float, the float32 0.1 would be 0.10000000149011612."""
+    if isinstance(value, list):
+        return list(map(_narrowed, value))
+    return np.float32(value) if isinstance(value, float) else value
+
+
+def _typed_text(name: str, value: Any) -> tuple[str, str]:
+    """The type of a value, and a text that has all its digits."""
+    if isinstance(value, str):
+        return "text", value
+    if is_missing(value):
+        return "missing", ""
+    if isinstance(value, (bool, np.bool_)):
+        return "boolean", str(value)
+    # NumPy's durations are integers too.
+    if isinstance(value, (dt.timedelta, np.timedelta64)):
+        return "time", _iso_duration(value)
+    if isinstance(value, (int, float, np.integer, np.floating)):
+        return "number", str(np.float32(value) if isinstance(value, np.float16) else value)
+    if isinstance(value, Decimal):
+        return "decimal", str(value)
+    if isinstance(value, (dt.date, dt.time)):
+        return "time", value.isoformat()
+    if isinstance(value, np.datetime64):
+        return "time", str(value + np.timedelta64(0, "s"))
+    if isinstance(value, (bytes, bytearray)):
+        return "text", _decoded(value)
+    if hasattr(value, "__len__"):
+        raise TypeError(f"{name}: got {value!r:.60}, expected a text; for lists of tags or ids use terms='sets'")
+    return "text", str(value)
+
+
+def _iso_duration(value: Any) -> str:
+    if isinstance(value, np.timedelta64):
+        if np.datetime_data(value.dtype)[0] == "ns":
+            return _iso_seconds(int(value.astype(np.int64)))
+        # Months and years have no fixed length.
+        if not isinstance(value.item(), dt.timedelta):
+            return str(value)
+        value = value.item()
+
+    microseconds = (value.days * 86_400 + value.seconds) * 1_000_000 + value.microseconds
+    return _iso_seconds(microseconds * 1_000 + getattr(value, "nanoseconds", 0))
+
+
+def _iso_seconds(nanoseconds: int) -> str:
+    seconds, fraction = divmod(abs(nanoseconds), _NANOSECONDS_PER_SECOND)
+    return f"PT{'-' if nanoseconds < 0 else ''}{seconds}.{fraction:09}S"
+
+
+def _decoded(value: bytes | bytearray) -> str:
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        return value.hex()

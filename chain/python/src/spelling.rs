@@ -1,0 +1,47 @@
+//! Gives the cells of data frames the spelling that the commands give those of files.
+
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedStr;
+use tensor_datasets::files::CellType;
+
+/// The type of a column. Python only passes it on, and gives `None` for a column of strings.
+#[pyclass(frozen)]
+pub(crate) struct ColumnType(CellType);
+
+/// Spells a column whose cells come as the name of their type and the text that Python prints.
+#[pyfunction]
+pub(crate) fn spell(cells: Vec<(PyBackedStr, String)>) -> (Vec<String>, ColumnType) {
+    let mut texts = Vec::with_capacity(cells.len());
+    let mut column_type = CellType::Missing;
+    for (name, mut text) in cells {
+        let cell_type = match &*name {
+            "missing" => CellType::Missing,
+            "boolean" => CellType::Boolean,
+            "number" => CellType::NUMBER,
+            "decimal" => CellType::of_decimal(&text),
+            "time" => CellType::Time,
+            _ => CellType::Text,
+        };
+        cell_type.spell(&mut text);
+        column_type = column_type.join(cell_type);
+        texts.push(text);
+    }
+    (texts, ColumnType(column_type))
+}
+
+/// Spells a column for a comparison with the `other` table's. `None` if that changes nothing.
+#[pyfunction]
+pub(crate) fn align(
+    cells: &Bound<'_, PyAny>,
+    own: Option<&ColumnType>,
+    other: Option<&ColumnType>,
+) -> PyResult<Option<Vec<String>>> {
+    let [own, other] = [own, other].map(|given| given.map_or(CellType::Text, |given| given.0));
+    if own.beside(other).is_none() {
+        return Ok(None);
+    }
+
+    let mut cells: Vec<String> = cells.extract()?;
+    cells.iter_mut().for_each(|cell| own.align(other, cell));
+    Ok(Some(cells))
+}
