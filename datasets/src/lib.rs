@@ -22,6 +22,8 @@ mod sha256;
 mod shingles;
 mod sources;
 mod stop_words;
+#[doc(hidden)]
+pub mod text_warnings;
 mod tfidf;
 mod words;
 

@@ -11,7 +11,6 @@ use super::metric::RowMetric;
 use super::page::{facts, page};
 use super::rows::{Block, RowsView};
 use crate::files::check_memory;
-use crate::numbers::have_other_numbers;
 
 /// So many rows are joined at once, however many pairs they have.
 const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
@@ -182,21 +181,6 @@ impl Duplicates {
             known if !known.is_nan() => known,
             _ => score(rows, self.kept[row] as usize, row, metric),
         }
-    }
-
-    /// A warning if duplicates have other numbers in their texts than their kept rows. In a long name, a size or a dose
-    /// weighs too little to keep two products apart.
-    #[must_use]
-    pub fn warning_of_numbers(&self, texts: &[impl AsRef<str>]) -> Option<String> {
-        let text = |row: usize| texts[row].as_ref();
-        let mut differing = self.removed().filter(|&(row, kept)| have_other_numbers(text(row), text(kept)));
-        let (row, kept) = differing.next()?;
-        let [own, other] = [row, kept].map(|row| format!("{:.60}", text(row)));
-        Some(format!(
-            "some dropped rows have other numbers than the row that is kept ({} in all, first: row {row}, {own:?} for \
-             {other:?}); if those tell rows apart, block on the columns that hold them",
-            differing.count() + 1
-        ))
     }
 
     /// An HTML page with the scores of the duplicates and examples of them. `label` describes a row.

@@ -7,6 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::matching::Duplicates;
+use tensor_datasets::text_warnings;
 use tensor_kernels::Threshold;
 
 use super::blocks::BlockArgs;
@@ -79,7 +80,8 @@ struct Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { comparison, out, .. } = self;
-        let (rows, kept) = (counted(self.rows as u64, "row"), grouped(self.kept as u64));
+        let rows = counted(self.rows as u64, "row");
+        let kept = grouped(self.kept as u64);
         write!(
             f,
             "{comparison}\nkept {kept} of {rows} in {out}, and dropped {}",
@@ -89,7 +91,8 @@ impl fmt::Display for Summary {
 }
 
 pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
-    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
+    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let threshold = args.threshold;
     metric.check(threshold)?;
     let kernels = device::open(config)?;
     let loading = Loading::new(&args.input, &args.file, &args.block.block).with_sets(&args.sets, metric);
@@ -111,8 +114,12 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
         .then(|| comparison.nearest_kept(&input, &blocks, threshold, &found))
         .transpose()?;
     let comparison = comparison.conclude();
-    if !args.input.reads_sets() && !input.has_shingles() {
-        input.add_warnings(config, input.texts().and_then(|texts| found.warning_of_numbers(texts)));
+    if let Some(texts) = &input.texts
+        && !args.input.reads_sets()
+        && !input.has_shingles()
+    {
+        let cells = |row| texts.cells_of(row).collect();
+        input.add_warnings(config, text_warnings::of_dropped_rows(found.removed(), cells));
     }
 
     let sides = [
@@ -122,6 +129,9 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     ];
     let (columns, sides) =
         if args.removed_nearest { (&COLUMNS[..], &sides[..]) } else { (&COLUMNS[..3], &sides[..2]) };
+    if let Some(removed) = &removed {
+        removed.format().check_rows(found.removed().count()).map_err(|error| removed.failure(error))?;
+    }
     let mut results = Results::new(config, removed, columns, sides, &[])?;
     results.flag = "removed";
     if let Some(report) = &report {
@@ -130,7 +140,9 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     if out.is_piped() {
         results.leave_the_pipe();
     }
-    let (rows, name) = (input.rows_in_file(), out.name());
+
+    let rows = input.rows_in_file();
+    let name = out.name();
     let written = copy::write_without(config, &input, found.removed().map(|(row, _)| row), &out);
     // A reader that closes stdout ends the command with success, so the other files must still be completed.
     let reader_gone = match written {

@@ -32,8 +32,8 @@ pub struct Input {
     pub(super) path: PathBuf,
     rows: Rows,
     ids: Option<Vec<String>>,
-    /// What the rows were made from, with `--text`.
-    texts: Option<Vec<String>>,
+    /// What the rows were made from, with `--text`. Only the texts and their cells are left in it.
+    pub(super) texts: Option<Texts>,
     /// The column of each component, if they have names; with `--text`, its term.
     pub(super) columns: Vec<String>,
     /// For each row that `--skip-missing` left out, the number of rows before it that were not.
@@ -44,6 +44,8 @@ pub struct Input {
     /// `--keep-nesting`.
     pub(super) keeps_nesting: bool,
     pub(super) arrays: Arrays,
+    /// See [`Loaded::distance`].
+    distance: Option<String>,
     pub(super) text_gaps: Gaps,
     description: Description,
     /// Warnings that came after the reading.
@@ -115,6 +117,7 @@ impl Input {
             table: None,
             keeps_nesting: false,
             arrays: Arrays::default(),
+            distance: None,
             text_gaps: Gaps::default(),
             description,
             later_warnings: Mutex::default(),
@@ -140,8 +143,8 @@ impl Input {
             warnings,
             ..Description::of(path, &rows)
         };
-        let Loaded { scaling, table, arrays, .. } = loaded;
-        Self { columns, gaps, scaling, table, arrays, ..Self::new(path, rows, ids, description) }
+        let Loaded { scaling, table, arrays, distance, .. } = loaded;
+        Self { columns, gaps, scaling, table, arrays, distance, ..Self::new(path, rows, ids, description) }
             .announce(config)
     }
 
@@ -149,16 +152,24 @@ impl Input {
     pub(super) fn from_texts(
         config: &Config,
         path: &Path,
-        found: Texts,
+        mut found: Texts,
         rows: SparseBatch<'static>,
         element_type: &str,
     ) -> Self {
-        let Texts { texts, ids, format, column, id_column, warnings, table, gaps: text_gaps, .. } = found;
-        let (rows, element_type) = (Rows::Sparse(rows), element_type.to_owned());
-        let source = column.map(|column| format!("column `{column}`"));
-        let description =
-            Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
-        Self { texts: Some(texts), table, text_gaps, ..Self::new(path, rows, ids, description) }
+        let rows = Rows::Sparse(rows);
+        let description = Description {
+            format: found.format,
+            element_type: element_type.to_owned(),
+            source: found.column.take().map(|column| format!("column `{column}`")),
+            id_column: found.id_column.take(),
+            warnings: std::mem::take(&mut found.warnings),
+            ..Description::of(path, &rows)
+        };
+
+        let ids = found.ids.take();
+        let table = found.table.take();
+        let text_gaps = std::mem::take(&mut found.gaps);
+        Self { texts: Some(found), table, text_gaps, ..Self::new(path, rows, ids, description) }
             .announce(config)
     }
 
@@ -185,6 +196,26 @@ impl Input {
     pub(super) fn add_warnings(&self, config: &Config, warnings: impl IntoIterator<Item = String>) {
         let printed = warnings.into_iter().inspect(|warning| self.warn(config, warning));
         self.later_warnings.lock().unwrap_or_else(PoisonError::into_inner).extend(printed);
+    }
+
+    /// Warns if the file was made for another metric, since its list of true neighbours then does not apply.
+    pub(super) fn warn_of_other_metric(&self, config: &Config, used: impl fmt::Display) {
+        let Some(distance) = self.distance.as_deref() else { return };
+        let intended = match distance {
+            "angular" => "cosine",
+            "euclidean" => "l2",
+            "ip" => "dot",
+            "cosine" | "l2" | "dot" | "jaccard" | "hamming" => distance,
+            _ => return,
+        };
+
+        if used.to_string() != intended {
+            let warning = format!(
+                "the rows are compared by {used}, but the file's attribute `distance` is `{distance}`, which is \
+                 --metric {intended}"
+            );
+            self.add_warnings(config, [warning]);
+        }
     }
 
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
@@ -277,7 +308,7 @@ impl Input {
     }
 
     pub(super) fn texts(&self) -> Option<&[String]> {
-        self.texts.as_deref()
+        self.texts.as_ref().map(|found| &*found.texts)
     }
 
     /// The rows, if the file is dense.

@@ -213,10 +213,14 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let (input, _) =
         Loading { terms: Terms::Words, whole_numbers: false, ..Loading::new(&args.input, &args.file, &[]) }
             .load(config)?;
+    if let Some(out) = &out {
+        out.format().check_rows(input.rows()).map_err(|error| out.failure(error))?;
+    }
+
     let has_names = input.texts().is_some();
     let metric = args.metric.unwrap_or(if has_names { KMeansMetric::Cosine } else { KMeansMetric::L2 });
-    let (columns, side) =
-        (3 + usize::from(has_names), Side { column: 0, names: ["id", "text"], input: &input });
+    let columns = 3 + usize::from(has_names);
+    let side = Side { column: 0, names: ["id", "text"], input: &input };
     let mut results = Results::new(config, out, &COLUMNS[..columns], &[side], &args.keep)?;
 
     let rows: KMeansRows<'_> = match input.view() {

@@ -1,0 +1,16 @@
+//! Warnings where the score of two texts misleads. The commands and Python share them.
+
+mod dropped;
+mod punctuation;
+mod symbols;
+
+pub use dropped::of_dropped_rows;
+pub use punctuation::of_number_punctuation;
+
+/// Characters of a text that a warning quotes.
+const QUOTED_CHARS: usize = 60;
+
+fn quoted(text: &str) -> String {
+    let start: String = text.chars().take(QUOTED_CHARS).collect();
+    format!("{start:?}")
+}
