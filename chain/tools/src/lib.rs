@@ -25,4 +25,5 @@ pub mod output;
 mod platform;
 pub mod program;
 pub mod progress;
+mod staged;
 pub mod stderr;

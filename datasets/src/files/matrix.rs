@@ -136,10 +136,10 @@ impl Matrix {
         if let Some((dir, file)) = &mut self.spill {
             let file = match file {
                 Some(file) => file,
-                None => file.insert(tempfile::tempfile_in(dir)?),
+                None => file.insert(tempfile::tempfile_in(dir).map_err(Fault::spill)?),
             };
-            file.write_all(&Vec::from_iter(self.tail.drain(..).flat_map(f32::to_ne_bytes)))?;
-            return Ok(());
+            let bytes = Vec::from_iter(self.tail.drain(..).flat_map(f32::to_ne_bytes));
+            return file.write_all(&bytes).map_err(Fault::spill);
         }
         memory::check(size_of_val(self.tail.as_slice()) as u64)?;
         let mut block = AlignedBuf::zeroed(BLOCK);

@@ -4,9 +4,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::{AtomicIoError, AtomicWriter, atomic_write};
+use tensor_chain::atomic_io::AtomicIoError;
 
 use crate::exit::Failure;
+use crate::staged::Staged;
 
 /// Where a report goes.
 #[derive(Debug)]
@@ -29,7 +30,7 @@ impl ReportFile {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => {
                 let file = linked(path)?;
-                AtomicWriter::new(&file)?.abort();
+                drop(stage(&file)?);
                 Ok(Self::Whole(file))
             }
         }
@@ -38,11 +39,30 @@ impl ReportFile {
     /// Writes the report.
     pub fn write(self, path: &Path, text: &str) -> Result<(), Failure> {
         let written = match self {
-            Self::Whole(file) => atomic_write(file, text.as_bytes()),
+            Self::Whole(file) => replace(&file, text),
             Self::Stream(mut stream) => stream.write_all(text.as_bytes()).map_err(AtomicIoError::Io),
         };
         written.map_err(|error| Failure::of_file(path, &error))
     }
+}
+
+/// Creates the temporary file, and any directories that are missing.
+fn stage(file: &Path) -> Result<Staged, AtomicIoError> {
+    if file.file_name().is_none() {
+        return Err(AtomicIoError::NoParentDir(file.to_owned()));
+    }
+
+    let target = std::path::absolute(file)?;
+    if let Some(dir) = target.parent() {
+        fs::create_dir_all(dir)?;
+    }
+    Ok(Staged::new(target)?)
+}
+
+fn replace(file: &Path, text: &str) -> Result<(), AtomicIoError> {
+    let staged = stage(file)?;
+    staged.file().write_all(text.as_bytes())?;
+    staged.commit()
 }
 
 /// What a path leads to through all links, even where nothing is there yet.

@@ -4,15 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::{AtomicIoError, sync_dir};
 use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::FileFormat;
-use tensor_kernels::files::replace;
 
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure, OutputError};
-use crate::interrupt::Temporary;
 use crate::platform::identity;
+use crate::staged::Staged;
 use crate::{home, output};
 
 /// Where a result goes.
@@ -23,22 +21,6 @@ pub struct Destination {
     format: FileFormat,
     /// `None` for stdout.
     file: Option<Staged>,
-}
-
-/// A file that is being written under a temporary name. An error or Ctrl-C removes it and leaves the target unchanged.
-struct Staged {
-    /// The absolute path without symbolic links: a link stays, and the file that it points to is replaced.
-    target: PathBuf,
-    file: File,
-    temporary: Temporary,
-}
-
-impl Staged {
-    fn commit(self) -> Result<(), AtomicIoError> {
-        self.file.sync_all().map_err(AtomicIoError::Fsync)?;
-        replace(self.temporary.path(), &self.target)?;
-        self.target.parent().map_or(Ok(()), sync_dir)
-    }
 }
 
 impl Destination {
@@ -87,16 +69,8 @@ impl Destination {
         inputs: &[&Path],
     ) -> Result<Self, Failure> {
         let target = checked_target(flag, path, inputs)?;
-        let existing = fs::metadata(&target).ok();
-        let failed = |error| Failure::of_file(path, &error);
-        let (file, temporary) = Temporary::beside(&target, |path| File::create_new(path))
-            .map_err(|error| failed(error.into()))?;
-        if let Some(existing) = existing {
-            // A private file stays private.
-            fs::set_permissions(temporary.path(), existing.permissions())
-                .map_err(|error| failed(error.into()))?;
-        }
-        Ok(Self { flag, path: path.to_owned(), format, file: Some(Staged { target, file, temporary }) })
+        let file = Staged::new(target).map_err(|error| Failure::of_file(path, &error.into()))?;
+        Ok(Self { flag, path: path.to_owned(), format, file: Some(file) })
     }
 
     pub const fn format(&self) -> FileFormat {
@@ -118,7 +92,7 @@ impl Destination {
 
     /// Refuses two outputs that are one file.
     pub(super) fn check_distinct(a: Option<&Self>, b: Option<&Self>) -> Result<(), Failure> {
-        let target = |out: &Self| out.file.as_ref().map(|file| file.target.clone());
+        let target = |out: &Self| out.file.as_ref().map(|file| file.target().to_owned());
         match a.zip(b).filter(|(a, b)| target(a) == target(b)) {
             Some((a, b)) => {
                 Err(Failure::new(Exit::Usage, format!("{} and {} name the same file", a.flag, b.flag)))
@@ -129,10 +103,9 @@ impl Destination {
 
     /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
     pub fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
-        let open = |file: &Staged| File::options().read(true).write(true).open(file.temporary.path());
         self.file
             .as_ref()
-            .map_or_else(output::file, open)
+            .map_or_else(output::file, Staged::reopen)
             .and_then(write)
             .map_err(|error| self.failure(error))
     }

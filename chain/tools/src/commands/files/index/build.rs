@@ -6,10 +6,9 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use tensor_chain::atomic_io::sync_dir;
 use tensor_datasets::files::{Origin, ReadOptions, Rows, fits_in_memory};
 use tensor_kernels::files::replace;
-use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainMethod, TrainOptions};
+use tensor_kernels::{Control, Index, IndexError, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::destination::checked_target;
 use super::super::flags::ColumnArgs;
@@ -22,6 +21,7 @@ use crate::exit::{Exit, Failure};
 use crate::format::grouped;
 use crate::interrupt::Temporary;
 use crate::progress::Progress;
+use crate::staged::sync_result_dir;
 use crate::{device, output};
 
 /// The metrics of an index.
@@ -83,9 +83,15 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     if args.method == IndexMethod::Graph && args.lists.is_some() {
         return Err(Failure::new(Exit::Usage, "--lists needs --method lists; a graph has none"));
     }
+
     let inputs: Vec<&Path> = std::iter::once(&*args.file).chain(args.queries.as_deref()).collect();
     let target = checked_target("--out", &args.out, &inputs)?;
-    let (control, failed) = (Control::new(), |error: io::Error| Failure::of_file(&args.out, &error.into()));
+
+    // Errors name the user's file, and not a temporary one.
+    let not_saved = |error| Failure::from(IndexError::Io { action: "save", path: args.out.clone(), error });
+    let failed = |error: io::Error| Failure::of_file(&args.out, &error.into());
+
+    let control = Control::new();
     let kernels = device::open(config)?.with_control(&control);
     // On the disk of the result, which has room for the rows.
     let parent = target.parent().unwrap_or(&target);
@@ -93,28 +99,19 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         Temporary::beside(&parent.join("index"), |path| fs::create_dir(path)).map_err(failed)?;
 
     let mut options = args.columns.options();
-    (options.spill, options.skip_missing) = (Some(folder.path().to_owned()), args.skip_missing);
-    let input = Input::load(config, &args.file, &options)?;
+    options.spill = Some(folder.path().to_owned());
+    options.skip_missing = args.skip_missing;
+    let loaded = read(config, &args.file, &options).map_err(|error| match error.into_spill_error() {
+        Ok(error) => not_saved(error),
+        Err(error) => error.into(),
+    })?;
+    let input = Input::from_vectors(config, &args.file, loaded);
     let queries =
         args.queries.as_deref().map(|path| read_queries(config, &input, &options, path)).transpose()?;
 
-    let mut options = TrainOptions::new(match args.metric {
-        IndexMetric::Cosine => Metric::Cosine,
-        IndexMetric::L2 => Metric::L2,
-    });
-    (options.lists, options.seed, options.max_k) =
-        (args.lists.map(NonZeroUsize::get), args.seed, args.max_k.get());
-    if args.method == IndexMethod::Graph {
-        options.method = TrainMethod::Graph;
-        let bytes = options.graph_bytes(input.rows(), input.dim()) as u64;
-        if !fits_in_memory(bytes) {
-            let size = grouped(bytes.div_ceil(1 << 20));
-            return Err(input.failure(format_args!(
-                "not enough memory for a graph ({size} MiB); --method lists needs less"
-            )));
-        }
-    }
-    let (description, mut index) = (input.describe(), index_of(input)?);
+    let options = train_options(config, args, &input)?;
+    let description = input.describe();
+    let mut index = index_of(input)?;
     let progress = Progress::of_kernel(config, "training", &control);
     match &queries {
         None => index.train(&kernels, &options)?,
@@ -125,37 +122,85 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         })?,
     }
     drop(progress);
-    let (progress, built) =
-        (Progress::of_kernel(config, "coding", &control), folder.path().join("built.index"));
-    index.save_prepared(&kernels, &built)?;
-    drop((progress, index));
 
-    // Codes are ignored beside another index, so a crash between the two leaves the old one whole.
-    let permissions = fs::metadata(&target).ok().map(|old| old.permissions());
-    let codes = (MappedIndex::codes_path(&built), MappedIndex::codes_path(&target));
-    let has_codes = args.method == IndexMethod::Lists;
-    for (from, to) in has_codes.then_some(codes).into_iter().chain([(built, target.clone())]) {
-        permissions.iter().try_for_each(|old| fs::set_permissions(&from, old.clone())).map_err(failed)?;
-        replace(&from, &to).map_err(failed)?;
-    }
-    if !has_codes && MappedIndex::codes_path(&target).is_file() {
-        // They are of the index that has been replaced, and reveal its rows.
-        fs::remove_file(MappedIndex::codes_path(&target)).map_err(failed)?;
-    }
-    sync_dir(parent).map_err(|error| Failure::of_file(&args.out, &error))?;
+    let progress = Progress::of_kernel(config, "coding", &control);
+    let built = folder.path().join("built.index");
+    index.save_prepared(&kernels, &built).map_err(|error| match error {
+        IndexError::Io { error, .. } => not_saved(error),
+        error => error.into(),
+    })?;
+    drop(progress);
+    drop(index);
+
+    install(&built, &target, args.method).map_err(failed)?;
+    sync_result_dir(parent).map_err(|error| Failure::of_file(&args.out, &error))?;
+
     let mut info = Info::of((&args.out, &target), &MappedIndex::open(&target)?, args.max_k.get().min(10))?;
     info.inputs.push(description);
     Ok(output::answer(config.output, &info)?)
 }
 
+/// Refuses a graph that would not fit in memory.
+fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> Result<TrainOptions<'static>, Failure> {
+    let metric = match args.metric {
+        IndexMetric::Cosine => Metric::Cosine,
+        IndexMetric::L2 => Metric::L2,
+    };
+    input.warn_of_other_metric(config, metric);
+
+    let mut options = TrainOptions::new(metric);
+    options.lists = args.lists.map(NonZeroUsize::get);
+    options.seed = args.seed;
+    options.max_k = args.max_k.get();
+
+    if args.method == IndexMethod::Graph {
+        options.method = TrainMethod::Graph;
+        let bytes = options.graph_bytes(input.rows(), input.dim()) as u64;
+        if !fits_in_memory(bytes) {
+            let size = grouped(bytes.div_ceil(1 << 20));
+            return Err(input.failure(format_args!(
+                "not enough memory for a graph ({size} MiB); --method lists needs less"
+            )));
+        }
+    }
+    Ok(options)
+}
+
+/// Renames a built index and its codes into place, with the permissions of the index that they replace.
+fn install(built: &Path, target: &Path, method: IndexMethod) -> io::Result<()> {
+    let old = fs::metadata(target).ok();
+    let rename = |from: &Path, to: &Path| {
+        if let Some(old) = &old {
+            fs::set_permissions(from, old.permissions())?;
+        }
+        replace(from, to)
+    };
+
+    // Codes are ignored beside another index, so a crash between the two leaves the old one whole.
+    let codes = MappedIndex::codes_path(target);
+    if method == IndexMethod::Lists {
+        rename(&MappedIndex::codes_path(built), &codes)?;
+    }
+    rename(built, target)?;
+
+    if method == IndexMethod::Graph && codes.is_file() {
+        // They are of the index that has been replaced, and reveal its rows.
+        fs::remove_file(codes)?;
+    }
+    Ok(())
+}
+
 /// Each row's id in the index is its number in the file.
 fn index_of(input: Input) -> Result<Index, Failure> {
     let ids = Vec::from_iter((0..input.rows()).map(|row| input.number(row) as u64));
-    let (id_column, mut index) = (input.describe().id_column, Index::new(input.dim())?);
+    let id_column = input.describe().id_column;
+    let mut index = Index::new(input.dim())?;
+
     // Names are looked up by number, so skipped rows get an empty one.
     let mut names = vec![""; input.ids().map_or(0, |_| input.rows_in_file())];
     ids.iter().zip(input.ids().unwrap_or_default()).for_each(|(&id, name)| names[id as usize] = name);
     let origin = Origin::encode_borrowed(&input.columns, id_column.as_deref(), &names);
+
     if input.sparse_rows().is_some() {
         return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
     }
