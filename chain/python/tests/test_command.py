@@ -79,9 +79,11 @@ def test_ctrl_c_removes_the_unfinished_output() -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limit on the address space")
-def test_it_starts_again_under_a_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_threads_share_one_arena_under_a_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("MALLOC_ARENA_MAX", raising=False)
-    monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
-    done = run(f"{DEDUPE} - --threads 2", "sh", "-c", 'ulimit -v 1000000 && exec "$@"', "-")
+    script = "import atexit, ctypes, tensorchain_tools as t; atexit.register(ctypes.CDLL(None).malloc_stats); t.main()"
+    limited = ["sh", "-c", 'ulimit -v 1000000 && exec "$@"', "-"]
+    command = [*limited, sys.executable, "-c", script, *f"{DEDUPE} - --threads 2".split()]
+    done = subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
     assert (done.returncode, done.stdout) == (0, "name\nAcme Limited\nZenith\n")
-    assert done.stderr.count("| tensorchain_tools\n") == 2
+    assert done.stderr.count("Arena ") == 1

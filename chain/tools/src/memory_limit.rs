@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::fmt::Arguments;
 use std::io::{self, Write};
 use std::sync::OnceLock;
-use std::{fs, panic};
+use std::{env, fs, panic};
 
 use tensor_datasets::files::fits_in_memory;
 use tensor_kernels::allocator;
@@ -24,34 +24,14 @@ fn is_limited(resource: &str) -> bool {
     limits.split_once(resource).is_some_and(|(_, rest)| !rest.trim_start().starts_with("unlimited"))
 }
 
-/// Under `ulimit -v`, starts the program again with one arena in glibc's allocator. Call it first.
+/// Under `ulimit -v`, limits glibc's allocator to one arena, unless the user has chosen a number. Call it first.
 ///
 /// By default each new thread reserves 64 MiB of addresses, and glibc aborts if a starting thread finds no page left.
-/// Under Python this starts the interpreter again, since glibc gives a library the arguments of its process.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub fn share_one_arena() {
-    use std::env;
-    use std::os::unix::process::CommandExt;
-    use std::process::Command;
-
-    const SETTING: &str = "MALLOC_ARENA_MAX";
-    if env::var_os(SETTING).is_none()
-        && is_limited("Max address space")
-        && let Ok(program) = env::current_exe()
-    {
-        let mut arguments = env::args_os();
-        // If this fails, the program goes on as it is.
-        let _ = Command::new(program)
-            .arg0(arguments.next().unwrap_or_default())
-            .args(arguments)
-            .env(SETTING, "1")
-            .exec();
+    if env::var_os("MALLOC_ARENA_MAX").is_none() && is_limited("Max address space") {
+        allocator::use_one_arena();
     }
 }
-
-/// Only glibc has that setting.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub fn share_one_arena() {}
 
 /// Takes effect only under such a limit, and only if the program's allocator is [`allocator::Watched`]. Call it after
 /// logging has started, which may replace the panic hook.

@@ -40,7 +40,7 @@ enum Command {
 }
 
 /// Runs a command line, which starts with the program's name. Call it once and first: it takes over Ctrl-C and the log,
-/// and may end the process or start it again.
+/// and may end the process.
 pub fn main(arguments: Vec<OsString>) -> Exit {
     memory_limit::share_one_arena();
     let matches = Program::command().mut_subcommands(rename_in_examples).get_matches_from(arguments);
