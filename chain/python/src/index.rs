@@ -227,11 +227,13 @@ impl Index {
         Ok(Self::of(kind, next_id))
     }
 
+    /// A temporary file is loaded whatever its size, unless memory is short.
     #[staticmethod]
-    fn open(py: Python<'_>, path: PathBuf, next_id: u64) -> Result<Self> {
+    fn open(py: Python<'_>, path: PathBuf, next_id: u64, is_temporary: bool) -> Result<Self> {
         py.detach(|| {
             // Mapped pages can be dropped under a memory limit. The factor leaves room for the codes.
             let dense = match path.metadata().is_ok_and(|file| fits_in_memory(file.len().saturating_mul(2))) {
+                true if is_temporary => tensor_kernels::Index::open_loaded(&path),
                 true => tensor_kernels::Index::open(&path),
                 false => tensor_kernels::Index::open_mapped(&path),
             };

@@ -2,6 +2,8 @@
 
 import pickle
 import shutil
+import sys
+import tempfile
 from pathlib import Path
 
 import numpy as np
@@ -85,3 +87,28 @@ def test_copying_over_a_large_index_is_an_error(tmp_path: Path) -> None:
     for call in (lambda: index.search(rows[0]), lambda: index.get([9_999]), lambda: pickle.dumps(index), index.train):
         with pytest.raises(OSError, match="a.index was modified while the index was open"):
             call()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's list of mapped files")
+def test_a_large_pickle_keeps_no_temporary_file_mapped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    save(tmp_path / "a.index", np.ones((2**16, 2**10), np.float32))
+
+    # This is the state of a trained index, without the time that training would take.
+    index = tc.Index.__new__(tc.Index)
+    index.__setstate__({"next_id": 0, "file": (tmp_path / "a.index").read_bytes()})
+    assert len(index) == 2**16
+    assert str(tmp_path) not in Path("/proc/self/maps").read_text()
+
+
+def test_unpickling_names_a_copy_that_it_cannot_remove(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    index = tc.Index(2)
+    index.add(TABLE)
+    index.train()
+    pickled = pickle.dumps(index)
+
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr(shutil, "rmtree", lambda *_, **__: None)
+    with pytest.warns(UserWarning, match=f"{tmp_path.name}.* could not be removed"):
+        assert len(pickle.loads(pickled)) == 2

@@ -115,7 +115,7 @@ class Index:
         been overwritten in place, as by ``cp``, calls raise OSError, and one that is running can kill the process.
         """
         index = cls.__new__(cls)
-        index._index = _native.Index.open(os.fspath(path), 0)
+        index._index = _native.Index.open(os.fspath(path), 0, is_temporary=False)
         index._columns = index._index.columns()
         if index.training and index.training.lists and _native.Index.has_outdated_codes(os.fspath(path)):
             warn(f"{path}.codes has an earlier format, so the first searches are slower; save the index to rewrite it")
@@ -336,10 +336,13 @@ class Index:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         if "file" in state:
-            # A mapping keeps the content of the deleted file.
+            # The file is loaded if memory allows, because Windows and NFS cannot delete one that is mapped.
             with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
-                (path := Path(folder, "index")).write_bytes(state["file"])
-                self._index = _native.Index.open(str(path), state["next_id"])
+                path = Path(folder, "index")
+                path.write_bytes(state["file"])
+                self._index = _native.Index.open(str(path), state["next_id"], is_temporary=True)
+            if os.path.exists(folder):
+                warn(f"the temporary copy in {folder} could not be removed; delete it when this process has ended")
         else:
             rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
             self._index = _native.Index(rows.dim, rows.is_sparse, state["next_id"])
