@@ -13,6 +13,7 @@ use super::elements::Element;
 use super::error::{DAMAGED, Fault};
 use super::npy_header::Header;
 use super::sparse::{self, Layout, Member, Members};
+use super::zip_output::write_zip;
 use super::{Arrays, Context, FileError, Rows, memory, npy};
 
 /// Deflate packs at most this many bytes into one.
@@ -187,6 +188,10 @@ impl Members for Archive {
 /// # Errors
 /// Whatever the writer refuses.
 pub fn write_npz(writer: impl Write + Seek, rows: &SparseBatch<'_>) -> Result<(), FileError> {
+    write_zip(writer, |output| write_csr(output, rows))
+}
+
+fn write_csr(writer: impl Write + Seek, rows: &SparseBatch<'_>) -> Result<(), FileError> {
     let narrow = i32::try_from(rows.dim()).is_ok() && i32::try_from(rows.nnz()).is_ok();
     let mut archive = Writer { zip: ZipWriter::new(writer), narrow };
     archive.indices("indices.npy", rows.nnz(), rows.indices().iter().map(|&index| index.into()))?;
