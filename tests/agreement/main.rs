@@ -16,6 +16,7 @@ mod graph;
 mod half;
 mod independent_set;
 mod index;
+mod index_touched;
 mod int8;
 mod kmeans;
 mod kmeans_stream;
