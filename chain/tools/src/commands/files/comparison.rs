@@ -148,6 +148,7 @@ impl<'a> Comparison<'a> {
         (corpus, queries): (&'a Input, Option<&'a Input>),
         blocks: usize,
     ) -> Self {
+        corpus.warn_of_other_metric(config, RowMetric::from(metric));
         let files = || std::iter::once(corpus).chain(queries);
         let has_no_zero =
             |file: &Input| file.dense_rows().is_some_and(|rows| rows.iter().all(|row| !row.contains(&0.0)));

@@ -73,13 +73,16 @@ fn write_arrays(
         let kept: Vec<u32> = (0..).take(input.rows()).filter(|&row| keep(row as usize)).collect();
         super::convert::write_rows(config, input.subset(&kept)?.as_ref().unwrap_or(input), out)?;
     }
+
+    // SciPy's archive has neither `vectors` nor ids.
+    let is_sparse_npz = out.format() == FileFormat::Npz && input.sparse_rows().is_some();
     let mut left_out: Vec<&str> = input.arrays.others.iter().map(String::as_str).collect();
     if out.format() == FileFormat::Npz {
         left_out = out.write(|file| input.arrays.append(&input.path, stays, file))?;
-        let renamed = input.arrays.vectors.iter().filter(|name| *name != "vectors");
+        let renamed = input.arrays.vectors.iter().filter(|name| !is_sparse_npz && *name != "vectors");
         warnings.extend(renamed.map(|name| format!("array `{name}` is written as `vectors`")));
     }
-    let has_ids = out.format() != FileFormat::Npy;
+    let has_ids = out.format() != FileFormat::Npy && !is_sparse_npz;
     warnings.extend(left_out.into_iter().map(|name| {
         match has_ids && read.id_column.as_deref() == Some(name) {
             true => format!("array `{name}` is written as the ids, which are text"),
