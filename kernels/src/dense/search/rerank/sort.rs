@@ -6,11 +6,14 @@ use crate::dense::search::shortlist::ordered;
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::exact::ScoreError;
 use crate::simd::short_sort::{SHORT, ShortSort};
+use crate::types::buckets::Buckets;
 use crate::types::{Metric, Neighbor};
 
 /// Equal rows are remembered only from runs of at most this many rows, of at least this many columns.
 const MAX_REMEMBERED_RUN: usize = 4;
 const MIN_REMEMBERED_DIM: usize = 256;
+/// The most bits of each of the two digits of a radix sort. Their counts stay in the first-level cache.
+const MAX_DIGIT_BITS: u32 = 12;
 
 /// The rows that have been scored for one query.
 #[derive(Clone, Default)]
@@ -20,13 +23,20 @@ pub(crate) struct Ranking {
     pub(crate) greatest: f32,
 }
 
+/// A score as an integer of two digits, and the position of its row.
+#[derive(Clone, Copy, Default)]
+struct RadixKey {
+    rounded: u32,
+    position: u32,
+}
+
 /// Sorts one ranking after the other.
 pub(in crate::dense) struct Sorter<'a> {
     search: &'a DenseSearch<'a>,
     /// Turns a score into a number that is less for a nearer row.
     sign: f64,
     short: ShortSort,
-    keys: Vec<i64>,
+    keys: [Vec<RadixKey>; 2],
     copy: Vec<Neighbor>,
     equal_pairs: HashSet<[u32; 2]>,
 }
@@ -38,7 +48,7 @@ impl<'a> Sorter<'a> {
             search,
             sign,
             short: ShortSort::default(),
-            keys: Vec::new(),
+            keys: Default::default(),
             copy: Vec::new(),
             equal_pairs: HashSet::new(),
         }
@@ -54,8 +64,8 @@ impl<'a> Sorter<'a> {
             _ => return query.limit,
         };
 
-        // A list that needs no pruning will be sorted anyway, and seldom gets more rows.
-        if found.len() <= (k + k / 8).max(SHORT / 2) {
+        // A short list that needs no pruning will be sorted anyway, and seldom gets more rows.
+        if found.len() <= (k + k / 8).clamp(SHORT / 2, SHORT) {
             self.sort(found);
         } else {
             found.select_nth_unstable_by_key(k - 1, |near| ordered_f64(sign * near.score));
@@ -154,29 +164,58 @@ impl<'a> Sorter<'a> {
             return;
         }
 
-        if found.len() <= SHORT {
-            // Differences from one of the scores keep more of their digits.
-            let origin = found[0].score;
-            let bits = |near: &Neighbor| ((sign * (near.score - origin)) as f32).to_bits().cast_signed();
-            self.short.sort(Some(self.search.level), found, |at, near| {
-                ordered(bits(near)) & !0xFF | i32::from(at as u8)
-            });
-        } else {
-            // The low bits of a key hold the position of its row.
-            let low_bits = found.len().next_power_of_two().cast_signed() as i64 - 1;
-            let keys = (0..).zip(&*found).map(|(at, near)| ordered_f64(sign * near.score) & !low_bits | at);
-            self.keys.clear();
-            self.keys.extend(keys);
-            self.keys.sort_unstable();
-
-            found[..].clone_into(&mut self.copy);
-            for (near, key) in found.iter_mut().zip(&self.keys) {
-                *near = self.copy[(key & low_bits) as usize];
-            }
+        if found.len() > SHORT {
+            return self.radix_sort(found);
         }
 
+        // Differences from one of the scores keep more of their digits.
+        let origin = found[0].score;
+        let bits = |near: &Neighbor| ((sign * (near.score - origin)) as f32).to_bits().cast_signed();
+        self.short.sort(Some(self.search.level), found, |at, near| {
+            ordered(bits(near)) & !0xFF | i32::from(at as u8)
+        });
         if !is_sorted(found) {
             found.sort_unstable_by_key(|near| ordered_f64(sign * near.score));
+        }
+    }
+
+    /// Divides the range of the scores evenly, into so many steps that few scores share one. Only those are compared.
+    fn radix_sort(&mut self, found: &mut [Neighbor]) {
+        let sign = self.sign;
+        let mut least = f64::INFINITY;
+        let mut greatest = f64::NEG_INFINITY;
+        for score in found.iter().map(|near| sign * near.score) {
+            least = if score < least { score } else { least };
+            greatest = if score > greatest { score } else { greatest };
+        }
+
+        let bits = found.len().ilog2().min(MAX_DIGIT_BITS);
+        let last_step = (1 << (2 * bits)) - 1;
+        let scale = f64::from(last_step) / (greatest - least);
+        let [keys, sorted] = &mut self.keys;
+        keys.clear();
+        keys.extend(found.iter().zip(0..).map(|(near, position)| {
+            let rounded = ((sign * near.score - least) * scale) as u32;
+            RadixKey { rounded: rounded.min(last_step), position }
+        }));
+
+        sorted.resize(keys.len(), RadixKey::default());
+        for shift in [0, bits] {
+            let digit = |key: &RadixKey| (key.rounded >> shift) % (1 << bits);
+            let mut buckets = Buckets::of_keys(1 << bits, keys.iter().map(digit));
+            for key in &*keys {
+                sorted[buckets.place(digit(key))] = *key;
+            }
+            std::mem::swap(keys, sorted);
+        }
+
+        found[..].clone_into(&mut self.copy);
+        let score = |key: &RadixKey| ordered_f64(sign * self.copy[key.position as usize].score);
+        for run in keys.chunk_by_mut(|a, b| a.rounded == b.rounded) {
+            run.sort_unstable_by_key(score);
+        }
+        for (near, key) in found.iter_mut().zip(&*keys) {
+            *near = self.copy[key.position as usize];
         }
     }
 }
