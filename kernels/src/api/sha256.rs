@@ -34,11 +34,7 @@ impl Sha256 {
     #[must_use]
     pub fn digests(self, prefix: &[u8], bodies: &[&[u8]]) -> Vec<[u8; 32]> {
         let mut digests = vec![[0; 32]; bodies.len()];
-        match self.level {
-            #[cfg(target_arch = "x86_64")]
-            Some(level) => simd::sha256::lanes::sha256(level, prefix, bodies, &mut digests),
-            _ => simd::sha256::reference::sha256(prefix, bodies, &mut digests),
-        }
+        simd::sha256::sha256(self.level, prefix, bodies, &mut digests);
         digests
     }
 }

@@ -75,7 +75,7 @@ impl PanelTerms {
 pub(crate) struct Coder<'a> {
     cpu: Cpu,
     frame: &'a Frame,
-    pub(super) quantizer: Quantizer,
+    quantizer: Quantizer,
 }
 
 impl<'a> Coder<'a> {

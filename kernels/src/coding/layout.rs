@@ -7,7 +7,8 @@ use super::coder::{Coder, PanelTerms, Terms};
 use super::frame::Frame;
 use super::quantizer::{SEGMENT, Segment};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::isa::{Isa, Level};
+use crate::platform::isa::Level;
+use crate::simd::integers::TOP_BITS;
 use crate::simd::tile::{BytePanels, DIM_LIMIT};
 use crate::types::{Cancellation, DenseView};
 
@@ -15,8 +16,6 @@ use crate::types::{Cancellation, DenseView};
 pub(crate) const PANEL: usize = 16;
 /// Values that one task codes, at least.
 const TASK_VALUES: usize = 1 << 16;
-/// Flipping the top bit of a byte adds 128 modulo 256.
-const TOP_BITS: i32 = 0x8080_8080_u32.cast_signed();
 
 /// Coded vectors, one after the other.
 pub(crate) struct CodedRows {
@@ -113,7 +112,7 @@ impl Panels {
     /// Whether this many vectors are multiplied with full batches of rows by tiles. Unit tests also take tiles at every
     /// level for an odd number of vectors, so that this path runs on machines without AMX.
     pub(crate) fn suit_tiles(level: Level, len: usize, dim: usize) -> bool {
-        (level.isa() == Isa::Amx || cfg!(test) && len % 2 == 1) && len > PANEL && dim < DIM_LIMIT
+        (level.has_tiles() || cfg!(test) && len % 2 == 1) && len > PANEL && dim < DIM_LIMIT
     }
 
     /// Copies the codes for the tiles, where those [suit](Self::suit_tiles).

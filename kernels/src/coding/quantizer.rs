@@ -48,7 +48,7 @@ pub(crate) struct Quantized {
 /// Rounds vectors of one dimension, on one thread. No code is −128.
 pub(crate) struct Quantizer {
     cpu: Cpu,
-    pub(super) sums_in_16_bits: bool,
+    sums_in_16_bits: bool,
     /// 127, or less if the dimension is so large that a product could overflow 32 bits.
     max_code: f32,
     values: Vec<[[f32; 8]; 8]>,
@@ -58,7 +58,7 @@ impl Quantizer {
     pub(crate) fn new(level: Level, dim: usize) -> Self {
         Self {
             cpu: Cpu::of(level),
-            sums_in_16_bits: level.lacks_vnni(),
+            sums_in_16_bits: level.sums_in_16_bits(),
             max_code: (i32::MAX as usize / dim).isqrt().min(127) as f32,
             values: vec![[[0.0; 8]; 8]; dim.div_ceil(SEGMENT)],
         }

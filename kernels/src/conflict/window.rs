@@ -20,13 +20,11 @@ use std::array::from_fn;
 use std::ops::Range;
 
 use bytemuck::cast;
-use wide::{i16x16, i32x8};
 
 use crate::exact::{cosine_magnitude_below, jaccard_at_least};
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::pool::map_tasks;
-#[cfg(target_arch = "x86_64")]
-use crate::simd::tile::madd::Madd;
+use crate::simd::{IntegerSimd, with_integers};
 use crate::types::delta_panels::{BAND, BandedDelta, DeltaPanels, LANES, Panel};
 use crate::types::{DeltaVector, Segment, Thresholds};
 
@@ -42,6 +40,8 @@ const OTHER_ROUNDINGS: usize = 16;
 const MAX_JACCARD: i32 = 10_000;
 /// New deltas in a tile. Their sums fill half the registers of AVX2.
 const TILE_DELTAS: usize = 4;
+/// The most vectors of a panel that a tile multiplies at once.
+const TILE_VECTORS: usize = 2;
 /// New deltas in a task. Their first bands stay in the nearest cache while the window passes.
 const TASK_DELTAS: usize = 128;
 
@@ -200,28 +200,11 @@ struct WindowScan<'a> {
 
 impl WindowScan<'_> {
     fn run(self, level: Option<Level>, probes: &mut [DeltaProbe]) {
-        #[cfg(target_arch = "x86_64")]
-        if let Some(level) = level {
-            return match level.avx512() {
-                Some(simd) => simd.vectorize(
-                    #[inline(always)]
-                    || self.with(simd, probes),
-                ),
-                None => level.avx2().vectorize(
-                    #[inline(always)]
-                    || self.with(level.avx2(), probes),
-                ),
-            };
-        }
-        compiled_for(
-            level,
-            #[inline(always)]
-            || self.with(PortableProducts, probes),
-        );
+        with_integers!(level, |simd| self.with(simd, probes));
     }
 
     #[inline(always)]
-    fn with(self, simd: impl BandProducts, probes: &mut [DeltaProbe]) {
+    fn with(self, simd: impl IntegerSimd, probes: &mut [DeltaProbe]) {
         if self.thresholds.structural.ten_thousandths() <= MAX_JACCARD {
             for probe in probes.iter_mut() {
                 self.by_positions(probe);
@@ -259,7 +242,7 @@ impl WindowScan<'_> {
 
     /// The cosine rules, for `R` probes and one panel.
     #[inline(always)]
-    fn by_cosine<const R: usize>(self, simd: impl BandProducts, number: usize, probes: &mut [DeltaProbe; R]) {
+    fn by_cosine<const R: usize>(self, simd: impl IntegerSimd, number: usize, probes: &mut [DeltaProbe; R]) {
         if probes.iter().all(|probe| probe.rows_in(number).is_empty()) {
             return;
         }
@@ -269,7 +252,7 @@ impl WindowScan<'_> {
         for (band, panels) in self.panels.bands.iter().enumerate() {
             let panel = &panels[number];
             let scaled: [_; R] = from_fn(|r| &probes[r].bands[band]);
-            let sums = simd.products(panel, scaled);
+            let sums = band_products(simd, panel, scaled);
 
             // The sign bit survives only if no pair of the tile can reach the threshold.
             let mut signs = [u32::MAX; LANES];
@@ -324,54 +307,32 @@ impl WindowScan<'_> {
     }
 }
 
-/// A level's product of pairs of 16 bits.
-trait BandProducts: Copy {
-    /// The dot product of each band with each lane of the panel.
-    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R];
-}
-
-#[cfg(target_arch = "x86_64")]
-impl<M: Madd> BandProducts for M {
-    #[inline(always)]
-    #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
-        use crate::simd::tile::madd::{load, store};
-        let vectors = LANES / M::LANES;
-        let mut sums = [[<M::Words as bytemuck::Zeroable>::zeroed(); 2]; R];
+/// The dot product of each band with each lane of the panel.
+#[inline(always)]
+#[expect(clippy::needless_range_loop, reason = "indices of registers")]
+fn band_products<S: IntegerSimd, const R: usize>(
+    simd: S,
+    panel: &Panel,
+    bands: [&ScaledBand; R],
+) -> [[i32; LANES]; R] {
+    let vectors = S::LINE_VECTORS.min(TILE_VECTORS);
+    let mut products = [[0; LANES]; R];
+    for part in 0..S::LINE_VECTORS / vectors {
+        let mut sums = [[simd.zero(); TILE_VECTORS]; R];
         for step in 0..BAND / 2 {
-            let words: [i32; LANES] = cast(panel.pairs[step]);
             for r in 0..R {
                 for v in 0..vectors {
-                    sums[r][v] = self.dot2(sums[r][v], load::<M>(&words, v), bands[r].pairs[step]);
+                    let lanes = simd.load(&panel.pairs[step], part * vectors + v);
+                    sums[r][v] = simd.dot2(sums[r][v], lanes, simd.splat(bands[r].pairs[step]));
                 }
             }
         }
 
-        let mut products = [[0; LANES]; R];
         for r in 0..R {
             for v in 0..vectors {
-                store::<M>(&mut products[r], v, sums[r][v]);
+                simd.store(&mut products[r], part * vectors + v, sums[r][v]);
             }
         }
-        products
     }
-}
-
-/// The 128-bit vectors of any processor.
-#[derive(Clone, Copy)]
-struct PortableProducts;
-
-impl BandProducts for PortableProducts {
-    #[inline(always)]
-    fn products<const R: usize>(self, panel: &Panel, bands: [&ScaledBand; R]) -> [[i32; LANES]; R] {
-        bands.map(|band| {
-            let mut sums = [i32x8::splat(0); 2];
-            for (&lanes, &pair) in panel.pairs.iter().zip(&band.pairs) {
-                let halves: [i16x16; 2] = cast(lanes);
-                let pair: i16x16 = cast([pair; 8]);
-                sums = [sums[0] + halves[0].dot(pair), sums[1] + halves[1].dot(pair)];
-            }
-            cast(sums)
-        })
-    }
+    products
 }

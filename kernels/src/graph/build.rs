@@ -11,7 +11,6 @@ use super::prune::{Pruner, used_edges};
 use super::walk::{GraphView, Walker};
 use super::{DEGREE, Graph, mix};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::isa::Level;
 use crate::search::Context;
 use crate::simd::byte_dots::ByteBlock;
 use crate::types::{Cancellation, KernelError, Metric};
@@ -121,7 +120,7 @@ fn distinct_codes(
 
 /// [`DEGREE`] edges for each node.
 fn link(context: Context<'_>, codes: &NodeCodes) -> Result<AlignedBuf<u32>, KernelError> {
-    let level = context.simd.map(Level::narrowed);
+    let level = context.simd;
     let cancellation = context.cancellation;
     let nodes = codes.len();
     let mut edges = allocate::<u32>(nodes * STRIDE)?;

@@ -2,10 +2,10 @@
 
 use super::coder::{Code, CodeTerms};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
+use crate::simd::IntegerSimd;
 use crate::simd::bit_count::counted_bits;
-use crate::simd::byte_dots::{ByteBlock, MAX_BYTE, NibbleBlock, biased_dots, nibble_dots};
+use crate::simd::byte_dots::{ByteBlock, NibbleBlock, byte_dots, nibble_dots};
 use crate::simd::vectors::at_most;
 use crate::types::KernelError;
 
@@ -159,7 +159,7 @@ impl<'a> CodesView<'a> {
     #[inline(always)]
     pub(super) fn estimate(
         self,
-        level: Option<Level>,
+        simd: impl IntegerSimd,
         query: Code<'_>,
         nodes: &[u32],
         limit: NodeKey,
@@ -192,11 +192,11 @@ impl<'a> CodesView<'a> {
                     terms[lane] = self.nibble_terms[own[lane] as usize];
                 }
 
-                let dots = nibble_dots(level, bytes, self.nibbles, own, upcoming);
+                let dots = nibble_dots(simd, bytes, self.nibbles, own, upcoming);
                 for ((out, [own_square, factor]), dot) in out.iter_mut().zip(terms).zip(dots) {
                     *out = square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32;
                 }
-                near |= u64::from(at_most(level, bytemuck::cast(*out), most)) << (4 * at);
+                near |= u64::from(at_most(bytemuck::cast(*out), most)) << (4 * at);
             }
 
             near &= u64::MAX >> (64 - part.len());
@@ -206,18 +206,18 @@ impl<'a> CodesView<'a> {
 
     /// The squared distances of four nodes by their bytes.
     #[inline(always)]
-    pub(super) fn distances(self, level: Option<Level>, query: Code<'_>, nodes: [u32; 4]) -> [f32; 4] {
-        let rows = [
-            self.bytes_of(nodes[0]),
-            self.bytes_of(nodes[1]),
-            self.bytes_of(nodes[2]),
-            self.bytes_of(nodes[3]),
-        ];
+    pub(super) fn distances(self, simd: impl IntegerSimd, query: Code<'_>, nodes: [u32; 4]) -> [f32; 4] {
+        let mut rows: [&[ByteBlock]; 4] = [&[]; 4];
+        let mut sums = [0; 4];
+        for lane in 0..4 {
+            rows[lane] = self.bytes_of(nodes[lane]);
+            sums[lane] = self.terms[nodes[lane] as usize].sum;
+        }
+
         let mut distances = [0.0; 4];
-        let dots = biased_dots(level, query.bytes, rows);
+        let dots = byte_dots(simd, query.bytes, rows, sums);
         for ((distance, node), dot) in distances.iter_mut().zip(nodes).zip(dots) {
-            let CodeTerms { step, square, sum } = self.terms[node as usize];
-            let dot = dot - i32::from(MAX_BYTE) * sum;
+            let CodeTerms { step, square, .. } = self.terms[node as usize];
             *distance = query.terms.square + square - 2.0 * query.terms.step * step * dot as f32;
         }
         distances
@@ -225,7 +225,7 @@ impl<'a> CodesView<'a> {
 
     /// Gives the keys the distances of their nodes by bytes.
     #[inline(always)]
-    pub(super) fn measure(self, level: Option<Level>, query: Code<'_>, keys: &mut [NodeKey]) {
+    pub(super) fn measure(self, simd: impl IntegerSimd, query: Code<'_>, keys: &mut [NodeKey]) {
         let mut requested = 0;
         for first in (0..keys.len()).step_by(4) {
             for key in keys.iter().take(first + BYTE_CODES_AHEAD).skip(requested) {
@@ -237,7 +237,7 @@ impl<'a> CodesView<'a> {
             requested = first + BYTE_CODES_AHEAD;
 
             let [a, b, c, d] = four(keys, first);
-            let distances = self.distances(level, query, [a.node(), b.node(), c.node(), d.node()]);
+            let distances = self.distances(simd, query, [a.node(), b.node(), c.node(), d.node()]);
             for (key, distance) in keys[first..].iter_mut().zip(distances) {
                 *key = NodeKey::new(distance, key.node());
             }

@@ -2,7 +2,8 @@
 
 use super::DEGREE;
 use super::codes::{CodesView, NodeKey, four};
-use crate::platform::isa::{Level, compiled_for};
+use crate::platform::isa::Level;
+use crate::simd::with_narrow_integers;
 
 /// An edge is dropped if another one ends nearer to its end, by this factor in squared distances.
 const SLACK: f32 = 1.2;
@@ -49,39 +50,35 @@ impl<'a> Pruner<'a> {
         rivals.clear();
         rivals.resize(candidates.len(), Rival { distance: f32::INFINITY, compared: 0 });
 
-        compiled_for(
-            level,
-            #[inline(always)]
-            || {
-                codes.measure(level, codes.get(node), candidates);
-                candidates.sort_unstable();
+        with_narrow_integers!(level, |simd| {
+            codes.measure(simd, codes.get(node), candidates);
+            candidates.sort_unstable();
 
-                // The first pass has no slack, or else near copies would take all edges.
-                for slack in [1.0, SLACK] {
-                    for (candidate, rival) in candidates.iter().zip(&mut *rivals) {
-                        let limit = candidate.distance() / slack;
-                        let code = codes.get(candidate.node());
-                        while rival.compared < len && rival.distance > limit {
-                            let chosen = four(&edges[..len], rival.compared);
-                            for distance in codes.distances(level, code, chosen) {
-                                rival.distance =
-                                    if distance < rival.distance { distance } else { rival.distance };
-                            }
-                            rival.compared = len.min(rival.compared + 4);
+            // The first pass has no slack, or else near copies would take all edges.
+            for slack in [1.0, SLACK] {
+                for (candidate, rival) in candidates.iter().zip(&mut *rivals) {
+                    let limit = candidate.distance() / slack;
+                    let code = codes.get(candidate.node());
+                    while rival.compared < len && rival.distance > limit {
+                        let chosen = four(&edges[..len], rival.compared);
+                        for distance in codes.distances(simd, code, chosen) {
+                            rival.distance =
+                                if distance < rival.distance { distance } else { rival.distance };
                         }
+                        rival.compared = len.min(rival.compared + 4);
+                    }
 
-                        if rival.distance > limit {
-                            edges[len] = candidate.node();
-                            rival.distance = 0.0;
-                            len += 1;
-                            if len == DEGREE {
-                                return;
-                            }
+                    if rival.distance > limit {
+                        edges[len] = candidate.node();
+                        rival.distance = 0.0;
+                        len += 1;
+                        if len == DEGREE {
+                            return;
                         }
                     }
                 }
-            },
-        );
+            }
+        });
         edges[len..].fill(node);
     }
 }

@@ -6,6 +6,7 @@ use super::Graph;
 use super::codes::NodeKey;
 use super::search::{Margins, Searcher, kth_distances, measure_by_bytes};
 use crate::search::Context;
+use crate::simd::with_narrow_integers;
 use crate::types::KernelError;
 
 /// One more node in the beam takes about as long as this many rows of an exact search in a batch. It chooses between
@@ -112,7 +113,9 @@ impl Searcher<'_> {
             .filter_map(|rank| graph.node_of_id(answer.neighbours[rank]).map(|node| (rank, node)))
             .unzip();
         let mut estimated = Vec::new();
-        view.codes.estimate(None, query, &nodes, NodeKey::LAST, &mut estimated);
+        with_narrow_integers!(view.level, |simd| {
+            view.codes.estimate(simd, query, &nodes, NodeKey::LAST, &mut estimated);
+        });
         let mut measured = estimated.clone();
         measure_by_bytes(view, query, &mut measured);
 

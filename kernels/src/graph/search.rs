@@ -6,8 +6,9 @@ use super::coder::{Code, CodeBuffer};
 use super::codes::NodeKey;
 use super::walk::{GraphView, Walker};
 use super::{DEGREE, Graph};
-use crate::platform::isa::{Level, compiled_for};
+use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
+use crate::simd::with_narrow_integers;
 
 /// Walkers that are kept for later searches.
 const MAX_IDLE: usize = 64;
@@ -121,11 +122,7 @@ impl Searcher<'_> {
 
 /// Replaces the distances of the keys by those of their int8 codes.
 pub(super) fn measure_by_bytes(view: GraphView<'_>, query: Code<'_>, keys: &mut [NodeKey]) {
-    compiled_for(
-        view.level,
-        #[inline(always)]
-        || view.codes.measure(view.level, query, keys),
-    );
+    with_narrow_integers!(view.level, |simd| view.codes.measure(simd, query, keys));
 }
 
 /// The distance of the first, the second and every further row of sorted nodes.

@@ -2,8 +2,9 @@
 
 use super::coder::Code;
 use super::codes::{CodesView, NodeKey};
-use crate::platform::isa::{Level, compiled_for};
+use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
+use crate::simd::{IntegerSimd, with_narrow_integers};
 
 /// Nodes whose edges are followed together, so that the waits for their neighbours overlap.
 const EXPANDED_AT_ONCE: usize = 4;
@@ -47,32 +48,28 @@ impl Walker {
         width: usize,
         hidden: &[u32],
     ) -> usize {
-        compiled_for(
-            view.level,
-            #[inline(always)]
-            || {
-                let mut len = self.start(view, query, hidden);
-                let mut next = 0;
-                loop {
-                    next = self.admit(width, next);
-                    let before = len;
-                    let expanded_before = self.expanded.len();
-                    next = self.choose(view, next);
-                    if self.expanded.len() == expanded_before {
-                        break;
-                    }
-
-                    for at in expanded_before..self.expanded.len() {
-                        len = self.expand(view, self.expanded[at], len);
-                    }
-                    let limit = self.beam.get(width - 1).copied().unwrap_or(NodeKey::LAST);
-                    view.codes.estimate(view.level, query, &self.visited[before..len], limit, &mut self.keys);
+        with_narrow_integers!(view.level, |simd| {
+            let mut len = self.start(simd, view, query, hidden);
+            let mut next = 0;
+            loop {
+                next = self.admit(width, next);
+                let before = len;
+                let expanded_before = self.expanded.len();
+                next = self.choose(view, next);
+                if self.expanded.len() == expanded_before {
+                    break;
                 }
 
-                self.clear_seen(len);
-                len
-            },
-        )
+                for at in expanded_before..self.expanded.len() {
+                    len = self.expand(view, self.expanded[at], len);
+                }
+                let limit = self.beam.get(width - 1).copied().unwrap_or(NodeKey::LAST);
+                view.codes.estimate(simd, query, &self.visited[before..len], limit, &mut self.keys);
+            }
+
+            self.clear_seen(len);
+            len
+        })
     }
 
     /// Clears the bits of the `len` visited nodes: all words at once, unless few of them are in use.
@@ -91,7 +88,13 @@ impl Walker {
     /// Puts the keys of the starting nodes in `keys`, and returns how many count as visited. The first nodes are the
     /// entries: they are a random sample, and lie side by side.
     #[inline(always)]
-    fn start(&mut self, view: GraphView<'_>, query: Code<'_>, hidden: &[u32]) -> usize {
+    fn start(
+        &mut self,
+        simd: impl IntegerSimd,
+        view: GraphView<'_>,
+        query: Code<'_>,
+        hidden: &[u32],
+    ) -> usize {
         let nodes = view.edges.len() / view.stride;
         let entries = (nodes.isqrt() / 2).max(MIN_ENTRIES).min(nodes);
         self.beam.clear();
@@ -102,7 +105,7 @@ impl Walker {
         for (entry, node) in (0..).zip(&mut self.visited[..entries]) {
             *node = entry;
         }
-        view.codes.estimate(view.level, query, &self.visited[..entries], NodeKey::LAST, &mut self.keys);
+        view.codes.estimate(simd, query, &self.visited[..entries], NodeKey::LAST, &mut self.keys);
 
         let mut starts = [NodeKey::LAST; STARTS];
         for &key in self.keys.iter().filter(|key| hidden.is_empty() || !hidden.contains(&key.node())) {

@@ -163,17 +163,16 @@ impl<'a> GraphSearch<'a> {
         };
 
         context.cancellation.begin(count as u64);
-        let walked =
-            context.on_threads(costs::walking(count, options.first_beam, queries.dim()), |threads| {
-                if threads == 1 {
-                    return task(0..count);
-                }
-                let ranges =
-                    (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
-                map_tasks(threads, ranges, task)
-                    .into_iter()
-                    .fold(WalkResults::default(), WalkResults::followed_by)
-            });
+        let time = costs::walking(context.level, count, options.first_beam, queries.dim());
+        let walked = context.on_threads(time, |threads| {
+            if threads == 1 {
+                return task(0..count);
+            }
+            let ranges = (0..count).step_by(TASK_QUERIES).map(|first| first..count.min(first + TASK_QUERIES));
+            map_tasks(threads, ranges, task)
+                .into_iter()
+                .fold(WalkResults::default(), WalkResults::followed_by)
+        });
         context.cancellation.finish()?;
         Ok(walked)
     }

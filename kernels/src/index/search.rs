@@ -106,7 +106,8 @@ impl Index {
             },
         };
 
-        let walking = walk.map_or(0.0, |(_, beam)| costs::walking(vectors, beam, self.dim()));
+        let walking =
+            walk.map_or(0.0, |(_, beam)| costs::walking(kernels.level(), vectors, beam, self.dim()));
         Duration::from_nanos((walking + self.segments.list.iter().map(time).sum::<f64>()) as u64)
     }
 

@@ -24,7 +24,7 @@ pub enum CpuLevel {
     Neon,
     /// `Neon` and `sdot`: Apple M1, Graviton 2, Cortex-A76.
     NeonDot,
-    /// `Neon` and `usdot`: Apple M2, Graviton 3 and later.
+    /// `NeonDot` and `usdot`: Apple M2, Graviton 3 and later.
     NeonI8mm,
     /// x86-64-v3: AVX2 and FMA.
     Avx2,
@@ -91,6 +91,15 @@ impl CpuLevel {
             Self::Avx512 | Self::CascadeLake => Isa::Avx512,
             Self::Avx512Vnni => Isa::Avx512Vnni,
             Self::Amx => Isa::Amx,
+        }
+    }
+
+    /// The 32-bit lanes of the widest vectors.
+    pub(crate) const fn lanes(self) -> usize {
+        match self.isa() {
+            Isa::Scalar | Isa::Neon => 4,
+            Isa::Avx2 => 8,
+            Isa::Avx512 | Isa::Avx512Vnni | Isa::Amx => 16,
         }
     }
 

@@ -83,15 +83,15 @@ pub(crate) enum Level {
     #[cfg(target_arch = "x86_64")]
     CascadeLake(pulp::x86::V4, Vnni),
     #[cfg(target_arch = "x86_64")]
-    Avx512Vnni(pulp::x86::V4, IceLake),
+    Avx512Vnni(pulp::x86::V4, Vnni, IceLake),
     #[cfg(target_arch = "x86_64")]
-    Amx(pulp::x86::V4, Amx),
+    Amx(pulp::x86::V4, Vnni, IceLake, Amx),
     #[cfg(target_arch = "aarch64")]
     Neon(pulp::aarch64::Neon),
     #[cfg(target_arch = "aarch64")]
     NeonDot(pulp::aarch64::Neon, Dot),
     #[cfg(target_arch = "aarch64")]
-    NeonI8mm(pulp::aarch64::Neon, I8mm),
+    NeonI8mm(pulp::aarch64::Neon, Dot, I8mm),
 }
 
 impl Level {
@@ -112,15 +112,17 @@ impl Level {
             #[cfg(target_arch = "x86_64")]
             CpuLevel::CascadeLake => Self::CascadeLake(V4::try_new()?, Vnni::try_new()?),
             #[cfg(target_arch = "x86_64")]
-            CpuLevel::Avx512Vnni => Self::Avx512Vnni(V4::try_new()?, IceLake::try_new()?),
+            CpuLevel::Avx512Vnni => Self::Avx512Vnni(V4::try_new()?, Vnni::try_new()?, IceLake::try_new()?),
             #[cfg(target_arch = "x86_64")]
-            CpuLevel::Amx => Self::Amx(V4::try_new()?, Amx::try_new()?),
+            CpuLevel::Amx => {
+                Self::Amx(V4::try_new()?, Vnni::try_new()?, IceLake::try_new()?, Amx::try_new()?)
+            }
             #[cfg(target_arch = "aarch64")]
             CpuLevel::Neon => Self::Neon(Neon::try_new()?),
             #[cfg(target_arch = "aarch64")]
             CpuLevel::NeonDot => Self::NeonDot(Neon::try_new()?, Dot::try_new()?),
             #[cfg(target_arch = "aarch64")]
-            CpuLevel::NeonI8mm => Self::NeonI8mm(Neon::try_new()?, I8mm::try_new()?),
+            CpuLevel::NeonI8mm => Self::NeonI8mm(Neon::try_new()?, Dot::try_new()?, I8mm::try_new()?),
             _ => return None,
         })
     }
@@ -160,10 +162,19 @@ impl Level {
         self.cpu_level().isa()
     }
 
-    /// Whether bytes are multiplied by x86-64's instructions from before VNNI, which are faster for codes of seven
-    /// bits.
-    pub(crate) const fn lacks_vnni(self) -> bool {
+    /// Whether products of bytes are summed in 16 bits, as on x86-64 before VNNI. Smaller codes are then faster.
+    pub(crate) const fn sums_in_16_bits(self) -> bool {
         matches!(self.cpu_level(), CpuLevel::Avx2 | CpuLevel::Avx512)
+    }
+
+    /// Whether there are registers that multiply whole matrices of bytes.
+    pub(crate) const fn has_tiles(self) -> bool {
+        matches!(self.cpu_level(), CpuLevel::Amx)
+    }
+
+    /// The 32-bit lanes of the widest vectors.
+    pub(crate) const fn lanes(self) -> usize {
+        self.cpu_level().lanes()
     }
 
     /// The proof value of AVX2, which every level has.
@@ -174,8 +185,8 @@ impl Level {
             Self::Avx2(token) | Self::AvxVnni(token, _) => token,
             Self::Avx512(token)
             | Self::CascadeLake(token, _)
-            | Self::Avx512Vnni(token, _)
-            | Self::Amx(token, _) => *token,
+            | Self::Avx512Vnni(token, ..)
+            | Self::Amx(token, ..) => *token,
         }
     }
 
@@ -196,8 +207,8 @@ impl Level {
             Self::Avx2(_) | Self::AvxVnni(..) => None,
             Self::Avx512(token)
             | Self::CascadeLake(token, _)
-            | Self::Avx512Vnni(token, _)
-            | Self::Amx(token, _) => Some(token),
+            | Self::Avx512Vnni(token, ..)
+            | Self::Amx(token, ..) => Some(token),
         }
     }
 
@@ -210,10 +221,10 @@ impl Level {
             #[cfg(target_arch = "x86_64")]
             Self::Avx512(token)
             | Self::CascadeLake(token, _)
-            | Self::Avx512Vnni(token, _)
-            | Self::Amx(token, _) => pulp::Simd::vectorize(token, op),
+            | Self::Avx512Vnni(token, ..)
+            | Self::Amx(token, ..) => pulp::Simd::vectorize(token, op),
             #[cfg(target_arch = "aarch64")]
-            Self::Neon(token) | Self::NeonDot(token, _) | Self::NeonI8mm(token, _) => {
+            Self::Neon(token) | Self::NeonDot(token, _) | Self::NeonI8mm(token, ..) => {
                 pulp::Simd::vectorize(token, op)
             }
         }

@@ -2,15 +2,25 @@
 
 /// Asks for the line `ahead` bytes behind `at`, while there is something else to do than to wait for it.
 #[inline(always)]
-#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the prefetch is an intrinsic on a pointer"))]
-#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
+#[cfg_attr(
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    expect(unsafe_code, reason = "a prefetch is an intrinsic on a pointer, or assembly")
+)]
 pub(crate) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
+    let line = std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead);
+
     #[cfg(target_arch = "x86_64")]
-    {
+    // SAFETY: a prefetch reads nothing and faults nowhere, whatever the address.
+    unsafe {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        let line = std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead);
-        // SAFETY: a prefetch reads nothing and faults nowhere, whatever the address.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(line) };
+        _mm_prefetch::<_MM_HINT_T0>(line);
+    }
+
+    // Callers step by 64 bytes. Apple's lines have 128, so there every second request finds its line on the way.
+    #[cfg(target_arch = "aarch64")]
+    // SAFETY: as above.
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) line.addr(), options(nomem, nostack, preserves_flags));
     }
 }
 

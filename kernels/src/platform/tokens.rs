@@ -24,15 +24,6 @@ pulp::simd_type! {
     }
 }
 
-impl IceLake {
-    /// The part that multiplies bytes.
-    #[inline(always)]
-    pub(crate) fn vnni(self) -> Vnni {
-        let Self { avx512f, avx512bw, avx512vl, avx512vnni, .. } = self;
-        Vnni { avx512f, avx512bw, avx512vl, avx512vnni }
-    }
-}
-
 /// Proof of AVX2 and AVX-VNNI, for which pulp has no token.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AvxVnni(());
@@ -44,22 +35,15 @@ impl AvxVnni {
     }
 }
 
-/// Proof that the processor has AMX-INT8 beside [`IceLake`] and that the system lets this process use it.
+/// Proof that the processor has AMX-INT8, and that the system lets this process use it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Amx(IceLake);
+pub(crate) struct Amx(());
 
 impl Amx {
     /// The proof value, or `None`.
     pub(crate) fn try_new() -> Option<Self> {
         static AVAILABLE: OnceLock<bool> = OnceLock::new();
-        let below = IceLake::try_new()?;
-        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(below))
-    }
-
-    /// The level below.
-    #[inline(always)]
-    pub(crate) fn ice_lake(self) -> IceLake {
-        self.0
+        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(()))
     }
 }
 

@@ -16,7 +16,7 @@ use super::plan::{Availability, Shape};
 use crate::coding::{PANEL, SEGMENT};
 use crate::dense::bands::{BAND, bands};
 use crate::dense::search::float::unbundled;
-use crate::dense::search::int8::FEW_QUERIES;
+use crate::dense::search::int8::few_queries;
 use crate::platform::cpu_level::CpuLevel;
 use crate::types::Metric;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
@@ -69,7 +69,7 @@ pub(super) fn suits_bands(rows: usize, dim: usize, lists: Option<usize>) -> bool
     }
 }
 
-/// The nanoseconds of one multiply-add in a batch, by method.
+/// The nanoseconds of one multiply-add in a batch, by method, in vectors.
 #[derive(Clone, Copy)]
 struct ProductTimes {
     float: f64,
@@ -78,7 +78,7 @@ struct ProductTimes {
 }
 
 impl ProductTimes {
-    /// For VNNI, AMX and Arm these are estimates.
+    /// For VNNI and Arm these are estimates.
     const fn of(level: CpuLevel) -> Self {
         match level {
             CpuLevel::Scalar | CpuLevel::Portable => Self { float: 0.1, int8: 0.1, bands: 0.1 },
@@ -87,8 +87,9 @@ impl ProductTimes {
             CpuLevel::Avx2 => Self { float: 0.028, int8: 0.0085, bands: 0.016 },
             CpuLevel::AvxVnni => Self { float: 0.028, int8: 0.006, bands: 0.013 },
             CpuLevel::Avx512 => Self { float: 0.016, int8: 0.006, bands: 0.013 },
-            CpuLevel::CascadeLake | CpuLevel::Avx512Vnni => Self { float: 0.016, int8: 0.004, bands: 0.011 },
-            CpuLevel::Amx => Self { float: 0.016, int8: 0.0017, bands: 0.011 },
+            CpuLevel::CascadeLake | CpuLevel::Avx512Vnni | CpuLevel::Amx => {
+                Self { float: 0.016, int8: 0.004, bands: 0.011 }
+            }
         }
     }
 }
@@ -110,11 +111,17 @@ pub(super) fn locating(queries: usize, lists: usize, dim: usize) -> f64 {
 }
 
 /// The time of walking a graph with such a beam.
-pub(crate) fn walking(queries: usize, beam: usize, dim: usize) -> f64 {
-    const STEP: RowCost = RowCost { fixed_ns: 150.0, column_ns: 0.7 };
+pub(crate) fn walking(level: CpuLevel, queries: usize, beam: usize, dim: usize) -> f64 {
+    const STEP_NS: f64 = 150.0;
     const STEPS_BEYOND_BEAM: usize = 16;
 
-    (queries * (beam + STEPS_BEYOND_BEAM)) as f64 * STEP.at(dim as f64)
+    // All levels of x86-64 walk in AVX2. The others are estimates.
+    let column_ns = match level {
+        CpuLevel::Scalar | CpuLevel::Portable | CpuLevel::Neon => 1.6,
+        CpuLevel::NeonDot | CpuLevel::NeonI8mm => 0.9,
+        _ => 0.7,
+    };
+    (queries * (beam + STEPS_BEYOND_BEAM)) as f64 * (STEP_NS + column_ns * dim as f64)
 }
 
 /// The time of finding out which of this many rows a graph covers.
@@ -122,6 +129,33 @@ pub(crate) fn coding_for_graph(rows: usize, dim: usize) -> f64 {
     const CODING: RowCost = RowCost { fixed_ns: 100.0, column_ns: 2.0 };
 
     rows as f64 * CODING.at(dim as f64)
+}
+
+/// The time of multiplying one row's int8 codes with all queries, and of bounding the products.
+fn int8_row(level: CpuLevel, queries: usize, dim: usize) -> f64 {
+    const FEW_QUERIES_ROW: RowCost = RowCost { fixed_ns: 2.0, column_ns: 0.012 };
+    const FEW_QUERIES_PAIR_NS: f64 = 0.8;
+    /// A product along the row takes a further instruction or load.
+    const FEW_QUERIES_SLOWDOWN: f64 = 1.4;
+    /// An estimate for one multiply-add on AMX.
+    const TILE_PRODUCT_NS: f64 = 0.0017;
+    const LANE_NS: f64 = 0.35;
+    const MIN_COLUMNS: usize = 16;
+
+    let in_vectors = ProductTimes::of(level).int8;
+    if queries <= few_queries(level) {
+        let padded = dim.next_multiple_of(SEGMENT) as f64;
+        let per_pair = FEW_QUERIES_PAIR_NS + FEW_QUERIES_SLOWDOWN * in_vectors * padded;
+        return FEW_QUERIES_ROW.at(padded) + queries as f64 * per_pair;
+    }
+
+    // Tiles take two panels at once, and narrow vectors can leave out half of one.
+    let (step, product_ns) = match level {
+        CpuLevel::Amx if queries > PANEL => (2 * PANEL, TILE_PRODUCT_NS),
+        _ if level.lanes() < PANEL => (PANEL / 2, in_vectors),
+        _ => (PANEL, in_vectors),
+    };
+    queries.next_multiple_of(step) as f64 * (LANE_NS + product_ns * dim.max(MIN_COLUMNS) as f64)
 }
 
 /// The time of a search, once the data of its method exist.
@@ -234,10 +268,6 @@ impl<'a> SearchModel<'a> {
 
     fn int8(&self) -> f64 {
         const CALL_NS: f64 = 2_500.0;
-        const FEW_QUERIES_ROW_NS: f64 = 1.0;
-        const FEW_QUERIES_PAIR: RowCost = RowCost { fixed_ns: 1.8, column_ns: 0.027 };
-        const LANE_NS: f64 = 0.35;
-        const MIN_COLUMNS: f64 = 16.0;
         /// What is read of a row besides its codes.
         const TERM_BYTES: f64 = 40.0;
         /// Below this share of the rows, reads count as scattered.
@@ -250,18 +280,9 @@ impl<'a> SearchModel<'a> {
         let scanned = if shape.queries == 1 { self.scanned } else { self.allowed };
         let padded = shape.dim.next_multiple_of(SEGMENT) as f64;
 
-        let per_row = if shape.queries <= FEW_QUERIES {
-            FEW_QUERIES_ROW_NS + queries * FEW_QUERIES_PAIR.at(padded)
-        } else {
-            // Only AVX2 can leave out half a panel.
-            let step = if shape.level == CpuLevel::Avx2 { PANEL / 2 } else { PANEL };
-            let lanes = shape.queries.next_multiple_of(step) as f64;
-            lanes * (LANE_NS + self.product_ns.int8 * dim.max(MIN_COLUMNS))
-        };
-
         let slowdown = if scanned < SEQUENTIAL_SHARE * rows { SCATTERED_SLOWDOWN } else { 1.0 };
         let fetching = reading(rows * (padded + TERM_BYTES)) * slowdown * scanned / rows;
-        let scanning = (scanned * per_row).max(fetching);
+        let scanning = (scanned * int8_row(shape.level, shape.queries, shape.dim)).max(fetching);
         let selecting = CANDIDATE_NS * self.candidates();
         CALL_NS + scanning + selecting + SCORED_PER_RESULT * self.scoring() + queries * dim
     }
@@ -378,4 +399,26 @@ fn building_bands(shape: &Shape) -> f64 {
     let pca = dim * dim * (COVARIANCE_NS + DIRECTION_NS * columns);
     let coding = rows * dim * (CODED_VALUE_NS + ROTATION_PRODUCT_NS * (columns + rows.sqrt()));
     pca + coding
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tiles_are_priced_for_pairs_of_panels_and_not_for_a_single_one() {
+        let price = |level, queries| int8_row(level, queries, 384);
+        for queries in 1..=PANEL {
+            assert_eq!(price(CpuLevel::Amx, queries), price(CpuLevel::Avx512Vnni, queries));
+        }
+        assert!(price(CpuLevel::Amx, 17) < price(CpuLevel::Avx512Vnni, 17));
+        assert_eq!(price(CpuLevel::Amx, 33), price(CpuLevel::Amx, 64));
+    }
+
+    #[test]
+    fn a_few_queries_and_a_walk_cost_more_with_slower_products() {
+        let levels = [CpuLevel::Avx2, CpuLevel::NeonDot, CpuLevel::Neon];
+        assert!(levels.map(|level| int8_row(level, 3, 384)).is_sorted_by(|a, b| a < b));
+        assert!(levels.map(|level| walking(level, 1, 32, 384)).is_sorted_by(|a, b| a < b));
+    }
 }

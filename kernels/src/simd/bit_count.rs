@@ -1,10 +1,13 @@
 //! Counts the set bits of packed rows, and the bits in which they differ from a query.
 
-use crate::platform::isa::Level;
+/// A level's way to count bits. [`with_bit_counter!`](super::with_bit_counter) gives it.
+pub(crate) trait BitCounter: Copy {
+    /// Runs code that is compiled for the level. The closure must be `#[inline(always)]`.
+    fn run<T>(self, work: impl FnOnce() -> T) -> T;
 
-/// The most vectors whose counts can be added up in bytes: 31 · 8 < 256.
-#[cfg(target_arch = "x86_64")]
-const MAX_VECTORS: usize = 31;
+    /// [`count`] for four consecutive rows.
+    fn count_four<const XOR: bool>(self, rows: &[u8], query: &[u8]) -> [u32; 4];
+}
 
 /// The first eight bytes, or as many as there are.
 #[inline(always)]
@@ -40,50 +43,10 @@ pub(crate) fn count<const XOR: bool>(a: &[u8], b: &[u8]) -> u32 {
     count as u32
 }
 
-/// [`count`] for four consecutive rows.
 #[inline(always)]
-#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
-pub(crate) fn count_four<const XOR: bool>(level: Option<Level>, rows: &[u8], query: &[u8]) -> [u32; 4] {
-    let row = |at: usize| &rows[at * query.len()..][..query.len()];
-
-    #[cfg(target_arch = "x86_64")]
-    if let Some(simd) = level.map(Level::avx2)
-        && let (vectors, []) = query.as_chunks::<32>()
-        && vectors.len() <= MAX_VECTORS
-    {
-        use bytemuck::cast;
-        // Looks up the count of each half byte (Muła, Kurz and Lemire, 2018).
-        let avx2 = simd.avx2;
-        let table = cast([[0_u8, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4]; 2]);
-        let zero = cast([0_u8; 32]);
-        let nibble_mask = cast([15_u8; 32]);
-        let mut sums = [zero; 4];
-        for (at, sum) in sums.iter_mut().enumerate() {
-            for (&bits, &other) in row(at).as_chunks::<32>().0.iter().zip(vectors) {
-                let bits = if XOR { avx2._mm256_xor_si256(cast(bits), cast(other)) } else { cast(bits) };
-                for half in [bits, avx2._mm256_srli_epi16::<4>(bits)] {
-                    let counts = avx2._mm256_shuffle_epi8(table, avx2._mm256_and_si256(half, nibble_mask));
-                    *sum = avx2._mm256_add_epi8(*sum, counts);
-                }
-            }
-            *sum = avx2._mm256_sad_epu8(*sum, zero);
-        }
-
-        // Each row has four partial sums. Add them up for all rows at once.
-        let packed = avx2._mm256_packus_epi32(
-            avx2._mm256_packus_epi32(sums[0], sums[1]),
-            avx2._mm256_packus_epi32(sums[2], sums[3]),
-        );
-        let [low, high] = cast::<_, [_; 2]>(avx2._mm256_madd_epi16(packed, cast([1_i16; 16])));
-        return cast(simd.sse2._mm_add_epi32(low, high));
-    }
-
-    [
-        count::<XOR>(row(0), query),
-        count::<XOR>(row(1), query),
-        count::<XOR>(row(2), query),
-        count::<XOR>(row(3), query),
-    ]
+pub(super) fn four_rows(rows: &[u8], width: usize) -> [&[u8]; 4] {
+    let row = |at: usize| &rows[at * width..][..width];
+    [row(0), row(1), row(2), row(3)]
 }
 
 /// The same as [`set_bits`](crate::platform::bits::set_bits) with a known length, so that a vector is extended without

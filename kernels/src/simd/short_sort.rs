@@ -1,7 +1,8 @@
 //! Rank sort for short lists: a key's position is the number of smaller keys. This avoids unpredictable branches.
 
 use super::vectors::count_lower;
-use crate::platform::isa::{Level, compiled_for};
+use super::with_narrow_integers;
+use crate::platform::isa::Level;
 use crate::types::Neighbor;
 
 /// The longest list worth counting, since the work grows with its square. Its positions fit a byte.
@@ -36,18 +37,14 @@ impl ShortSort {
         self.unsorted.clear();
         self.unsorted.extend_from_slice(list);
 
-        compiled_for(
-            level,
-            #[inline(always)]
-            || {
-                for (keys, part) in self.keys.as_chunks().0.iter().zip(self.unsorted.chunks(LANES)) {
-                    let ranks = count_lower(level, &self.keys[..list.len()], keys);
-                    for (near, rank) in part.iter().zip(ranks) {
-                        list[rank as usize] = *near;
-                    }
+        with_narrow_integers!(level, |simd| {
+            for (keys, part) in self.keys.as_chunks().0.iter().zip(self.unsorted.chunks(LANES)) {
+                let ranks = count_lower(simd, &self.keys[..list.len()], keys);
+                for (near, rank) in part.iter().zip(ranks) {
+                    list[rank as usize] = *near;
                 }
-            },
-        );
+            }
+        });
     }
 }
 

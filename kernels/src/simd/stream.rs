@@ -10,9 +10,6 @@ use bytemuck::Pod;
 const MIN_STREAMED_BYTES: usize = if cfg!(test) { 1 << 12 } else { 8 << 20 };
 /// Bytes of a buffer that holds more than one row: little, so that loads and streaming stores take turns.
 const BUFFER_BYTES: usize = 1 << 10;
-/// Bytes of a cache line.
-#[cfg(target_arch = "x86_64")]
-const LINE: usize = 64;
 
 /// Rows on their way to an output of `T`.
 pub(crate) struct StagingBuffer<T> {
@@ -59,50 +56,19 @@ impl<T> Drop for StagingBuffer<T> {
 }
 
 /// Copies equally many bytes, whole lines without fetching them. [`finish`] has to be called before another thread
-/// reads them.
-#[cfg(target_arch = "x86_64")]
-#[inline(always)]
-#[expect(unsafe_code, reason = "streaming stores exist only as intrinsics on pointers")]
-pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
-    use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_stream_si128};
-
-    assert_eq!(from.len(), to.len());
-
-    // Plain stores up to the first boundary of a cache line.
-    let head = to.as_ptr().align_offset(LINE).min(to.len());
-    let (from_head, from) = from.split_at(head);
-    let (to_head, to) = to.split_at_mut(head);
-    to_head.copy_from_slice(from_head);
-
-    let (lines, from_tail) = from.as_chunks::<LINE>();
-    let (out, to_tail) = to.as_chunks_mut::<LINE>();
-    for (line, out) in lines.iter().zip(out) {
-        let line = line.as_ptr().cast::<__m128i>();
-        let out = out.as_mut_ptr().cast::<__m128i>();
-        for quarter in 0..LINE / size_of::<__m128i>() {
-            // SAFETY: SSE2 is part of x86-64. Both pointers are to 64 bytes, of which each quarter is read or
-            // written; `out` is 64-byte aligned because `head` was cut off.
-            unsafe { _mm_stream_si128(out.add(quarter), _mm_loadu_si128(line.add(quarter))) };
-        }
-    }
-    to_tail.copy_from_slice(from_tail);
-}
-
-/// Copies equally many bytes; this architecture has no streaming stores that we use.
-#[cfg(not(target_arch = "x86_64"))]
+/// reads them. Outside x86-64 it is a plain copy.
 #[inline(always)]
 pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
+    #[cfg(target_arch = "x86_64")]
+    super::arch::sse2::stream(from, to);
+    #[cfg(not(target_arch = "x86_64"))]
     to.copy_from_slice(from);
 }
 
 /// Orders what was streamed before whatever tells another thread that it is there.
-#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the fence is an intrinsic"))]
 pub(crate) fn finish() {
     #[cfg(target_arch = "x86_64")]
-    // SAFETY: SSE is part of x86-64; a fence changes no memory.
-    unsafe {
-        std::arch::x86_64::_mm_sfence();
-    }
+    super::arch::sse2::store_fence();
 }
 
 #[cfg(test)]

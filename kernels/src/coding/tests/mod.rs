@@ -54,10 +54,9 @@ fn products_are_exact_for_every_batch_and_by_tiles() {
             let mut multiplier = Multiplier::new(level, &panels);
             for len in (1..12).chain([BATCH]) {
                 let list = Vec::from_iter((0..len as u32).rev());
-                let start = len % 2;
-                for panel in start..panels.terms.len() {
-                    for (&row, dots) in list.iter().zip(multiplier.times(&rows, &list, panel, panel > start))
-                    {
+                let run = len % 2..panels.terms.len();
+                for panel in run.clone() {
+                    for (&row, dots) in list.iter().zip(multiplier.times(&rows, &list, panel, &run)) {
                         for (other, &dot) in (panel * PANEL..count).zip(dots) {
                             assert_eq!(
                                 i64::from(dot),
@@ -73,39 +72,14 @@ fn products_are_exact_for_every_batch_and_by_tiles() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
-fn products_are_exact_in_models_of_the_wider_instructions() {
-    use super::products::x86::{Vnni, Wrapping};
-    use super::products::{Kernel, Product};
-    use crate::simd::tile::{madd::Emulated, vnni::Model};
-
-    fn check(level: Level, kernel: impl Kernel, sums_in_16_bits: bool, dim: usize) {
-        let values = extreme_rows(PANEL, dim);
-        let frame = Frame::new(&vec![0.0; dim], 0, true);
-        let mut coder = Coder::new(level, &frame);
-        let mut rows = CodedRows::zeroed(PANEL, dim);
-        coder.quantizer.sums_in_16_bits = sums_in_16_bits;
-        let mut panel = vec![[0; PANEL]; dim.div_ceil(16) * 4];
-        for (lane, values) in values.chunks(dim).enumerate() {
-            rows.set(&mut coder, lane, values);
-            panel.iter_mut().zip(quads(&rows, lane)).for_each(|(out, quad)| out[lane] = quad ^ !0x7F7F_7F7F);
-        }
-        let list = &Vec::from_iter(0..13);
-        let mut out = [[0; PANEL]; 13];
-        Product { segments: &rows.segments, stride: rows.stride, list, panel: &panel, ..Product::default() }
-            .run(kernel, &mut out);
-        for (at, &dot) in out.as_flattened().iter().enumerate() {
-            assert_eq!(i64::from(dot), plain_product(&rows, at / PANEL, at % PANEL), "{dim}");
-        }
-    }
-    for level in Level::all().take(1) {
-        for dim in [3, 64, 210] {
-            check(level, Wrapping::<_, 1>(Emulated), true, dim);
-            check(level, Vnni::<_, 2>(Model::<8>), false, dim);
-            check(level, Vnni::<_, 1>(Model::<16>), false, dim);
-        }
-        // So many codes of 127 would leave 32 bits.
-        check(level, Vnni::<_, 1>(Model::<16>), false, 140_000);
+fn codes_of_very_long_rows_keep_their_products_in_32_bits() {
+    let dim = 140_000;
+    let values = vec![1.0; dim];
+    let frame = Frame::new(&vec![0.0; dim], 0, true);
+    for level in Level::all() {
+        let (rows, panels) = both_sides(level, &frame, view(&values, dim));
+        let dot = Multiplier::new(level, &panels).times(&rows, &[0], 0, &(0..1))[0][0];
+        assert_eq!(i64::from(dot), plain_product(&rows, 0, 0), "{level:?}");
     }
 }
 
@@ -116,7 +90,7 @@ fn check_intervals(level: Level, frame: &Frame, rows: DenseView<'_>) -> f64 {
     let list = Vec::from_iter(0..rows.rows() as u32);
     let mut multiplier = Multiplier::new(level, &panels);
     let mut tightest = 1.0f64;
-    for ((x, terms), dots) in rows.iter().zip(&coded.terms).zip(multiplier.times(&coded, &list, 0, false)) {
+    for ((x, terms), dots) in rows.iter().zip(&coded.terms).zip(multiplier.times(&coded, &list, 0, &(0..1))) {
         for (lane, (c, low)) in rows.iter().zip(panels.terms[0].lower(terms, dots)).enumerate() {
             let dot: f64 = x.iter().zip(c).map(|(&x, &c)| f64::from(x) * f64::from(c)).sum();
             let real = match frame.is_euclidean {

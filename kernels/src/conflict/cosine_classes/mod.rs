@@ -1,6 +1,6 @@
 //! Classifies all pairs by cosine alone, using tiled integer matrix products.
 //!
-//! Every row is rounded, to [`bytes`] or to 16 bits (`units`). The products of 32 × 32 rows then give each cosine
+//! Every row is rounded, to [`bytes`] or to 16 bits ([`units`]). The products of 32 × 32 rows then give each cosine
 //! within a proved bound, which decides all pairs that are not close to a threshold; those are decided exactly
 //! ([`strip`]). [`filtered`] chooses the rounding. Very sparse or very long rows are decided one pair at a time.
 
@@ -9,7 +9,6 @@ mod digits;
 mod strip;
 #[cfg(test)]
 mod tests;
-#[cfg(target_arch = "x86_64")]
 mod units;
 
 use std::ops::{Range, RangeInclusive};
@@ -18,9 +17,9 @@ use rayon::prelude::*;
 
 use self::bytes::ByteFilter;
 use self::strip::{WriteStrip, strip_writer};
-#[cfg(target_arch = "x86_64")]
-use self::units::{Dot2, Fused, UnitFilter};
+use self::units::UnitFilter;
 use crate::exact::Directions;
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 use crate::types::{
@@ -37,7 +36,6 @@ const SPARSE_ONE_IN: usize = 512;
 /// Tasks that each thread should get.
 const TASKS_PER_THREAD: usize = 8;
 /// With VNNI, rows of up to this dimension are rounded to 16 bits.
-#[cfg(target_arch = "x86_64")]
 const MAX_UNITS_DIM: usize = 256;
 
 const _: () = assert!(SIDE == CLASS_BLOCK, "a tile fills whole rows of a block of classes");
@@ -156,36 +154,26 @@ fn fills_tiles(rows: CosineRows<'_>) -> bool {
 
 /// Strips by the filter that is fastest for these rows at this level.
 fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
-    #[cfg(target_arch = "x86_64")]
     if needs_units(level, rows) {
-        match level {
-            Level::Avx2(madd) => return by_units(madd, level, rows, thresholds),
-            Level::Avx512(madd) => return by_units(madd, level, rows, thresholds),
-            Level::AvxVnni(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
-            Level::CascadeLake(_, vnni) => return by_units(Fused(vnni), level, rows, thresholds),
-            Level::Avx512Vnni(_, ice_lake) => {
-                return by_units(Fused(ice_lake.vnni()), level, rows, thresholds);
-            }
-            Level::Amx(..) => {}
-        }
+        by_units(level, rows, thresholds)
+    } else {
+        strip_writer(ByteFilter::new(level, rows, thresholds), level, rows, thresholds)
     }
-    strip_writer(ByteFilter::new(level, rows, thresholds), level, rows, thresholds)
 }
 
-#[cfg(target_arch = "x86_64")]
-fn by_units<'a>(
-    madd: impl Dot2 + 'a,
-    level: Level,
-    rows: CosineRows<'a>,
-    thresholds: &'a Thresholds,
-) -> WriteStrip<'a> {
-    strip_writer(UnitFilter::new(madd, level, rows, thresholds), level, rows, thresholds)
+fn by_units<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
+    strip_writer(UnitFilter::new(level, rows, thresholds), level, rows, thresholds)
 }
 
 /// Whether one 16-bit product is faster than bytes. Rounded rows take up to three products of bytes a tile, and scaling
 /// them costs as much again. That pays only with VNNI, and only for long rows, whose cosines scatter less around the
 /// thresholds.
-#[cfg(target_arch = "x86_64")]
 fn needs_units(level: Level, rows: CosineRows<'_>) -> bool {
-    !matches!(rows, CosineRows::Bytes(_)) && (level.lacks_vnni() || rows.dim() <= MAX_UNITS_DIM)
+    let max_dim = match level.cpu_level() {
+        CpuLevel::Avx2 | CpuLevel::Avx512 => DIM_LIMIT,
+        CpuLevel::AvxVnni | CpuLevel::CascadeLake | CpuLevel::Avx512Vnni => MAX_UNITS_DIM,
+        // Arm and AMX multiply bytes many times as fast as 16 bits.
+        _ => 0,
+    };
+    !matches!(rows, CosineRows::Bytes(_)) && rows.dim() <= max_dim
 }

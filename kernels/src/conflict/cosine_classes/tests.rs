@@ -14,10 +14,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
         let filters = [
             ("chosen", filtered(level, rows, thresholds)),
             ("bytes", strip_writer(ByteFilter::new(level, rows, thresholds), level, rows, thresholds)),
-            #[cfg(target_arch = "x86_64")]
-            ("wide units", by_units(crate::simd::tile::madd::Emulated, level, rows, thresholds)),
-            #[cfg(target_arch = "x86_64")]
-            ("fused units", by_units(Fused(crate::simd::tile::vnni::Model::<8>), level, rows, thresholds)),
+            ("units", by_units(level, rows, thresholds)),
         ];
         for (name, write_strip) in filters {
             let mut matrix = ClassMatrix::of(rows.rows());

@@ -12,20 +12,16 @@
 //! of each side. All this is computed in f64, which no square of an f32 leaves: S·a/‖a‖, r and K times a threshold are
 //! each off by less than 2^-20, and 2^-10 is added for them. A row of zeros has c = 0 and the cosine 0.
 
-use std::arch::x86_64::__m256i;
 use std::ops::Range;
 
-use bytemuck::{Pod, Zeroable, cast, cast_slice, pod_read_unaligned};
-use pulp::x86::V3;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use super::strip::{ClassStrip, CosineFilter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::tile::madd::Madd;
-use crate::simd::tile::vnni::Dpbusd;
 use crate::simd::tile::{Aligned, Dots, SIDE};
+use crate::simd::{IntegerSimd, with_integers};
 use crate::types::{CosineRows, Thresholds};
 
 /// S: the code of 1.
@@ -40,52 +36,9 @@ const PADDED: usize = 16;
 /// Vectors of a band: the rows of a panel that lie side by side.
 const BAND: usize = 2;
 
-/// Multiplies pairs of 16 bits: by `vpmaddwd` and an addition, or [`Fused`].
-pub(super) trait Dot2: Copy + Sync {
-    type Words: Pod;
-    const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
-
-    /// sum + the dot product of each pair with one pair.
-    fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
-
-    /// Runs code with the instructions that the level's dispatch does not enable.
-    #[inline(always)]
-    fn run(self, code: impl FnOnce()) {
-        code();
-    }
-}
-
-impl<M: Madd> Dot2 for M {
-    type Words = M::Words;
-
-    #[inline(always)]
-    fn dot2(self, sum: M::Words, pairs: M::Words, pair: i32) -> M::Words {
-        Madd::dot2(self, sum, pairs, pair)
-    }
-}
-
-/// VNNI's `vpdpwssd`, which multiplies and adds in one instruction.
-#[derive(Clone, Copy)]
-pub(super) struct Fused<V>(pub(super) V);
-
-impl<V: Dpbusd + Sync> Dot2 for Fused<V> {
-    type Words = V::Words;
-
-    #[inline(always)]
-    fn dot2(self, sum: V::Words, pairs: V::Words, pair: i32) -> V::Words {
-        self.0.dot2(sum, pairs, self.0.splat(pair))
-    }
-
-    #[inline(always)]
-    fn run(self, code: impl FnOnce()) {
-        self.0.run(code);
-    }
-}
-
 /// All rows as codes, two to a word, padded to whole blocks.
-pub(super) struct UnitFilter<M> {
-    madd: M,
-    avx2: V3,
+pub(super) struct UnitFilter {
+    level: Level,
     /// Words of a row.
     depth: usize,
     /// `[row][word]`.
@@ -100,8 +53,8 @@ pub(super) struct UnitFilter<M> {
     conflict: f64,
 }
 
-impl<M: Dot2> UnitFilter<M> {
-    pub(super) fn new(madd: M, level: Level, input: CosineRows<'_>, thresholds: &Thresholds) -> Self {
+impl UnitFilter {
+    pub(super) fn new(level: Level, input: CosineRows<'_>, thresholds: &Thresholds) -> Self {
         let depth = input.dim().next_multiple_of(PADDED) / 2;
         let len = input.rows().next_multiple_of(SIDE) * depth;
         let mut rows = AlignedBuf::zeroed(len);
@@ -111,7 +64,7 @@ impl<M: Dot2> UnitFilter<M> {
         let residuals = blocks.enumerate().map(|(block, (words, panel))| {
             let codes = bytemuck::cast_slice_mut(words);
             let residual = level.dispatch(EncodeUnits { input, first: block * SIDE, codes });
-            Self::transpose(words, depth, panel);
+            Self::transpose(words, depth, BAND * level.lanes(), panel);
             residual
         });
         let residuals = residuals.collect();
@@ -119,13 +72,12 @@ impl<M: Dot2> UnitFilter<M> {
         let scaled = |threshold: f64| threshold * ONE * ONE / f64::from(1 << SHIFT);
         let orthogonal = scaled(thresholds.orthogonal.to_f64());
         let conflict = scaled(thresholds.conflict.to_f64());
-        Self { madd, avx2: level.avx2(), depth, rows, panels, residuals, orthogonal, conflict }
+        Self { level, depth, rows, panels, residuals, orthogonal, conflict }
     }
 
-    /// Writes a block of rows, of `depth` words each, in the order of a panel.
+    /// Writes a block of rows, of `depth` words each, in the order of a panel with bands of `width` rows.
     #[inline(always)]
-    fn transpose(block: &[i32], depth: usize, panel: &mut [i32]) {
-        let width = BAND * M::LANES;
+    fn transpose(block: &[i32], depth: usize, width: usize, panel: &mut [i32]) {
         for (band, words) in panel.chunks_exact_mut(width * depth).zip(block.chunks_exact(width * depth)) {
             for (lane, row) in words.chunks_exact(depth).enumerate() {
                 for (lanes, &word) in band.chunks_exact_mut(width).zip(row) {
@@ -136,17 +88,17 @@ impl<M: Dot2> UnitFilter<M> {
     }
 
     #[inline(always)]
-    fn products(&self, block: usize, panel: usize, dots: &mut Dots) {
+    fn products<S: IntegerSimd>(&self, simd: S, block: usize, panel: usize, dots: &mut Dots) {
         let words = SIDE * self.depth;
-        let width = BAND * M::LANES;
+        let width = BAND * S::LANES;
         let bands = self.panels[panel * words..][..words].chunks_exact(width * self.depth);
         for (number, band) in bands.enumerate() {
             // Six rows leave their sums in sixteen registers.
             for first in [0, 6, 12, 18] {
-                self.times::<6>(block * SIDE + first, band, number, &mut dots[first..]);
+                self.times::<S, 6>(simd, block * SIDE + first, band, number, &mut dots[first..]);
             }
             for first in [24, 28] {
-                self.times::<4>(block * SIDE + first, band, number, &mut dots[first..]);
+                self.times::<S, 4>(simd, block * SIDE + first, band, number, &mut dots[first..]);
             }
         }
     }
@@ -154,32 +106,38 @@ impl<M: Dot2> UnitFilter<M> {
     /// The products of `R` rows from row `first` on with the band of this number in its panel.
     #[inline(always)]
     #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-    fn times<const R: usize>(&self, first: usize, band: &[i32], number: usize, dots: &mut [[i32; SIDE]]) {
-        let steps = band.chunks_exact(BAND * M::LANES);
+    fn times<S: IntegerSimd, const R: usize>(
+        &self,
+        simd: S,
+        first: usize,
+        band: &[i32],
+        number: usize,
+        dots: &mut [[i32; SIDE]],
+    ) {
+        let steps = band.chunks_exact(BAND * S::LANES);
         let mut rows: [&[i32]; R] = [&[]; R];
         for r in 0..R {
             rows[r] = &self.rows[(first + r) * self.depth..][..steps.len()];
         }
 
-        let mut sums = [[M::Words::zeroed(); BAND]; R];
+        let mut sums = [[simd.zero(); BAND]; R];
         for (word, lanes) in (0..steps.len()).zip(steps) {
             for r in 0..R {
                 for v in 0..BAND {
-                    let pairs = pod_read_unaligned(cast_slice(&lanes[v * M::LANES..][..M::LANES]));
-                    sums[r][v] = self.madd.dot2(sums[r][v], pairs, rows[r][word]);
+                    let pairs = simd.load(lanes, v);
+                    sums[r][v] = simd.dot2(sums[r][v], pairs, simd.splat(rows[r][word]));
                 }
             }
         }
         for r in 0..R {
             for v in 0..BAND {
-                dots[r][(number * BAND + v) * M::LANES..][..M::LANES]
-                    .copy_from_slice(cast_slice(&[sums[r][v]]));
+                simd.store(&mut dots[r], number * BAND + v, sums[r][v]);
             }
         }
     }
 }
 
-impl<M: Dot2> CosineFilter for UnitFilter<M> {
+impl CosineFilter for UnitFilter {
     fn panel_bytes(&self) -> usize {
         SIDE * self.depth * size_of::<i32>()
     }
@@ -188,10 +146,7 @@ impl<M: Dot2> CosineFilter for UnitFilter<M> {
     fn tiles(&self, strip: &mut ClassStrip<'_>, block: usize, panels: Range<usize>) {
         let mut dots = Aligned::default();
         for panel in panels {
-            self.madd.run(
-                #[inline(always)]
-                || self.products(block, panel, &mut dots.0),
-            );
+            with_integers!(self.level, |simd| self.products(simd, block, panel, &mut dots.0));
 
             let error = self.residuals[block] + self.residuals[panel] + ROUNDINGS;
             let orthogonal = OpenRange::new(self.orthogonal, error);
@@ -199,7 +154,7 @@ impl<M: Dot2> CosineFilter for UnitFilter<M> {
             let mut tile = strip.tile(block, panel);
             let open = tile.write(
                 #[inline(always)]
-                |lane| rules(self.avx2, &dots.0[lane], orthogonal, conflict),
+                |lane| rules(&dots.0[lane], orthogonal, conflict),
             );
             if open > 0 {
                 tile.queue_open_pairs();
@@ -225,39 +180,23 @@ impl OpenRange {
 
 /// The rules of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
 #[inline(always)]
-fn rules(simd: V3, dots: &[i32; SIDE], orthogonal: OpenRange, conflict: OpenRange) -> [u8; SIDE] {
-    let avx2 = simd.avx2;
-    let dots: [[__m256i; 2]; 2] = cast(*dots);
-
-    // For each half, whether a pair is orthogonal, beyond that, below a conflict, or in conflict; and its sign.
-    let mut tests = [[__m256i::zeroed(); 5]; 2];
-    for (tests, [low, high]) in tests.iter_mut().zip(dots) {
-        let low = avx2._mm256_srai_epi32::<SHIFT>(low);
-        let high = avx2._mm256_srai_epi32::<SHIFT>(high);
-        let cosine = avx2._mm256_packs_epi32(low, high);
-        let magnitude = avx2._mm256_abs_epi16(cosine);
-        *tests = [
-            avx2._mm256_cmpgt_epi16(cast([orthogonal.least; 16]), magnitude),
-            avx2._mm256_cmpgt_epi16(magnitude, cast([orthogonal.greatest; 16])),
-            avx2._mm256_cmpgt_epi16(cast([conflict.least; 16]), magnitude),
-            avx2._mm256_cmpgt_epi16(magnitude, cast([conflict.greatest; 16])),
-            cosine,
-        ];
+fn rules(dots: &[i32; SIDE], orthogonal: OpenRange, conflict: OpenRange) -> [u8; SIDE] {
+    // Saturating changes nothing, but lets the compiler pack with one instruction.
+    let mut cosines = [0; SIDE];
+    for (cosine, dot) in cosines.iter_mut().zip(dots) {
+        *cosine = (dot >> SHIFT).clamp(i16::MIN.into(), i16::MAX.into()) as i16;
     }
 
-    let [mut bytes, high] = tests;
-    for (bytes, high) in bytes.iter_mut().zip(high) {
-        *bytes = avx2._mm256_packs_epi16(*bytes, high);
+    let mut rules = [OPEN; SIDE];
+    for (rule, cosine) in rules.iter_mut().zip(&cosines) {
+        let magnitude = cosine.wrapping_abs();
+        let is_between = (orthogonal.greatest < magnitude) & (magnitude < conflict.least);
+        let signed = if *cosine < 0 { OPPOSITE } else { SAME };
+        *rule = if is_between { OTHERWISE } else { OPEN };
+        *rule = if magnitude < orthogonal.least { ORTHOGONAL } else { *rule };
+        *rule = if magnitude > conflict.greatest { signed } else { *rule };
     }
-    let [is_orthogonal, is_beyond, is_below, is_conflict, sign] = bytes;
-
-    let signed = avx2._mm256_blendv_epi8(cast([SAME; SIDE]), cast([OPPOSITE; SIDE]), sign);
-    let is_between = avx2._mm256_and_si256(is_beyond, is_below);
-    let rules = avx2._mm256_blendv_epi8(cast([OPEN; SIDE]), cast([OTHERWISE; SIDE]), is_between);
-    let rules = avx2._mm256_blendv_epi8(rules, cast([ORTHOGONAL; SIDE]), is_orthogonal);
-    let rules = avx2._mm256_blendv_epi8(rules, signed, is_conflict);
-    // Packing works in each half of a vector by itself.
-    cast(avx2._mm256_permutevar8x32_epi32(rules, cast([0, 4, 1, 5, 2, 6, 3, 7])))
+    rules
 }
 
 /// Writes the codes of the block that begins with row `first`, and returns their greatest r.

@@ -12,7 +12,7 @@ use rayon::prelude::*;
 
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
-use crate::simd::rounding::ROUNDER;
+use crate::simd::rounding::{AHEAD, ROUNDER};
 use crate::simd::stream::StagingBuffer;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
 
@@ -24,8 +24,6 @@ const CHAINS: usize = 4;
 const BLOCK: usize = 256;
 /// The most columns for [`quantize_short`].
 const MAX_SHORT_COLUMNS: usize = 32;
-/// Prefetch distance, in bytes.
-const AHEAD: usize = 3 << 10;
 
 /// The codes of each row, into `out` of the same shape.
 pub(crate) fn quantize(level: Level, rows: DenseView<'_>, out: &mut Int8Rows) {

@@ -123,7 +123,7 @@ impl CodedCentroids {
             },
         );
 
-        let products = self.matrix.times(cpu, 1.0, &Vec::from_iter(&vectors));
+        let products = self.matrix.times(level, 1.0, &Vec::from_iter(&vectors));
         let located = |(vector, mut products): (Fixed, Vec<f32>)| {
             for (product, step) in products.iter_mut().zip(&self.steps) {
                 *product *= step;

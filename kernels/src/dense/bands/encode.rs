@@ -59,7 +59,7 @@ impl Encoder<'_> {
         let cpu = Cpu::of(self.level);
         let layout = Layout::of(self.rows.dim());
         let (residuals, bases) = self.residuals(list, rows);
-        let rotated = self.projection.rotate(cpu, &Vec::from_iter(&residuals));
+        let rotated = self.projection.rotate(self.level, &Vec::from_iter(&residuals));
 
         for (panel, order) in (first..).zip(similar_together(cpu, &rotated).chunks(PANEL)) {
             // What stays in the lanes without a row.

@@ -4,9 +4,11 @@
 use bytemuck::{cast_slice, cast_slice_mut};
 
 use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
-use crate::simd::f32x8::Cpu;
+use crate::simd::integers::MAX_LINE_VECTORS;
 use crate::simd::rounding::ROUNDER;
+use crate::simd::{IntegerSimd, with_narrow_integers};
 
 /// The length of a vector in steps. Its product with a matrix row of up to 2¹⁷ steps fits 32 bits.
 const LENGTH: f32 = 16_000.0;
@@ -102,55 +104,53 @@ impl Matrix {
     }
 
     /// The products of each vector with all [`rows`](Self::rows), times `step`. Each is off by three roundings.
-    pub(super) fn times(&self, cpu: Cpu, step: f32, vectors: &[&Fixed]) -> Vec<Vec<f32>> {
+    pub(super) fn times(&self, level: Level, step: f32, vectors: &[&Fixed]) -> Vec<Vec<f32>> {
         let mut products = vec![vec![0.0; self.rows()]; vectors.len()];
-        cpu.run(
-            #[inline(always)]
-            || {
-                for (vectors, products) in vectors.chunks(PASS_VECTORS).zip(products.chunks_mut(PASS_VECTORS))
-                {
-                    for (at, lines) in cast_slice(&self.words).chunks_exact(self.pairs).enumerate() {
-                        for (vectors, products) in vectors.chunks(2).zip(products.chunks_mut(2)) {
-                            match *vectors {
-                                [a, b] => multiply(cpu, lines, step, [a, b], products, at),
-                                _ => multiply(cpu, lines, step, [vectors[0]], products, at),
-                            }
+        with_narrow_integers!(level, |simd| {
+            for (vectors, products) in vectors.chunks(PASS_VECTORS).zip(products.chunks_mut(PASS_VECTORS)) {
+                for (at, lines) in cast_slice(&self.words).chunks_exact(self.pairs).enumerate() {
+                    for (vectors, products) in vectors.chunks(2).zip(products.chunks_mut(2)) {
+                        match *vectors {
+                            [a, b] => multiply(simd, lines, step, [a, b], products, at),
+                            _ => multiply(simd, lines, step, [vectors[0]], products, at),
                         }
                     }
                 }
-            },
-        );
+            }
+        });
         products
     }
 }
 
 /// Writes the products of `N` vectors with the 32 rows from `32 · at` on.
 #[inline(always)]
-fn multiply<const N: usize>(
-    cpu: Cpu,
-    lines: &[[[i32; 8]; 4]],
+fn multiply<S: IntegerSimd, const N: usize>(
+    simd: S,
+    lines: &[[i32; LANES]],
     step: f32,
     vectors: [&Fixed; N],
     products: &mut [Vec<f32>],
     at: usize,
 ) {
     let pairs = vectors.map(|vector| &vector.pairs[..lines.len()]);
-    let mut sums = [[cpu.splat_word(0); 4]; N];
+    let mut sums = [[simd.zero(); 2 * MAX_LINE_VECTORS]; N];
     for (column, line) in lines.iter().enumerate() {
         if N == 1 {
             prefetch(line, AHEAD);
             prefetch(line, AHEAD + 64);
         }
         for (sums, pairs) in sums.iter_mut().zip(pairs) {
-            for (sum, rows) in sums.iter_mut().zip(line) {
-                *sum = *sum + cpu.load_words(rows).dot_of_halves(cpu.splat_word(pairs[column]));
+            for (v, sum) in sums[..LANES / S::LANES].iter_mut().enumerate() {
+                *sum = simd.dot2(*sum, simd.load(line, v), simd.splat(pairs[column]));
             }
         }
     }
 
     for n in 0..N {
-        for (out, sum) in products[n].as_chunks_mut().0[4 * at..][..4].iter_mut().zip(sums[n]) {
-            *out = (sum.to_f32() * cpu.splat(step * vectors[n].step)).to_array();
+        let sums: [i32; LANES] = cast_slice(&sums[n])[0];
+        let step = step * vectors[n].step;
+        for (out, &sum) in products[n][LANES * at..][..LANES].iter_mut().zip(&sums) {
+            *out = sum as f32 * step;
         }
     }
 }

@@ -94,8 +94,8 @@ impl Projection {
     }
 
     /// The coordinates of each vector.
-    pub(super) fn rotate(&self, cpu: Cpu, vectors: &[&Fixed]) -> Vec<Vec<f32>> {
-        self.matrix.times(cpu, self.step, vectors)
+    pub(super) fn rotate(&self, level: Level, vectors: &[&Fixed]) -> Vec<Vec<f32>> {
+        self.matrix.times(level, self.step, vectors)
     }
 
     /// For each band of a vector its length, and that of its *tail*: all that follows it.
@@ -168,7 +168,7 @@ fn covariance(
         if cancellation.is_cancelled() {
             return;
         }
-        let products = matrix.times(Cpu::of(level), 1.0, &Vec::from_iter(own));
+        let products = matrix.times(level, 1.0, &Vec::from_iter(own));
         for (out, products) in out.chunks_exact_mut(stride).zip(products) {
             for ((out, x), other) in out.iter_mut().zip(products).zip(&columns) {
                 *out = f64::from(x * other.step);

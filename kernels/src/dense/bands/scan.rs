@@ -95,7 +95,7 @@ impl<'a> BandScan<'a> {
         cpu.run(
             #[inline(always)]
             || {
-                for (query, coordinates) in projection.rotate(cpu, &vectors).iter().enumerate() {
+                for (query, coordinates) in projection.rotate(search.level, &vectors).iter().enumerate() {
                     let lengths = projection.lengths(cpu, vectors[query], coordinates);
                     let bands = coordinates.chunks_exact(BAND).zip(lengths);
                     for (at, (values, [length, tail])) in (query..).step_by(queries.len()).zip(bands) {

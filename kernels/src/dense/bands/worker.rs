@@ -15,6 +15,7 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::compiled_for;
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, append, bits};
+use crate::simd::{IntegerSimd, with_narrow_integers};
 
 /// The most panels of a wave. The cutoff rises between waves.
 const WAVE: usize = MAX_QUERIES;
@@ -89,62 +90,59 @@ impl<'a> BandWorker<'a> {
     }
 
     /// Takes one query through the `open` panels. `products` are those of the query with the centroid of each.
-    fn wave(&mut self, query: usize, mut open: &mut [u32], products: &[f32]) {
+    fn wave(&mut self, query: usize, open: &mut [u32], products: &[f32]) {
+        with_narrow_integers!(self.scan.search.level, |simd| self.wave_with(simd, query, open, products));
+    }
+
+    #[inline(always)]
+    fn wave_with(&mut self, simd: impl IntegerSimd, query: usize, mut open: &mut [u32], products: &[f32]) {
         let scan = self.scan;
-        let level = self.scan.search.level;
-        let cpu = Cpu::of(level);
         let layout = scan.layout;
         let lines = scan.banded.codes.lines();
+        let cutoff = self.cutoffs[query];
+        let sums = &mut self.sums[..WAVE];
+        let mut stays = [false; WAVE];
+        for band in 0..layout.bands {
+            let (segments, terms) = scan.band(band);
+            let segment = &segments[query];
+            let terms = terms[query];
+            for &panel in open.iter().take(AHEAD) {
+                prefetch_band(lines, layout.band(panel, band));
+            }
 
-        cpu.run(
-            #[inline(always)]
-            move || {
-                let cutoff = self.cutoffs[query];
-                let sums = &mut self.sums[..WAVE];
-                let mut stays = [false; WAVE];
-                for band in 0..layout.bands {
-                    let (segments, terms) = scan.band(band);
-                    let segment = &segments[query];
-                    let terms = terms[query];
-                    for &panel in open.iter().take(AHEAD) {
-                        prefetch_band(lines, layout.band(panel, band));
-                    }
-
-                    let panels = open.iter().zip(&mut *sums).zip(&mut stays);
-                    for (at, ((&panel, sums), stays)) in panels.enumerate() {
-                        let next = open[(at + AHEAD).min(open.len() - 1)];
-                        if band == 0 {
-                            prefetch(lines, size_of::<Line>() * layout.bases(next));
-                            *sums = Lanes::start(&lines[layout.bases(panel)], products[at]);
-                        }
-
-                        let codes = band_at(lines, layout.band(panel, band));
-                        let next_codes = band_at(lines, layout.band(next, band));
-                        let dots = products_of_one(level, codes, segment, next_codes);
-                        let rows = RowTerms::of(codes);
-                        *sums = rows.add(terms, &dots, *sums);
-                        *stays = rows.bounds(terms, *sums).any_reaches(cutoff);
-                    }
-
-                    // In a loop of its own, so that no load above waits for the address of a store.
-                    let mut kept = 0;
-                    for at in 0..open.len() {
-                        open[kept] = open[at];
-                        sums[kept] = sums[at];
-                        kept += usize::from(stays[at]);
-                    }
-                    self.bands_read += open.len();
-                    open = &mut open[..kept];
+            let panels = open.iter().zip(&mut *sums).zip(&mut stays);
+            for (at, ((&panel, sums), stays)) in panels.enumerate() {
+                let next = open[(at + AHEAD).min(open.len() - 1)];
+                if band == 0 {
+                    prefetch(lines, size_of::<Line>() * layout.bases(next));
+                    *sums = Lanes::start(&lines[layout.bases(panel)], products[at]);
                 }
 
-                for &panel in &*open {
-                    prefetch(&lines[layout.rows(panel)], 0);
-                }
-                for (at, &panel) in open.iter().enumerate() {
-                    self.add_survivors(query, panel, self.sums[at]);
-                }
-            },
-        );
+                let codes = band_at(lines, layout.band(panel, band));
+                let next_codes = band_at(lines, layout.band(next, band));
+                let dots = products_of_one(simd, codes, segment, next_codes);
+                let rows = RowTerms::of(codes);
+                *sums = rows.add(terms, &dots, *sums);
+                *stays = rows.bounds(terms, *sums).any_reaches(cutoff);
+            }
+
+            // In a loop of its own, so that no load above waits for the address of a store.
+            let mut kept = 0;
+            for at in 0..open.len() {
+                open[kept] = open[at];
+                sums[kept] = sums[at];
+                kept += usize::from(stays[at]);
+            }
+            self.bands_read += open.len();
+            open = &mut open[..kept];
+        }
+
+        for &panel in &*open {
+            prefetch(&lines[layout.rows(panel)], 0);
+        }
+        for (at, &panel) in open.iter().enumerate() {
+            self.add_survivors(query, panel, self.sums[at]);
+        }
     }
 
     /// Takes the queries whose bits are set through one list.
@@ -225,7 +223,7 @@ impl<'a> BandWorker<'a> {
         let Lanes(bounds) = rows.bounds(self.scan.band(last).1[query], sums);
 
         let cutoff = cpu.splat(self.cutoffs[query]);
-        let [low, high] = cpu.load_pair(&bounds).halves;
+        let [low, high] = cpu.load_halves(&bounds);
         for lane in bits(cutoff.at_most(low) | cutoff.at_most(high) << 8) {
             let row = lines[layout.rows(panel)][lane].cast_unsigned();
             if (row as usize) < search.rows.rows() && search.spec.allows(row as usize) {

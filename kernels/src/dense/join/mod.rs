@@ -64,7 +64,7 @@ impl<'a> CodedJoin<'a> {
         let space = JoinSpace::new(level, pairs.right, metric, threshold, cancellation);
         let dim = pairs.right.dim();
         // Levels with VNNI multiply whole cache lines of codes, whatever the depth.
-        let step = if level.lacks_vnni() { 16 } else { 64 };
+        let step = if level.sums_in_16_bits() { 16 } else { 64 };
         let depths = DEPTHS.into_iter().filter(|&depth| depth <= dim / 2 && depth % step == 0);
 
         let rotations = (pairs.left.rows() + pairs.right.rows() + SETUP_ROTATIONS) as u64;

@@ -16,7 +16,7 @@ use super::{MAX_DIM, Point};
 use crate::exact::Refiner;
 use crate::platform::isa::{Level, compiled_for};
 use crate::simd::short_sort::{SHORT, ShortSort};
-use crate::simd::vectors::near_points;
+use crate::simd::vectors::Points;
 use crate::types::{Goal, Metric, Neighbor, ScoredPair, SearchRows, SearchStats};
 
 const MARGIN: f64 = 1.0 + 7.0 * f64::EPSILON;
@@ -196,9 +196,10 @@ impl<'a> Walk<'a> {
         } else {
             self.stats.candidates += len as u64;
             // Always a whole leaf's length, and masks: both the length and the rows within reach are unpredictable.
-            let (rows, mut sums) = (&tree.rows[start..], [0.0; LEAF]);
-            let points = (&tree.columns[..], &tree.rows[..], start);
-            let mut open = near_points(self.level, points, (query, self.reach, self.first), &mut sums);
+            let rows = &tree.rows[start..];
+            let mut sums = [0.0; LEAF];
+            let points = Points::new(&tree.columns, &tree.rows, start);
+            let mut open = points.near(self.level, query, self.reach, self.first, &mut sums);
             open &= ((1_u64 << len) - 1) as u32;
             while open != 0 {
                 let lane = open.trailing_zeros() as usize;

@@ -30,13 +30,13 @@ impl ColumnLimit {
 
 /// For comparing each row with all `k` centroids once.
 pub(crate) fn labels_in_f32(level: Level, dim: usize, k: usize) -> bool {
-    let limit = if level.lacks_vnni() { LABELS } else { LABELS_WITH_BYTE_DOTS };
+    let limit = if level.sums_in_16_bits() { LABELS } else { LABELS_WITH_BYTE_DOTS };
     dim <= limit.columns(k)
 }
 
 /// For rounds, in which f32 also gives tighter bounds.
 pub(crate) fn rounds_in_f32(level: Level, dim: usize, k: usize) -> bool {
-    let limit = if level.lacks_vnni() { ROUNDS } else { ROUNDS_WITH_BYTE_DOTS };
+    let limit = if level.sums_in_16_bits() { ROUNDS } else { ROUNDS_WITH_BYTE_DOTS };
     dim <= limit.columns(k)
 }
 

@@ -12,12 +12,21 @@
 use super::{MAX_CANDIDATES, PreparedCentroids, UNDECIDED};
 use crate::coding::{FAR, Frame, MAX_NORM, PANEL, Rounding, TINY};
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, append, bits};
+use crate::simd::{F32x16, FloatSimd, with_floats};
 use crate::types::DenseView;
 
 /// The most columns of a short row.
 pub(crate) const MAX_COLUMNS: usize = 64;
 /// Centroids whose keys are in registers at once.
 pub(crate) const TILE: usize = 4;
+/// The most vectors of sixteen rows whose keys are in registers at once.
+pub(crate) const MAX_VECTORS: usize = 2;
+
+/// How many of them a level takes.
+#[inline(always)]
+pub(crate) const fn row_vectors<S: FloatSimd>(_: S) -> usize {
+    S::SUMS / TILE
+}
 
 /// γ.
 #[inline(always)]
@@ -89,17 +98,24 @@ impl FloatCentroids {
         Self { dim, len, tiles, panels, longest }
     }
 
-    /// The keys of sixteen rows for the centroids of one tile.
+    /// The keys of each vector of rows for the centroids of one tile.
     #[inline(always)]
-    pub(crate) fn keys(&self, cpu: Cpu, rows: &LaneRows, tile: usize) -> [[F32x8; 2]; TILE] {
+    pub(crate) fn keys<S: FloatSimd>(
+        &self,
+        simd: S,
+        rows: &LaneRows,
+        tile: usize,
+    ) -> [[S::Floats; MAX_VECTORS]; TILE] {
         let tile = &self.tiles[tile * (self.dim + 1)..][..=self.dim];
-        let mut keys = [[cpu.zero(); 2]; TILE];
+        let mut keys = [[simd.zero(); MAX_VECTORS]; TILE];
         for (keys, &offset) in keys.iter_mut().zip(&tile[0]) {
-            *keys = [cpu.splat(offset); 2];
+            *keys = [simd.splat(offset); MAX_VECTORS];
         }
         for (y, factors) in rows.columns.iter().zip(&tile[1..]) {
             for (keys, &factor) in keys.iter_mut().zip(factors) {
-                *keys = [y[0].mul_add(cpu.splat(factor), keys[0]), y[1].mul_add(cpu.splat(factor), keys[1])];
+                for v in 0..row_vectors(simd) {
+                    keys[v] = simd.load(&y[v]).mul_add(simd.splat(factor), keys[v]);
+                }
             }
         }
         keys
@@ -134,84 +150,105 @@ impl FloatCentroids {
 
     /// The centroid with the least key for each row, and a bit for each row that it is surely nearest to.
     #[inline(always)]
-    fn least_keys(&self, cpu: Cpu, frame: &Frame, rows: &LaneRows) -> ([u32; 16], u32) {
+    fn least_keys<S: FloatSimd>(
+        &self,
+        simd: S,
+        frame: &Frame,
+        rows: &LaneRows,
+    ) -> ([u32; 16 * MAX_VECTORS], u32) {
         // A key carries its centroid's position in the panel in its four lowest bits.
-        let high_bits = cpu.splat(f32::from_bits(!15));
-        let low_bits = cpu.splat(f32::from_bits(15));
-        let mut least = [cpu.splat(FAR); 2];
-        let mut second = [cpu.splat(FAR); 2];
-        let mut best_panels = [cpu.zero(); 2];
-        let mut positions = [cpu.zero(); PANEL];
-        for (position, out) in (0..).zip(&mut positions) {
-            *out = cpu.splat(f32::from_bits(position));
-        }
+        let high_bits = simd.splat(f32::from_bits(!15));
+        let low_bits = simd.splat(f32::from_bits(15));
+        let positions: [f32; PANEL] = std::array::from_fn(|position| f32::from_bits(position as u32));
+        let mut least = [simd.splat(FAR); MAX_VECTORS];
+        let mut second = [simd.splat(FAR); MAX_VECTORS];
+        let mut best_panels = [simd.zero(); MAX_VECTORS];
 
         for first in (0..self.len).step_by(PANEL) {
             let before = least;
             let tiles = first / TILE..self.len.div_ceil(TILE);
             for (tile, positions) in tiles.zip(positions.as_chunks::<TILE>().0) {
-                let keys = self.keys(cpu, rows, tile);
+                let keys = self.keys(simd, rows, tile);
                 for at in 0..TILE {
-                    for half in 0..2 {
-                        let key = (keys[at][half] & high_bits) | positions[at];
-                        second[half] = key.max(least[half]).min(second[half]);
-                        least[half] = key.min(least[half]);
+                    for v in 0..row_vectors(simd) {
+                        let key = (keys[at][v] & high_bits) | simd.splat(positions[at]);
+                        second[v] = key.max(least[v]).min(second[v]);
+                        least[v] = key.min(least[v]);
                     }
                 }
             }
-            for half in 0..2 {
-                let here = cpu.splat(f32::from_bits(first as u32));
-                best_panels[half] = before[half].le(least[half]).select(best_panels[half], here);
+            let here = simd.splat(f32::from_bits(first as u32));
+            for v in 0..row_vectors(simd) {
+                best_panels[v] = here.replace(before[v].le(least[v]), best_panels[v]);
             }
         }
 
         // The least key decides if the second least exceeds it by the margin.
-        let mut ids = [[0.0; 8]; 2];
+        let mut ids = [[0.0; 16]; MAX_VECTORS];
         let mut sure = 0;
-        for half in 0..2 {
-            ids[half] = (best_panels[half] | (least[half] & low_bits)).to_array();
-            let reach = least[half] + margin(cpu, frame, self.longest, rows.squares[half], least[half]);
-            let is_in_range = rows.squares[half].le(cpu.splat(MAX_NORM * MAX_NORM));
-            sure |= (reach.le(second[half]) & is_in_range).signs() << (8 * half);
+        for v in 0..row_vectors(simd) {
+            let squares = simd.load(&rows.squares[v]);
+            let low = margin(simd.cpu(), frame, self.longest, squares.halves()[0], least[v].halves()[0]);
+            let high = margin(simd.cpu(), frame, self.longest, squares.halves()[1], least[v].halves()[1]);
+            let is_clear = (least[v] + simd.join([low, high])).at_most(second[v]);
+            let is_in_range = squares.at_most(simd.splat(MAX_NORM * MAX_NORM));
+            sure |= (is_clear & is_in_range) << (16 * v);
+            ids[v] = (best_panels[v] | (least[v] & low_bits)).to_array();
         }
         (bytemuck::cast(ids), sure)
     }
 }
 
-/// Sixteen rows in the frame, one in each lane.
+/// Vectors of sixteen rows in the frame, one in each lane.
+#[repr(align(64))]
 pub(crate) struct LaneRows {
-    columns: [[F32x8; 2]; MAX_COLUMNS],
+    columns: [[[f32; 16]; MAX_VECTORS]; MAX_COLUMNS],
     /// Y.
-    squares: [F32x8; 2],
+    squares: [[f32; 16]; MAX_VECTORS],
 }
 
 impl LaneRows {
-    #[inline(always)]
-    pub(crate) fn new(cpu: Cpu) -> Self {
-        Self { columns: [[cpu.zero(); 2]; MAX_COLUMNS], squares: [cpu.zero(); 2] }
-    }
+    pub(crate) const ZERO: Self =
+        Self { columns: [[[0.0; 16]; MAX_VECTORS]; MAX_COLUMNS], squares: [[0.0; 16]; MAX_VECTORS] };
 
-    /// Replaces the first or the second eight rows.
+    /// Puts `row(lane)` into each lane of one vector.
     #[inline(always)]
-    pub(crate) fn fill(&mut self, cpu: Cpu, frame: &Frame, half: usize, rows: &EightRows<'_>) {
-        let scale = cpu.splat(frame.scale);
-        let mut square = cpu.zero();
+    pub(crate) fn fill<'a>(
+        &mut self,
+        simd: impl FloatSimd,
+        frame: &Frame,
+        vector: usize,
+        row: impl Fn(usize) -> &'a [f32],
+    ) {
+        let first_rows = EightRows::new(frame.dim(), &row);
+        let last_rows = EightRows::new(frame.dim(), |lane| row(8 + lane));
+        let scale = simd.splat(frame.scale);
         let centre = &frame.centre.as_flattened().as_chunks::<4>().0[..frame.dim().div_ceil(4)];
+
+        let mut squares = simd.zero();
         for (quad, (out, centre)) in self.columns.as_chunks_mut::<4>().0.iter_mut().zip(centre).enumerate() {
-            let columns = cpu.columns(rows, quad);
+            let low = simd.cpu().columns(&first_rows, quad);
+            let high = simd.cpu().columns(&last_rows, quad);
             for at in 0..4 {
-                let y = columns[at].mul_sub(scale, cpu.splat(centre[at]));
-                out[at][half] = y;
-                square = y.mul_add(y, square);
+                let y = simd.join([low[at], high[at]]).mul_sub(scale, simd.splat(centre[at]));
+                out[at][vector] = y.to_array();
+                squares = y.mul_add(y, squares);
             }
         }
-        self.squares[half] = square;
+        self.squares[vector] = squares.to_array();
     }
 
-    /// Lower bounds on the squared distances behind the keys of eight rows.
+    /// Lower bounds on the squared distances behind the keys of one vector.
     #[inline(always)]
-    pub(crate) fn lower(&self, cpu: Cpu, frame: &Frame, half: usize, keys: F32x8) -> F32x8 {
-        self.squares[half].mul_add(cpu.splat(1.0 - relative_error(frame.dim())), keys) - cpu.splat(TINY)
+    pub(crate) fn lower<S: FloatSimd>(
+        &self,
+        simd: S,
+        frame: &Frame,
+        vector: usize,
+        keys: S::Floats,
+    ) -> S::Floats {
+        let factor = simd.splat(1.0 - relative_error(frame.dim()));
+        simd.load(&self.squares[vector]).mul_add(factor, keys) - simd.splat(TINY)
     }
 }
 
@@ -225,42 +262,39 @@ pub(super) fn label(
     let cpu = Cpu::of(nearest.level);
     let frame = &nearest.frame;
     let panels = centroids.len.div_ceil(PANEL);
-    cpu.run(
-        #[inline(always)]
-        || {
-            let mut lanes = LaneRows::new(cpu);
-            let mut squares = vec![[cpu.zero(); 2]; panels];
-            let mut candidates = vec![0; panels * PANEL + 8];
-            let mut scratch = Vec::new();
+    with_floats!(nearest.level, |simd| {
+        let mut lanes = LaneRows::ZERO;
+        let mut squares = vec![[cpu.zero(); 2]; panels];
+        let mut candidates = vec![0; panels * PANEL + 8];
+        let mut scratch = Vec::new();
 
-            for (first, out) in (0usize..).step_by(16).zip(out.chunks_mut(16)) {
-                for half in 0..2 {
-                    let row = |lane: usize| rows.row((first + 8 * half + lane).min(rows.rows() - 1));
-                    lanes.fill(cpu, frame, half, &EightRows::new(rows.dim(), row));
-                }
-
-                let (mut ids, sure) = centroids.least_keys(cpu, frame, &lanes);
-                let unsure = !sure & ((1 << out.len()) - 1);
-                for lane in bits(unsure) {
-                    let x = rows.row(first + lane);
-                    let is_in_range = lanes.squares[lane / 8].to_array()[lane % 8] <= MAX_NORM * MAX_NORM;
-                    ids[lane] = if frame.is_euclidean && is_in_range {
-                        let least = centroids.distances(cpu, frame, x, 0, &mut squares);
-                        let reach = Rounding::of_chain(x.len()).reach(cpu, least);
-                        let mut len = 0;
-                        for (part, squares) in squares.as_flattened().iter().enumerate() {
-                            len = append(&mut candidates, len, 8 * part, squares.at_most(reach));
-                        }
-                        nearest.decide(x, candidates[..len].iter().copied())
-                    } else if is_in_range && centroids.len <= 2 * MAX_CANDIDATES {
-                        let all: [u32; 2 * MAX_CANDIDATES] = std::array::from_fn(|id| id as u32);
-                        nearest.refine(cpu, x, &all[..centroids.len], &mut scratch)
-                    } else {
-                        UNDECIDED
-                    };
-                }
-                out.copy_from_slice(&ids[..out.len()]);
+        let step = 16 * row_vectors(simd);
+        for (first, out) in (0usize..).step_by(step).zip(out.chunks_mut(step)) {
+            for v in 0..row_vectors(simd) {
+                lanes.fill(simd, frame, v, |lane| rows.row((first + 16 * v + lane).min(rows.rows() - 1)));
             }
-        },
-    );
+
+            let (mut ids, sure) = centroids.least_keys(simd, frame, &lanes);
+            let unsure = !sure & u32::MAX >> (32 - out.len());
+            for lane in bits(unsure) {
+                let x = rows.row(first + lane);
+                let is_in_range = lanes.squares.as_flattened()[lane] <= MAX_NORM * MAX_NORM;
+                ids[lane] = if frame.is_euclidean && is_in_range {
+                    let least = centroids.distances(cpu, frame, x, 0, &mut squares);
+                    let reach = Rounding::of_chain(x.len()).reach(cpu, least);
+                    let mut len = 0;
+                    for (part, squares) in squares.as_flattened().iter().enumerate() {
+                        len = append(&mut candidates, len, 8 * part, squares.at_most(reach));
+                    }
+                    nearest.decide(x, candidates[..len].iter().copied())
+                } else if is_in_range && centroids.len <= 2 * MAX_CANDIDATES {
+                    let all: [u32; 2 * MAX_CANDIDATES] = std::array::from_fn(|id| id as u32);
+                    nearest.refine(cpu, x, &all[..centroids.len], &mut scratch)
+                } else {
+                    UNDECIDED
+                };
+            }
+            out.copy_from_slice(&ids[..out.len()]);
+        }
+    });
 }

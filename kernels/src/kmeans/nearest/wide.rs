@@ -3,9 +3,9 @@
 use super::{MAX_CANDIDATES, PreparedCentroids, UNDECIDED};
 use crate::coding::{BATCH, CodedRows, Coder, MAX_NORM, Multiplier, PANEL, PanelTerms, Panels, Terms};
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::isa::compiled_for;
 use crate::platform::prefetch::prefetch_lines;
 use crate::simd::f32x8::{Cpu, bits};
+use crate::simd::{F32x16, FloatSimd, with_floats};
 use crate::types::DenseView;
 
 /// One value for each centroid of a panel.
@@ -40,43 +40,43 @@ pub(super) fn label(nearest: &PreparedCentroids<'_>, panels: &Panels, rows: Dens
             if panel < BATCH && first + BATCH + panel < rows.rows() {
                 prefetch_lines(rows.row(first + BATCH + panel));
             }
-            let dots = multiplier.times(&coded, &list[..out.len()], panel, panel > 0);
-            // With AMX this takes as long as the products, so it gets the level's widest vectors.
-            compiled_for(
-                Some(level),
-                #[inline(always)]
-                || bound_panel(cpu, *lanes, &coded.terms, dots, &mut lower[panel..], stride, &mut least),
-            );
+            let dots = multiplier.times(&coded, &list[..out.len()], panel, &(0..panel_count));
+            with_floats!(level, |simd| bound_panel(
+                simd,
+                *lanes,
+                &coded.terms,
+                dots,
+                &mut lower[panel..],
+                stride,
+                &mut least
+            ));
         }
 
         // Decide among the centroids that the bounds leave.
-        cpu.run(
-            #[inline(always)]
-            || {
-                for (at, (out, row)) in out.iter_mut().zip(&coded.terms).enumerate() {
-                    let lower = &lower[at * stride..][..panel_count];
-                    let mut len = 0;
-                    if row.norm <= MAX_NORM {
-                        len = list_candidates(nearest, panels, row, lower, &least[at], &mut candidates);
-                    }
-                    *out = match &mut candidates[..len] {
-                        &mut [only] => only,
-                        _ if len == 0 || len > max_candidates => UNDECIDED,
-                        several => {
-                            several.sort_unstable();
-                            nearest.refine(cpu, rows.row(first + at), several, &mut scratch)
-                        }
-                    };
+        with_floats!(level, |simd| {
+            for (at, (out, row)) in out.iter_mut().zip(&coded.terms).enumerate() {
+                let lower = &lower[at * stride..][..panel_count];
+                let mut len = 0;
+                if row.norm <= MAX_NORM {
+                    len = list_candidates(simd, nearest, panels, row, lower, &least[at], &mut candidates);
                 }
-            },
-        );
+                *out = match &mut candidates[..len] {
+                    &mut [only] => only,
+                    _ if len == 0 || len > max_candidates => UNDECIDED,
+                    several => {
+                        several.sort_unstable();
+                        nearest.refine(cpu, rows.row(first + at), several, &mut scratch)
+                    }
+                };
+            }
+        });
     }
 }
 
 /// Writes the lower bounds of each row for one panel, `stride` apart, and updates the row's least bound in each lane.
 #[inline(always)]
 fn bound_panel(
-    cpu: Cpu,
+    simd: impl FloatSimd,
     lanes: PanelTerms,
     rows: &[Terms],
     dots: &[[i32; PANEL]],
@@ -87,9 +87,7 @@ fn bound_panel(
     for (at, ((row, dots), least)) in rows.iter().zip(dots).zip(least).enumerate() {
         let bounds = lanes.lower(row, dots);
         // As a plain loop this becomes a masked store, which is very slow on AMD processors.
-        for (least, bounds) in least.as_chunks_mut().0.iter_mut().zip(bounds.as_chunks().0) {
-            *least = cpu.load(bounds).min(cpu.load(least)).to_array();
-        }
+        *least = simd.load(&bounds).min(simd.load(least)).to_array();
         lower[at * stride] = bounds;
     }
 }
@@ -98,6 +96,7 @@ fn bound_panel(
 /// such a centroid are read.
 #[inline(always)]
 fn list_candidates(
+    simd: impl FloatSimd,
     nearest: &PreparedCentroids<'_>,
     panels: &Panels,
     row: &Terms,
@@ -105,14 +104,14 @@ fn list_candidates(
     least: &Lanes,
     out: &mut [u32],
 ) -> usize {
-    let least = Cpu::of(nearest.level).load_pair(least);
-    let (bound, lane) = least.least();
+    let least = simd.load(least);
+    let (bound, lane) = simd.least(least);
     let panel =
         (0..lower.len()).fold(0, |found, panel| if lower[panel][lane] <= bound { panel } else { found });
     let reach = panels.terms[panel].upper(nearest.frame.rounding(), row, lane, bound);
 
     let mut len = 0;
-    for lane in bits(least.at_most(reach)) {
+    for lane in bits(least.at_most(simd.splat(reach))) {
         for (panel, bounds) in lower.iter().enumerate() {
             out[len] = (panel * PANEL + lane) as u32;
             len += usize::from(bounds[lane % PANEL] <= reach);

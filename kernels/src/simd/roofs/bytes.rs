@@ -3,12 +3,13 @@
 #![expect(unsafe_code, reason = "tile instructions exist only as assembly")]
 
 use std::arch::asm;
-use std::arch::x86_64::__m512i;
+use std::hint::black_box;
 
 use super::SUMS;
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::platform::tokens::{Amx, Vnni};
-use crate::simd::tile::vnni::Dpbusd;
+use crate::platform::tokens::Amx;
+use crate::simd::{IntegerSimd, with_integers};
 
 /// Operations of one `vpdpbusd`: a multiply-add for each of 64 bytes.
 const OPERATIONS_PER_DOT: u64 = 2 * 64;
@@ -17,42 +18,30 @@ const OPERATIONS_PER_TILE: u64 = 2 * 16 * 16 * 64;
 
 /// Keeps the dot-product unit busy; `None` below `CascadeLake`.
 pub(super) fn dots(level: Level, rounds: u64) -> Option<u64> {
-    let token = match level {
-        Level::CascadeLake(_, token) => token,
-        Level::Avx512Vnni(_, token) => token.vnni(),
-        Level::Amx(_, amx) => amx.ice_lake().vnni(),
-        _ => return None,
-    };
-    token.vectorize(VnniLoop { token, rounds });
+    if level.cpu_level() < CpuLevel::CascadeLake {
+        return None;
+    }
+    with_integers!(level, |simd| multiply_vectors(simd, rounds));
     Some(OPERATIONS_PER_DOT * SUMS as u64 * rounds)
 }
 
 /// Keeps the tile unit busy; `None` below `Amx`.
 pub(super) fn tiles(level: Level, rounds: u64) -> Option<u64> {
-    let Level::Amx(_, amx) = level else { return None };
+    let Level::Amx(.., amx) = level else { return None };
     Some(OPERATIONS_PER_TILE * multiply_tiles(amx, rounds))
 }
 
-struct VnniLoop {
-    token: Vnni,
-    rounds: u64,
-}
-
-impl pulp::NullaryFnOnce for VnniLoop {
-    type Output = ();
-
-    #[inline(always)]
-    fn call(self) {
-        let ones: __m512i = bytemuck::cast(std::hint::black_box([1i32; 16]));
-        let mut sums = [ones; SUMS];
-        for _ in 0..self.rounds {
-            for sum in &mut sums {
-                *sum = self.token.dot4(*sum, ones, ones);
-            }
+#[inline(always)]
+fn multiply_vectors(simd: impl IntegerSimd, rounds: u64) {
+    let ones = black_box(simd.splat(1));
+    let mut sums = black_box([ones; SUMS]);
+    for _ in 0..rounds {
+        for sum in &mut sums {
+            *sum = simd.dot4(*sum, ones, ones);
         }
-        for sum in sums {
-            std::hint::black_box(bytemuck::cast::<_, [i32; 16]>(sum));
-        }
+    }
+    for sum in sums {
+        black_box(sum);
     }
 }
 

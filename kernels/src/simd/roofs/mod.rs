@@ -6,15 +6,14 @@
 
 use pulp::{Simd, WithSimd};
 
+use super::{stream, with_bit_counter};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
-pub use copy::copy;
 
 #[cfg(target_arch = "x86_64")]
 mod bf16;
 #[cfg(target_arch = "x86_64")]
 mod bytes;
-mod copy;
 
 /// Independent sums: two units of latency four need eight, and sixteen still fit the registers.
 const SUMS: usize = 12;
@@ -61,13 +60,21 @@ pub fn read(isa: Isa, words: &[u32]) -> Option<u32> {
 /// Bits that two slices have in common, over the shorter length: load, and, count.
 #[must_use]
 pub fn common_bits(isa: Isa, left: &[u64], right: &[u64]) -> Option<u64> {
-    match Level::open(isa)? {
-        #[cfg(target_arch = "x86_64")]
-        Level::Avx512Vnni(_, token) => Some(token.vectorize(CommonBits { left, right })),
-        #[cfg(target_arch = "x86_64")]
-        Level::Amx(_, amx) => Some(amx.ice_lake().vectorize(CommonBits { left, right })),
-        level => Some(level.dispatch(CommonBits { left, right })),
-    }
+    let level = Level::open(isa)?;
+    with_bit_counter!(level, |_| {
+        let mut common = 0;
+        for (a, b) in left.iter().zip(right) {
+            common += u64::from((a & b).count_ones());
+        }
+        Some(common)
+    })
+}
+
+/// Copies the common length of both slices, with non-temporal stores if the processor has them.
+pub fn copy(from: &[u32], to: &mut [u32]) {
+    let words = from.len().min(to.len());
+    stream::copy(bytemuck::cast_slice(&from[..words]), bytemuck::cast_slice_mut(&mut to[..words]));
+    stream::finish();
 }
 
 struct MultiplyAdd {
@@ -122,21 +129,6 @@ impl WithSimd for Read<'_> {
         let total = sums.into_iter().fold(simd.splat_u32s(0), |x, y| simd.xor_u32s(x, y));
         let lanes: &[u32] = bytemuck::cast_slice(std::slice::from_ref(&total));
         lanes.iter().chain(rest).fold(0, |x, y| x ^ y)
-    }
-}
-
-struct CommonBits<'a> {
-    left: &'a [u64],
-    right: &'a [u64],
-}
-
-// pulp's blanket implementation of `WithSimd` lets this serve every level, including those with a vector bit count.
-impl pulp::NullaryFnOnce for CommonBits<'_> {
-    type Output = u64;
-
-    #[inline(always)]
-    fn call(self) -> u64 {
-        self.left.iter().zip(self.right).map(|(a, b)| u64::from((a & b).count_ones())).sum()
     }
 }
 

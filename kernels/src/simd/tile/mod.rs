@@ -8,38 +8,24 @@
 //!
 //! [`pack`] lays out both sides, [`products`] loops over blocks and panels, and [`Block::times`] picks the inner loop:
 //!
-//! | level | module | instruction |
-//! |---|---|---|
-//! | AMX | `amx`, or `vnni` for a few rows | `tdpbsud` |
-//! | AVX-512 VNNI, AVX-VNNI | `vnni` | `vpdpbusd` |
-//! | AVX-512, AVX2 | `split`, or `widen` for a block that does not suit it | `vpmaddubsw`, `vpmaddwd` |
-//! | NEON with dot products | `dot` | `sdot`, `usdot` |
-//! | NEON | `plain` | the compiler's choice |
+//! | level | inner loop |
+//! |---|---|
+//! | AMX | its tile registers, or [`direct`] for a few rows |
+//! | VNNI, Arm | [`direct`] |
+//! | AVX2, AVX-512 | [`split`], or [`widen`] for a block that does not suit it |
 
-#[cfg(target_arch = "x86_64")]
-mod amx;
-#[cfg(target_arch = "aarch64")]
-pub(crate) mod dot;
-#[cfg(target_arch = "x86_64")]
-pub(crate) mod madd;
+mod direct;
 mod pack;
-#[cfg(not(target_arch = "x86_64"))]
-mod plain;
-#[cfg(target_arch = "x86_64")]
 mod split;
-#[cfg(target_arch = "x86_64")]
-pub(crate) mod vnni;
-#[cfg(target_arch = "x86_64")]
 mod widen;
 
 use std::ops::Range;
-#[cfg(target_arch = "x86_64")]
 use std::sync::OnceLock;
 
+use bytemuck::Pod;
 use pulp::{Simd, WithSimd};
 
-#[cfg(target_arch = "x86_64")]
-use self::vnni::Dpbusd;
+use super::{IntegerSimd, with_integers};
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
 pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
@@ -56,8 +42,7 @@ pub(crate) const SEVEN_BITS: u8 = 64;
 #[cfg(target_arch = "x86_64")]
 const MAX_ROWS_WITHOUT_AMX: usize = 4;
 /// Bytes ahead at which panels are prefetched: a few rows would leave the processor waiting for memory.
-#[cfg(target_arch = "x86_64")]
-pub(crate) const AHEAD: usize = 4096;
+const AHEAD: usize = 4096;
 
 /// The dot products of a block of rows with a panel: `dots[i][j]` belongs to the `i`-th row of the block
 /// and the `j`-th row of the panel. Rows and lanes behind the last ones are unspecified.
@@ -88,25 +73,19 @@ pub(crate) fn products(
 }
 
 /// Must be held by a thread while it multiplies blocks: the tile registers' configuration, where there are such.
-#[cfg(target_arch = "x86_64")]
-pub(crate) type Prepared = Option<amx::Configured>;
-/// Nothing to hold here.
-#[cfg(not(target_arch = "x86_64"))]
-pub(crate) struct Prepared;
-
-/// Prepares this thread for multiplying blocks.
-#[cfg(target_arch = "x86_64")]
-pub(crate) fn prepare(level: Level) -> Prepared {
-    match level {
-        Level::Amx(_, amx) => Some(amx.configure()),
-        _ => None,
-    }
+#[derive(Default)]
+pub(crate) struct Prepared {
+    #[cfg(target_arch = "x86_64")]
+    _tiles: Option<super::arch::Configured>,
 }
 
-/// Nothing to prepare here.
-#[cfg(not(target_arch = "x86_64"))]
-pub(crate) const fn prepare(_: Level) -> Prepared {
-    Prepared
+/// Prepares this thread for multiplying blocks.
+pub(crate) fn prepare(level: Level) -> Prepared {
+    match level {
+        #[cfg(target_arch = "x86_64")]
+        Level::Amx(.., amx) => Prepared { _tiles: Some(amx.configure()) },
+        _ => Prepared::default(),
+    }
 }
 
 struct Products<'a, P, T> {
@@ -128,7 +107,7 @@ impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T>
             let left = self.rows.block(block);
             // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a
             // single row, and those without VNNI, do so themselves.
-            let prefetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
+            let prefetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.sums_in_16_bits();
             let mut following = self.panels.clone().skip(1);
             for panel in self.panels.clone() {
                 if prefetches && let Some(next) = following.next() {
@@ -160,10 +139,8 @@ pub(crate) struct Block<'a> {
     pub(crate) starts: &'a [[i32; 16]; SIDE],
     /// Rows without the padding.
     pub(crate) rows: usize,
-    #[cfg(target_arch = "x86_64")]
     dim: usize,
     /// Made by the first product at a level without VNNI.
-    #[cfg(target_arch = "x86_64")]
     split: &'a OnceLock<Option<split::Split>>,
 }
 
@@ -174,35 +151,55 @@ impl Block<'_> {
     pub(crate) fn times(self, level: Level, panel: &[u8], dots: &mut Dots) {
         match level {
             #[cfg(target_arch = "x86_64")]
-            Level::Amx(_, amx) if self.rows > MAX_ROWS_WITHOUT_AMX => amx.times(self, panel, dots),
-            #[cfg(target_arch = "x86_64")]
-            Level::Amx(_, amx) => amx.ice_lake().vnni().times(self, panel, dots),
-            #[cfg(target_arch = "x86_64")]
-            Level::Avx512Vnni(_, token) => token.vnni().times(self, panel, dots),
-            #[cfg(target_arch = "x86_64")]
-            Level::CascadeLake(_, token) => token.times(self, panel, dots),
-            #[cfg(target_arch = "x86_64")]
-            Level::AvxVnni(_, token) => token.times(self, panel, dots),
-            #[cfg(target_arch = "x86_64")]
-            Level::Avx512(simd) => simd.vectorize(split::SplitProduct { simd, left: self, panel, dots }),
-            #[cfg(target_arch = "x86_64")]
-            Level::Avx2(simd) => simd.vectorize(split::SplitProduct { simd, left: self, panel, dots }),
-            #[cfg(target_arch = "aarch64")]
-            Level::Neon(_) => plain::times(self, panel, dots),
-            #[cfg(target_arch = "aarch64")]
-            Level::NeonDot(_, token) => token.times(self, panel, dots),
-            #[cfg(target_arch = "aarch64")]
-            Level::NeonI8mm(_, token) => token.times(self, panel, dots),
+            Level::Amx(.., amx) if self.rows > MAX_ROWS_WITHOUT_AMX => {
+                amx.times::<false>(self.codes, self.starts, panel, dots.as_flattened_mut());
+            }
+            _ => self.times_in_vectors(level, panel, dots),
         }
     }
 
-    /// The codes of `R` rows from row `first` on, four to a word; each slice has `quads` words.
+    /// The same as `[half of the panel][row][lane]`. Tile registers are stored in either order for free.
     #[inline(always)]
-    pub(crate) fn words<const R: usize>(&self, first: usize, quads: usize) -> [&[i32]; R] {
-        let mut rows: [&[i32]; R] = [&[]; R];
+    pub(crate) fn times_by_halves(
+        self,
+        level: Level,
+        panel: &[u8],
+        halves: &mut [[[i32; SIDE / 2]; SIDE]; 2],
+    ) {
+        #[cfg(target_arch = "x86_64")]
+        if let Level::Amx(.., amx) = level {
+            return amx.times::<true>(self.codes, self.starts, panel, bytemuck::cast_slice_mut(halves));
+        }
+
+        let mut dots = Aligned::default();
+        self.times_in_vectors(level, panel, &mut dots.0);
+        for (row, dots) in dots.0.iter().enumerate() {
+            [halves[0][row], halves[1][row]] = bytemuck::cast(*dots);
+        }
+    }
+
+    /// Not inlined, so that the loops are compiled once for each level and not for each sink.
+    #[inline(never)]
+    fn times_in_vectors(self, level: Level, panel: &[u8], dots: &mut Dots) {
+        with_integers!(level, |simd| self.times_with(simd, panel, dots));
+    }
+
+    #[inline(always)]
+    fn times_with<S: IntegerSimd>(self, simd: S, panel: &[u8], dots: &mut Dots) {
+        if S::SUMS_IN_16_BITS {
+            split::times(simd, self, panel, dots);
+        } else {
+            direct::times(simd, self, panel, dots);
+        }
+    }
+
+    /// The codes of `R` rows from row `first` on, each as `len` words or groups of words.
+    #[inline(always)]
+    fn words<T: Pod, const R: usize>(&self, first: usize, len: usize) -> [&[T]; R] {
+        let mut rows: [&[T]; R] = [&[]; R];
         for (r, row) in rows.iter_mut().enumerate() {
             let codes = &self.codes[(first + r) * self.stride..][..self.stride];
-            *row = &bytemuck::cast_slice(codes)[..quads];
+            *row = &bytemuck::cast_slice(codes)[..len];
         }
         rows
     }
@@ -252,27 +249,6 @@ mod tests {
             let mut sink = Collect { rows: n, corpus: m, all: vec![0; n * m] };
             products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
             assert_eq!(sink.all, expected, "{isa}, {n} × {m} × {dim}");
-        }
-        #[cfg(target_arch = "x86_64")]
-        if n > 0 && m > 0 {
-            let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
-            type Tile = fn(Block<'_>, &[u8], &mut Dots);
-            let models: [(&str, Tile); 3] = [
-                ("AVX-512", |left, panel, dots| split::times(madd::Emulated, left, panel, dots)),
-                ("AVX-512 VNNI", |left, panel, dots| vnni::Model::<16>.times(left, panel, dots)),
-                ("AVX-VNNI", |left, panel, dots| vnni::Model::<8>.times(left, panel, dots)),
-            ];
-            for (name, times) in models {
-                let mut dots = Dots::default();
-                times(left.block(0), right.panel(0), &mut dots);
-                for (dots, expected) in dots.iter().zip(expected.chunks(m)) {
-                    assert_eq!(
-                        dots[..m.min(SIDE)],
-                        expected[..m.min(SIDE)],
-                        "model of {name}, {n} × {m} × {dim}"
-                    );
-                }
-            }
         }
     }
 
@@ -328,13 +304,12 @@ mod tests {
     #[test]
     fn a_thread_may_prepare_twice() {
         for level in Level::all() {
-            let outer = prepare(level);
+            let _outer = prepare(level);
             check(&[1, 2, 3], &[4, 5, 6], 3); // prepares and releases
             let left = ByteRows::pack(&[3; 320], 10);
             let right = panels(&[2; 320], 10);
             let mut dots = Aligned::default();
             level.dispatch(Times(level, left.block(0), right.panel(0), &mut dots.0));
-            drop(outer);
         }
     }
 

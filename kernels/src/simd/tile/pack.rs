@@ -1,7 +1,6 @@
 //! Packs int8 rows for tile products.
 
 use std::ops::Range;
-#[cfg(target_arch = "x86_64")]
 use std::sync::OnceLock;
 
 use rayon::prelude::*;
@@ -22,7 +21,6 @@ pub(crate) struct ByteRows {
     codes: AlignedBuf<i8>,
     starts: AlignedBuf<[i32; 16]>,
     /// [`Block::split`] of each block.
-    #[cfg(target_arch = "x86_64")]
     splits: Vec<OnceLock<Option<super::split::Split>>>,
 }
 
@@ -47,28 +45,28 @@ impl ByteRows {
             stride,
             codes: AlignedBuf::zeroed(padded * stride),
             starts: AlignedBuf::zeroed(padded),
-            #[cfg(target_arch = "x86_64")]
             splits: (0..padded / SIDE).map(|_| OnceLock::new()).collect(),
         }
     }
 
     /// Writes one row from its padded cache lines. `start` is −128 · Σ codes, if the caller knows it.
-    #[inline]
-    pub(crate) fn set_lines(
+    #[inline(always)]
+    pub(crate) fn set_lines<'a>(
         &mut self,
         row: usize,
-        lines: impl Iterator<Item = [i32; 16]>,
+        lines: impl Iterator<Item = &'a [i32; 16]>,
         start: Option<i32>,
     ) {
         let codes = &mut self.codes[row * self.stride..][..self.stride];
         let (out, _) = codes.as_chunks_mut::<DEPTH>();
-        out.iter_mut().zip(lines).for_each(|(out, line)| *out = bytemuck::cast(line));
+        for (out, line) in out.iter_mut().zip(lines) {
+            *out = bytemuck::cast(*line);
+        }
 
         self.starts[row] = match start {
             Some(start) => [start; 16],
             None => start_of(codes),
         };
-        #[cfg(target_arch = "x86_64")]
         self.splits[row / SIDE].take();
     }
 
@@ -77,7 +75,6 @@ impl ByteRows {
         assert!(row < self.rows && codes.len() == self.dim, "a row of the packed shape");
         self.codes[row * self.stride..][..self.dim].copy_from_slice(codes);
         self.starts[row] = start_of(codes);
-        #[cfg(target_arch = "x86_64")]
         self.splits[row / SIDE].take();
     }
 
@@ -98,9 +95,7 @@ impl ByteRows {
             stride: self.stride,
             starts: &starts[0],
             rows: (self.rows - first).min(SIDE),
-            #[cfg(target_arch = "x86_64")]
             dim: self.dim,
-            #[cfg(target_arch = "x86_64")]
             split: &self.splits[block],
         }
     }
@@ -142,7 +137,7 @@ impl BytePanels {
 
         let panels = codes.par_chunks_exact_mut((SIDE * depth).max(1)).enumerate();
         let results = panels.map_init(
-            || vec![0i8; SIDE * depth],
+            || AlignedBuf::<i8>::zeroed(SIDE * depth),
             |scratch, (panel, out)| {
                 let panel = panel * SIDE..((panel + 1) * SIDE).min(rows);
                 let (used, rest) = scratch.split_at_mut(panel.len() * depth);

@@ -8,12 +8,10 @@
 //! Likewise two such pairs can be added in 16 bits if their positive codes sum to at most 128, and their negative ones
 //! to at least −128. Rows of seven bits nearly always allow that, and eight products then take five instructions.
 
-use bytemuck::Zeroable;
-
-use super::madd::{Madd, load, store};
 use super::{AHEAD, Block, Dots, SIDE, widen};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::prefetch::prefetch;
+use crate::simd::IntegerSimd;
 
 /// If more than one word in this many has a rest, widening is faster.
 const WORDS_PER_REST: usize = 5;
@@ -104,27 +102,9 @@ fn addable_part(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
     [c as i8, d as i8]
 }
 
-/// The arguments of [`times`], for a token's `vectorize`. As that is a call, the loops are compiled once for each level
-/// and not for each sink. A closure might be compiled without the instruction set.
-pub(super) struct SplitProduct<'a, S> {
-    pub(super) simd: S,
-    pub(super) left: Block<'a>,
-    pub(super) panel: &'a [u8],
-    pub(super) dots: &'a mut Dots,
-}
-
-impl<S: Madd> pulp::NullaryFnOnce for SplitProduct<'_, S> {
-    type Output = ();
-
-    #[inline(always)]
-    fn call(self) {
-        times(self.simd, self.left, self.panel, self.dots);
-    }
-}
-
 /// The products of a block with one panel.
 #[inline(always)]
-pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
+pub(super) fn times<S: IntegerSimd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
     // A single row waits for memory either way.
     let split = if left.rows > 1 { left.split.get_or_init(|| Split::of(left)).as_ref() } else { None };
     let Some(Split { codes, rests, adds_two_words }) = split else {
@@ -148,15 +128,15 @@ pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut 
         let dots = &mut dots[usize::from(rest.row) % SIDE];
         let lanes = &words[usize::from(rest.word)];
         for v in 0..SIDE / S::LANES {
-            let sum = simd.dot4(load::<S>(dots, v), load::<S>(lanes, v), rest.codes);
-            store::<S>(dots, v, sum);
+            let sum = simd.dot4(simd.load(dots, v), simd.load(lanes, v), simd.splat(rest.codes));
+            simd.store(dots, v, sum);
         }
     }
 }
 
 /// `R` rows at a time, a divisor of 32, and then the others: k-means tries about nine rows in each pass.
 #[inline(always)]
-fn in_steps<S: Madd, const R: usize, const W: usize>(
+fn in_steps<S: IntegerSimd, const R: usize, const W: usize>(
     simd: S,
     left: Block<'_>,
     vectors: &[[S::Words; 2]],
@@ -191,7 +171,7 @@ struct Prefetch {
 /// padding.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-fn step<S: Madd, const R: usize, const W: usize>(
+fn step<S: IntegerSimd, const R: usize, const W: usize>(
     simd: S,
     left: Block<'_>,
     first: usize,
@@ -201,20 +181,17 @@ fn step<S: Madd, const R: usize, const W: usize>(
 ) {
     let parts = SIDE / (2 * S::LANES);
     let steps = vectors.chunks_exact(W * parts);
-    let mut rows: [&[[i32; W]]; R] = [&[]; R];
-    for (row, words) in rows.iter_mut().zip(left.words::<R>(first, vectors.len() / parts)) {
-        *row = &words.as_chunks().0[..steps.len()];
-    }
+    let rows = left.words::<[i32; W], R>(first, steps.len());
 
     for part in 0..parts {
-        let mut sums = [[S::Words::zeroed(); 2]; R];
+        let mut sums = [[simd.zero(); 2]; R];
         for r in 0..R {
-            sums[r] = [load::<S>(&left.starts[first + r], 0); 2];
+            sums[r] = [simd.load(&left.starts[first + r], 0); 2];
         }
 
         let mut prefetch_at = ahead.start + part * ahead.stride / 2;
         for (q, quads) in (0..steps.len()).zip(steps.clone()) {
-            let mut panel = [[S::Words::zeroed(); 2]; W];
+            let mut panel = [[simd.zero(); 2]; W];
             for w in 0..W {
                 panel[w] = quads[w * parts + part];
                 prefetch(&vectors[0], prefetch_at);
@@ -225,18 +202,18 @@ fn step<S: Madd, const R: usize, const W: usize>(
             }
             for r in 0..R {
                 for v in 0..2 {
-                    let mut pairs = simd.pairs(panel[0][v], rows[r][q][0]);
-                    for w in 1..W {
-                        pairs = simd.add_pairs(pairs, simd.pairs(panel[w][v], rows[r][q][w]));
+                    let mut partial = simd.start_partial(sums[r][v]);
+                    for w in 0..W {
+                        partial = simd.add_products(partial, panel[w][v], simd.splat(rows[r][q][w]));
                     }
-                    sums[r][v] = simd.add_halves(sums[r][v], pairs);
+                    sums[r][v] = simd.finish_partial(sums[r][v], partial);
                 }
             }
         }
 
         for r in 0..R {
             for v in 0..2 {
-                store::<S>(&mut dots[first + r], 2 * part + v, sums[r][v]);
+                simd.store(&mut dots[first + r], 2 * part + v, sums[r][v]);
             }
         }
     }

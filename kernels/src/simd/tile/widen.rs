@@ -4,18 +4,16 @@
 //! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane. A few rows at a time are taken apart
 //! beforehand, a vector at once, so that the inner loop only broadcasts them from memory.
 
-use bytemuck::Zeroable;
-
-use super::madd::{Madd, load, store};
 use super::{Block, Dots, SIDE};
 use crate::platform::prefetch::prefetch;
+use crate::simd::IntegerSimd;
 
 /// Words of a row that are taken apart at a time.
 const SEGMENT: usize = 64;
 
 /// The products of a block with one panel. Rows at a time: as many as leave their sums in registers.
 #[inline(always)]
-pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
+pub(super) fn times<S: IntegerSimd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
     match (S::LANES, left.rows) {
         (8, 1) => in_steps::<S, 1, 4>(simd, left, panel, dots),
         (8, _) => in_steps::<S, 4, 2>(simd, left, panel, dots),
@@ -30,7 +28,7 @@ struct Widened<const R: usize>([[[i32; SEGMENT]; R]; 2]);
 
 /// `R` rows, a divisor of 32, with `V` vectors of the panel at a time. Rows behind the last are the block's padding.
 #[inline(always)]
-fn in_steps<S: Madd, const R: usize, const V: usize>(
+fn in_steps<S: IntegerSimd, const R: usize, const V: usize>(
     simd: S,
     left: Block<'_>,
     panel: &[u8],
@@ -43,14 +41,14 @@ fn in_steps<S: Madd, const R: usize, const V: usize>(
             *dots = [start[0]; SIDE];
         }
 
-        let rows = left.words::<R>(first, quads.len());
+        let rows = left.words::<i32, R>(first, quads.len());
         for (segment, quads) in quads.chunks(SEGMENT).enumerate() {
             for (r, row) in rows.iter().enumerate() {
                 let words = row[segment * SEGMENT..][..quads.len()].chunks_exact(S::LANES);
                 for (number, words) in words.enumerate() {
-                    let [even, odd] = simd.split_signed(load::<S>(words, 0));
-                    store::<S>(&mut widened.0[0][r], number, even);
-                    store::<S>(&mut widened.0[1][r], number, odd);
+                    let [even, odd] = simd.widen_signed(simd.load(words, 0));
+                    simd.store(&mut widened.0[0][r], number, even);
+                    simd.store(&mut widened.0[1][r], number, odd);
                 }
             }
 
@@ -64,17 +62,17 @@ fn in_steps<S: Madd, const R: usize, const V: usize>(
 /// Adds the products of a segment to `V` vectors of each row of `dots`, from vector `first` on.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-fn add_products<S: Madd, const R: usize, const V: usize>(
+fn add_products<S: IntegerSimd, const R: usize, const V: usize>(
     simd: S,
     rows: &Widened<R>,
     quads: &[[i32; SIDE]],
     first: usize,
     dots: &mut [[i32; SIDE]; R],
 ) {
-    let mut sums = [[S::Words::zeroed(); V]; R];
+    let mut sums = [[simd.zero(); V]; R];
     for r in 0..R {
         for v in 0..V {
-            sums[r][v] = load::<S>(&dots[r], first + v);
+            sums[r][v] = simd.load(&dots[r], first + v);
         }
     }
 
@@ -82,14 +80,14 @@ fn add_products<S: Madd, const R: usize, const V: usize>(
         for line in (first * S::LANES..(first + V) * S::LANES).step_by(16) {
             prefetch(&quad[line], super::AHEAD);
         }
-        let mut panel = [[S::Words::zeroed(); 2]; V];
+        let mut panel = [[simd.zero(); 2]; V];
         for v in 0..V {
-            panel[v] = simd.split_unsigned(load::<S>(quad, first + v));
+            panel[v] = simd.widen_unsigned(simd.load(quad, first + v));
         }
         for parity in 0..2 {
             for r in 0..R {
                 for v in 0..V {
-                    sums[r][v] = simd.dot2(sums[r][v], panel[v][parity], rows.0[parity][r][q]);
+                    sums[r][v] = simd.dot2(sums[r][v], panel[v][parity], simd.splat(rows.0[parity][r][q]));
                 }
             }
         }
@@ -97,7 +95,7 @@ fn add_products<S: Madd, const R: usize, const V: usize>(
 
     for r in 0..R {
         for v in 0..V {
-            store::<S>(&mut dots[r], first + v, sums[r][v]);
+            simd.store(&mut dots[r], first + v, sums[r][v]);
         }
     }
 }

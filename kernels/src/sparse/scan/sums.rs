@@ -6,6 +6,7 @@ use pulp::Simd;
 use super::CHUNK;
 use super::index::ScanBlock;
 use crate::platform::isa::Level;
+use crate::simd::with_bit_counter;
 
 /// Right rows whose counts are in registers at once.
 const ROWS_IN_REGISTERS: usize = 32;
@@ -54,59 +55,33 @@ pub(super) fn count_masks(
     first: usize,
     counts: &mut [u32],
 ) {
-    let count = CountMasks { masks, block, first, counts };
-    match level {
-        #[cfg(target_arch = "x86_64")]
-        Level::Avx512Vnni(_, token) => token.vectorize(count),
-        #[cfg(target_arch = "x86_64")]
-        Level::Amx(_, token) => token.ice_lake().vectorize(count),
-        _ => level.dispatch(count),
-    }
+    with_bit_counter!(level, |_| count_shared_bits(masks, block, first, counts));
 }
 
-struct CountMasks<'a> {
-    masks: &'a [&'a [u64]],
-    block: &'a ScanBlock,
-    first: usize,
-    counts: &'a mut [u32],
-}
+#[inline(always)]
+fn count_shared_bits(masks: &[&[u64]], block: &ScanBlock, first: usize, counts: &mut [u32]) {
+    let words = masks.first().map_or(1, |mask| mask.len());
+    let stride = block.stride();
 
-impl CountMasks<'_> {
-    #[inline(always)]
-    fn run(self) {
-        let Self { masks, block, first, counts } = self;
-        let words = masks.first().map_or(1, |mask| mask.len());
-        let stride = block.stride();
-
-        for (number, chunk) in block.masks.chunks_exact(words * CHUNK).enumerate().skip(first) {
-            let (chunk, _) = chunk.as_chunks::<CHUNK>();
-            for (row, mask) in masks.iter().enumerate() {
-                let counts = &mut counts[row * stride + number * CHUNK..][..CHUNK];
-                for (half, counts) in counts.as_chunks_mut::<ROWS_IN_REGISTERS>().0.iter_mut().enumerate() {
-                    let mut sums = [0u64; ROWS_IN_REGISTERS];
-                    for (&word, right) in mask.iter().zip(chunk) {
-                        let right = &right[half * ROWS_IN_REGISTERS..][..ROWS_IN_REGISTERS];
-                        for lane in 0..ROWS_IN_REGISTERS {
-                            sums[lane] += u64::from((word & right[lane]).count_ones());
-                        }
-                    }
+    for (number, chunk) in block.masks.chunks_exact(words * CHUNK).enumerate().skip(first) {
+        let (chunk, _) = chunk.as_chunks::<CHUNK>();
+        for (row, mask) in masks.iter().enumerate() {
+            let counts = &mut counts[row * stride + number * CHUNK..][..CHUNK];
+            for (half, counts) in counts.as_chunks_mut::<ROWS_IN_REGISTERS>().0.iter_mut().enumerate() {
+                let mut sums = [0u64; ROWS_IN_REGISTERS];
+                for (&word, right) in mask.iter().zip(chunk) {
+                    let right = &right[half * ROWS_IN_REGISTERS..][..ROWS_IN_REGISTERS];
                     for lane in 0..ROWS_IN_REGISTERS {
-                        #[expect(clippy::cast_possible_truncation, reason = "at most the dense dimensions")]
-                        {
-                            counts[lane] = sums[lane] as u32;
-                        }
+                        sums[lane] += u64::from((word & right[lane]).count_ones());
+                    }
+                }
+                for lane in 0..ROWS_IN_REGISTERS {
+                    #[expect(clippy::cast_possible_truncation, reason = "at most the dense dimensions")]
+                    {
+                        counts[lane] = sums[lane] as u32;
                     }
                 }
             }
         }
-    }
-}
-
-impl pulp::NullaryFnOnce for CountMasks<'_> {
-    type Output = ();
-
-    #[inline(always)]
-    fn call(self) {
-        self.run();
     }
 }

@@ -5,7 +5,8 @@ use std::ops::Range;
 use super::nearest::NearestSets;
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
-use crate::simd::bit_count::{count, count_four, count_ones};
+use crate::simd::bit_count::{BitCounter, count, count_ones};
+use crate::simd::with_bit_counter;
 use crate::types::{BitMetric, BitView};
 
 /// Bytes of rows that meet all queries from the first-level cache.
@@ -52,45 +53,42 @@ fn scan_tile<const WIDTH: usize>(
     query: &[u8],
     nearest: &mut NearestSets,
 ) {
-    compiled_for(
-        level,
-        #[inline(always)]
-        move || {
-            let query = if WIDTH == 0 { query } else { &query[..WIDTH] };
-            let fours = tile.chunks_exact(4 * query.len());
-            let rest = fours.remainder();
+    with_bit_counter!(level, |counter| {
+        let query = if WIDTH == 0 { query } else { &query[..WIDTH] };
+        let fours = tile.chunks_exact(4 * query.len());
+        let rest = fours.remainder();
 
-            let mut limit = nearest.limit as u32;
-            let mut row = first;
-            for four in fours {
-                // The hardware does not prefetch across pages.
-                for line in four.as_chunks::<64>().0 {
-                    prefetch(line, PREFETCH_BYTES);
-                }
-
-                let distances = count_four::<true>(level, four, query);
-                let mut any_is_near = false;
-                if metric == BitMetric::Hamming {
-                    for distance in distances {
-                        any_is_near |= distance <= limit;
-                    }
-                } else {
-                    let sizes = count_four::<false>(level, four, query);
-                    for (distance, size) in distances.into_iter().zip(sizes) {
-                        let shared = (nearest.size + size - distance) / 2;
-                        any_is_near |= shared >= nearest.needed(size);
-                    }
-                }
-
-                if any_is_near {
-                    offer(level, four, row, query, nearest);
-                    limit = nearest.limit as u32;
-                }
-                row += 4;
+        let is_hamming = metric == BitMetric::Hamming;
+        let mut limit = nearest.limit as u32;
+        let mut row = first;
+        for four in fours {
+            // The hardware does not prefetch across pages.
+            for line in four.as_chunks::<64>().0 {
+                prefetch(line, PREFETCH_BYTES);
             }
-            offer(level, rest, row, query, nearest);
-        },
-    );
+
+            let distances = counter.count_four::<true>(four, query);
+            let mut any_is_near = false;
+            if is_hamming {
+                for distance in distances {
+                    any_is_near |= distance <= limit;
+                }
+            } else {
+                let sizes = counter.count_four::<false>(four, query);
+                for (distance, size) in distances.into_iter().zip(sizes) {
+                    let shared = (nearest.size + size - distance) / 2;
+                    any_is_near |= shared >= nearest.needed(size);
+                }
+            }
+
+            if any_is_near {
+                offer(level, four, row, query, nearest);
+                limit = nearest.limit as u32;
+            }
+            row += 4;
+        }
+        offer(level, rest, row, query, nearest);
+    });
 }
 
 /// Offers consecutive rows, one at a time.

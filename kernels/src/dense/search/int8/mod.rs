@@ -1,26 +1,29 @@
 //! The int8 scan: the codes of each row are broadcast against panels of sixteen queries, one in each SIMD lane.
 //!
-//! [`packed`] codes rows and queries, [`terms`] turns their integer products into bounds, and [`select`] keeps the
-//! pairs that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the
+//! [`packed`] codes rows and queries, their [`terms`] turn the integer products into [`bounds`], and [`select`] keeps
+//! the pairs that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the
 //! cache.
 //!
 //! A [`few`] queries are multiplied along the rows instead. For a large `k`, a [`pilot`] scan guesses the cutoffs.
 
+mod bounds;
 mod few;
 mod packed;
 mod pilot;
 mod select;
 mod terms;
 
-use std::mem::take;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytemuck::Zeroable;
 
+use self::bounds::RowBatch;
+use self::few::FewQueries;
+pub(crate) use self::few::few_queries;
 pub(crate) use self::packed::PackedRows;
 use self::packed::TailEncoder;
-use self::select::{RowBatch, Selector, SkippedLists};
+use self::select::{Selector, SkippedLists};
 use self::terms::{Basis, QueryTerms};
 use super::rerank::Candidates;
 use super::{DenseSearch, QueryRow};
@@ -30,13 +33,10 @@ use crate::coding::{BATCH, Multiplier, PANEL, Panels, SEGMENT, Segment, fetch};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::platform::prefetch::prefetch;
-use crate::simd::f32x8::Cpu;
 use crate::types::{Neighbor, SearchRows};
 
 /// Bytes of codes, of rows and of queries each, that stay in the second-level cache while they are multiplied.
 const CACHED_BYTES: usize = 128 << 10;
-/// Up to this many queries are multiplied along the rows, since they would leave most lanes empty.
-pub(crate) const FEW_QUERIES: usize = 3;
 /// Prefetch distance, in bytes.
 const AHEAD: usize = 3 << 10;
 
@@ -72,7 +72,7 @@ impl DenseSearch<'_> {
 
         // Codes with and without VNNI differ, and a level that has packed rows exists on this machine.
         let level = match packed {
-            Some(packed) if packed.level.lacks_vnni() != self.level.lacks_vnni() => packed.level,
+            Some(packed) if packed.level.sums_in_16_bits() != self.level.sums_in_16_bits() => packed.level,
             _ => self.level,
         };
         let basis = &Basis::new(frame, self.rows.dim(), self.spec.metric);
@@ -106,8 +106,8 @@ struct Int8Scan<'a> {
 
 /// A batch of queries as codes.
 struct CodedQueries {
-    /// One query after the other, if they are [few](FEW_QUERIES).
-    few: Vec<Segment>,
+    /// If they are few, the panels are empty.
+    few: Option<FewQueries>,
     panels: Panels,
     /// By panel.
     terms: Vec<QueryTerms>,
@@ -125,17 +125,20 @@ impl Int8Scan<'_> {
 
     fn code(&self, queries: &[QueryRow<'_>]) -> CodedQueries {
         let rows = self.search.rows;
-        let are_few = queries.len() <= FEW_QUERIES;
+        let are_few = queries.len() <= few_queries(self.level.cpu_level());
         let mut encoder = TailEncoder::new(self.level, self.frame, rows);
         let mut segments = vec![Segment::zeroed(); self.stride()];
-        let mut few = Vec::new();
+        let mut few = are_few.then(|| FewQueries::zeroed(queries.len(), self.stride()));
         let mut panels = Panels::zeroed(if are_few { 0 } else { queries.len() }, rows.dim());
         let mut terms = vec![QueryTerms::default(); queries.len().div_ceil(PANEL)];
 
         for (at, query) in queries.iter().enumerate() {
             let (head, coded) = encoder.encode(rows.view_of(query.values).into(), 0, &mut segments);
             terms[at / PANEL].set(at % PANEL, self.basis, &head, coded);
-            if are_few { few.extend(&segments) } else { panels.set_codes(at, &segments) }
+            match &mut few {
+                Some(few) => few.set_codes(at, &segments),
+                None => panels.set_codes(at, &segments),
+            }
         }
         panels.add_tiles(self.level);
         CodedQueries { few, panels, terms }
@@ -197,9 +200,9 @@ impl Int8Scan<'_> {
                     break;
                 }
                 self.load(search.selection().part(number * len..(number + 1) * len), &mut chunk);
-                match &coded.few[..] {
-                    [] => self.multiply(&chunk, &mut multiplier, &mut selectors),
-                    few => self.multiply_few(&chunk, few, &mut selectors[0]),
+                match &coded.few {
+                    None => self.multiply(&chunk, &mut multiplier, &mut selectors),
+                    Some(few) => self.multiply_few(&chunk, few, &coded.terms[0], &mut selectors[0]),
                 }
                 search.cancellation.advance((queries.len() * chunk.rows.len()) as u64);
             }
@@ -248,35 +251,30 @@ impl Int8Scan<'_> {
 
     /// Hands the products of a chunk with each panel of queries to its selector.
     fn multiply(&self, chunk: &Chunk, multiplier: &mut Multiplier<'_>, selectors: &mut [Selector<'_>]) {
-        let cpu = Cpu::of(self.level);
         let (segments, terms) = self.packed.unwrap_or((&chunk.segments, &chunk.terms));
-        let group = self.cached_rows() / PANEL;
+        let stride = self.basis.stride();
+        let cached_panels = self.cached_rows() / PANEL;
         let ahead = 4 + AHEAD / (self.stride() * SEGMENT);
-        let mut uppers = Zeroable::zeroed();
+        let mut batch = RowBatch::new(stride);
 
-        cpu.run(
-            #[inline(always)]
-            || {
-                for (first_panel, selectors) in (0..).step_by(group).zip(selectors.chunks_mut(group)) {
-                    let batches = chunk.rows.chunks(BATCH).zip(chunk.slots().chunks(BATCH));
-                    for (number, (rows, slots)) in batches.enumerate() {
-                        let batch = RowBatch { rows, slots, terms, stride: self.basis.stride() };
-                        let mut upcoming = chunk.slots().get(number * BATCH + ahead..).unwrap_or_default();
-                        for &slot in slots {
-                            prefetch(terms, size_of::<f32>() * slot as usize * batch.stride);
-                        }
-
-                        for (at, selector) in selectors.iter_mut().enumerate() {
-                            // Only the first panel prefetches.
-                            let upcoming = take(&mut upcoming);
-                            let panel = first_panel + at;
-                            let dots = multiplier.times_segments(segments, slots, upcoming, panel, at > 0);
-                            selector.add(cpu, batch, dots, &mut uppers);
-                        }
-                    }
+        for first in (0..selectors.len()).step_by(cached_panels) {
+            let panels = first..selectors.len().min(first + cached_panels);
+            for (number, (rows, slots)) in
+                chunk.rows.chunks(BATCH).zip(chunk.slots().chunks(BATCH)).enumerate()
+            {
+                batch.clear();
+                batch.extend(rows, slots, terms);
+                for &slot in chunk.slots().chunks(BATCH).nth(number + 1).unwrap_or_default() {
+                    prefetch(terms, size_of::<f32>() * slot as usize * stride);
                 }
-            },
-        );
+
+                let upcoming = chunk.slots().get(number * BATCH + ahead..).unwrap_or_default();
+                for panel in panels.clone() {
+                    let dots = multiplier.times_segments(segments, slots, upcoming, panel, &panels);
+                    selectors[panel].add(&mut batch, dots);
+                }
+            }
+        }
     }
 }
 

@@ -3,16 +3,17 @@
 //! A guaranteed cutoff rises so slowly that most rows that pass it are dropped later. A guessed cutoff is confirmed if
 //! the query's results reach it. Otherwise that query is scanned again.
 
-use super::{FEW_QUERIES, Int8Scan};
+use super::Int8Scan;
 use crate::coding::sample;
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::exact::ScoreError;
 use crate::simd::vectors::greatest_magnitude;
 use crate::types::{Metric, Neighbor, RowMask, SearchSpec};
 
-/// For fewer neighbours or rows, the pilot takes longer than it saves.
+/// For fewer neighbours, rows or queries, the pilot takes longer than it saves.
 pub(super) const MIN_K: usize = 64;
 const MIN_ROWS: usize = 2_048;
+const MIN_QUERIES: usize = 4;
 /// One row in this many is in the sample.
 const STRIDE: usize = 20;
 
@@ -40,7 +41,7 @@ impl Int8Scan<'_> {
         let rows = self.search.selection().len();
         (MIN_K..rows / 4).contains(&k)
             && rows >= MIN_ROWS
-            && queries.len() > FEW_QUERIES
+            && queries.len() >= MIN_QUERIES
             && queries.iter().all(|query| query.limit.is_none())
     }
 

@@ -6,20 +6,24 @@
 //!
 //! Bounds and cutoffs are those of K, which [`terms`](super::terms) defines.
 
+use super::bounds::RowBatch;
 use super::pilot::MIN_K;
-use super::terms::{HEAD, MARGIN, OFFSET, OWN_ERROR, QueryTerms, SCALE};
+use super::terms::{MARGIN, OWN_ERROR, QueryTerms};
 use crate::coding::{BATCH, Dots, PANEL};
 use crate::dense::search::rerank::{Candidates, Pair, Ranking, Sorter};
-use crate::dense::search::shortlist::{crowded_len, cutoff_of, nth_greatest};
+use crate::dense::search::shortlist::{crowded_len, cutoff_of, nth_greatest, ordered};
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::simd::bit_count::{counted_bits, mask_of};
-use crate::simd::f32x8::{Cpu, EightRows, I32x8, bits};
+use crate::simd::f32x8::{append, bits};
+use crate::simd::{F32x16, FloatSimd, Mask16, with_floats};
 
 /// One value for each query.
-type Lanes = [[f32; 8]; 2];
+type Lanes = [f32; PANEL];
 
 /// Rows that wait until the cutoffs have been raised by all of them.
 const WAITING_ROWS: usize = 256;
+/// Rows whose pairs become entries together.
+const ENTERED_ROWS: usize = 2 * BATCH;
 /// The greatest `k` for which there are groups, if no query has a limit.
 const MAX_GROUPED_K: usize = 127;
 /// With several groups for each neighbour, few of the nearest rows share one.
@@ -29,15 +33,6 @@ const EXTRA_GROUPS: usize = 24;
 const MIN_CROWDED_LEN: usize = 2_048;
 /// The most entries for which space is reserved at the start.
 const MAX_RESERVED_ENTRIES: usize = 1 << 16;
-
-/// Up to [`BATCH`] rows, and where their codes and terms are.
-#[derive(Clone, Copy)]
-pub(super) struct RowBatch<'a> {
-    pub(super) rows: &'a [u32],
-    pub(super) slots: &'a [u32],
-    pub(super) terms: &'a [f32],
-    pub(super) stride: usize,
-}
 
 /// The IVF lists that the queries of a panel do not probe.
 pub(super) struct SkippedLists<'a> {
@@ -133,39 +128,16 @@ impl<'a> Selector<'a> {
         }
     }
 
-    /// A bit for each of eight rows that passes for one query. It has the arithmetic of [`Self::bound_batch`], with
-    /// rows in the lanes.
-    #[inline(always)]
-    pub(super) fn passing(
-        &self,
-        cpu: Cpu,
-        lane: usize,
-        terms: &EightRows<'_>,
-        stride: usize,
-        dots: I32x8,
-    ) -> u32 {
-        let row = cpu.columns(terms, 0);
-        let mut upper = row[OFFSET];
-        for (quad, queries) in self.terms.heads.as_chunks::<4>().0.iter().enumerate().take((stride - 1) / 4) {
-            for (&coordinates, queries) in cpu.columns(terms, 1 + quad).iter().zip(queries) {
-                upper = cpu.splat(queries[lane]).mul_add(coordinates, upper);
-            }
-        }
-
-        let rest = cpu.splat(self.terms.margin[lane]).mul_add(row[MARGIN], upper);
-        let upper = (dots.to_f32() * row[SCALE]).mul_add(cpu.splat(self.terms.scale[lane]), rest);
-        cpu.splat(self.cutoffs[lane]).at_most(upper.min(cpu.splat(f32::INFINITY)))
+    /// The least upper bound with which a row passes for each query.
+    pub(super) const fn cutoffs(&self) -> &Lanes {
+        &self.cutoffs
     }
 
     /// Takes the integer products of a batch of rows.
-    #[inline(always)]
-    pub(super) fn add(&mut self, cpu: Cpu, batch: RowBatch<'_>, dots: &[Dots], uppers: &mut [Lanes; BATCH]) {
-        let passed = self.bound_batch(cpu, batch, dots, uppers);
-        for at in bits(passed).map(|bit| dots.len() - 1 - bit) {
-            self.push_hit(cpu, batch, at, uppers[at]);
-        }
+    pub(super) fn add(&mut self, batch: &mut RowBatch, dots: &[Dots; BATCH]) {
+        with_floats!(self.search.level, |simd| self.add_hits(simd, batch, dots));
 
-        let max_waiting = if self.groups > 1 { WAITING_ROWS } else { BATCH };
+        let max_waiting = if self.queries.len() > 1 { WAITING_ROWS } else { BATCH };
         if self.hits.len() >= max_waiting {
             let has_raised = self.flush();
             if has_raised && self.is_crowded() {
@@ -174,53 +146,23 @@ impl<'a> Selector<'a> {
         }
     }
 
-    /// Writes the upper bounds of a batch. Returns a bit for each row that passes for some query; the last row has the
-    /// lowest.
+    /// Keeps the rows that pass for some query that probes their list.
     #[inline(always)]
-    fn bound_batch(&self, cpu: Cpu, batch: RowBatch<'_>, dots: &[Dots], uppers: &mut [Lanes; BATCH]) -> u32 {
-        let scale = cpu.load_pair(&self.terms.scale).halves;
-        let margin = cpu.load_pair(&self.terms.margin).halves;
-        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
-
-        let mut passed = 0_u32;
-        for ((&slot, dots), out) in batch.slots.iter().zip(dots).zip(&mut *uppers) {
-            let (row, head) = batch.terms[slot as usize * batch.stride..][..batch.stride].split_at(HEAD);
-            let mut upper = [cpu.splat(row[OFFSET]); 2];
-            for (&coordinate, queries) in head.iter().zip(&self.terms.heads) {
-                let coordinate = cpu.splat(coordinate);
-                let queries = cpu.load_pair(queries).halves;
-                upper = [queries[0].mul_add(coordinate, upper[0]), queries[1].mul_add(coordinate, upper[1])];
+    fn add_hits(&mut self, simd: impl FloatSimd, batch: &mut RowBatch, dots: &[Dots; BATCH]) {
+        for at in bits(batch.bound(simd, self.terms, simd.load(&self.cutoffs), dots)) {
+            let row = batch.rows[at];
+            let terms = &batch.terms[at];
+            let mut upper = simd.load(&batch.uppers[at]);
+            if let Some(SkippedLists { list_of_row, by_list }) = &self.skipped {
+                upper = upper.without(simd.mask(by_list[list_of_row[row as usize] as usize]));
             }
-
-            for (half, dots) in dots.as_chunks().0.iter().enumerate() {
-                let rest = margin[half].mul_add(cpu.splat(row[MARGIN]), upper[half]);
-                let scaled = cpu.convert(dots) * cpu.splat(row[SCALE]);
-                // A pair without a bound is NaN, and passes as infinity.
-                upper[half] = scaled.mul_add(scale[half], rest).min(cpu.splat(f32::INFINITY));
-                out[half] = upper[half].to_array();
-            }
-
-            let reaching = cutoffs[0].le(upper[0]) | cutoffs[1].le(upper[1]);
-            passed = 2 * passed + u32::from(reaching.signs() != 0);
+            self.hits.push(Hit {
+                row,
+                margin: terms[MARGIN],
+                own_error: terms[OWN_ERROR],
+                upper: upper.to_array(),
+            });
         }
-        passed
-    }
-
-    /// Keeps one row of a batch, for the queries that probe its list.
-    #[inline(always)]
-    fn push_hit(&mut self, cpu: Cpu, batch: RowBatch<'_>, at: usize, mut upper: Lanes) {
-        let row = batch.rows[at];
-        if let Some(SkippedLists { list_of_row, by_list }) = &self.skipped {
-            let skipping = by_list[list_of_row[row as usize] as usize];
-            for (upper, skips) in upper.iter_mut().zip(skipping.to_le_bytes()) {
-                let skips = cpu.splat_word(skips.into()) & cpu.load_words(&[1, 2, 4, 8, 16, 32, 64, 128]);
-                // All bits make a NaN, which neither passes nor raises a maximum.
-                *upper = (cpu.load(upper) | cpu.splat(1.0).le(skips.to_f32())).to_array();
-            }
-        }
-
-        let terms = &batch.terms[batch.slots[at] as usize * batch.stride..][..HEAD];
-        self.hits.push(Hit { row, margin: terms[MARGIN], own_error: terms[OWN_ERROR], upper });
     }
 
     #[inline(always)]
@@ -231,48 +173,48 @@ impl<'a> Selector<'a> {
 
     /// Makes entries of the hits that reach the cutoffs. Returns whether it was time to raise those.
     fn flush(&mut self) -> bool {
-        let cpu = Cpu::of(self.search.level);
         let k = self.search.spec.goal.k;
-        cpu.run(
-            #[inline(always)]
-            || {
-                let passed = if self.groups > 1 { self.deal_hits(cpu) } else { self.enter_hits(cpu) };
-                let is_due = passed >= self.allowance;
-                if is_due && let Some(k) = k {
-                    let reached = if self.groups > 1 {
-                        self.reached_by_maxima(cpu, k)
-                    } else {
-                        self.reached_by_entries(k, |entry| entry.lower)
-                    };
-                    self.raise_cutoffs(reached);
-                }
-                self.enter_hits(cpu);
+        let used_groups = self.groups.min(self.next_group + self.hits.len());
+        self.maxima.resize(self.maxima.len().max(used_groups), [f32::NEG_INFINITY; PANEL]);
 
-                let renewed = k.map_or(0, |k| self.entries.len().max(k * self.queries.len()) * 3 / 4);
-                self.allowance = if is_due { renewed } else { self.allowance - passed };
-                is_due
-            },
-        )
+        with_floats!(self.search.level, |simd| {
+            let passed = if self.groups > 1 { self.deal_hits(simd) } else { self.enter_hits(simd) };
+            let is_due = passed >= self.allowance;
+            if is_due && let Some(k) = k {
+                let reached = if self.groups > 1 {
+                    self.reached_by_maxima(simd, k)
+                } else {
+                    self.reached_by_entries(k, |entry| entry.lower)
+                };
+                self.raise_cutoffs(reached);
+            }
+            if !self.hits.is_empty() {
+                self.enter_hits(simd);
+            }
+
+            let renewed = k.map_or(0, |k| self.entries.len().max(k * self.queries.len()) * 3 / 4);
+            self.allowance = if is_due { renewed } else { self.allowance - passed };
+            is_due
+        })
     }
 
     /// Raises the maxima of the groups by the hits, and returns how many of their pairs pass.
     #[inline(always)]
-    fn deal_hits(&mut self, cpu: Cpu) -> usize {
-        let margins = cpu.load_pair(&self.terms.margin).halves;
-        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
+    fn deal_hits(&mut self, simd: impl FloatSimd) -> usize {
+        let margins = simd.load(&self.terms.margin);
+        let cutoffs = simd.load(&self.cutoffs);
         let mut group = self.next_group;
         let mut passed = 0;
-        let used = self.maxima.len().max(self.groups.min(group + self.hits.len()));
-        self.maxima.resize(used, [[f32::NEG_INFINITY; 8]; 2]);
+        let maxima = &mut self.maxima[..];
+        let groups = self.groups;
 
         for &Hit { margin, own_error, ref upper, .. } in &self.hits {
-            for (half, maximum) in self.maxima[group].iter_mut().enumerate() {
-                let upper = cpu.load(&upper[half]);
-                let error = margins[half].mul_add(cpu.splat(margin), cpu.splat(own_error));
-                *maximum = error.mul_add(cpu.splat(-2.0), upper).max(cpu.load(maximum)).to_array();
-                passed += cutoffs[half].at_most(upper).count_ones() as usize;
-            }
-            group = if group + 1 < self.groups { group + 1 } else { 0 };
+            let upper = simd.load(upper);
+            let error = margins.mul_add(simd.splat(margin), simd.splat(own_error));
+            let lower = error.mul_add(simd.splat(-2.0), upper);
+            maxima[group] = lower.max(simd.load(&maxima[group])).to_array();
+            passed += cutoffs.at_most(upper).count_ones() as usize;
+            group = if group + 1 < groups { group + 1 } else { 0 };
         }
         self.next_group = group;
         passed
@@ -280,21 +222,24 @@ impl<'a> Selector<'a> {
 
     /// Replaces the hits by an entry for each pair that passes, and returns the number of those.
     #[inline(always)]
-    fn enter_hits(&mut self, cpu: Cpu) -> usize {
-        let cutoffs = cpu.load_pair(&self.cutoffs).halves;
+    fn enter_hits(&mut self, simd: impl FloatSimd) -> usize {
+        let cutoffs = simd.load(&self.cutoffs);
         let margins = &self.terms.margin;
         let before = self.entries.len();
 
-        for hits in self.hits.chunks(64 / PANEL) {
-            let mut passed = 0;
-            for Hit { upper: [low, high], .. } in hits.iter().rev() {
-                let own = cutoffs[0].at_most(cpu.load(low)) | cutoffs[1].at_most(cpu.load(high)) << 8;
-                passed = passed << PANEL | u64::from(own);
+        // All positions are listed first, so that no branch depends on how many pairs of a row pass.
+        let mut positions = [0; ENTERED_ROWS * PANEL + 8];
+        for hits in self.hits.chunks(ENTERED_ROWS) {
+            let mut len = 0;
+            for (at, hit) in hits.iter().enumerate() {
+                let passed = cutoffs.at_most(simd.load(&hit.upper));
+                len = append(&mut positions, len, at * PANEL, passed & 0xFF);
+                len = append(&mut positions, len, at * PANEL + 8, passed >> 8);
             }
-            self.entries.extend(counted_bits(passed).map(|bit| {
-                let hit = &hits[bit / PANEL];
-                let lane = bit % PANEL;
-                let upper = hit.upper.as_flattened()[lane];
+            self.entries.extend(positions[..len].iter().map(move |&position| {
+                let hit = &hits[position as usize / PANEL];
+                let lane = position as usize % PANEL;
+                let upper = hit.upper[lane];
                 let error = margins[lane] * hit.margin + hit.own_error;
                 Entry { pair: Pair { row: hit.row, query: lane as u32 }, lower: upper - 2.0 * error, upper }
             }));
@@ -346,44 +291,29 @@ impl<'a> Selector<'a> {
     /// In each lane a value that at least `k` of the maxima reach, and hardly more; −∞ if that is below the cutoff. The
     /// bisection is on the bits of the numbers, so that no outlier slows it.
     #[inline(always)]
-    fn reached_by_maxima(&self, cpu: Cpu, k: usize) -> [f32; PANEL] {
-        let mut reached = [f32::NEG_INFINITY; PANEL];
-        let used_halves = self.queries.len().div_ceil(8);
-        for (half, out) in reached.as_chunks_mut().0.iter_mut().enumerate().take(used_halves) {
-            let mut low = cpu.splat(f32::INFINITY);
-            let mut high = cpu.load(out);
-            let mut found = cpu.load(out);
-            for maxima in &self.maxima {
-                let maxima = cpu.load(&maxima[half]);
-                low = maxima.min(low);
-                high = maxima.max(high);
-            }
-
-            let cutoffs = cpu.load_pair(&self.cutoffs).halves[half];
-            let mut low = cutoffs.max(low);
-            let mut open = cutoffs.at_most(high);
-            while open != 0 {
-                let middle = ordered(cpu, low.to_bits()).shift_right::<1>()
-                    + ordered(cpu, high.to_bits()).shift_right::<1>();
-                let middle = ordered(cpu, middle).reinterpret();
-
-                // A comparison that holds is −1 as an integer.
-                let mut count = cpu.splat_word(0);
-                for maxima in &self.maxima {
-                    count = count + middle.le(cpu.load(&maxima[half])).to_bits();
-                }
-
-                let count = count.to_f32().abs();
-                let suffices = cpu.splat(k as f32).le(count);
-                let is_tight = suffices & count.le(cpu.splat((k + k / 64) as f32));
-                open &= low.at_most(middle) & !(is_tight | middle.le(low) | high.le(middle)).signs();
-                low = suffices.select(middle, low);
-                high = suffices.select(high, middle);
-                found = suffices.select(middle, found);
-            }
-            *out = found.to_array();
+    fn reached_by_maxima(&self, simd: impl FloatSimd, k: usize) -> [f32; PANEL] {
+        let mut reached = simd.splat(f32::NEG_INFINITY);
+        let mut low = simd.splat(f32::INFINITY);
+        let mut high = reached;
+        for maxima in &self.maxima {
+            low = simd.load(maxima).min(low);
+            high = simd.load(maxima).max(high);
         }
-        reached
+
+        let cutoffs = simd.load(&self.cutoffs);
+        let mut low = cutoffs.max(low);
+        let mut open = cutoffs.at_most(high);
+        while open != 0 {
+            let middle = simd.load(&middle_in_bits(low.to_array(), high.to_array()));
+            let counts = count_reaching(simd, &self.maxima, middle);
+            let suffices = simd.splat(k as f32).le(counts);
+            let is_tight = suffices.bits() & counts.at_most(simd.splat((k + k / 64) as f32));
+            open &= low.at_most(middle) & !(is_tight | middle.at_most(low) | high.at_most(middle));
+            low = low.replace(suffices, middle);
+            high = middle.replace(suffices, high);
+            reached = reached.replace(suffices, middle);
+        }
+        reached.to_array()
     }
 
     /// Scores the entries now, since the codes cannot tell them apart.
@@ -452,8 +382,26 @@ impl<'a> Selector<'a> {
     }
 }
 
-/// Maps the bits of f32 to integers that sort as the numbers do, and back.
+/// In each lane the number that has equally many f32 between itself and either end.
 #[inline(always)]
-fn ordered(cpu: Cpu, bits: I32x8) -> I32x8 {
-    bits ^ (bits.shift_right::<31>() & cpu.splat_word(i32::MAX))
+fn middle_in_bits(low: Lanes, high: Lanes) -> Lanes {
+    let half = |end: f32| ordered(end.to_bits().cast_signed()) >> 1;
+    let mut middle = low;
+    for lane in 0..PANEL {
+        middle[lane] = f32::from_bits(ordered(half(low[lane]) + half(high[lane])).cast_unsigned());
+    }
+    middle
+}
+
+/// In each lane, how many of the values reach the limit.
+#[inline(always)]
+fn count_reaching<S: FloatSimd>(simd: S, values: &[Lanes], limit: S::Floats) -> S::Floats {
+    let one = simd.splat(1.0);
+    // The sums take turns, so that no addition waits for the one before.
+    let mut counts = [simd.zero(); 4];
+    for values in values {
+        let [a, b, c, d] = counts;
+        counts = [b, c, d, a + simd.zero().replace(limit.le(simd.load(values)), one)];
+    }
+    (counts[0] + counts[1]) + (counts[2] + counts[3])
 }

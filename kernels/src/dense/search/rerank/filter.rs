@@ -5,17 +5,20 @@
 //! ordinary vectors is off by less than ε‖q‖‖x‖, and their cosine by less than ε. A squared distance has no negative
 //! term, so it is off by less than ε of itself, plus [`TINY`] for underflow.
 
-use super::Pair;
+use super::{Pair, level_for};
 use crate::coding::{TINY, fetch};
 use crate::dense::search::float::bounds;
 use crate::dense::search::shortlist::{Shortlist, enclose};
 use crate::dense::search::{DenseSearch, QueryRow, count};
+use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
-use crate::simd::f32x8::{Cpu, F32x8};
+use crate::simd::{F32x16, FloatSimd, with_floats};
 use crate::types::Metric;
 
 /// Prefetch distance, in pairs.
 const AHEAD: usize = 3;
+/// Pairs that are summed before any becomes a bound, so that no sum waits for a root or a mispredicted branch.
+const BLOCK: usize = 32;
 
 /// The lower and the upper bound of a key.
 pub(super) type Bounds = (f32, f32);
@@ -28,67 +31,87 @@ impl DenseSearch<'_> {
 
     /// Calls `take` with each pair and the bounds of its key.
     pub(super) fn bound(&self, queries: &[QueryRow<'_>], pairs: &[Pair], mut take: impl FnMut(Pair, Bounds)) {
-        let cpu = Cpu::of(self.level);
         let dim = self.rows.dim();
         let mut scratch = self.rows.scratch();
         let epsilon = f64::from(bounds::epsilon(dim, dim / 16 + 8));
         count(&self.counts.candidates, pairs.len());
 
-        cpu.run(
-            #[inline(always)]
-            || {
-                for (at, pair) in pairs.iter().enumerate() {
-                    if self.cancellation.is_cancelled() {
-                        break;
-                    }
-                    let query = &queries[pair.query as usize];
-                    let row = fetch::row(self.level, self.rows, pair.row as usize, &mut scratch);
-                    let next = self.rows.stored(pairs.get(at + AHEAD).unwrap_or(pair).row as usize);
+        let level = level_for(self.level, pairs.len());
+        let mut sums = [[0.0; 2]; BLOCK];
+        for first in (0..pairs.len()).step_by(BLOCK) {
+            if self.cancellation.is_cancelled() {
+                break;
+            }
+            self.sum_block(level, queries, &pairs[first..], &mut scratch, &mut sums);
+            for (&pair, &sums) in pairs[first..].iter().zip(&sums) {
+                take(pair, key(self.spec.metric, &queries[pair.query as usize], sums, epsilon));
+            }
+        }
+    }
 
-                    let key = if self.spec.metric == Metric::L2 {
-                        let [_, square] = sums::<true>(cpu, query.values, row, next);
-                        let half = f64::from(square) / 2.0;
-                        enclose(-half, epsilon * half + f64::from(TINY))
-                    } else {
-                        let [dot, square] = sums::<false>(cpu, query.values, row, next);
-                        let norms = (query.square * f64::from(square)).sqrt();
-                        if !bounds::is_ordinary(square) || !bounds::is_ordinary(query.square as f32) {
-                            (f32::NEG_INFINITY, f32::INFINITY)
-                        } else if self.spec.metric == Metric::Dot {
-                            enclose(dot.into(), epsilon * norms)
-                        } else {
-                            enclose(f64::from(dot) / norms - 1.0, epsilon)
-                        }
-                    };
-                    take(*pair, key);
-                }
-            },
-        );
+    /// Writes the [`sums`] of the first pairs.
+    fn sum_block(
+        &self,
+        level: Level,
+        queries: &[QueryRow<'_>],
+        pairs: &[Pair],
+        scratch: &mut [f32],
+        out: &mut [[f32; 2]; BLOCK],
+    ) {
+        with_floats!(level, |simd| {
+            let rows = self.rows;
+            let is_l2 = self.spec.metric == Metric::L2;
+            for (at, (pair, out)) in pairs.iter().zip(out).enumerate() {
+                let query = queries[pair.query as usize].values;
+                let row = fetch::row(level, rows, pair.row as usize, scratch);
+                let next = rows.stored(pairs.get(at + AHEAD).unwrap_or(pair).row as usize);
+                *out = if is_l2 {
+                    sums::<true>(simd, query, row, next)
+                } else {
+                    sums::<false>(simd, query, row, next)
+                };
+            }
+        });
+    }
+}
+
+#[inline(always)]
+fn key(metric: Metric, query: &QueryRow<'_>, [dot, square]: [f32; 2], epsilon: f64) -> Bounds {
+    if metric == Metric::L2 {
+        let half = f64::from(square) / 2.0;
+        return enclose(-half, epsilon * half + f64::from(TINY));
+    }
+
+    let norms = (query.square * f64::from(square)).sqrt();
+    if !bounds::is_ordinary(square) || !bounds::is_ordinary(query.square as f32) {
+        (f32::NEG_INFINITY, f32::INFINITY)
+    } else if metric == Metric::Dot {
+        enclose(dot.into(), epsilon * norms)
+    } else {
+        enclose(f64::from(dot) / norms - 1.0, epsilon)
     }
 }
 
 /// The dot product, and the squared length of the row or of the difference. Meanwhile the `next` row is prefetched.
 #[inline(always)]
-fn sums<const IS_L2: bool>(cpu: Cpu, query: &[f32], row: &[f32], next: &[u8]) -> [f32; 2] {
+fn sums<const IS_L2: bool>(simd: impl FloatSimd, query: &[f32], row: &[f32], next: &[u8]) -> [f32; 2] {
     let (query_lines, query_rest) = query.as_chunks::<16>();
     let (lines, rest) = row.as_chunks::<16>();
-    let mut sums = [[cpu.zero(); 2]; 2];
+    let mut sums = [simd.zero(); 2];
     // The bytes in which sixteen values are stored.
     let step = 16 << (next.len().ilog2() - row.len().ilog2());
 
     for (line, (q, x)) in query_lines.iter().zip(lines).enumerate() {
         prefetch(next, step * line);
-        let q = cpu.load_pair(q).halves;
-        let x = cpu.load_pair(x).halves;
-        sums = [add::<IS_L2>(sums[0], q[0], x[0]), add::<IS_L2>(sums[1], q[1], x[1])];
+        sums = add::<IS_L2, _>(sums, simd.load(q), simd.load(x));
     }
-    for (q, x) in query_rest.chunks(8).zip(rest.chunks(8)) {
-        sums[0] = add::<IS_L2>(sums[0], cpu.load_partial(q), cpu.load_partial(x));
+    if !rest.is_empty() {
+        sums = add::<IS_L2, _>(sums, simd.load_partial(query_rest), simd.load_partial(rest));
     }
-    [(sums[0][0] + sums[1][0]).sum(), (sums[0][1] + sums[1][1]).sum()]
+    [sums[0].sum(), sums[1].sum()]
 }
 
 #[inline(always)]
-fn add<const IS_L2: bool>([dot, square]: [F32x8; 2], q: F32x8, x: F32x8) -> [F32x8; 2] {
+fn add<const IS_L2: bool, F: F32x16>([dot, square]: [F; 2], q: F, x: F) -> [F; 2] {
     if IS_L2 { [dot, (q - x).mul_add(q - x, square)] } else { [q.mul_add(x, dot), x.mul_add(x, square)] }
 }

@@ -15,6 +15,7 @@ pub(super) use self::scores::squares;
 pub(super) use self::sort::{Ranking, Sorter};
 use super::shortlist::{Shortlist, below, cutoff_of};
 use super::{DenseSearch, QueryRow, count};
+use crate::platform::isa::Level;
 use crate::simd::bit_count::{counted_bits, mask_of};
 use crate::types::Neighbor;
 use crate::types::buckets::Buckets;
@@ -23,6 +24,8 @@ use crate::types::buckets::Buckets;
 const MIN_SORTED_PAIRS: usize = 16;
 /// About the most buckets of that sort.
 const MAX_BUCKETS: u32 = 1 << 12;
+/// Fewer pairs do not repay the widest vectors, which some processors take a while to power up.
+const MIN_WIDE_PAIRS: usize = 64;
 
 /// A row that a scan could not rule out for one query of its batch.
 #[derive(Debug, Clone, Copy, Default)]
@@ -133,6 +136,11 @@ impl DenseSearch<'_> {
         let left = in_row_order((0..).zip(lists).flat_map(pairs).collect(), queries);
         self.score(queries, &left, &[], rankings);
     }
+}
+
+/// The level at which this many pairs are computed.
+fn level_for(level: Level, pairs: usize) -> Level {
+    if pairs < MIN_WIDE_PAIRS { level.narrowed() } else { level }
 }
 
 /// Sorts by the leading bits of the rows, which is enough to bring the pairs of a row close together.

@@ -4,7 +4,7 @@ use std::hint::select_unpredictable;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::filter::Bounds;
-use super::{Pair, Ranking};
+use super::{Pair, Ranking, level_for};
 use crate::coding::fetch;
 use crate::dense::search::{DenseSearch, QueryRow, count};
 use crate::exact::cosine_score;
@@ -12,6 +12,7 @@ use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, EightRows};
+use crate::simd::{FloatSimd, with_floats};
 use crate::types::{Metric, Neighbor};
 
 /// Pairs of one task. Their rows stay in the second-level cache meanwhile.
@@ -160,31 +161,24 @@ fn sums<const IS_L2: bool, const ARE_SAME: bool>(
     right: &[&[f32]],
 ) -> Vec<f64> {
     let Some(dim) = left.first().map(|row| row.len()) else { return Vec::new() };
-    let cpu = Cpu::of(level);
-    let mut sums = Vec::with_capacity(left.len() + 7);
+    let mut sums = Vec::with_capacity(left.len().next_multiple_of(8));
 
-    cpu.run(
-        #[inline(always)]
-        || {
-            for first in (0..left.len()).step_by(8) {
-                // Unused lanes repeat the last pair.
-                let at = |lane: usize| (first + lane).min(left.len() - 1);
-                let a = EightRows::new(dim, |lane| left[at(lane)]);
-                let next = EightRows::new(dim, |lane| left[at(lane + 12)]);
-                let b = if ARE_SAME { a } else { EightRows::new(dim, |lane| right[at(lane)]) };
-                sums.extend(cpu.ordered_sums::<IS_L2>(&a, &b, &next));
-            }
-        },
-    );
-    sums.truncate(left.len());
-
-    // The columns after the last whole quad.
-    for column in dim / 4 * 4..dim {
-        for ((sum, a), b) in sums.iter_mut().zip(left).zip(right) {
-            let a = f64::from(a[column]);
-            let b = f64::from(b[column]);
-            *sum += if IS_L2 { (a - b) * (a - b) } else { a * b };
+    with_floats!(level_for(level, left.len()), |simd| {
+        for first in (0..left.len()).step_by(8) {
+            let a = eight_rows(left, first, dim);
+            let b = if ARE_SAME { a } else { eight_rows(right, first, dim) };
+            sums.extend_from_slice(&simd.ordered_sums::<IS_L2>(&a, &b, &eight_rows(left, first + 12, dim)));
         }
-    }
+    });
+    sums.truncate(left.len());
     sums
+}
+
+/// The rows from `first` on. Lanes beyond the last row repeat it.
+#[inline(always)]
+fn eight_rows<'a>(rows: &[&'a [f32]], first: usize, dim: usize) -> EightRows<'a> {
+    match rows.get(first..first + 8) {
+        Some(rows) => EightRows::new(dim, |lane| rows[lane]),
+        None => EightRows::new(dim, |lane| rows[(first + lane).min(rows.len() - 1)]),
+    }
 }

@@ -71,7 +71,7 @@ impl GainFilter for CodeFilter<'_> {
                 || {
                     let mut gains = [cpu.zero(); BATCH];
                     for panel in first..panel_count.min(first + RUN) {
-                        let dots = multiplier.times(&coded, &list, panel, false);
+                        let dots = multiplier.times(&coded, &list, panel, &(panel..panel + 1));
                         let lanes = self.panels.terms[panel];
                         let mut reach = [cpu.zero(); 2];
                         let mut weights = [cpu.zero(); 2];
@@ -83,7 +83,7 @@ impl GainFilter for CodeFilter<'_> {
 
                         let trials = dots.iter().zip(&coded.terms).zip(&mut gains);
                         for (trial, ((dots, terms), sum)) in trials.enumerate() {
-                            let lower = cpu.load_pair(&lanes.lower(terms, dots)).halves;
+                            let lower = cpu.load_halves(&lanes.lower(terms, dots));
                             let mut far = 0;
                             for half in 0..2 {
                                 let gain = reach[half] - lower[half];

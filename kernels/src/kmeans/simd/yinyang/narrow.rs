@@ -1,4 +1,4 @@
-//! Scans a group for short rows, in f32. With sixteen rows in the lanes it finds only the least key of the other
+//! Scans a group for short rows, in f32. With rows in the lanes it finds only the least key of the other
 //! centroids. The few rows for which that is near enough are then looked at one by one.
 
 use super::groups::Groups;
@@ -6,8 +6,9 @@ use super::task::{
     GroupScan, MAX_TASK_ROWS, RoundTask, lesser, root_above, root_below, roots_above, roots_below,
 };
 use crate::coding::{FAR, PANEL, Rounding};
-use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, TILE};
+use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, MAX_VECTORS, TILE, row_vectors};
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, bits};
+use crate::simd::{F32x16, FloatSimd, with_floats};
 
 pub(super) struct FloatScan<'a> {
     centroids: &'a FloatCentroids,
@@ -21,45 +22,49 @@ pub(super) struct FloatScan<'a> {
 impl<'a> FloatScan<'a> {
     pub(super) fn new(cpu: Cpu, centroids: &'a FloatCentroids, groups: &Groups) -> Self {
         let squares = vec![[cpu.zero(); 2]; groups.width / PANEL];
-        Self { centroids, lanes: LaneRows::new(cpu), close: [0; MAX_TASK_ROWS], squares }
+        Self { centroids, lanes: LaneRows::ZERO, close: [0; MAX_TASK_ROWS], squares }
     }
 
-    /// Lower bounds on the distances of sixteen rows from a group's centroids, except their own.
+    /// Lower bounds on the distances of some rows from a group's centroids, except their own.
     #[inline(always)]
-    fn bound_others(&mut self, task: &RoundTask<'_>, group: usize, rows: &[u32; 16]) -> [[f32; 8]; 2] {
+    fn bound_others<S: FloatSimd>(
+        &mut self,
+        simd: S,
+        task: &RoundTask<'_>,
+        group: usize,
+        rows: &[u32],
+    ) -> [f32; 16 * MAX_VECTORS] {
         let cpu = task.cpu;
         let view = task.view;
         let frame = &task.round.rows.frame;
         let groups = task.round.groups;
 
-        let mut own = [[0; 8]; 2];
-        for (half, rows) in rows.as_chunks::<8>().0.iter().enumerate() {
-            for lane in 0..8 {
-                own[half][lane] = task.labels[rows[lane] as usize];
+        let mut own = [[0; 16]; MAX_VECTORS];
+        for (v, rows) in rows.chunks(16).map(padded::<16>).enumerate() {
+            for lane in 0..16 {
+                own[v][lane] = task.labels[rows[lane] as usize];
             }
-            let eight = EightRows::new(view.dim(), |lane| view.row(rows[lane] as usize));
-            self.lanes.fill(cpu, frame, half, &eight);
+            self.lanes.fill(simd, frame, v, |lane| view.row(rows[lane] as usize));
         }
 
         let slots = groups.slots_in(group);
-        let mut least = [cpu.splat(FAR); 2];
+        let mut least = [simd.splat(FAR); MAX_VECTORS];
         for (tile, ids) in (slots.start / TILE..).zip(groups.ids[slots].chunks(TILE)) {
-            let keys = self.centroids.keys(cpu, &self.lanes, tile);
+            let keys = self.centroids.keys(simd, &self.lanes, tile);
             let ids = padded::<TILE>(ids);
             for at in 0..TILE {
-                for half in 0..2 {
-                    // A mask is NaN, which `min` passes over.
-                    least[half] = (keys[at][half] | cpu.equal(&own[half], ids[at])).min(least[half]);
+                for v in 0..row_vectors(simd) {
+                    least[v] = keys[at][v].without(simd.equal(&own[v], ids[at])).min(least[v]);
                 }
             }
         }
 
-        let mut bounds = [[0.0; 8]; 2];
-        for half in 0..2 {
-            let squares = self.lanes.lower(cpu, frame, half, least[half]);
-            bounds[half] = roots_below(cpu, squares);
+        let mut bounds = [[[0.0; 8]; 2]; MAX_VECTORS];
+        for v in 0..row_vectors(simd) {
+            let [low, high] = self.lanes.lower(simd, frame, v, least[v]).halves();
+            bounds[v] = [roots_below(cpu, low), roots_below(cpu, high)];
         }
-        bounds
+        bytemuck::cast(bounds)
     }
 
     /// Only the nearest centroids of a group can be rivals.
@@ -124,26 +129,23 @@ impl GroupScan for FloatScan<'_> {
     }
 
     fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
-        task.cpu.run(
-            #[inline(always)]
-            || {
-                let mut close = 0;
-                for rows in rows.chunks(16) {
-                    let bounds = self.bound_others(task, group, &padded(rows));
-                    let upper = &*task.upper;
-                    let lower = &mut task.lower[group * upper.len()..][..upper.len()];
-                    for (&row, &bound) in rows.iter().zip(bounds.as_flattened()) {
-                        lower[row as usize] = bound;
-                        self.close[close] = row as u16;
-                        close += usize::from(bound <= upper[row as usize]);
-                    }
+        with_floats!(task.round.rows.level, |simd| {
+            let mut close = 0;
+            for rows in rows.chunks(16 * row_vectors(simd)) {
+                let bounds = self.bound_others(simd, task, group, rows);
+                let upper = &*task.upper;
+                let lower = &mut task.lower[group * upper.len()..][..upper.len()];
+                for (&row, &bound) in rows.iter().zip(&bounds) {
+                    lower[row as usize] = bound;
+                    self.close[close] = row as u16;
+                    close += usize::from(bound <= upper[row as usize]);
                 }
+            }
 
-                for at in 0..close {
-                    self.find_rivals(task, group, self.close[at].into());
-                }
-            },
-        );
+            for at in 0..close {
+                self.find_rivals(task, group, self.close[at].into());
+            }
+        });
     }
 }
 

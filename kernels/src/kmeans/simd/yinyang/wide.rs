@@ -5,6 +5,7 @@ use crate::coding::{BATCH, CodedRows, FAR, Multiplier, PANEL, Panels};
 use crate::kmeans::Clusters;
 use crate::platform::isa::Level;
 use crate::simd::f32x8::{EightRows, bits};
+use crate::simd::{F32x16, FloatSimd, Mask16, with_floats};
 
 pub(super) struct ByteScan<'a> {
     coded: &'a CodedRows,
@@ -19,7 +20,7 @@ impl<'a> ByteScan<'a> {
 
     /// Compares squared distances, and takes the roots of all rows at the end.
     #[inline(always)]
-    fn scan_batch(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
+    fn scan_batch(&mut self, simd: impl FloatSimd, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
         let cpu = task.cpu;
         let groups = task.round.groups;
         let rounding = task.round.rows.frame.rounding();
@@ -39,32 +40,35 @@ impl<'a> ByteScan<'a> {
 
         // For each row, the least bounds of the centroids that are neither its own nor rivals.
         let mut others = [[FAR; 8]; BATCH];
+        let infinity = simd.splat(f32::INFINITY);
         for panel in panels.clone() {
-            let dots = self.multiplier.times(self.coded, &list[..rows.len()], panel, panel > panels.start);
+            let dots = self.multiplier.times(self.coded, &list[..rows.len()], panel, &panels);
             let lanes = &self.panels.terms[panel];
             for (at, dots) in (0..BATCH).zip(dots) {
                 let terms = &terms[list[at] as usize];
                 let own_lane = own[at].wrapping_sub((panel * PANEL) as u32);
                 let squares = lanes.lower(terms, dots);
-                let mut pair = cpu.load_pair(&squares);
+                let mut open = simd.load(&squares);
 
                 // The row's own centroid, if it is in this panel, only tightens the upper bound.
                 if let Some(&square) = squares.get(own_lane as usize) {
                     reaches[at] =
                         lesser(reaches[at], lanes.upper(rounding, terms, own_lane as usize, square));
-                    pair = pair.without(own_lane);
+                    open = open.replace(simd.mask(1 << own_lane), infinity);
                 }
 
                 // Those that are still within that bound are rivals.
-                if pair.at_most(reaches[at]) != 0 {
-                    let (least, lane) = pair.least();
+                if open.at_most(simd.splat(reaches[at])) != 0 {
+                    let (least, lane) = simd.least(open);
                     reaches[at] = lesser(reaches[at], lanes.upper(rounding, terms, lane, least));
-                    for lane in bits(pair.at_most(reaches[at])) {
+                    let rivals = open.le(simd.splat(reaches[at]));
+                    open = open.replace(rivals, infinity);
+                    for lane in bits(rivals.bits()) {
                         task.add_rival(rows[at] as usize, panel * PANEL + lane, squares[lane]);
-                        pair = pair.without(lane as u32);
                     }
                 }
-                others[at] = pair.halves[0].min(pair.halves[1]).min(cpu.load(&others[at])).to_array();
+                let [low, high] = open.halves();
+                others[at] = low.min(high).min(cpu.load(&others[at])).to_array();
             }
         }
 
@@ -110,10 +114,7 @@ impl GroupScan for ByteScan<'_> {
 
     fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
         for batch in rows.chunks(BATCH) {
-            task.cpu.run(
-                #[inline(always)]
-                || self.scan_batch(task, group, batch),
-            );
+            with_floats!(task.round.rows.level, |simd| self.scan_batch(simd, task, group, batch));
         }
     }
 }

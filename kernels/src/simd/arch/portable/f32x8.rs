@@ -1,22 +1,19 @@
-//! Eight lanes outside x86-64: two NEON registers on Arm. `x86.rs` documents the methods.
+//! Eight lanes outside x86-64: two NEON registers on Arm. The version for AVX2 documents the methods.
 
 use std::array::from_fn;
-use std::ops::{Add, BitAnd, BitOr, BitXor, Mul, Sub};
+use std::ops::{Add, BitAnd, BitOr, Mul, Sub};
 
 use bytemuck::cast;
-use wide::{f32x4, f32x8, i16x16, i32x8, u32x8};
+use wide::{f32x4, f32x8, i32x8, u32x8};
 
-use super::EightRows;
 use crate::platform::isa::Level;
+use crate::simd::f32x8::EightRows;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cpu;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct F32x8(f32x8);
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct I32x8(i32x8);
 
 /// The first `N` values, followed by zeros if there are fewer.
 #[inline(always)]
@@ -54,36 +51,15 @@ impl Cpu {
     }
 
     #[inline(always)]
-    pub(crate) fn load_words(self, words: &[i32; 8]) -> I32x8 {
-        I32x8(cast(*words))
-    }
-
-    #[inline(always)]
-    pub(crate) fn splat_word(self, word: i32) -> I32x8 {
-        I32x8(i32x8::splat(word))
-    }
-
-    #[inline(always)]
-    pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
-        let [a, b]: [[i8; 64]; 2] = cast([*a, *b]);
-        let dot = (0..64).map(|at| i32::from(a[at]) * i32::from(b[at])).sum();
-        self.load_words(&[dot, 0, 0, 0, 0, 0, 0, 0])
-    }
-
-    #[inline(always)]
-    pub(crate) fn sum_each(self, vectors: [I32x8; 8]) -> I32x8 {
-        self.load_words(&vectors.map(|vector| vector.0.reduce_add()))
-    }
-
-    #[inline(always)]
-    pub(crate) fn ordered_sums<const IS_L2: bool>(
+    pub(in crate::simd) fn ordered_sums<const IS_L2: bool>(
         self,
         a: &EightRows<'_>,
         b: &EightRows<'_>,
-        _: &EightRows<'_>,
+        next: &EightRows<'_>,
     ) -> [f64; 8] {
         let mut sums = [0.0; 8];
         for quad in 0..a.dim / 4 {
+            next.prefetch(quad);
             for (x, y) in self.columns(a, quad).into_iter().zip(self.columns(b, quad)) {
                 let x = x.to_array().map(f64::from);
                 let y = y.to_array().map(f64::from);
@@ -103,6 +79,12 @@ impl Cpu {
     #[inline(always)]
     pub(crate) fn equal(self, values: &[u32; 8], other: u32) -> F32x8 {
         F32x8(cast(u32x8::from_array(*values).simd_eq(u32x8::splat(other))))
+    }
+
+    #[inline(always)]
+    pub(crate) fn mask(self, bits: u8) -> F32x8 {
+        let lanes = u32x8::from_array([1, 2, 4, 8, 16, 32, 64, 128]);
+        F32x8(cast((u32x8::splat(bits.into()) & lanes).simd_eq(lanes)))
     }
 
     #[inline(always)]
@@ -132,11 +114,6 @@ impl F32x8 {
     #[inline(always)]
     pub(crate) fn to_f64(self) -> [f64; 8] {
         self.to_array().map(f64::from)
-    }
-
-    #[inline(always)]
-    pub(crate) fn to_bits(self) -> I32x8 {
-        I32x8(cast(self.0))
     }
 
     #[inline(always)]
@@ -211,36 +188,9 @@ impl F32x8 {
     }
 }
 
-impl I32x8 {
-    #[inline(always)]
-    pub(crate) fn to_array(self) -> [i32; 8] {
-        self.0.to_array()
-    }
-
-    #[inline(always)]
-    pub(crate) fn to_f32(self) -> F32x8 {
-        F32x8(self.0.round_float())
-    }
-
-    #[inline(always)]
-    pub(crate) fn reinterpret(self) -> F32x8 {
-        F32x8(cast(self.0))
-    }
-
-    #[inline(always)]
-    pub(crate) fn shift_right<const BITS: i32>(self) -> Self {
-        Self(self.0 >> BITS.cast_unsigned())
-    }
-
-    #[inline(always)]
-    pub(crate) fn dot_of_halves(self, other: Self) -> Self {
-        Self(cast::<_, i16x16>(self.0).dot(cast(other.0)))
-    }
-}
-
 macro_rules! operators {
-    ($lanes:ident: $($operator:ident::$method:ident),*) => {$(
-        impl $operator for $lanes {
+    ($($operator:ident::$method:ident),*) => {$(
+        impl $operator for F32x8 {
             type Output = Self;
 
             #[inline(always)]
@@ -251,5 +201,4 @@ macro_rules! operators {
     )*};
 }
 
-operators!(I32x8: Add::add, BitXor::bitxor, BitAnd::bitand);
-operators!(F32x8: Add::add, Sub::sub, Mul::mul, BitAnd::bitand, BitOr::bitor);
+operators!(Add::add, Sub::sub, Mul::mul, BitAnd::bitand, BitOr::bitor);

@@ -10,13 +10,14 @@ use std::arch::asm;
 use std::cell::Cell;
 use std::marker::PhantomData;
 
-use super::{Block, Dots, SIDE};
 use crate::platform::tokens::Amx;
 
 /// Bytes of one tile row.
 const WIDTH: usize = 64;
 /// Rows of one tile.
 const HEIGHT: usize = 16;
+/// Rows of a block, and of a panel.
+const SIDE: usize = 2 * HEIGHT;
 
 impl Amx {
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
@@ -33,19 +34,26 @@ impl Amx {
         Configured(PhantomData)
     }
 
-    /// The products of a block with one panel. The thread's tiles must be configured.
+    /// The products of a block with one panel, as [`tile`](crate::simd::tile) lays them out. They are stored row by
+    /// row, or `BY_HALVES` of the panel. The thread's tiles must be configured.
     ///
     /// The panel is loaded with a hint to leave the first-level cache to the block: 15 to 20 % faster where both do not
     /// fit it.
     #[inline(always)]
-    pub(super) fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-        let stride = left.stride;
-        let steps = left.stride / WIDTH;
-        assert!(stride == steps * WIDTH && left.codes.len() == SIDE * stride && panel.len() == SIDE * stride);
+    pub(in crate::simd) fn times<const BY_HALVES: bool>(
+        self,
+        codes: &[i8],
+        starts: &[[i32; 16]; SIDE],
+        panel: &[u8],
+        dots: &mut [i32],
+    ) {
+        let steps = codes.len() / (SIDE * WIDTH);
+        let stride = steps * WIDTH;
+        assert!(codes.len() == SIDE * stride && panel.len() == codes.len() && dots.len() == SIDE * SIDE);
         // SAFETY: the processor has the instructions and the system allows them (`self`). Rows are read at
         // `codes + row · stride + 64 · step` for row < 32 and step < stride / 64: inside 32 · stride bytes.
         // The panel is read at `panel + 2048 · step + 128 · quad + 64 · half` for quad < 16: inside
-        // 32 · stride bytes. Starts are 32 rows of 64 bytes, read; sums are 32 rows of 128 bytes, written.
+        // 32 · stride bytes. Starts are 32 rows of 64 bytes, read; the four tiles of sums fill `dots` in either order.
         unsafe {
             asm!(
                 "tileloadd tmm0, [{starts} + {width}]",
@@ -69,13 +77,16 @@ impl Amx {
                 "dec {steps}",
                 "jnz 2b",
                 "3:",
-                "tilestored [{out} + {double}], tmm0",
-                "tilestored [{out} + {double} + 64], tmm1",
-                "tilestored [{out} + {double} + 2048], tmm2",
-                "tilestored [{out} + {double} + 2112], tmm3",
-                starts = in(reg) left.starts.as_ptr(),
-                upper = inout(reg) left.codes.as_ptr() => _,
-                lower = inout(reg) left.codes.as_ptr().add(HEIGHT * stride) => _,
+                "tilestored [{out} + {out_stride}], tmm0",
+                "tilestored [{out} + {out_stride} + {right}], tmm1",
+                "tilestored [{out} + {out_stride} + {below}], tmm2",
+                "tilestored [{out} + {out_stride} + {below} + {right}], tmm3",
+                out_stride = in(reg) if BY_HALVES { WIDTH } else { 2 * WIDTH },
+                right = const if BY_HALVES { SIDE * WIDTH } else { WIDTH },
+                below = const if BY_HALVES { HEIGHT * WIDTH } else { 2 * HEIGHT * WIDTH },
+                starts = in(reg) starts.as_ptr(),
+                upper = inout(reg) codes.as_ptr() => _,
+                lower = inout(reg) codes.as_ptr().add(HEIGHT * stride) => _,
                 panel = inout(reg) panel.as_ptr() => _,
                 steps = inout(reg) steps => _,
                 out = in(reg) dots.as_mut_ptr(),

@@ -3,12 +3,7 @@
 //!
 //! Code that uses [`F32x8`] must be inlined into [`Cpu::run`]. Closures are not, so it is written as plain loops.
 
-#[cfg_attr(target_arch = "x86_64", path = "x86.rs")]
-#[cfg_attr(not(target_arch = "x86_64"), path = "portable.rs")]
-mod arch;
-
-pub(crate) use arch::{Cpu, F32x8, I32x8};
-
+pub(crate) use super::arch::f32x8::{Cpu, F32x8};
 pub(crate) use crate::platform::bits::set_bits as bits;
 
 impl Cpu {
@@ -18,9 +13,9 @@ impl Cpu {
     }
 
     #[inline(always)]
-    pub(crate) fn load_pair(self, values: &[f32; 16]) -> Pair {
+    pub(crate) fn load_halves(self, values: &[f32; 16]) -> [F32x8; 2] {
         let halves = values.as_chunks().0;
-        Pair { cpu: self, halves: [self.load(&halves[0]), self.load(&halves[1])] }
+        [self.load(&halves[0]), self.load(&halves[1])]
     }
 }
 
@@ -60,44 +55,12 @@ impl F32x8 {
     }
 }
 
-/// Sixteen lanes.
-#[derive(Clone, Copy)]
-pub(crate) struct Pair {
-    cpu: Cpu,
-    pub(crate) halves: [F32x8; 2],
-}
-
-impl Pair {
-    /// A bit for each lane that is at most `limit`.
-    #[inline(always)]
-    pub(crate) fn at_most(self, limit: f32) -> u32 {
-        let limit = self.cpu.splat(limit);
-        self.halves[0].at_most(limit) | (self.halves[1].at_most(limit) << 8)
-    }
-
-    /// With infinity in one lane.
-    #[inline(always)]
-    pub(crate) fn without(self, lane: u32) -> Self {
-        let Self { cpu, halves: [low, high] } = self;
-        let infinity = cpu.splat(f32::INFINITY);
-        let low = cpu.equal(&[0, 1, 2, 3, 4, 5, 6, 7], lane).select(infinity, low);
-        let high = cpu.equal(&[8, 9, 10, 11, 12, 13, 14, 15], lane).select(infinity, high);
-        Self { cpu, halves: [low, high] }
-    }
-
-    /// The least value, and a lane that holds it.
-    #[inline(always)]
-    pub(crate) fn least(self) -> (f32, usize) {
-        let least = self.halves[0].min(self.halves[1]).least().first();
-        (least, self.at_most(least).trailing_zeros() as usize % 16)
-    }
-}
-
 /// Eight rows of one length, which are read with one row in each lane.
 #[derive(Clone, Copy)]
 pub(crate) struct EightRows<'a> {
-    rows: [&'a [f32]; 8],
-    dim: usize,
+    /// Each has `dim` values, on which unchecked loads rely.
+    pub(super) rows: [&'a [f32]; 8],
+    pub(super) dim: usize,
 }
 
 impl<'a> EightRows<'a> {

@@ -3,13 +3,13 @@
 #![expect(unsafe_code, reason = "masked loads exist only on pointers")]
 
 use std::arch::x86_64::{__m256, __m256i, _CMP_LE_OQ, _mm_loadu_ps, _mm_maskload_ps, _mm256_maskload_ps};
-use std::ops::{Add, BitAnd, BitOr, BitXor, Mul, Sub};
+use std::ops::{Add, BitAnd, BitOr, Mul, Sub};
 
 use bytemuck::{cast, cast_slice, pod_read_unaligned};
 use pulp::x86::V3;
 
-use super::EightRows;
 use crate::platform::isa::Level;
+use crate::simd::f32x8::EightRows;
 
 /// Proof that this machine can compute with [`F32x8`].
 #[derive(Debug, Clone, Copy)]
@@ -18,10 +18,6 @@ pub(crate) struct Cpu(V3);
 /// Eight f32 lanes. A comparison returns a mask, whose lanes have all bits set or none.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct F32x8(V3, __m256);
-
-/// Eight i32 lanes, with wrapping arithmetic.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct I32x8(V3, __m256i);
 
 /// A mask of the first `count` ≤ 8 lanes.
 #[inline(always)]
@@ -59,51 +55,10 @@ impl Cpu {
         F32x8(self.0, unsafe { _mm256_maskload_ps(values.as_ptr(), first_lanes(values.len().min(8))) })
     }
 
-    #[inline(always)]
-    pub(crate) fn load_words(self, words: &[i32; 8]) -> I32x8 {
-        I32x8(self.0, cast(*words))
-    }
-
-    #[inline(always)]
-    pub(crate) fn splat_word(self, word: i32) -> I32x8 {
-        I32x8(self.0, self.0.avx._mm256_set1_epi32(word))
-    }
-
-    /// Lanes that add up to the dot product of 64 int8 values, none of which is −128.
-    #[inline(always)]
-    pub(crate) fn dot_of_bytes(self, a: &[i32; 16], b: &[i32; 16]) -> I32x8 {
-        let f = self.0.avx2;
-        let mut sum = self.splat_word(0);
-        for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
-            let a = self.load_words(a).1;
-            let b = self.load_words(b).1;
-            // `vpmaddubsw` takes one side unsigned, so the signs of `a` move to `b`.
-            let pairs = f._mm256_maddubs_epi16(f._mm256_abs_epi8(a), f._mm256_sign_epi8(b, a));
-            sum = sum + I32x8(self.0, pairs).dot_of_halves(self.splat_word(0x0001_0001));
-        }
-        sum
-    }
-
-    /// The sum of the lanes of each vector.
-    #[inline(always)]
-    pub(crate) fn sum_each(self, v: [I32x8; 8]) -> I32x8 {
-        let f = self.0.avx2;
-        let sums_01 = f._mm256_hadd_epi32(v[0].1, v[1].1);
-        let sums_23 = f._mm256_hadd_epi32(v[2].1, v[3].1);
-        let low = f._mm256_hadd_epi32(sums_01, sums_23);
-        let sums_45 = f._mm256_hadd_epi32(v[4].1, v[5].1);
-        let sums_67 = f._mm256_hadd_epi32(v[6].1, v[7].1);
-        let high = f._mm256_hadd_epi32(sums_45, sums_67);
-
-        // Horizontal additions stay within 128 bits, so the two halves remain to be added.
-        I32x8(self.0, f._mm256_blend_epi32::<0xF0>(low, high))
-            + I32x8(self.0, f._mm256_permute2x128_si256::<0x21>(low, high))
-    }
-
     /// The products, or squared differences, of eight pairs of rows, summed in f64 in ascending order over the whole
     /// quads of columns. The terms are transposed instead of the rows, so the pairs need not share a row.
     #[inline(always)]
-    pub(crate) fn ordered_sums<const IS_L2: bool>(
+    pub(in crate::simd) fn ordered_sums<const IS_L2: bool>(
         self,
         a: &EightRows<'_>,
         b: &EightRows<'_>,
@@ -152,6 +107,14 @@ impl Cpu {
     pub(crate) fn equal(self, values: &[u32; 8], other: u32) -> F32x8 {
         let other = self.0.avx._mm256_set1_epi32(other.cast_signed());
         F32x8(self.0, cast(self.0.avx2._mm256_cmpeq_epi32(cast(*values), other)))
+    }
+
+    /// A mask of the lanes whose bits are set.
+    #[inline(always)]
+    pub(crate) fn mask(self, bits: u8) -> F32x8 {
+        let lanes = cast([1, 2, 4, 8, 16, 32, 64, 128]);
+        let own = self.0.avx2._mm256_and_si256(self.0.avx._mm256_set1_epi32(bits.into()), lanes);
+        F32x8(self.0, cast(self.0.avx2._mm256_cmpeq_epi32(own, lanes)))
     }
 
     /// 32 integers from −128 to 127 as bytes, four to a word.
@@ -221,11 +184,6 @@ impl F32x8 {
         let low = f._mm256_castps256_ps128(self.1);
         let high = f._mm256_extractf128_ps::<1>(self.1);
         cast([f._mm256_cvtps_pd(low), f._mm256_cvtps_pd(high)])
-    }
-
-    #[inline(always)]
-    pub(crate) fn to_bits(self) -> I32x8 {
-        I32x8(self.0, cast(self.1))
     }
 
     /// The nearest integers.
@@ -304,59 +262,20 @@ impl F32x8 {
     }
 }
 
-impl I32x8 {
-    #[inline(always)]
-    pub(crate) fn to_array(self) -> [i32; 8] {
-        cast(self.1)
-    }
-
-    /// The nearest f32 of each lane.
-    #[inline(always)]
-    pub(crate) fn to_f32(self) -> F32x8 {
-        F32x8(self.0, self.0.avx._mm256_cvtepi32_ps(self.1))
-    }
-
-    /// The f32 that have the same bits.
-    #[inline(always)]
-    pub(crate) fn reinterpret(self) -> F32x8 {
-        F32x8(self.0, cast(self.1))
-    }
-
-    /// Keeps the sign.
-    #[inline(always)]
-    pub(crate) fn shift_right<const BITS: i32>(self) -> Self {
-        Self(self.0, self.0.avx2._mm256_srai_epi32::<BITS>(self.1))
-    }
-
-    /// In each lane, the dot product of two pairs of i16.
-    #[inline(always)]
-    pub(crate) fn dot_of_halves(self, other: Self) -> Self {
-        Self(self.0, self.0.avx2._mm256_madd_epi16(self.1, other.1))
-    }
-}
-
 macro_rules! operators {
-    ($lanes:ident in $set:ident: $($operator:ident::$method:ident = $instruction:ident;)*) => {$(
-        impl $operator for $lanes {
+    ($($operator:ident::$method:ident = $instruction:ident;)*) => {$(
+        impl $operator for F32x8 {
             type Output = Self;
 
             #[inline(always)]
             fn $method(self, other: Self) -> Self {
-                Self(self.0, self.0.$set.$instruction(self.1, other.1))
+                Self(self.0, self.0.avx.$instruction(self.1, other.1))
             }
         }
     )*};
 }
 
 operators! {
-    I32x8 in avx2:
-    Add::add = _mm256_add_epi32;
-    BitAnd::bitand = _mm256_and_si256;
-    BitXor::bitxor = _mm256_xor_si256;
-}
-
-operators! {
-    F32x8 in avx:
     Add::add = _mm256_add_ps;
     Sub::sub = _mm256_sub_ps;
     Mul::mul = _mm256_mul_ps;

@@ -8,6 +8,7 @@ use rayon::prelude::*;
 
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
+use crate::simd::half::{narrow_vectors, widen_vectors};
 use crate::simd::stream::StagingBuffer;
 use crate::types::{DenseView, HalfKind, HalfRows, HalfView, KernelError};
 
@@ -66,28 +67,17 @@ pub(crate) fn narrow(level: Level, rows: DenseView<'_>, kind: HalfKind) -> Resul
 /// For kernels that work on f32 and read a 16-bit row, or a block of rows, at a time.
 pub(crate) fn widen_block(level: Level, kind: HalfKind, bits: &[u16], out: &mut [f32]) {
     debug_assert_eq!(bits.len(), out.len());
-    #[cfg(target_arch = "x86_64")]
-    if kind == HalfKind::F16 {
-        if let Some(token) = level.avx512() {
-            return token.vectorize(x86::Widen { token, bits, out });
-        }
-        if x86::widen_by_f16c(bits, out) {
-            return;
-        }
+    let done = if kind == HalfKind::F16 { widen_vectors(level, bits, out) } else { 0 };
+    if done < out.len() {
+        level.dispatch(Widen { kind, bits: &bits[done..], out: &mut out[done..] });
     }
-    level.dispatch(Widen { kind, bits, out });
 }
 
 /// The nearest 16-bit values, half to even; infinite beyond the format's range. As [`widen_block`].
 pub(crate) fn narrow_block(level: Level, kind: HalfKind, values: &[f32], out: &mut [u16]) {
     debug_assert_eq!(values.len(), out.len());
-    #[cfg(target_arch = "x86_64")]
-    if kind == HalfKind::F16
-        && let Some(token) = level.avx512()
-    {
-        return token.vectorize(x86::Narrow { token, values, out });
-    }
-    level.dispatch(Narrow { kind, values, out });
+    let done = if kind == HalfKind::F16 { narrow_vectors(level, values, out) } else { 0 };
+    level.dispatch(Narrow { kind, values: &values[done..], out: &mut out[done..] });
 }
 
 struct Widen<'a> {
@@ -192,9 +182,6 @@ fn narrow_bf16(x: f32) -> u16 {
     let odd = (bits >> 16) & 1;
     ((bits + 0x7fff + odd) >> 16) as u16
 }
-
-#[cfg(target_arch = "x86_64")]
-mod x86;
 
 #[cfg(test)]
 mod tests {
