@@ -47,11 +47,11 @@ fn rows_of_every_shape() {
 }
 
 #[test]
-fn strips_and_lists_that_overflow() {
+fn many_strips_and_long_lists() {
     let Some(gpu) = open(Options { work: Some(1), ..options() }) else { return };
     let rows = batch(300, 40, 7);
     check(&kernels(Arc::new(gpu)), &Pairs::of(&rows), 2_000);
-    // Nearly 130,000 pairs in one region, twice a list's room.
+    // Nearly 130,000 pairs in one region, which need a second readback.
     let Some(gpu) = shared() else { return };
     let alike =
         SparseBatch::new(3, (0..=510).map(|row| row * 2).collect(), [0, 2].repeat(510), vec![1.0; 1_020]);

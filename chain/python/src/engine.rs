@@ -36,7 +36,7 @@ impl Engine {
         let level = if device == "scalar" { CpuLevel::Scalar } else { default_level()? };
         let cpu = Kernels::at_level(level, Threads::from_count(threads))?;
         let kernels = match device {
-            "gpu" => py.detach(|| with_gpu(cpu, gpu))?,
+            "gpu" => with_gpu(py, cpu, gpu)?,
             "auto" => with_gpu_where_faster(cpu),
             _ => cpu,
         };
@@ -144,12 +144,19 @@ fn default_level() -> Result<CpuLevel> {
 }
 
 #[cfg(feature = "gpu")]
-fn with_gpu(cpu: Kernels, number: usize) -> Result<Kernels> {
+fn with_gpu(py: Python<'_>, cpu: Kernels, number: usize) -> Result<Kernels> {
+    use pyo3::exceptions::PyRuntimeWarning;
     use tensor_kernels::gpu::{Gpu, Options};
-    let gpu = Gpu::open(number, Options::default());
+
+    let gpu = py.detach(|| Gpu::open_or_disable(number, Options::default()));
     let gpu = gpu.map_err(|error| {
         Error::runtime(format!("device gpu:{number}: {error}; device=\"auto\" works without a GPU"))
     })?;
+
+    if let Some(fault) = gpu.fault() {
+        let message = format!("device gpu:{number}: the self-test {fault}; the CPU computes instead");
+        py.import("warnings")?.call_method1("warn", (message, py.get_type::<PyRuntimeWarning>()))?;
+    }
     Ok(cpu.with_accelerator(std::sync::Arc::new(gpu)))
 }
 
@@ -171,7 +178,7 @@ const fn with_gpu_where_faster(cpu: Kernels) -> Kernels {
 }
 
 #[cfg(not(feature = "gpu"))]
-fn with_gpu(_: Kernels, number: usize) -> Result<Kernels> {
+fn with_gpu(_: Python<'_>, _: Kernels, number: usize) -> Result<Kernels> {
     Err(Error::runtime(format!(
         "device gpu:{number}: this build has no GPU backend; use device=\"cpu\", or install from source with \
          MATURIN_PEP517_ARGS=\"--features gpu\""

@@ -99,7 +99,7 @@ mod gpu {
 
     /// Asks this GPU whatever that costs.
     pub(super) fn forced(kernels: Kernels, number: u32, config: &Config) -> Result<Kernels, Failure> {
-        let gpu = Gpu::open(number as usize, options(config))
+        let gpu = Gpu::open_or_disable(number as usize, options(config))
             .map_err(|error| Failure::new(Exit::NoDevice, format!("device gpu:{number}: {error}")))?;
         Ok(kernels.with_accelerator(Arc::new(gpu)))
     }

@@ -42,7 +42,10 @@ impl Kernels {
         self.watched(|cancellation| {
             self.run_accelerated(
                 &Request::AllPairs(pairs, similarity, at_least),
-                |accelerator| accelerator.all_pairs(pairs, similarity, at_least),
+                |accelerator| {
+                    let _loan = cancellation.lend();
+                    accelerator.all_pairs(pairs, similarity, at_least)
+                },
                 || {
                     self.run_sized(pairs.size(), |engine| {
                         engine.all_pairs(pairs, similarity, at_least, cancellation)

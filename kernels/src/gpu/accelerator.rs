@@ -152,10 +152,11 @@ impl Accelerator for Gpu {
         similarity: Similarity,
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
+        let cancellation = Cancellation::claim();
         sparse_join::check_shape(self.options().least_pairs, pairs, similarity, at_least)?;
         self.guarded(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
-            all_pairs::all_pairs(gpu, pairs, similarity, at_least)
+            all_pairs::all_pairs(gpu, pairs, similarity, at_least, &cancellation)
         })
     }
 

@@ -11,11 +11,17 @@ pub(super) fn all_pairs(
     pairs: &Pairs<'_>,
     similarity: Similarity,
     at_least: Decimal,
+    cancellation: &Cancellation,
 ) -> Result<Vec<ScoredPair>, Fault> {
+    cancellation.begin(pairs.count());
     let mut join = DeviceSparseJoin::new(gpu, pairs, similarity, at_least, false)?;
+
     let mut found = Vec::new();
-    while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
+    let mut rows_done = 0;
+    while let Some((end, chunk)) = join.next_chunk(cancellation)? {
         found.extend(chunk);
+        cancellation.advance(pairs.before(end) - pairs.before(rows_done));
+        rows_done = end;
     }
     Ok(found)
 }

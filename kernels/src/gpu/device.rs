@@ -1,7 +1,7 @@
 //! An open device: its limits, and its first fault, which disables it.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -36,6 +36,9 @@ pub struct Gpu {
     lost: Arc<AtomicBool>,
     uncaptured: Arc<Mutex<Option<String>>>,
     fault: OnceLock<Fault>,
+    /// Whether a software driver has failed to [drain](Self::drain), so that waiting again is pointless.
+    hung: AtomicBool,
+    submissions: AtomicU64,
     first_use: FirstUse,
     /// Products of 16 bytes a second, as measured on opening; 0 until then.
     rate: f64,
@@ -106,8 +109,31 @@ impl Gpu {
     /// Opens an adapter by its number and runs known-answer tests on it.
     ///
     /// # Errors
-    /// No such adapter, one that lacks what the kernels need, or one that gives a wrong answer.
+    /// No such adapter, one that lacks what the kernels need, or one that gives a wrong answer or none in time.
     pub fn open(number: usize, options: Options) -> Result<Self, OpenError> {
+        let mut gpu = Self::untested(number, options)?;
+        match gpu.self_test() {
+            Ok(()) => Ok(gpu),
+            Err(fault) => Err(OpenError::Failed { adapter: gpu.adapter, fault }),
+        }
+    }
+
+    /// As [`open`](Self::open), but treats a timeout like one in a later call, since a busy machine can cause it. The
+    /// device is returned with its [`fault`](Self::fault), [`Options::on_fault`] is called, and the CPU computes.
+    ///
+    /// # Errors
+    /// All others of `open`.
+    pub fn open_or_disable(number: usize, options: Options) -> Result<Self, OpenError> {
+        let mut gpu = Self::untested(number, options)?;
+        match gpu.self_test() {
+            Ok(()) => {}
+            Err(fault @ Fault::Timeout(_)) => gpu.handle_fault(fault),
+            Err(fault) => return Err(OpenError::Failed { adapter: gpu.adapter, fault }),
+        }
+        Ok(gpu)
+    }
+
+    fn untested(number: usize, options: Options) -> Result<Self, OpenError> {
         let instance = instance();
         let mut found = found(&instance)?;
         if number >= found.len() {
@@ -125,11 +151,14 @@ impl Gpu {
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
 
-        let gpu = Self::new(described, device, queue, options);
-        match known_answers::check(&gpu).and_then(|()| rate::measure(&gpu)) {
-            Ok(rate) => Ok(Self { rate, ..gpu }),
-            Err(fault) => Err(OpenError::Failed { adapter: gpu.adapter, fault }),
-        }
+        Ok(Self::new(described, device, queue, options))
+    }
+
+    /// Runs the known-answer tests, and measures the rate.
+    fn self_test(&mut self) -> Result<(), Fault> {
+        let measured = known_answers::check(self).and_then(|()| rate::measure(self));
+        self.rate = measured.inspect_err(|_| self.drain(None))?;
+        Ok(())
     }
 
     fn new(adapter: Adapter, device: wgpu::Device, queue: wgpu::Queue, options: Options) -> Self {
@@ -155,6 +184,8 @@ impl Gpu {
             lost,
             uncaptured,
             fault: OnceLock::new(),
+            hung: AtomicBool::new(false),
+            submissions: AtomicU64::new(0),
             first_use: FirstUse::default(),
             rate: 0.0,
         }
@@ -212,6 +243,30 @@ impl Gpu {
     #[doc(hidden)]
     pub fn set_memory(&self, bytes: u64) {
         self.memory.set_allowed(bytes);
+    }
+
+    /// How many submissions of dispatches or readbacks there have been, for tests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn submissions(&self) -> u64 {
+        self.submissions.load(Ordering::Relaxed)
+    }
+
+    /// Counts a submission, or refuses it if another thread's fault has disabled the device.
+    pub(super) fn admit_submission(&self) -> Result<(), Fault> {
+        if let Some(fault) = self.fault() {
+            return Err(fault.clone());
+        }
+        self.submissions.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(super) fn is_hung(&self) -> bool {
+        self.hung.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_hung(&self) {
+        self.hung.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn timeout(&self) -> Duration {
@@ -340,9 +395,11 @@ impl Gpu {
         }
 
         let line = format!("{}: {fault}; the CPU computes from now on", self.adapter);
-        if self.fault.set(fault).is_ok()
-            && let Some(on_fault) = &self.options.on_fault
-        {
+        let is_first = self.fault.set(fault).is_ok();
+
+        // The callback may exit, and so may the caller.
+        self.drain(None);
+        if is_first && let Some(on_fault) = &self.options.on_fault {
             on_fault(&line);
         }
     }

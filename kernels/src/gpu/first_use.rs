@@ -182,7 +182,7 @@ fn pairs_agree(
     similarity: Similarity,
     at_least: Decimal,
 ) -> Result<bool, Fault> {
-    let found = all_pairs::all_pairs(gpu, pairs, similarity, at_least)?;
+    let found = all_pairs::all_pairs(gpu, pairs, similarity, at_least, Cancellation::NONE)?;
     let expected = sparse::reference::all_pairs::all_pairs(pairs, similarity, at_least, Cancellation::NONE);
     Ok(found == expected)
 }

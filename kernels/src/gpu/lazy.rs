@@ -52,11 +52,15 @@ impl LazyGpu {
 
         let adapters = adapters()?;
         let may_be_used = self.allow_software || adapters.iter().any(|one| one.kind != AdapterKind::Software);
+        if !may_be_used {
+            return Err(OpenError::OnlySoftware { adapters });
+        }
+
         // The most promising comes first.
-        if may_be_used {
-            Gpu::open(0, self.options.clone())
-        } else {
-            Err(OpenError::OnlySoftware { adapters })
+        let gpu = Gpu::open_or_disable(0, self.options.clone())?;
+        match gpu.fault() {
+            Some(fault) => Err(OpenError::Failed { adapter: gpu.adapter().clone(), fault: fault.clone() }),
+            None => Ok(gpu),
         }
     }
 

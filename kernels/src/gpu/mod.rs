@@ -60,7 +60,8 @@
 //! |---|---|
 //! | `adapters`, `options`, `lazy` | finding, configuring and opening a device |
 //! | `device`, `fault` | an open device, its limits, and what disables it |
-//! | `memory`, `staged`, `pipelines`, `submit` | buffers, rows that may not fit, compiled kernels, submissions |
+//! | `memory`, `staged`, `pipelines` | buffers, rows that may not fit, compiled kernels |
+//! | `submit`, `in_flight`, `wait` | submissions, their readbacks, and timeouts |
 //! | `link`, `rate` | its measured latency, bandwidth and speed |
 //! | `level`, `host_costs` | the host's instruction set, and the time of its loops |
 
@@ -79,6 +80,7 @@ mod device;
 mod fault;
 mod first_use;
 mod host_costs;
+mod in_flight;
 mod int8;
 mod kmeans;
 mod known_answers;
@@ -106,6 +108,7 @@ mod tile_rows;
 mod unit_rows;
 mod verified;
 mod verifier;
+mod wait;
 
 pub use adapters::{Adapter, AdapterKind, adapters};
 pub use device::{Gpu, OpenError};

@@ -11,11 +11,13 @@ pub struct Options {
     pub memory_bytes: u64,
     /// Maximum bytes of rows in one buffer; larger batches are split. Default: the adapter's limit, often only 128 MiB.
     pub buffer_bytes: u64,
-    /// How long one submission may take. Default: 10 s.
+    /// How long one submission may take. Default: 10 s. A software driver then gets two more minutes to stop
+    /// working, because the process could not exit safely before.
     pub timeout: Duration,
     /// Fewer pairs than these are left to the CPU. Default: 1,024, those of one workgroup.
     pub least_pairs: u64,
-    /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²².
+    /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²². The list of a
+    /// join holds from 2¹² to 2²⁰.
     pub list_entries: usize,
     /// Maximum 16-byte products in one submission. Default: what the device does in 30 ms at the rate measured when it
     /// is opened, from 2²⁵ to 2³⁴. That is far below the timeout at which an operating system resets a device.

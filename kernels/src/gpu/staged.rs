@@ -21,6 +21,14 @@ impl Staged {
         })
     }
 
+    /// The device memory that [`buffer`](Self::buffer) takes anew.
+    pub(super) fn upload_bytes(&self) -> u64 {
+        match self {
+            Self::OnDevice { .. } => 0,
+            Self::OnHost(bytes) => buffer_size(bytes.len() as u64),
+        }
+    }
+
     /// The bytes on the device, for as long as the result lives.
     pub(super) fn buffer(&self, gpu: &Gpu) -> Result<Arc<Lease>, Fault> {
         match self {

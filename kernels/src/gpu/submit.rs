@@ -1,7 +1,6 @@
 //! Submissions: clear the outputs, run the kernels, copy the results and wait with a timeout. The CPU can work meanwhile.
 
 use std::ops::Range;
-use std::panic::{self, AssertUnwindSafe};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -42,10 +41,30 @@ impl<'a> Readback<'a> {
     }
 }
 
-/// What the last submission of a call copies, and the buffer that the host then maps.
-struct Download<'a> {
-    reads: &'a [Readback<'a>],
-    staging: &'a Lease,
+/// A part of a submission: dispatches, and what is copied for the host before the next part runs.
+pub(super) struct Stage<'a> {
+    pub(super) dispatches: &'a [Dispatch<'a>],
+    pub(super) reads: &'a [Readback<'a>],
+}
+
+/// The buffer that receives the readbacks of a submission, and that the host then maps.
+pub(super) struct Download {
+    staging: Lease,
+    /// Words of each readback.
+    lengths: Vec<usize>,
+}
+
+impl Download {
+    pub(super) fn new<'a>(
+        gpu: &Gpu,
+        reads: impl IntoIterator<Item = &'a Readback<'a>>,
+    ) -> Result<Self, Fault> {
+        gpu.check_alive()?;
+        let lengths: Vec<_> = reads.into_iter().map(|read| read.words).collect();
+        let usage = wgpu::BufferUsages::MAP_READ | wgpu::BufferUsages::COPY_DST;
+        let staging = gpu.memory().lease(gpu, bytes(lengths.iter().sum()), usage)?;
+        Ok(Self { staging, lengths })
+    }
 }
 
 impl Gpu {
@@ -95,7 +114,7 @@ impl Gpu {
     /// Runs dispatches, reads nothing, and returns how long that took.
     pub(super) fn time(&self, dispatches: &[Dispatch<'_>]) -> Result<Duration, Fault> {
         let began = Instant::now();
-        let submission = self.start(dispatches, None)?;
+        let submission = self.start(&[Stage { dispatches, reads: &[] }], None)?;
         self.wait(submission)?;
         Ok(began.elapsed())
     }
@@ -109,16 +128,12 @@ impl Gpu {
         meanwhile: impl FnOnce() -> T,
         read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
     ) -> Result<R, Fault> {
-        self.check_alive()?;
-        let words: usize = reads.iter().map(|read| read.words).sum();
-        let usage = wgpu::BufferUsages::MAP_READ | wgpu::BufferUsages::COPY_DST;
-        let staging = self.memory().lease(self, bytes(words), usage)?;
-
+        let download = Download::new(self, reads)?;
         let start = |at: usize| {
             let is_last = at + 1 == batches.len();
-            let download = if is_last { Some(Download { reads, staging: &staging }) } else { None };
-            self.start(batches[at], download)
+            self.start(&[Stage { dispatches: batches[at], reads }], is_last.then_some(&download))
         };
+
         let mut in_flight = start(0)?;
         let value = meanwhile();
         for next in 1..batches.len() {
@@ -127,8 +142,20 @@ impl Gpu {
             in_flight = queued;
         }
 
-        let view = Phase::Driver.run(|| self.map(&staging, words, in_flight))?;
-        let result = Phase::Checksums.run(|| self.split(&view, reads, |readbacks| read(readbacks, value)));
+        self.read(&download, in_flight, |readbacks| read(readbacks, value))
+    }
+
+    /// Waits for a submission, and lends its readbacks to `read`.
+    pub(super) fn read<R>(
+        &self,
+        download: &Download,
+        submission: wgpu::SubmissionIndex,
+        read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
+    ) -> Result<R, Fault> {
+        self.check_alive()?;
+        let Download { staging, lengths } = download;
+        let view = Phase::Driver.run(|| self.map(staging, lengths.iter().sum(), submission))?;
+        let result = Phase::Checksums.run(|| self.split(&view, lengths, read));
         Phase::Driver.run(|| {
             drop(view);
             staging.unmap();
@@ -140,10 +167,10 @@ impl Gpu {
     fn split<R>(
         &self,
         mapped: &[u8],
-        reads: &[Readback<'_>],
+        lengths: &[usize],
         read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
     ) -> Result<R, Fault> {
-        let lengths = || reads.iter().map(|read| read.words);
+        let lengths = || lengths.iter().copied();
         let mut rest: &[u32] = bytemuck::try_cast_slice(mapped).unwrap_or_default();
         let mut tampered: Vec<Vec<u32>>;
         let mut readbacks: Vec<_> = lengths().map_while(|words| rest.split_off(..words)).collect();
@@ -157,47 +184,29 @@ impl Gpu {
         if is_whole { read(&readbacks) } else { Err(Fault::Mismatch("a truncated readback")) }
     }
 
-    /// Submits dispatches, and copies of what is to be read into a staging buffer.
-    fn start(
+    /// Submits stages, with their copies if there is a download.
+    pub(super) fn start(
         &self,
-        dispatches: &[Dispatch<'_>],
-        download: Option<Download<'_>>,
+        stages: &[Stage<'_>],
+        download: Option<&Download>,
     ) -> Result<wgpu::SubmissionIndex, Fault> {
+        self.admit_submission()?;
         self.checked(|device| {
             let mut encoder = device.create_command_encoder(&wgpu::CommandEncoderDescriptor::default());
-            for dispatch in dispatches {
-                encode(device, &mut encoder, dispatch);
-            }
-            if let Some(Download { reads, staging }) = download {
-                let mut at = 0;
-                for &Readback { buffer, first, words } in reads {
+            let mut at = 0;
+            for stage in stages {
+                for dispatch in stage.dispatches {
+                    encode(device, &mut encoder, dispatch);
+                }
+
+                let Some(Download { staging, .. }) = download else { continue };
+                for &Readback { buffer, first, words } in stage.reads {
                     encoder.copy_buffer_to_buffer(buffer, bytes(first), staging, at, bytes(words));
                     at += bytes(words);
                 }
             }
             self.queue().submit([encoder.finish()])
         })
-    }
-
-    fn wait(&self, submission: wgpu::SubmissionIndex) -> Result<(), Fault> {
-        let timeout = self.timeout();
-        let poll = |submission_index| {
-            let wait = wgpu::PollType::Wait { submission_index, timeout: Some(timeout) };
-            // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
-            let waited =
-                self.checked(|device| panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait))))?;
-            waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))
-        };
-
-        match poll(Some(submission))? {
-            Ok(_) => Ok(()),
-            Err(wgpu::PollError::Timeout) => Err(self.timed_out(timeout)),
-            // A lost device drops submissions silently, and reports its loss only in a poll for those that it took.
-            Err(error @ wgpu::PollError::WrongSubmissionIndex(..)) => {
-                let _status = poll(None)?;
-                Err(Fault::Refused(error.to_string()))
-            }
-        }
     }
 
     fn map(
@@ -223,8 +232,7 @@ impl Gpu {
         match mapped.recv_timeout(rest) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                self.check_alive()?;
-                return Err(Fault::Refused(error.to_string()));
+                return Err(self.lost_or_refused(&error));
             }
             Err(_) => return Err(self.timed_out(timeout)),
         }
@@ -233,8 +241,12 @@ impl Gpu {
 }
 
 fn copied<T>(readbacks: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault> {
-    let copies = Phase::Copying.run(|| readbacks.iter().map(|readback| readback.to_vec()).collect());
-    Ok((copies, value))
+    Ok((copies(readbacks), value))
+}
+
+/// Readbacks that outlive their mapping.
+pub(super) fn copies(readbacks: &[&[u32]]) -> Vec<Vec<u32>> {
+    Phase::Copying.run(|| readbacks.iter().map(|readback| readback.to_vec()).collect())
 }
 
 /// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.

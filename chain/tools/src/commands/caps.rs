@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use serde::Serialize;
 #[cfg(feature = "gpu")]
 use tensor_kernels::{Accelerator, Calibration};
-use tensor_kernels::{Agreement, BackendKind, Class, CpuLevel, Isa, Kernels, OPERATIONS, Selector, Work};
+use tensor_kernels::{
+    Agreement, BackendKind, Class, CpuLevel, Fallback, Isa, Kernels, OPERATIONS, Selector, Work,
+};
 
 use crate::config::Config;
 use crate::device;
@@ -136,6 +138,9 @@ pub fn run(config: &Config) -> Result<(), Failure> {
     let kernels = device::open(config)?;
     // Calibrate now instead of lazily. If there is nothing to measure, the list of adapters gives the reason.
     let measured = kernels.calibrate();
+    let is_disabled = is_gpu_disabled(&kernels);
+    let has_gpu = measured.is_ok() && !is_disabled;
+
     let available = Isa::available();
     let levels =
         Isa::ALL.iter().map(|isa| Level { name: isa.name(), available: available.contains(isa) }).collect();
@@ -147,11 +152,17 @@ pub fn run(config: &Config) -> Result<(), Failure> {
         isa: Levels { in_use: kernels.isa().name(), levels },
         level: Levels { in_use: kernels.level().name(), levels: finer.collect() },
         threads: kernels.threads(),
-        gpu: gpu(config, &kernels),
-        operations: OPERATIONS.iter().map(|one| operation(&kernels, one, measured.is_ok())).collect(),
+        gpu: gpu(config, &kernels, is_disabled),
+        operations: OPERATIONS.iter().map(|one| operation(&kernels, one, has_gpu)).collect(),
         selection: kernels.selector().filter(|_| measured.is_ok()).map(selection),
     };
     Ok(output::answer(config.output, &caps)?)
+}
+
+/// Whether a GPU that was requested by name is out of use, as after a self-test that timed out.
+fn is_gpu_disabled(kernels: &Kernels) -> bool {
+    kernels.selector().is_none()
+        && kernels.accelerator().is_some_and(|gpu| gpu.open() == Err(Fallback::Quarantined))
 }
 
 fn operation(kernels: &Kernels, operation: &tensor_kernels::Operation, has_gpu: bool) -> Operation {
@@ -193,12 +204,12 @@ fn selection(selector: &Selector) -> Selection {
 }
 
 #[cfg(not(feature = "gpu"))]
-fn gpu(_: &Config, _: &Kernels) -> Gpu {
+fn gpu(_: &Config, _: &Kernels, _: bool) -> Gpu {
     Gpu { available: false, reason: format!("none: {}", device::NO_GPU), adapters: Vec::new() }
 }
 
 #[cfg(feature = "gpu")]
-fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
+fn gpu(config: &Config, kernels: &Kernels, is_disabled: bool) -> Gpu {
     use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, AdapterKind, adapters};
 
     use crate::config::Device;
@@ -211,10 +222,12 @@ fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
     };
     let used = kernels.accelerator().map(Accelerator::name);
     let adapter = |adapter: tensor_kernels::gpu::Adapter| {
-        let in_use = used.as_ref() == Some(&adapter.to_string());
+        let is_chosen = used.as_ref() == Some(&adapter.to_string());
+        let in_use = is_chosen && !is_disabled;
         let reason = match (adapter.kind, config.device) {
             (_, Device::Auto) if in_use => "used where it is faster, passed its self-test".to_owned(),
             _ if in_use => "in use, passed its self-test".to_owned(),
+            _ if is_chosen => "not in use: its self-test timed out".to_owned(),
             (AdapterKind::Software, Device::Auto) => {
                 format!(
                     "not in use: computes on the CPU, slower than simd ({ALLOW_SOFTWARE_ENV}=1 allows it)"
@@ -238,6 +251,7 @@ fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
     let in_use = adapters.iter().find(|adapter| adapter.in_use);
     let reason = match (in_use, used) {
         (Some(adapter), _) => adapter.device.clone(),
+        (None, _) if is_disabled => format!("none: {}", Fallback::Quarantined.in_words()),
         // Why the one that was looked for could not be used.
         (None, Some(why)) => why,
         (None, None) => "none requested".to_owned(),

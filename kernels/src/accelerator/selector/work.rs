@@ -35,10 +35,10 @@ const VERIFIED_BYTES: f64 = 8.0;
 const DELTA_PLANES: f64 = 2.0;
 /// Entries in the list of one query.
 const SEARCH_LIST_ENTRIES: f64 = 512.0;
-/// Pairs that one submission of a dense join compares.
-const JOIN_SUBMISSION_PAIRS: f64 = 4_096.0 * 4_096.0;
-/// Bytes of the list that such a submission returns.
-const JOIN_LIST_BYTES: f64 = 512.0 * 1_024.0;
+/// Pairs that one submission of a dense join compares: an estimate, for a device that is fast enough to be chosen.
+const JOIN_SUBMISSION_PAIRS: f64 = 16.0 * 4_096.0 * 4_096.0;
+/// Bytes that such a submission returns even if it finds nothing.
+const JOIN_READBACK_BYTES: f64 = 4_096.0;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -203,14 +203,15 @@ impl Work {
     fn dense_join(pairs: DensePairs<'_>) -> Self {
         let count = pairs.count() as f64;
         let dim = pairs.left.dim() as f64;
+        let rows = pairs.distinct_rows() as f64;
         let round_trips = (count / JOIN_SUBMISSION_PAIRS).ceil();
         Self {
             class: Class::SearchMany,
             cpu: count * dim * BOUNDED_COLUMNS,
             gpu: count * dim,
             round_trips,
-            up: pairs.distinct_rows() as f64 * dim,
-            down: round_trips * JOIN_LIST_BYTES,
+            up: rows * dim,
+            down: round_trips * JOIN_READBACK_BYTES + LIST_ENTRY_BYTES * rows,
         }
     }
 
