@@ -26,27 +26,31 @@ class HotLoop:
     symbol: str
     # With none of these, only the function is checked.
     in_loop: tuple[str, ...] = ()
-    # Tells the loop from another in the same function.
-    not_in_loop: tuple[str, ...] = ()
     in_function: tuple[str, ...] = ()
     # The most instructions for 64 products.
     limit: float | None = None
+    # Loops that wait for memory have one copy for both levels, since they need no usdot.
+    is_narrow: bool = False
 
 
 HOT_LOOPS = [
-    HotLoop("graph, nibbles", r"::graph::", in_loop=(DOT, NIBBLE_SHIFT, PREFETCH), limit=16),
-    HotLoop("graph, bytes", r"::graph::", in_loop=(DOT,), not_in_loop=(NIBBLE_SHIFT,), limit=12),
-    HotLoop("int8 scan, few queries", r"::dense::search::int8::few::", in_loop=(DOT,), in_function=(PREFETCH,)),
-    HotLoop("int8 scan, a batch", r"::coding::products::", in_loop=(DOT,), in_function=(PREFETCH,)),
-    HotLoop("bands", r"::dense::bands::", in_loop=(DOT,), in_function=(PREFETCH,)),
-    HotLoop("tiles", r"::simd::tile::", in_loop=(DOT,)),
-    HotLoop("reranking", r"::dense::search::rerank::", in_function=(PREFETCH,)),
+    HotLoop("graph, nibbles", r"::graph::walk::", in_loop=(DOT, NIBBLE_SHIFT, PREFETCH), limit=16, is_narrow=True),
+    HotLoop("graph, bytes", r"::graph::search::", in_loop=(DOT,), in_function=(PREFETCH,), limit=12, is_narrow=True),
+    HotLoop("graph, pruning", r"::graph::prune::", in_loop=(DOT,), in_function=(PREFETCH,), limit=12, is_narrow=True),
+    HotLoop("int8 scan, few queries", r"::multiply_few::", in_loop=(DOT, PREFETCH)),
+    HotLoop("int8 scan, a batch", r"::with_panel::", in_loop=(DOT, PREFETCH)),
+    HotLoop("bands, one query", r"::dense::bands::", in_loop=(DOT, NIBBLE_SHIFT, PREFETCH), is_narrow=True),
+    HotLoop("bands, a batch", r"::with_segment::", in_loop=(DOT,)),
+    HotLoop("tiles", r"::simd::tile::", in_loop=(DOT,), in_function=(PREFETCH,)),
+    HotLoop("reranking in f32", r"::sum_block", in_loop=("fmla", PREFETCH)),
+    HotLoop("reranking in f64", r"DenseSearch>::score|::scores::sums", in_loop=("fcvtl", PREFETCH)),
     HotLoop("bit scan", r"::sparse::sets::popcount::", in_function=("cnt", PREFETCH)),
 ]
 
 # What the symbols of each level's trampoline contain. A loop of dot products is checked at each, so that one level cannot
 # hide the loss at another.
 DOT_LEVELS = {"neondot": r"::Dot\b", "neoni8mm": r"::I8mm\b"}
+NARROW_DOT_LEVELS = {"both": r"::Dot\b"}
 ANY_LEVEL = {"any level": ""}
 
 
@@ -78,9 +82,6 @@ def matching_functions(hot: HotLoop, functions: list[Function]) -> list[Function
 
 def matching_loops(hot: HotLoop, functions: list[Function]) -> list[list[Instruction]]:
     loops = [loop for function in functions for loop in innermost_loops(function, around=hot.in_loop[0])]
-    for mnemonic in hot.not_in_loop:
-        loops = [loop for loop in loops if not contains(loop, mnemonic)]
-
     for mnemonic in hot.in_loop:
         loops = [loop for loop in loops if contains(loop, mnemonic)]
         if not loops:
@@ -111,7 +112,8 @@ def check(hot: HotLoop, functions: list[Function], shows_loop: bool) -> str:
 def check_table(functions: list[Function], shows_loops: bool) -> bool:
     passed = True
     for hot in HOT_LOOPS:
-        levels = DOT_LEVELS if DOT in hot.in_loop else ANY_LEVEL
+        dot_levels = NARROW_DOT_LEVELS if hot.is_narrow else DOT_LEVELS
+        levels = dot_levels if DOT in hot.in_loop else ANY_LEVEL
         for level, trampoline in levels.items():
             at_level = [function for function in functions if re.search(trampoline, function.name)]
             try:

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 levels=(avxvnni cascadelake avx512vnni amx)
 emulate=tests/levels/emulate
 exit_unsupported=77
-primitives=(simd:: --skip ::simd::)
+primitives=(simd:: coding:: --skip ::simd::)
 
 # test_program TARGET: its path in the workspace's build of the tests.
 test_program() {
@@ -64,8 +64,7 @@ test_level() {
   control "$1" "differs from its plain loop" $emulate "$1" "$selftest" "$1"
 
   $emulate "$1" "$levels_program" -q ${is_full:+--include-ignored}
-  # The kernels leave vpopcntq to the compiler, which uses it only in release builds.
-  control "${1/avx512vnni/cascadelake}" "differs from the reference" $emulate "$1" "$levels_program" 1_to_17_queries sparse::
+  control "$1" "differs from the reference" $emulate "$1" "$levels_program" 1_to_17_queries sparse::
 }
 
 # The emulator must be as strict as a processor, and the kernels must respect Linux's refusal of the tiles.

@@ -92,7 +92,7 @@ fn rows_of_every_length_are_transposed_and_summed_in_order() {
                 let found = Cpu::of(level).columns(&a, column / 4)[column % 4];
                 assert_eq!(
                     found.to_array(),
-                    from_fn(|lane| if column < dim { rows[lane][column] } else { 0.0 })
+                    from_fn(|lane| rows[lane][..dim].get(column).copied().unwrap_or(0.0))
                 );
             }
 
