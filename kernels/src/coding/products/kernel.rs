@@ -224,6 +224,14 @@ fn multiply<S: IntegerSimd, const R: usize, const V: usize, const P: usize>(
 
         let last = &last[..first.len()];
         for step in 0..first.len().min(QUADS) / S::STEP_WORDS {
+            // SAFETY: this is the limit of the loop.
+            #[expect(
+                unsafe_code,
+                reason = "the compiler loses that limit, and would check each row's words against it"
+            )]
+            unsafe {
+                std::hint::assert_unchecked(step < QUADS / S::STEP_WORDS);
+            }
             let first = &first[step * S::STEP_WORDS..][..S::STEP_WORDS];
             let last = &last[step * S::STEP_WORDS..][..S::STEP_WORDS];
             if let Some(ahead) = ahead {

@@ -6,6 +6,7 @@ use super::nearest::NearestSets;
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
 use crate::simd::bit_count::{BitCounter, count, count_ones};
+use crate::simd::vectors::at_most;
 use crate::simd::with_bit_counter;
 use crate::types::{BitMetric, BitView};
 
@@ -70,9 +71,7 @@ fn scan_tile<const WIDTH: usize>(
             let distances = counter.count_four::<true>(four, query);
             let mut any_is_near = false;
             if is_hamming {
-                for distance in distances {
-                    any_is_near |= distance <= limit;
-                }
+                any_is_near = at_most(bytemuck::cast(distances), limit.try_into().unwrap_or(i32::MAX)) != 0;
             } else {
                 let sizes = counter.count_four::<false>(four, query);
                 for (distance, size) in distances.into_iter().zip(sizes) {

@@ -10,6 +10,9 @@ use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, MAX_VECTORS, TILE
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, bits};
 use crate::simd::{F32x16, FloatSimd, with_floats};
 
+/// With fewer columns, gathering the rows takes most of the time, and the widest vectors only lower the clock.
+const MIN_WIDE_COLUMNS: usize = 16;
+
 pub(super) struct FloatScan<'a> {
     centroids: &'a FloatCentroids,
     lanes: LaneRows,
@@ -129,7 +132,9 @@ impl GroupScan for FloatScan<'_> {
     }
 
     fn scan(&mut self, task: &mut RoundTask<'_>, group: usize, rows: &[u32]) {
-        with_floats!(task.round.rows.level, |simd| {
+        let widest = task.round.rows.level;
+        let level = if task.view.dim() < MIN_WIDE_COLUMNS { widest.narrowed() } else { widest };
+        with_floats!(level, |simd| {
             let mut close = 0;
             for rows in rows.chunks(16 * row_vectors(simd)) {
                 let bounds = self.bound_others(simd, task, group, rows);
