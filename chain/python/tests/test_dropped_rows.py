@@ -24,6 +24,7 @@ import tensorchain as tc
         ["fee 5%", "fee 5"],
         ["grade \N{EN DASH}40", "grade 40"],
         ["balance 1000-", "balance 1000"],
+        ["balance (100)", "balance 100"],
         ["rating A-", "rating A"],
         ["BBB\N{MINUS SIGN} stable", "BBB stable"],
     ],

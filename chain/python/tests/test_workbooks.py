@@ -95,6 +95,13 @@ def test_a_year_of_daily_files_is_read_with_256_open_files(tmp_path: Path, kind:
     assert kept.splitlines() == ["name", *names]
 
 
+def test_a_warning_counts_the_parts_that_repeat_it(tmp_path: Path) -> None:
+    for day in range(3):
+        pd.DataFrame({"name": ["bolt"], "cost": ["=1+1"]}).to_excel(tmp_path / f"{day}.xlsx", index=False)
+    with pytest.warns(UserWarning, match=r"in part 0.xlsx\); the same holds for 2 more of the parts"):
+        tc.read(tmp_path, text="name")
+
+
 def test_a_pattern_skips_the_lock_file_of_an_open_workbook(tmp_path: Path) -> None:
     pd.DataFrame({"name": ["bolt"]}).to_excel(tmp_path / "book.xlsx", index=False)
     (tmp_path / "~$book.xlsx").write_bytes(b"\x03Ann")

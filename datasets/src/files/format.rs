@@ -1,6 +1,6 @@
 //! Picks the decoder for each file of a path, and explains a file that is not what its extension says.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
@@ -77,14 +77,21 @@ pub(super) fn for_each_part(
 
     let mut rows = 0;
     let mut spool = Spool::default();
-    let mut given = HashSet::new();
+    let mut given = HashMap::new();
     for part in parts {
         let mut read = || {
             let mut own = Vec::new();
             let mut source = Source::with_spool(&part, dialect, &mut spool, &mut own)?;
-            own.retain(|warning| given.insert(warning.clone()));
             let name = part.strip_prefix(path).unwrap_or(&part).display();
-            warnings.extend(own.iter().map(|warning| format!("{warning} (first in part {name})")));
+            for warning in own {
+                // A repeated warning is given once. The totals in it are those of one part.
+                let (at, repeats) = given.entry(warning.clone()).or_insert((warnings.len(), 0));
+                if *at == warnings.len() {
+                    warnings.push(format!("{warning} (in part {name})"));
+                } else {
+                    *repeats += 1;
+                }
+            }
 
             if Format::of(&source.extension).is_none() && parts::is_parquet(&part)? {
                 "parquet".clone_into(&mut source.extension);
@@ -96,6 +103,10 @@ pub(super) fn for_each_part(
             Err(fault) if fault.is(NO_ROWS) || fault.is(EMPTY) => {}
             Err(fault) => return Err(fault.in_part(&part, path, Some(rows))),
         }
+    }
+
+    for (at, repeats) in given.into_values().filter(|&(_, repeats)| repeats > 0) {
+        warnings[at].push_str(&format!("; the same holds for {repeats} more of the parts"));
     }
     Ok(())
 }

@@ -24,6 +24,7 @@ pub(super) fn symbols(cells: &[&str]) -> String {
                 '!' if after.starts_with('=') => found.push(c),
                 // As in `18+`. Before a number it changes nothing, and after a letter it belongs to the word.
                 '+' if before.ends_with(char::is_numeric) => found.push(c),
+                '(' if is_bracketed_amount(after) => found.push('-'),
                 _ if is_currency(c) => found.push(c),
                 _ if is_dash(c) && is_minus(before, after) => found.push('-'),
                 _ => {}
@@ -49,6 +50,14 @@ fn is_minus(before: &str, after: &str) -> bool {
         return !after.trim_start().starts_with(char::is_numeric);
     }
     word.chars().count() <= MAX_GRADE_LETTERS
+}
+
+/// Whether the text after an opening bracket is a negative amount as accounts write it, such as `(1,200.50)`. It must
+/// end the cell, unlike the area code in `(555) 1234`.
+fn is_bracketed_amount(after: &str) -> bool {
+    let Some(amount) = after.trim_end().strip_suffix(')') else { return false };
+    amount.contains(char::is_numeric)
+        && amount.chars().all(|c| c.is_numeric() || matches!(c, '.' | ',') || is_currency(c))
 }
 
 const fn is_dash(c: char) -> bool {

@@ -17,6 +17,7 @@ fn a_text_takes_the_type_of_the_other_table() {
         (CellType::NUMBER, "10100.0", "10100"),
         (CellType::NUMBER, "-0.0", "0"),
         (CellType::NUMBER, "1.5e-07", "0.00000015"),
+        (CellType::NUMBER, "1e16", "10000000000000000"),
         (CellType::NUMBER, "-Infinity", "-inf"),
         (CENTS, "2.5", "2.50"),
         (CENTS, "1E+1", "10.00"),

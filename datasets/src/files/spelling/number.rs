@@ -106,6 +106,8 @@ fn spell_non_finite(text: &mut String) {
 pub(super) fn is_ambiguous(text: &str) -> bool {
     let Some(Numeral { whole, fraction, exponent, .. }) = Numeral::parse(text) else { return false };
     match exponent {
+        // Our own copies write a large float as `1e16`.
+        Some(16..) if whole.len() == 1 && text.contains('e') => false,
         Some(exponent) => fraction.is_empty() && exponent >= 0 && !text.contains('+'),
         None => fraction.len() == 3 && whole.len() <= 3 && whole != "0",
     }
