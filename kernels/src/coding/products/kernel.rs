@@ -224,11 +224,11 @@ fn multiply<S: IntegerSimd, const R: usize, const V: usize, const P: usize>(
 
         let last = &last[..first.len()];
         for step in 0..first.len().min(QUADS) / S::STEP_WORDS {
-            // SAFETY: this is the limit of the loop.
             #[expect(
                 unsafe_code,
                 reason = "the compiler loses that limit, and would check each row's words against it"
             )]
+            // SAFETY: this is the limit of the loop.
             unsafe {
                 std::hint::assert_unchecked(step < QUADS / S::STEP_WORDS);
             }
