@@ -84,7 +84,7 @@ impl<'a> EightRows<'a> {
 }
 
 /// The positions of the set bits of each byte.
-static POSITIONS: [[u32; 8]; 256] = {
+pub(super) static POSITIONS: [[u32; 8]; 256] = {
     let mut table = [[0; 8]; 256];
     let mut byte = 0usize;
     while byte < 256 {

@@ -13,6 +13,7 @@
 //! | vectors | lanes | run by |
 //! |---|---|---|
 //! | [`integers`] | 4, 8 or 16 words, with dot products of bytes and of i16 | [`with_integers!`], [`with_narrow_integers!`] |
+//! | [`lanes`] | the same words: compared, permuted, or as f32 | the same |
 //! | [`floats`] | sixteen f32 | [`with_floats!`] |
 //! | [`f32x8`] | eight f32, with transposing loads | [`f32x8::Cpu::run`] |
 //! | [`i16x16`] | sixteen i16 | [`i16x16::WithI16x16`] |
@@ -43,6 +44,7 @@ pub(crate) mod floats;
 pub(crate) mod half;
 pub(crate) mod i16x16;
 pub(crate) mod integers;
+pub(crate) mod lanes;
 pub(crate) mod plane;
 pub(crate) mod portable;
 pub(crate) mod roofs;
@@ -58,3 +60,4 @@ pub(crate) mod vectors;
 pub(crate) use arch::{with_bit_counter, with_floats, with_integers, with_narrow_integers};
 pub(crate) use floats::{F32x16, FloatSimd, Mask16};
 pub(crate) use integers::IntegerSimd;
+pub(crate) use lanes::LaneSimd;

@@ -14,8 +14,10 @@ use bytemuck::cast;
 use wide::i32x4;
 
 use super::portable::Portable;
+use super::portable::lanes::FourLanes;
 use crate::platform::tokens_arm::{Dot, I8mm};
 use crate::simd::IntegerSimd;
+use crate::simd::f32x8::POSITIONS;
 
 /// Proof of NEON and of an instruction for bytes.
 #[derive(Clone, Copy)]
@@ -183,5 +185,16 @@ impl<I: ByteProduct> IntegerSimd for Neon<I> {
         right: [i32; 4],
     ) -> i32x4 {
         cast(self.0.by_word::<WORD>(cast(partial), cast(left), cast(right)))
+    }
+}
+
+impl<I: ByteProduct> FourLanes for Neon<I> {
+    #[inline(always)]
+    fn compress_four(self, words: i32x4, bits: u32) -> i32x4 {
+        let [positions, _]: [i32x4; 2] = cast(POSITIONS[bits as usize % 16]);
+        // Word p has the bytes 4p to 4p + 3.
+        let bytes = positions * self.splat(0x0404_0404) + self.splat(0x0302_0100);
+        // SAFETY: `self` proves NEON.
+        cast(unsafe { vqtbl1q_s8(cast(words), cast(bytes)) })
     }
 }

@@ -1,21 +1,13 @@
 //! The vectors of 32-bit words and of i16.
 
 use std::array::from_fn;
-use std::fmt::Debug;
 
-use bytemuck::{Pod, cast, cast_slice};
+use bytemuck::cast;
 
-use super::{SEEDS, levels, random};
+use super::{SEEDS, assert_lanes, levels, random};
 use crate::platform::isa::Level;
 use crate::simd::i16x16::{I16x16, WithI16x16};
 use crate::simd::{IntegerSimd, with_integers};
-
-/// Compares the lanes of type `T` with what a plain loop gives for each.
-#[track_caller]
-fn assert_lanes<T: Pod + PartialEq + Debug>(vector: impl Pod, expected: impl Fn(usize) -> T) {
-    let found: Vec<T> = cast_slice(&[vector]).to_vec();
-    assert_eq!(found, Vec::from_iter((0..found.len()).map(expected)));
-}
 
 fn lanewise_operations<S: IntegerSimd>(simd: S, seed: u64) {
     let words: [[i32; 16]; 4] = random(seed);

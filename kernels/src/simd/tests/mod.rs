@@ -2,9 +2,12 @@
 
 mod floats;
 mod integers;
+mod lanes;
 mod loops;
 
-use bytemuck::{Pod, cast_slice_mut};
+use std::fmt::Debug;
+
+use bytemuck::{Pod, cast_slice, cast_slice_mut};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -35,4 +38,11 @@ fn random<T: Pod>(seed: u64) -> T {
 fn random_floats<const N: usize>(seed: u64) -> [f32; N] {
     random::<[[i8; 2]; N]>(seed)
         .map(|[digits, power]| libm::ldexpf(f32::from(digits) / 7.0, (power / 12).into()))
+}
+
+/// Compares the lanes of type `T` with what a plain loop gives for each.
+#[track_caller]
+fn assert_lanes<T: Pod + PartialEq + Debug>(vector: impl Pod, expected: impl Fn(usize) -> T) {
+    let found: Vec<T> = cast_slice(&[vector]).to_vec();
+    assert_eq!(found, Vec::from_iter((0..found.len()).map(expected)));
 }

@@ -5,6 +5,7 @@ pub(in crate::simd) mod f32x8;
 pub(in crate::simd) mod half;
 mod i16x16;
 mod integers;
+mod lanes;
 pub(in crate::simd) mod points;
 
 use pulp::x86::V3;

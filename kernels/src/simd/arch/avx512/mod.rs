@@ -4,6 +4,7 @@ mod bit_count;
 mod floats;
 pub(in crate::simd) mod half;
 mod integers;
+mod lanes;
 
 use pulp::x86::V4;
 

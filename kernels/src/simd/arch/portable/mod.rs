@@ -4,6 +4,7 @@
 pub(in crate::simd) mod f32x8;
 mod i16x16;
 mod integers;
+pub(super) mod lanes;
 
 use crate::simd::bit_count::{BitCounter, count, four_rows};
 
