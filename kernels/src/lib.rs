@@ -77,6 +77,12 @@ pub mod files {
     pub use crate::platform::files::{Directory, ignore_unsupported, replace, sync_file};
 }
 
+/// The grouping of equal rows, which deduplication shares with the kernels.
+#[doc(hidden)]
+pub mod equal_rows {
+    pub use crate::types::{EqualRows, RowHash};
+}
+
 /// The allocator of this project's programs.
 #[doc(hidden)]
 pub mod allocator {

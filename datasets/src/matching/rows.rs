@@ -1,8 +1,8 @@
 //! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
 
-use std::hash::BuildHasher;
 use std::io;
 
+use tensor_kernels::equal_rows::{EqualRows, RowHash};
 use tensor_kernels::{AlignedBuf, BitView, DenseRows, DenseView, SparseBatch};
 
 use crate::files::{BitLayout, BitRows, Rows, check_memory};
@@ -88,7 +88,8 @@ impl<'a> RowsView<'a> {
             Self::Sparse(all) => {
                 check_memory(8 * (count + rows.len()) as u64)?;
                 let mut indptr = Vec::with_capacity(rows.len() + 1);
-                let (mut indices, mut values) = (Vec::with_capacity(count), Vec::with_capacity(count));
+                let mut indices = Vec::with_capacity(count);
+                let mut values = Vec::with_capacity(count);
                 indptr.push(0);
                 for (columns, row, _) in stored() {
                     indices.extend_from_slice(columns);
@@ -109,26 +110,27 @@ impl<'a> RowsView<'a> {
     /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
     /// each other takes quadratic time. Returns each removed row with the last equal row that stays.
     pub fn set_copies_aside(self, rows: &mut Vec<u32>, keep: usize) -> io::Result<Vec<(u32, u32)>> {
+        if rows.len() <= keep {
+            return Ok(Vec::new());
+        }
         check_memory(40 * rows.len() as u64)?;
-        let (state, mut bits) = (foldhash::fast::RandomState::default(), Vec::new());
-        let mut hash = |row: u32| {
-            let (columns, values, packed) = self.stored(row as usize);
-            bits.clear();
-            bits.extend(values.iter().map(|value| value.to_bits()));
-            state.hash_one((columns, &bits, packed))
+
+        let stored = |at: usize| self.stored(rows[at] as usize);
+        let hash = |at| {
+            let (columns, values, packed) = stored(at);
+            RowHash::default().columns(columns).floats(values).bytes(packed)
         };
-        let mut hashed: Vec<(u64, u32)> = rows.iter().map(|&row| (hash(row), row)).collect();
-        hashed.sort_unstable();
+        let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
+
         let mut copies = Vec::new();
-        for run in hashed.chunk_by(|a, b| a.0 == b.0).filter(|run| run.len() > keep) {
-            // A row that only shares the hash stays.
-            let first = self.stored(run[0].1 as usize);
-            let mut equal = run.iter().map(|&(_, row)| row).filter(|&row| self.stored(row as usize) == first);
-            if let Some(last) = equal.nth(keep - 1) {
-                copies.extend(equal.map(|row| (row, last)));
+        for (at, &row) in rows.iter().enumerate() {
+            if let Some(&[.., last_kept, first_removed]) = equal.group(at).get(..=keep)
+                && at >= first_removed as usize
+            {
+                copies.push((row, rows[last_kept as usize]));
             }
         }
-        copies.sort_unstable();
+
         let mut removed = copies.iter().peekable();
         rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
         Ok(copies)
@@ -164,7 +166,8 @@ impl Block {
 /// key the first lacks are in none.
 pub fn blocks<K: AsRef<str>>(first: &[K], second: &[K]) -> io::Result<Vec<Block>> {
     check_memory(160 * first.len() as u64 + 8 * second.len() as u64)?;
-    let (mut numbers, mut blocks) = (foldhash::HashMap::<&str, usize>::default(), Vec::<Block>::new());
+    let mut numbers = foldhash::HashMap::<&str, usize>::default();
+    let mut blocks = Vec::<Block>::new();
     for (row, key) in (0..).zip(first) {
         let number = *numbers.entry(key.as_ref()).or_insert(blocks.len());
         if number == blocks.len() {
@@ -178,4 +181,19 @@ pub fn blocks<K: AsRef<str>>(first: &[K], second: &[K]) -> io::Result<Vec<Block>
         }
     }
     Ok(blocks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_follow_the_last_equal_row_that_stays() {
+        let values = [0.0, 7.0, 0.0, 7.0, -0.0, 3.0, 0.0, 7.0, -0.0];
+        let table = RowsView::Dense(DenseView::new(&values, values.len(), 1).unwrap());
+        let mut rows: Vec<u32> = (1..9).collect();
+
+        assert_eq!(table.set_copies_aside(&mut rows, 2).unwrap(), [(6, 4), (7, 3), (8, 4)]);
+        assert_eq!(rows, [1, 2, 3, 4, 5]);
+    }
 }

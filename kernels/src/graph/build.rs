@@ -1,7 +1,7 @@
 //! Builds the graph. Rows join in batches, and each sees only the graph from before its batch, so neither the number of
 //! threads nor their timing changes an edge. That is the idea of ParlayANN (Manohar et al., PPoPP 2024).
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use rayon::prelude::*;
 
@@ -13,7 +13,7 @@ use super::{DEGREE, Graph, mix};
 use crate::platform::aligned::AlignedBuf;
 use crate::search::Context;
 use crate::simd::byte_dots::ByteBlock;
-use crate::types::{Cancellation, KernelError, Metric};
+use crate::types::{Cancellation, EqualRows, KernelError, Metric, RowHash};
 
 /// With more, a product of two codes could overflow.
 pub(crate) const MAX_DIM: usize = 1 << 16;
@@ -95,17 +95,25 @@ fn distinct_codes(
         rows.par_iter().zip(bytes.par_chunks_mut(blocks)).map_init(|| CodeBuffer::new(dim), encode).collect();
     context.cancellation.check()?;
 
-    let mut known = HashMap::with_capacity(rows.len());
+    let code = |row: usize| &bytes[row * blocks..][..blocks];
+    let hash = |row| RowHash::default().bytes(bytemuck::cast_slice(code(row))).floats(steps[row].as_slice());
+    let are_equal =
+        |a: usize, b: usize| steps[a].map(f32::to_bits) == steps[b].map(f32::to_bits) && code(a) == code(b);
+    let equal =
+        EqualRows::by(rows.len(), hash, are_equal, rayon::current_num_threads(), context.cancellation)?;
+
     let mut firsts = Vec::new();
-    let node = |(code, step): (_, Option<f32>)| {
-        let step = step?;
-        Some(*known.entry((code, step.to_bits())).or_insert_with(|| {
-            firsts.push((code, step));
-            firsts.len() as u32 - 1
-        }))
-    };
-    let nodes = bytes.chunks(blocks).zip(steps).map(node).collect();
-    drop(known);
+    let mut nodes = vec![None; rows.len()];
+    for (row, &step) in steps.iter().enumerate() {
+        let first = equal.first(row) as usize;
+        if first < row {
+            nodes[row] = nodes[first];
+        } else if let Some(step) = step {
+            nodes[row] = Some(firsts.len() as u32);
+            firsts.push((code(row), step));
+        }
+    }
+    drop(equal);
 
     let steps: Vec<f32> = firsts.iter().map(|&(_, step)| step).collect();
     if firsts.len() < rows.len() {

@@ -2,7 +2,7 @@
 //! row, so all but the first `k` of a group can be left out of a search.
 
 use crate::coding::sample;
-use crate::types::{Cancellation, RowMask, SearchRows, SearchSpec};
+use crate::types::{Cancellation, EqualRows, RowHash, RowMask, SearchRows, SearchSpec};
 
 /// A group that has a hundredth of the rows is nearly always drawn three times.
 const SAMPLE_ROWS: usize = 512;
@@ -17,7 +17,8 @@ const MAX_ROWS_PER_COPY: usize = 512;
 pub(super) struct Copies(Vec<Vec<u32>>);
 
 impl Copies {
-    /// Reads only a sample, unless that has such a group.
+    /// Reads only a sample, unless that has such a group. Even then it reads one cache line of most rows, where
+    /// [`EqualRows`] of the whole table would read them all.
     pub(super) fn find(rows: SearchRows<'_>, cancellation: &Cancellation) -> Option<Self> {
         let frequent: Vec<_> =
             frequent_rows(rows).into_iter().map(|row| (hash_of_middle(rows, row), row)).collect();
@@ -63,25 +64,17 @@ impl Copies {
 /// One row of each group that a sample draws at least [`MIN_DRAWS`] times.
 fn frequent_rows(rows: SearchRows<'_>) -> Vec<usize> {
     let draws = SAMPLE_ROWS.min(rows.rows() / MIN_ROWS_PER_DRAW);
-    let drawn = (0..draws).map(|index| sample::nth(rows.rows(), index));
-    let mut drawn: Vec<_> = drawn.map(|row| (hash(rows.stored(row)), row)).collect();
-    drawn.sort_unstable();
+    let drawn: Vec<usize> = (0..draws).map(|draw| sample::nth(rows.rows(), draw)).collect();
+    let hash = |draw: usize| RowHash::of_row(rows, drawn[draw]);
+    let equal = EqualRows::on_this_thread(draws, hash, |a, b| rows.are_identical(drawn[a], drawn[b]));
 
-    let groups = drawn.chunk_by(|a, b| a.0 == b.0 && rows.are_identical(a.1, b.1));
-    groups.filter(|group| group.len() >= MIN_DRAWS).map(|group| group[0].1).collect()
+    let firsts = (0..draws).filter(|&draw| equal.first(draw) as usize == draw);
+    firsts.filter(|&draw| equal.group(draw).len() >= MIN_DRAWS).map(|draw| drawn[draw]).collect()
 }
 
 /// The middle of a row tells it from most others, and is one cache line.
 fn hash_of_middle(rows: SearchRows<'_>, row: usize) -> u32 {
     let bytes = rows.stored(row);
     let middle_line = bytes.chunks(64).nth(bytes.len() / 128);
-    hash(middle_line.unwrap_or_default())
-}
-
-/// It ignores the sign bits, so that zeros of both signs are alike.
-fn hash(bytes: &[u8]) -> u32 {
-    let words = bytes.as_chunks().0.iter().map(|&word| u32::from_le_bytes(word) & 0x7FFF_7FFF);
-    words
-        .zip(0_u32..)
-        .fold(0, |sum, (word, at)| sum.wrapping_add((word ^ word >> 15).wrapping_mul(at << 1 | 1)))
+    RowHash::of_components(rows, middle_line.unwrap_or(bytes)).finish()
 }
