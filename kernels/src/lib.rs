@@ -45,6 +45,7 @@
 
 mod accelerator;
 mod api;
+mod approximate;
 mod backend;
 mod catalog;
 mod coding;
@@ -129,6 +130,7 @@ pub use types::{
     SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
 pub use types::{Control, DeltaWindow, FloatSlice, Progress, SparseMetric, WindowConflicts};
+pub use types::{ExactReason, RecallTarget, WithRecall};
 pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};
 
 /// Nearest rows: dense, sparse or bits; in a matrix, an index or a file.
@@ -136,8 +138,8 @@ pub mod searching {
     #[doc(no_inline)]
     pub use crate::{
         Answers, BitMetric, BitView, Corpus, Filter, Hit, Index, MappedIndex, Metric, Neighbor, Query,
-        RowMask, SearchMethod, SearchRows, SearchStats, SparseCorpus, SparseIndex, SparseMetric, Threshold,
-        TrainMethod, TrainOptions,
+        RecallTarget, RowMask, SearchMethod, SearchRows, SearchStats, SparseCorpus, SparseIndex,
+        SparseMetric, Threshold, TrainMethod, TrainOptions, WithRecall,
     };
 }
 
@@ -145,7 +147,8 @@ pub mod searching {
 pub mod joining {
     #[doc(no_inline)]
     pub use crate::{
-        BitPairs, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinMethod, SparseJoinOptions, Threshold,
+        BitPairs, DensePairs, Pairs, RecallTarget, ScoredPair, Similarity, SparseJoinMethod,
+        SparseJoinOptions, Threshold, WithRecall,
     };
 }
 

@@ -7,6 +7,7 @@
 //! 3. offers the work to the accelerator, if there is one ([`dispatch`]);
 //! 4. otherwise calls the [`Engine`], in the pool unless the call is small.
 
+mod approximate;
 mod bits;
 mod check_regions;
 mod codebooks;

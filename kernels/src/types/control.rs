@@ -79,28 +79,42 @@ impl Control {
 /// A loop that sees [`is_cancelled`](Self::is_cancelled) skips its remaining work and returns anything. The flag is
 /// never cleared, so the [`check`](Self::check) after the call discards that result. Nothing partial may be cached.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Cancellation(Option<Control>);
+pub(crate) struct Cancellation {
+    control: Option<Control>,
+    reports_progress: bool,
+}
 
 thread_local! {
-    static LENT: Cell<Cancellation> = const { Cell::new(Cancellation(None)) };
+    static LENT: Cell<Cancellation> = const { Cell::new(Cancellation { control: None, reports_progress: false }) };
 }
 
 impl Cancellation {
     /// For work that must run to its end, or that is a part of a call and must not restart its progress.
-    pub(crate) const NONE: &Self = &Self(None);
+    pub(crate) const NONE: &Self = &Self { control: None, reports_progress: false };
 
     pub(crate) fn of(control: &Control) -> Self {
-        Self(Some(control.clone()))
+        Self { control: Some(control.clone()), reports_progress: true }
+    }
+
+    /// For a long part of a call, which can be cancelled but must not restart the call's progress.
+    pub(crate) fn without_progress(&self) -> Self {
+        Self { reports_progress: false, ..self.clone() }
+    }
+
+    /// The control to which progress is reported.
+    #[inline]
+    fn watcher(&self) -> Option<&Control> {
+        self.control().filter(|_| self.reports_progress)
     }
 
     pub(crate) const fn control(&self) -> Option<&Control> {
-        self.0.as_ref()
+        self.control.as_ref()
     }
 
     /// One relaxed load. Ask at least every few milliseconds of work.
     #[inline]
     pub(crate) fn is_cancelled(&self) -> bool {
-        self.0.as_ref().is_some_and(Control::is_cancelled)
+        self.control.as_ref().is_some_and(Control::is_cancelled)
     }
 
     pub(crate) fn check(&self) -> Result<(), KernelError> {
@@ -109,7 +123,7 @@ impl Cancellation {
 
     /// Restarts the progress at 0 of `total` units.
     pub(crate) fn begin(&self, total: u64) {
-        if let Some(Control(state)) = &self.0 {
+        if let Some(Control(state)) = self.watcher() {
             state.done.store(0, Relaxed);
             state.total.store(total, Relaxed);
         }
@@ -118,7 +132,7 @@ impl Cancellation {
     /// Counts finished units. All threads write one counter, so call it for a task, not for a pair.
     #[inline]
     pub(crate) fn advance(&self, units: u64) {
-        if let Some(Control(state)) = &self.0 {
+        if let Some(Control(state)) = self.watcher() {
             state.done.fetch_add(units, Relaxed);
         }
     }
@@ -135,7 +149,7 @@ impl Cancellation {
     /// Ends a call: its work is complete unless it was cancelled.
     pub(crate) fn finish(&self) -> Result<(), KernelError> {
         self.check()?;
-        if let Some(Control(state)) = &self.0 {
+        if let Some(Control(state)) = self.watcher() {
             let total = state.total.fetch_max(1, Relaxed).max(1);
             state.done.store(total, Relaxed);
         }
@@ -157,7 +171,7 @@ impl Cancellation {
             }
         }
 
-        if self.0.is_some() {
+        if self.control.is_some() {
             LENT.set(self.clone());
             Some(Loan)
         } else {

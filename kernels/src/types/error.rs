@@ -217,6 +217,12 @@ pub enum KernelError {
         /// The operating system's reason.
         reason: String,
     },
+    /// A recall that is not a share.
+    #[error("recall {got}: must be above 0 and at most 1")]
+    InvalidRecall {
+        /// The recall that was asked for.
+        got: f64,
+    },
     /// The system refused memory that the call needs. Nothing was changed.
     #[error("not enough memory for {what}: {bytes} more bytes are needed")]
     OutOfMemory {

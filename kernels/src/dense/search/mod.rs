@@ -11,6 +11,7 @@
 //! their exact order. The candidates may differ between levels and thread counts; the result is always that of the
 //! [reference](super::reference::search).
 
+pub(crate) mod chosen;
 mod direct;
 pub(crate) mod float;
 pub(crate) mod int8;

@@ -1,0 +1,137 @@
+//! What all stages of a call share: its processor, its random choices, and the counts of work, progress and memory.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use crate::graph::mix;
+use crate::platform::isa::Level;
+use crate::platform::memory;
+use crate::search::{Cache, Context, SearchJob, SearchSource};
+use crate::types::{KernelError, Neighbor, RecallTarget, SearchRows, SearchSpec};
+
+/// The units of progress of a call.
+const PROGRESS_UNITS: u64 = 1 << 50;
+/// The comparisons for each point that even the smallest table may take.
+const MIN_WORK_PER_POINT: u64 = 30_000;
+
+/// One call, inside its thread pool.
+pub(super) struct Job<'a> {
+    pub(super) context: Context<'a>,
+    pub(super) level: Option<Level>,
+    pub(super) target: RecallTarget,
+    /// Pairs of codes that have been compared.
+    work: AtomicU64,
+    /// The units of progress that no stage has taken yet.
+    progress_left: AtomicU64,
+    /// The bytes that have been reserved.
+    memory: AtomicU64,
+}
+
+/// A part of a call, which reports its progress in items of its own.
+pub(super) struct Stage<'a> {
+    job: &'a Job<'a>,
+    units_per_item: u64,
+}
+
+impl Stage<'_> {
+    pub(super) fn advance(&self, items: usize) {
+        self.job.context.cancellation.advance(items as u64 * self.units_per_item);
+    }
+}
+
+impl<'a> Job<'a> {
+    pub(super) fn new(context: Context<'a>, target: RecallTarget) -> Self {
+        context.cancellation.begin(PROGRESS_UNITS);
+        Self {
+            context,
+            level: context.simd,
+            target,
+            work: AtomicU64::new(0),
+            progress_left: AtomicU64::new(PROGRESS_UNITS),
+            memory: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) const fn seed(&self) -> Seed {
+        Seed(mix(self.target.seed))
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.context.cancellation.is_cancelled()
+    }
+
+    pub(super) fn check_cancellation(&self) -> Result<(), KernelError> {
+        self.context.cancellation.check()
+    }
+
+    /// The number of stages is not known in advance, so each takes a share of the progress that is left.
+    pub(super) fn stage(&self, share: f64, items: usize) -> Stage<'_> {
+        let units = (self.progress_left.load(Relaxed) as f64 * share) as u64;
+        self.progress_left.fetch_sub(units, Relaxed);
+        Stage { job: self, units_per_item: units / items.max(1) as u64 }
+    }
+
+    pub(super) fn count_work(&self, comparisons: usize) {
+        self.work.fetch_add(comparisons as u64, Relaxed);
+    }
+
+    /// Whether the call has taken about as long as comparing this many pairs of its points exactly. A comparison in a
+    /// small group costs about twice as much as one in a scan.
+    pub(super) fn has_exceeded(&self, pairs: u64, points: usize) -> bool {
+        self.work.load(Relaxed) > (pairs / 2).max(MIN_WORK_PER_POINT * points as u64)
+    }
+
+    /// Checks that the call may hold this many bytes in all, before it allocates them.
+    pub(super) fn reserve(&self, what: &'static str, total: usize) -> Result<(), KernelError> {
+        let before = self.memory.fetch_max(total as u64, Relaxed) as usize;
+        let bytes = total.saturating_sub(before);
+        if total as u64 > self.target.memory_limit || !memory::is_available(bytes) {
+            return Err(KernelError::OutOfMemory { what, bytes });
+        }
+        Ok(())
+    }
+
+    /// An exact search for some of the rows of `queries`, which leaves the progress alone.
+    pub(super) fn search_exactly(
+        &self,
+        rows: SearchRows<'_>,
+        queries: SearchRows<'_>,
+        chosen: impl Iterator<Item = usize>,
+        spec: SearchSpec<'_>,
+    ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
+        let cancellation = &self.context.cancellation.without_progress();
+        let context = Context { cancellation, ..self.context };
+        let cache = Cache::default();
+        let values = queries.gather(chosen);
+
+        let search =
+            SearchJob::new(context, SearchSource::new(rows, &cache), queries.view_of(&values).into(), spec);
+        let answers = search.run_unforced();
+        self.check_cancellation()?;
+        Ok(answers.nearest)
+    }
+}
+
+/// A source of random choices without state, so that they do not depend on the order in which threads make them.
+#[derive(Clone, Copy)]
+pub(super) struct Seed(u64);
+
+impl Seed {
+    /// An independent seed for each part of some work.
+    pub(super) const fn part(self, part: usize) -> Self {
+        Self(mix(self.0 ^ mix(part as u64)))
+    }
+
+    pub(super) const fn below(self, limit: usize) -> usize {
+        (self.0 % limit as u64) as usize
+    }
+
+    /// Up to `count` ascending numbers below `len`, one from each stretch of that range.
+    pub(super) fn sample(self, len: usize, count: usize) -> impl ExactSizeIterator<Item = usize> {
+        let count = count.min(len);
+        (0..count).map(move |draw| {
+            let start = draw * len / count;
+            let end = (draw + 1) * len / count;
+            start + self.part(draw).below(end - start)
+        })
+    }
+}

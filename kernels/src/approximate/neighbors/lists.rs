@@ -1,0 +1,216 @@
+//! For each point, the nearest partners that it has been offered, by distance and then by id.
+//!
+//! A list is some lines of [`Tag`]s, followed by as many of their distances. Its empty places hold the point itself, at
+//! the distance [`EMPTY`].
+
+use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+
+use bytemuck::{cast_slice, cast_slice_mut};
+use rayon::prelude::*;
+
+use crate::approximate::panels::{Distance, INFINITE, Line};
+use crate::coding::PANEL;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::prefetch::prefetch;
+use crate::simd::LaneSimd;
+
+pub(super) const EMPTY: Distance = INFINITE - 1;
+/// Lists that share a lock. So the locks stay in the cache, and threads still seldom meet.
+const LISTS_PER_LOCK: usize = 64;
+
+/// The id of a partner, above two flags that a new entry lacks.
+pub(super) type Tag = i32;
+/// The partner has been in the neighbourhood of the list's owner.
+pub(super) const PARTNER_JOINED: Tag = 1;
+/// The owner has been in the neighbourhood of the partner.
+pub(super) const OWNER_JOINED: Tag = 2;
+pub(super) const FLAGS: Tag = PARTNER_JOINED | OWNER_JOINED;
+
+#[inline(always)]
+pub(super) const fn tag_of(id: u32) -> Tag {
+    (id << FLAGS.count_ones()).cast_signed()
+}
+
+#[inline(always)]
+pub(super) const fn id_of(tag: Tag) -> u32 {
+    tag.cast_unsigned() >> FLAGS.count_ones()
+}
+
+pub(super) struct Lists {
+    /// The places of a list: a multiple of sixteen.
+    pub(super) len: usize,
+    lines: AlignedBuf<Line>,
+    /// The last distance of each list. Most offers are refused by it, without the lock.
+    limits: Vec<AtomicI32>,
+}
+
+impl Lists {
+    pub(super) const fn row_bytes(len: usize) -> usize {
+        len * (size_of::<Tag>() + size_of::<Distance>())
+    }
+
+    pub(super) fn new(points: usize, len: usize) -> Self {
+        Self::filled(points, len, |_| [&[], &[]])
+    }
+
+    /// Longer lists with the same partners.
+    pub(super) fn with_len(&self, len: usize) -> Self {
+        Self::filled(self.points(), len, |id| self.list(id))
+    }
+
+    fn filled<'a>(points: usize, len: usize, first: impl Fn(u32) -> [&'a [i32]; 2] + Sync) -> Self {
+        let mut lines = AlignedBuf::<Line>::zeroed(points * 2 * len / PANEL);
+        cast_slice_mut(&mut lines).par_chunks_exact_mut(2 * len).enumerate().for_each(|(id, list)| {
+            let empty = [tag_of(id as u32), EMPTY];
+            for ((half, first), empty) in list.chunks_exact_mut(len).zip(first(id as u32)).zip(empty) {
+                half[..first.len()].copy_from_slice(first);
+                half[first.len()..].fill(empty);
+            }
+        });
+        Self { len, lines, limits: (0..points).map(|_| AtomicI32::new(EMPTY)).collect() }
+    }
+
+    pub(super) const fn points(&self) -> usize {
+        self.limits.len()
+    }
+
+    /// The tags and the distances of a point.
+    #[inline(always)]
+    pub(super) fn list(&self, id: u32) -> [&[i32]; 2] {
+        let words: &[i32] = cast_slice(&self.lines);
+        words[id as usize * 2 * self.len..][..2 * self.len].split_at(self.len).into()
+    }
+
+    /// The lists in blocks of this many.
+    pub(super) fn blocks(&mut self, points: usize) -> Vec<Block<'_>> {
+        let half = self.len / PANEL;
+        self.lines.chunks_mut(points * 2 * half).map(|lines| Block { lines, half }).collect()
+    }
+
+    pub(super) fn share(&mut self) -> SharedLists<'_> {
+        let half = self.len / PANEL;
+        let (start, lines) = self.lines.split_at_mut(0);
+        let blocks =
+            lines.chunks_mut(LISTS_PER_LOCK * 2 * half).map(|lines| Mutex::new(Block { lines, half }));
+        SharedLists { len: self.len, start, blocks: blocks.collect(), limits: &self.limits }
+    }
+}
+
+/// The lists of consecutive points.
+pub(super) struct Block<'a> {
+    lines: &'a mut [Line],
+    /// The lines of a list's tags.
+    half: usize,
+}
+
+impl Block<'_> {
+    pub(super) const fn points(&self) -> usize {
+        self.lines.len() / (2 * self.half)
+    }
+
+    #[inline(always)]
+    pub(super) fn list(&mut self, position: usize) -> List<'_> {
+        let (tags, rest) = self.lines[position * 2 * self.half..].split_at_mut(self.half);
+        List { tags, distances: &mut rest[..self.half] }
+    }
+}
+
+/// The lists while several threads make offers.
+pub(super) struct SharedLists<'a> {
+    pub(super) len: usize,
+    /// The address of the first list, for prefetching.
+    start: &'a [Line],
+    blocks: Vec<Mutex<Block<'a>>>,
+    limits: &'a [AtomicI32],
+}
+
+impl SharedLists<'_> {
+    /// The list takes nothing farther. Limits only fall, so an outdated one loses no offer.
+    #[inline(always)]
+    pub(super) fn limit(&self, id: u32) -> Distance {
+        self.limits[id as usize].load(Relaxed)
+    }
+
+    /// The closure must be `#[inline(always)]`.
+    #[inline(always)]
+    pub(super) fn update(&self, id: u32, change: impl FnOnce(&mut List<'_>)) {
+        let id = id as usize;
+        let mut block = self.blocks[id / LISTS_PER_LOCK].lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = block.list(id % LISTS_PER_LOCK);
+        change(&mut list);
+        self.limits[id].store(list.limit(), Relaxed);
+    }
+
+    #[inline(always)]
+    pub(super) fn prefetch_limit(&self, id: u32) {
+        prefetch(self.limits, id as usize * size_of::<Distance>());
+    }
+
+    #[inline(always)]
+    pub(super) fn prefetch(&self, id: u32) {
+        prefetch(&self.blocks[id as usize / LISTS_PER_LOCK], 0);
+        let bytes = Lists::row_bytes(self.len);
+        for line in 0..bytes / size_of::<Line>() {
+            prefetch(self.start, id as usize * bytes + line * size_of::<Line>());
+        }
+    }
+}
+
+pub(super) struct List<'a> {
+    pub(super) tags: &'a mut [Line],
+    distances: &'a mut [Line],
+}
+
+impl List<'_> {
+    #[inline(always)]
+    pub(super) fn limit(&self) -> Distance {
+        self.distances[self.distances.len() - 1].0[PANEL - 1]
+    }
+
+    /// A bit for each lane whose point is not in the list.
+    #[inline(always)]
+    pub(super) fn lacks<S: LaneSimd>(&self, simd: S, tags: S::Words) -> u32 {
+        let mut least_difference = simd.splat(i32::MAX);
+        for line in &*self.tags {
+            for &listed in &line.0 {
+                least_difference = simd.min(least_difference, simd.xor(tags, simd.splat(listed)));
+            }
+        }
+        simd.greater_bits(least_difference, simd.splat(FLAGS))
+    }
+
+    /// Sorts in a point that the list lacks, without a branch. The last entry falls out, which may be the new one.
+    #[inline(always)]
+    pub(super) fn insert<S: LaneSimd>(&mut self, simd: S, tag: Tag, distance: Distance) {
+        let tag = simd.splat(tag);
+        let distance = simd.splat(distance);
+
+        // A place that comes after the new entry gets the later of that entry and the one in the place before.
+        let mut tags_before = tag;
+        let mut distances_before = distance;
+        for (tag_line, distance_line) in self.tags.iter_mut().zip(&mut *self.distances) {
+            for v in 0..S::LINE_VECTORS {
+                let tags = simd.load(&tag_line.0, v);
+                let distances = simd.load(&distance_line.0, v);
+                // Adding −1 makes an equal distance count as greater where the tag is.
+                let comes_after = simd.greater(distances, simd.add(distance, simd.greater(tags, tag)));
+                let later_tags = simd.select(comes_after, tags, tag);
+                let later_distances = simd.max(distances, distance);
+
+                simd.store(
+                    &mut tag_line.0,
+                    v,
+                    simd.select(comes_after, simd.shift_in(tags_before, later_tags), tags),
+                );
+                simd.store(
+                    &mut distance_line.0,
+                    v,
+                    simd.min(distances, simd.shift_in(distances_before, later_distances)),
+                );
+                tags_before = later_tags;
+                distances_before = later_distances;
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Measures the recall of the lists, on points whose true neighbours come from an exact search.
+
+use rayon::prelude::*;
+
+use super::lists::Lists;
+use super::ranking::Ranking;
+use crate::approximate::codes::Codes;
+use crate::approximate::job::Job;
+use crate::types::{KernelError, Metric, Neighbor};
+
+pub(super) const SAMPLE_POINTS: usize = 1_024;
+/// Points that one task ranks.
+const TASK_POINTS: usize = 128;
+/// Far more than the rounding of a cosine, or the relative one of a distance.
+const SCORE_MARGIN: f64 = 1e-9;
+
+/// The share of a point's true neighbours that its list has. A point as near as the last of them counts as one.
+pub(super) struct Recall {
+    pub(super) mean: f64,
+    /// Two standard errors less.
+    pub(super) lower_bound: f64,
+}
+
+pub(super) struct Sample<'a> {
+    ranking: &'a Ranking<'a>,
+    ids: Vec<u32>,
+    truth: Vec<Vec<Neighbor>>,
+}
+
+impl<'a> Sample<'a> {
+    pub(super) fn new(
+        job: &Job<'_>,
+        ranking: &'a Ranking<'a>,
+        codes: &Codes,
+        lists: &Lists,
+    ) -> Result<Self, KernelError> {
+        let seed = job.seed().part(usize::MAX);
+        let ids = seed.sample(lists.points(), SAMPLE_POINTS).map(|id| id as u32).collect();
+        let mut sample = Self { ranking, ids, truth: Vec::new() };
+
+        // What the lists have already spares the search most of its candidates.
+        let limit = |nearest: &Vec<Neighbor>| {
+            let last = nearest.get(ranking.request.k - 1)?.score;
+            Some(if ranking.request.metric == Metric::L2 {
+                last * (1.0 + SCORE_MARGIN)
+            } else {
+                last - SCORE_MARGIN
+            })
+        };
+        let limits = Vec::from_iter(sample.listed(codes, lists).iter().map(limit));
+        sample.truth = ranking.exact(&sample.ids, &limits)?;
+        Ok(sample)
+    }
+
+    pub(super) fn measure(&self, codes: &Codes, lists: &Lists) -> Recall {
+        let metric = self.ranking.request.metric;
+        let share = |(found, truth): (&Vec<Neighbor>, &Vec<Neighbor>)| {
+            let last = truth.last()?;
+            let hits = found.iter().filter(|near| !metric.is_nearer(last.score, near.score)).count();
+            Some(hits as f64 / truth.len() as f64)
+        };
+        let shares = Vec::from_iter(self.listed(codes, lists).iter().zip(&self.truth).filter_map(share));
+
+        let count = shares.len() as f64;
+        let mean = shares.iter().sum::<f64>() / count;
+        let variance = shares.iter().map(|share| (share - mean) * (share - mean)).sum::<f64>() / count;
+        Recall { mean, lower_bound: mean - 2.0 * (variance / count).sqrt() }
+    }
+
+    fn listed(&self, codes: &Codes, lists: &Lists) -> Vec<Vec<Neighbor>> {
+        self.ids.par_chunks(TASK_POINTS).flat_map_iter(|ids| self.ranking.listed(codes, lists, ids)).collect()
+    }
+}

@@ -1,0 +1,167 @@
+//! The inner loop: the squared distances of sixteen coded vectors from sixteen others.
+//!
+//! Both sides are *panels*, which have one vector in each lane. A word of one side is broadcast against the lanes of
+//! the other, so no sum crosses lanes. The formula is symmetric, so a pair has the same bits in every group.
+
+#![expect(clippy::needless_range_loop, reason = "indices of registers")]
+
+use bytemuck::{Pod, Zeroable, cast};
+
+use super::codes::{Codes, Terms};
+use crate::coding::PANEL;
+use crate::simd::LaneSimd;
+
+/// The lines of a panel that hold its vectors' [`Terms`].
+const SQUARE: usize = 0;
+const STEP: usize = 1;
+const START: usize = 2;
+
+/// A squared distance as the bits of its f32, which are compared as integers. Rounding can make it negative.
+pub(super) type Distance = i32;
+/// The distance from a lane that holds no vector.
+pub(super) const INFINITE: Distance = f32::INFINITY.to_bits().cast_signed();
+
+/// One word for each vector of a panel.
+#[derive(Clone, Copy, Default, Pod, Zeroable)]
+#[repr(C, align(64))]
+pub(super) struct Line(pub(super) [i32; PANEL]);
+
+/// The distances between two panels, with a line for each vector of the broadcast one.
+pub(super) type Tile = [Line; PANEL];
+
+/// Makes a buffer at least this long, and returns that part.
+#[inline(always)]
+pub(super) fn first_lines(buffer: &mut Vec<Line>, len: usize) -> &mut [Line] {
+    if buffer.len() < len {
+        buffer.resize(len, Line::default());
+    }
+    &mut buffer[..len]
+}
+
+/// Some coded vectors, sixteen side by side.
+#[derive(Default)]
+pub(super) struct Panels {
+    lines: Vec<Line>,
+    /// The lines of a panel, with and without padding.
+    stride: usize,
+    depth: usize,
+}
+
+impl Panels {
+    /// Replaces the vectors. Lanes beyond the last are infinitely far from everything.
+    #[inline(always)]
+    pub(super) fn load<S: LaneSimd>(&mut self, simd: S, codes: &Codes, ids: &[u32]) {
+        self.stride = codes.stride;
+        self.depth = Terms::WORDS + codes.dim.div_ceil(4);
+        let lines = first_lines(&mut self.lines, ids.len().div_ceil(PANEL) * codes.stride);
+        let quads = codes.words.as_chunks::<4>().0;
+
+        for (number, ids) in ids.chunks(PANEL).enumerate() {
+            let panel = &mut lines[number * codes.stride..][..codes.stride];
+            let out = panel.as_chunks_mut::<4>().0;
+            for v in 0..S::LINE_VECTORS {
+                let mut vectors: [&[[i32; 4]]; PANEL] = [&[]; PANEL];
+                for lane in 0..S::LANES {
+                    let id = ids[(v * S::LANES + lane).min(ids.len() - 1)];
+                    vectors[lane] = &quads[id as usize * out.len()..][..out.len()];
+                }
+                for quad in 0..out.len() {
+                    let words = simd.transpose(
+                        #[inline(always)]
+                        |lane| vectors[lane][quad],
+                    );
+                    for word in 0..4 {
+                        simd.store(&mut out[quad][word].0, v, words[word]);
+                    }
+                }
+            }
+            panel[SQUARE].0[ids.len()..].fill(INFINITE);
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn panel(&self, number: usize) -> &[Line] {
+        &self.lines[number * self.stride..][..self.depth]
+    }
+
+    /// [`Terms::square`] of a panel's vectors.
+    #[inline(always)]
+    pub(super) fn squares(&self, number: usize) -> [f32; PANEL] {
+        cast(self.panel(number)[SQUARE])
+    }
+}
+
+/// A panel as the side that stays in the lanes.
+#[derive(Default)]
+pub(super) struct Lanes {
+    squares: Line,
+    doubled_steps: Line,
+    codes: Vec<Line>,
+}
+
+impl Lanes {
+    #[inline(always)]
+    pub(super) fn load<S: LaneSimd>(&mut self, simd: S, panel: &[Line]) {
+        let (terms, codes) = panel.split_at(Terms::WORDS);
+        self.squares = terms[SQUARE];
+        for v in 0..S::LINE_VECTORS {
+            let steps = simd.load(&terms[STEP].0, v);
+            simd.store(&mut self.doubled_steps.0, v, simd.add_f32(steps, steps));
+        }
+        for (out, line) in first_lines(&mut self.codes, codes.len()).iter_mut().zip(codes) {
+            for v in 0..S::LINE_VECTORS {
+                simd.store(&mut out.0, v, simd.left_of_signed(simd.load(&line.0, v)));
+            }
+        }
+    }
+
+    /// The distances of these vectors from each one of a panel.
+    #[inline(always)]
+    pub(super) fn distances<S: LaneSimd>(&self, simd: S, panel: &[Line], out: &mut Tile) {
+        if const { S::LANES == 16 } {
+            self.in_registers::<S, 16, 1>(simd, panel, out);
+        } else if const { S::LANES == 8 } {
+            self.in_registers::<S, 4, 2>(simd, panel, out);
+        } else {
+            self.in_registers::<S, 4, 4>(simd, panel, out);
+        }
+    }
+
+    /// Takes `R` lines of the tile at a time, each of `V` vectors.
+    #[inline(always)]
+    fn in_registers<S: LaneSimd, const R: usize, const V: usize>(
+        &self,
+        simd: S,
+        panel: &[Line],
+        out: &mut Tile,
+    ) {
+        let (terms, codes) = panel.split_at(Terms::WORDS);
+        for pass in 0..PANEL / R {
+            let first = pass * R;
+            let mut partials = [[simd.zero(); V]; R];
+            for r in 0..R {
+                partials[r] = [simd.splat(terms[START].0[first + r]); V];
+            }
+
+            for (lanes, words) in self.codes.iter().zip(codes) {
+                for r in 0..R {
+                    let word = simd.splat(words.0[first + r]);
+                    for v in 0..V {
+                        partials[r][v] = simd.add_products(partials[r][v], simd.load(&lanes.0, v), word);
+                    }
+                }
+            }
+
+            for r in 0..R {
+                let square = simd.splat(terms[SQUARE].0[first + r]);
+                let step = simd.splat(terms[STEP].0[first + r]);
+                for v in 0..V {
+                    let dots = simd.to_f32(simd.finish_partial(simd.zero(), partials[r][v]));
+                    let squares = simd.add_f32(simd.load(&self.squares.0, v), square);
+                    let steps = simd.mul_f32(simd.load(&self.doubled_steps.0, v), step);
+                    simd.store(&mut out[first + r].0, v, simd.sub_f32(squares, simd.mul_f32(steps, dots)));
+                }
+            }
+        }
+    }
+}

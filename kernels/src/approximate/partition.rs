@@ -1,0 +1,177 @@
+//! Divides points into cells again and again, until these are leaves, in which near points are likely to meet.
+//!
+//! The first two levels overlap, as in PiPNN. A cell that is too tight for the codes is coded
+//! again, around its own centre.
+
+use rayon::prelude::*;
+
+use super::cells::{Division, MAX_CELLS};
+use super::codes::Codes;
+use super::groups::Groups;
+use super::job::{Job, Seed, Stage};
+use super::points::Points;
+use crate::coding::PANEL;
+use crate::types::KernelError;
+
+/// A leaf has at most this many times the mean size.
+const MAX_LEAF_FACTOR: usize = 3;
+/// Points that are still together at this depth cannot be told apart, and are divided at random.
+const MAX_DEPTH: usize = 8;
+/// A smaller cell is not coded again.
+const MIN_TIGHT_CELL: usize = 32;
+/// Leaves that one task takes.
+const TASK_LEAVES: usize = 64;
+
+/// The sizes of a partition.
+#[derive(Clone, Copy)]
+pub(super) struct Shape {
+    /// The cells of the first level, as a share of the square root of the number of points.
+    pub(super) first_cells: f64,
+    /// The cells that a point joins at the first level, and within each of those at the second.
+    pub(super) overlap: [usize; 2],
+    /// The mean number of points in a leaf.
+    pub(super) leaf: usize,
+}
+
+impl Shape {
+    pub(super) const fn is_leaf(self, points: usize) -> bool {
+        points <= MAX_LEAF_FACTOR * self.leaf
+    }
+}
+
+/// The codes of all points, or those of a tight cell.
+#[derive(Clone, Copy)]
+pub(super) struct Region<'a> {
+    pub(super) codes: &'a Codes,
+    /// For a tight cell, the ascending ids of its points.
+    ids: Option<&'a [u32]>,
+}
+
+impl Region<'_> {
+    /// The id of the point that has this position among the codes.
+    #[inline(always)]
+    pub(super) fn id(self, position: u32) -> u32 {
+        self.ids.map_or(position, |ids| ids[position as usize])
+    }
+
+    pub(super) fn ids(self, positions: &[u32]) -> Vec<u32> {
+        positions.iter().map(|&position| self.id(position)).collect()
+    }
+
+    /// Whether some of these points would gain by codes of their own: two of five pairs are too close to be ranked.
+    fn is_tight(self, cell: &[u32]) -> bool {
+        const PAIRS: usize = 5;
+
+        let codes = self.codes;
+        if cell.len() < MIN_TIGHT_CELL || cell.len() * codes.stride == codes.words.len() {
+            return false;
+        }
+        let drawn = |draw: usize| cell[draw * cell.len() / (2 * PAIRS)];
+        let is_close = |&pair: &usize| {
+            codes.squared_distance(drawn(pair), drawn(pair + PAIRS))
+                < codes.terms(drawn(pair)).resolution(codes.dim)
+        };
+        (0..PAIRS).filter(is_close).count() >= 2
+    }
+}
+
+/// Takes some leaves, each with ascending positions in the region. Several threads call it at once.
+type Visit<'a> = dyn Fn(Region<'_>, &[&[u32]]) -> Result<(), KernelError> + Sync + 'a;
+
+/// One partition of all points.
+pub(super) struct Partition<'a> {
+    pub(super) job: &'a Job<'a>,
+    pub(super) points: &'a Points<'a>,
+    pub(super) shape: Shape,
+    pub(super) visit: &'a Visit<'a>,
+}
+
+impl Partition<'_> {
+    /// Visits all leaves, which takes this share of the remaining progress.
+    pub(super) fn run(&self, codes: &Codes, seed: Seed, progress: f64) -> Result<(), KernelError> {
+        let stage = self.job.stage(progress, self.points.len() * self.later_overlap(0));
+        self.descend(Region { codes, ids: None }, &self.points.ids(), 0, seed, &stage)?;
+        self.job.check_cancellation()
+    }
+
+    fn descend(
+        &self,
+        region: Region<'_>,
+        cell: &[u32],
+        depth: usize,
+        seed: Seed,
+        stage: &Stage<'_>,
+    ) -> Result<(), KernelError> {
+        self.job.check_cancellation()?;
+        if region.is_tight(cell) {
+            let ids = region.ids(cell);
+            let codes = Codes::new(self.job, self.points, &ids)?;
+            let positions = Vec::from_iter(0..ids.len() as u32);
+            return self.descend(Region { codes: &codes, ids: Some(&ids) }, &positions, depth, seed, stage);
+        }
+        if self.shape.is_leaf(cell.len()) {
+            return self.visit_leaves(region, &[cell], depth, stage);
+        }
+
+        let parts = self.divide(region.codes, cell, depth, seed);
+        self.job.check_cancellation()?;
+        let (leaves, cells): (Vec<_>, Vec<_>) =
+            parts.iter().partition(|part| self.shape.is_leaf(part.len()) && !region.is_tight(part));
+        leaves
+            .par_chunks(TASK_LEAVES)
+            .try_for_each(|leaves| self.visit_leaves(region, leaves, depth + 1, stage))?;
+        let cells = cells.par_iter().with_max_len(1).enumerate();
+        cells.try_for_each(|(number, cell)| self.descend(region, cell, depth + 1, seed.part(number), stage))
+    }
+
+    fn divide(&self, codes: &Codes, cell: &[u32], depth: usize, seed: Seed) -> Groups {
+        let overlap = self.shape.overlap.get(depth).copied().unwrap_or(1);
+        let leaves = cell.len() * overlap / self.shape.leaf;
+        if depth >= MAX_DEPTH {
+            let entries =
+                cell.iter().map(|&member| (seed.part(member as usize).below(leaves) as u32, member));
+            return Groups::new(leaves, entries);
+        }
+
+        let division = if depth == 0 {
+            let cells =
+                ((cell.len().isqrt() as f64 * self.shape.first_cells) as usize).next_multiple_of(PANEL);
+            Division { cells: cells.min(leaves).min(MAX_CELLS), overlap, rounds: 2, seed }
+        } else {
+            Division { cells: leaves.min(MAX_CELLS), overlap, rounds: 1, seed }
+        };
+        division.apply(self.job, codes, cell)
+    }
+
+    fn visit_leaves(
+        &self,
+        region: Region<'_>,
+        leaves: &[&[u32]],
+        depth: usize,
+        stage: &Stage<'_>,
+    ) -> Result<(), KernelError> {
+        (self.visit)(region, leaves)?;
+        let members: usize = leaves.iter().map(|leaf| leaf.len()).sum();
+        stage.advance(members * self.later_overlap(depth));
+        Ok(())
+    }
+
+    /// The leaves that a member of a cell at this depth would join, if the cell were large.
+    fn later_overlap(&self, depth: usize) -> usize {
+        self.shape.overlap.iter().skip(depth).product()
+    }
+}
+
+/// Sorts points so that near ones lie together, and so share pages and caches.
+pub(super) fn sort_by_place(job: &Job<'_>, codes: &Codes, ids: &[u32], depth: usize, seed: Seed) -> Vec<u32> {
+    const LEAF: usize = 24;
+    const CELLS: usize = 2 * PANEL;
+
+    if ids.len() <= MAX_LEAF_FACTOR * LEAF || depth >= MAX_DEPTH || job.is_cancelled() {
+        return ids.to_vec();
+    }
+    let division = Division { cells: (ids.len() / LEAF).min(CELLS), overlap: 1, rounds: 1, seed };
+    let cells = division.apply(job, codes, ids);
+    let sort_cell = |cell| sort_by_place(job, codes, cells.members(cell), depth + 1, seed.part(cell));
+    (0..cells.len()).into_par_iter().flat_map_iter(sort_cell).collect()
+}

@@ -1,0 +1,243 @@
+//! The distinct rows of one or two tables, as points between which only the Euclidean distance counts.
+//!
+//! For the cosine, a point is its row at length 1, and rows of zeros have none. For the distance, all rows are scaled
+//! by one power of two, so that squares neither overflow nor underflow in f32.
+
+use rayon::prelude::*;
+
+use super::job::Job;
+use crate::coding::{fetch, sample};
+use crate::platform::isa::{Level, compiled_for};
+use crate::types::{DensePairs, EqualRows, KernelError, Metric, RowMask, SearchRows, Threshold};
+
+/// Lists keep two flags beside the number of a point, in a positive i32.
+const MAX_ROWS: usize = 1 << 29;
+/// Rows from which the scale is taken.
+const SCALE_SAMPLE: usize = 255;
+/// Sums have this many independent parts at every level.
+pub(super) const SUM_LANES: usize = 16;
+
+/// A table, and which of its rows are equal.
+pub(super) struct Table<'a> {
+    pub(super) rows: SearchRows<'a>,
+    pub(super) equal: EqualRows,
+}
+
+impl<'a> Table<'a> {
+    fn new(job: &Job<'_>, rows: SearchRows<'a>) -> Result<Self, KernelError> {
+        let equal = EqualRows::of(rows, rayon::current_num_threads(), job.context.cancellation)?;
+        Ok(Self { rows, equal })
+    }
+
+    /// The first of each set of equal rows.
+    pub(super) fn distinct(&self) -> impl Iterator<Item = u32> {
+        (0..self.rows.rows() as u32).filter(|&row| self.equal.first(row as usize) == row)
+    }
+}
+
+/// A row, and the factor that turns it into its point.
+#[derive(Clone, Copy)]
+struct Point {
+    row: u32,
+    factor: f64,
+}
+
+/// The points of the left table, followed by those of the right one, if there is one. Their positions are their *ids*.
+pub(super) struct Points<'a> {
+    pub(super) metric: Metric,
+    pub(super) left: Table<'a>,
+    right: Option<Table<'a>>,
+    points: Vec<Point>,
+    pub(super) left_len: usize,
+    level: Option<Level>,
+}
+
+impl<'a> Points<'a> {
+    /// Bytes for each row, with those that it takes to find the equal ones.
+    pub(super) const ROW_BYTES: usize = 48;
+
+    pub(super) fn new(job: &Job<'_>, pairs: DensePairs<'a>, metric: Metric) -> Result<Self, KernelError> {
+        let got = pairs.distinct_rows();
+        if got > MAX_ROWS {
+            return Err(KernelError::TooLarge { what: "rows of a call with a recall", got, limit: MAX_ROWS });
+        }
+        let left = Table::new(job, pairs.left)?;
+        let right = if pairs.triangle { None } else { Some(Table::new(job, pairs.right)?) };
+
+        let scale = (metric == Metric::L2).then(|| common_scale(&left));
+        let mut points = points_of(job, &left, scale);
+        let left_len = points.len();
+        if let Some(right) = &right {
+            points.extend(points_of(job, right, scale));
+        }
+
+        job.check_cancellation()?;
+        Ok(Self { metric, left, right, points, left_len, level: job.level })
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.points.len()
+    }
+
+    pub(super) const fn dim(&self) -> usize {
+        self.left.rows.dim()
+    }
+
+    pub(super) fn ids(&self) -> Vec<u32> {
+        (0..self.len() as u32).collect()
+    }
+
+    pub(super) const fn has_two_tables(&self) -> bool {
+        self.right.is_some()
+    }
+
+    /// The pairs of points that an exact join would compare.
+    pub(super) const fn pairs(&self) -> u64 {
+        let left = self.left_len as u64;
+        if self.has_two_tables() {
+            left * (self.len() as u64 - left)
+        } else {
+            left * left.saturating_sub(1) / 2
+        }
+    }
+
+    /// The table in which partners are found.
+    pub(super) fn right(&self) -> &Table<'a> {
+        self.right.as_ref().unwrap_or(&self.left)
+    }
+
+    /// The rows of that table which are points, unless all are.
+    pub(super) fn right_mask(&self) -> Option<RowMask> {
+        let points = if self.has_two_tables() { &self.points[self.left_len..] } else { &self.points };
+        let rows = self.right().rows.rows();
+        (points.len() < rows).then(|| RowMask::of(rows, points.iter().map(|point| point.row as usize)))
+    }
+
+    /// The first row of a point in its table.
+    #[inline(always)]
+    pub(super) fn row(&self, id: u32) -> u32 {
+        self.points[id as usize].row
+    }
+
+    /// Gives the points of a single table new ids, which are their positions in `order`.
+    pub(super) fn reorder(&mut self, order: &[u32]) {
+        self.points = order.par_iter().map(|&id| self.points[id as usize]).collect();
+    }
+
+    /// At least the distance of two points whose rows are within the threshold.
+    pub(super) fn radius(&self, threshold: Threshold) -> f64 {
+        // Each formula allows for the rounding of the threshold.
+        let threshold = threshold.clamped();
+        if self.metric == Metric::L2 {
+            threshold.max(0.0).next_up() * self.points[0].factor
+        } else {
+            (2.0 - 2.0 * threshold.min(1.0) + 4.0 * f64::EPSILON).sqrt()
+        }
+    }
+
+    /// The values of a point's row, and their factor. The scratch space has room for a row.
+    #[inline(always)]
+    pub(super) fn values<'s>(&'s self, id: u32, scratch: &'s mut [f32]) -> (&'s [f32], f64) {
+        let Point { row, factor } = self.points[id as usize];
+        (read(self.level, self.rows_with(id), row, scratch), factor)
+    }
+
+    #[inline(always)]
+    pub(super) fn prefetch(&self, id: u32) {
+        fetch::prefetch_row(self.rows_with(id), self.row(id) as usize);
+    }
+
+    #[inline(always)]
+    fn rows_with(&self, id: u32) -> SearchRows<'a> {
+        if (id as usize) < self.left_len { self.left.rows } else { self.right().rows }
+    }
+
+    /// The squared distance in f32, from differences. The scratch space has room for two rows.
+    #[inline(never)]
+    pub(super) fn squared_distance(&self, a: u32, b: u32, scratch: &mut [f32]) -> f32 {
+        compiled_for(
+            self.level,
+            #[inline(always)]
+            || {
+                let (for_a, for_b) = scratch.split_at_mut(self.dim());
+                let (a, a_factor) = self.values(a, for_a);
+                let (b, b_factor) = self.values(b, for_b);
+                sum_of_squares(a, b, |x, y| x * a_factor as f32 - y * b_factor as f32)
+            },
+        )
+    }
+}
+
+/// The sum of the squares of `term(a[i], b[i])`, in an order that is the same at every level.
+#[inline(always)]
+pub(super) fn sum_of_squares<T>(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> T) -> T
+where
+    T: Copy + Default + std::ops::AddAssign + std::ops::Mul<Output = T>,
+{
+    let (a_lines, a_rest) = a.as_chunks::<SUM_LANES>();
+    let (b_lines, b_rest) = b.as_chunks::<SUM_LANES>();
+    let mut sums = [T::default(); SUM_LANES];
+    for (a, b) in a_lines.iter().zip(b_lines) {
+        for lane in 0..SUM_LANES {
+            let term = term(a[lane], b[lane]);
+            sums[lane] += term * term;
+        }
+    }
+
+    let mut total = T::default();
+    for (&x, &y) in a_rest.iter().zip(b_rest) {
+        let term = term(x, y);
+        total += term * term;
+    }
+    for sum in sums {
+        total += sum;
+    }
+    total
+}
+
+#[inline(always)]
+fn read<'a>(level: Option<Level>, rows: SearchRows<'a>, row: u32, scratch: &'a mut [f32]) -> &'a [f32] {
+    match level {
+        Some(level) => fetch::row(level, rows, row as usize, scratch),
+        None => rows.row(row as usize, scratch),
+    }
+}
+
+/// The power of two that brings the greatest value of a typical row close to 1.
+fn common_scale(table: &Table<'_>) -> f64 {
+    let distinct = Vec::from_iter(table.distinct());
+    let mut scratch = table.rows.scratch();
+    let greatest = |draw| {
+        let values = table.rows.row(distinct[sample::nth(distinct.len(), draw)] as usize, &mut scratch);
+        values.iter().fold(0.0, |greatest, &x| f64::from(x).abs().max(greatest))
+    };
+    let (_, exponent) = libm::frexp(sample::median((0..SCALE_SAMPLE).map(greatest).collect()));
+    libm::ldexp(1.0, -exponent)
+}
+
+/// The points of a table, with this factor or else at length 1.
+fn points_of(job: &Job<'_>, table: &Table<'_>, scale: Option<f64>) -> Vec<Point> {
+    let mut points = Vec::from_iter(table.distinct().map(|row| Point { row, factor: scale.unwrap_or(0.0) }));
+    if scale.is_some() {
+        return points;
+    }
+
+    let normalize = |scratch: &mut Vec<f32>, point: &mut Point| {
+        if job.is_cancelled() {
+            return;
+        }
+        let square = compiled_for(
+            job.level,
+            #[inline(always)]
+            || {
+                fetch::prefetch_row(table.rows, (point.row as usize + 4).min(table.rows.rows() - 1));
+                let values = read(job.level, table.rows, point.row, scratch);
+                sum_of_squares(values, values, |x, _| f64::from(x))
+            },
+        );
+        point.factor = square.sqrt().recip();
+    };
+    points.par_iter_mut().for_each_init(|| table.rows.scratch(), normalize);
+    points.retain(|point| point.factor.is_finite());
+    points
+}
