@@ -122,6 +122,22 @@ impl<'a> SearchRows<'a> {
         }
     }
 
+    /// Whether both are the same table, or copies of it.
+    pub(crate) fn is_same_table(&self, other: SearchRows<'_>) -> bool {
+        if self.rows() != other.rows() {
+            return false;
+        }
+
+        let has_same_meaning = match (self, other) {
+            (Self::F32(_), SearchRows::F32(_)) => true,
+            (Self::Half(a), SearchRows::Half(b)) => a.kind() == b.kind(),
+            (Self::Bytes(a), SearchRows::Bytes(b)) => (0..a.rows()).all(|row| a.scale(row) == b.scale(row)),
+            _ => false,
+        };
+        let are_equal = |a: &[u8], b: &[u8]| std::ptr::eq(a, b) || a == b;
+        has_same_meaning && (0..self.rows()).all(|row| are_equal(self.stored(row), other.stored(row)))
+    }
+
     /// Some rows in f32, one after the other.
     pub(crate) fn gather(&self, rows: impl Iterator<Item = usize>) -> Vec<f32> {
         let mut scratch = vec![0.0; self.dim()];

@@ -319,9 +319,8 @@ fn is_mirrored(pairs: DensePairs<'_>) -> bool {
     let DensePairs { left, right, .. } = pairs;
     matches!((left, right), (SearchRows::F32(_), SearchRows::F32(_)))
         && left.dim() >= MIRRORED_DIM
-        && left.rows() == right.rows()
         && left.rows() > 0
-        && std::ptr::eq(left.stored(0), right.stored(0))
+        && left.is_same_table(right)
 }
 
 /// Fills what strips of `height` rows have left out, left of their own first row. `scores` are the rows from `first`
@@ -357,4 +356,28 @@ fn mirror<T: Score>(
         || mirror(upper, width, first, height, cancellation),
         || mirror(lower, width, first + half, height, cancellation),
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::DenseView;
+
+    #[test]
+    fn views_that_only_start_at_the_same_value_are_not_mirrored() {
+        const ROWS: usize = 200;
+        let values = Vec::from_iter((0..2 * ROWS * MIRRORED_DIM).map(|at| (at % 101) as f32));
+        let copy = values.clone();
+        let left = DenseView::with_stride(&values, ROWS, MIRRORED_DIM, MIRRORED_DIM).unwrap();
+        let with_every_second_row = |values| {
+            let right = DenseView::with_stride(values, ROWS, MIRRORED_DIM, 2 * MIRRORED_DIM).unwrap();
+            score_matrix::<f64>(
+                None,
+                DensePairs::between(left, right).unwrap(),
+                Metric::Dot,
+                Cancellation::NONE,
+            )
+        };
+        assert!(with_every_second_row(&values) == with_every_second_row(&copy));
+    }
 }
