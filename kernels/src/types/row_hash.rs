@@ -6,6 +6,10 @@ use std::sync::LazyLock;
 use bytemuck::{Pod, cast, cast_slice};
 
 use super::SearchRows;
+use crate::platform::prefetch::prefetch;
+
+/// Prefetch distance, in bytes.
+const AHEAD: usize = 2 << 10;
 
 /// Random, so that no table can be made to collide. No result may depend on the value of a hash.
 static KEYS: LazyLock<[u64; 3]> = LazyLock::new(|| [0, 1, 2].map(|key| RandomState::new().hash_one(key)));
@@ -87,6 +91,16 @@ impl RowHash {
         [T; N]: Pod,
     {
         let (chunks, rest) = values.as_chunks::<N>();
+        let (lines, chunks) = chunks.as_chunks::<4>();
+        for line in lines {
+            // A single line may be all that the caller wants of a row.
+            if lines.len() > 1 {
+                prefetch(line, AHEAD);
+            }
+            for chunk in line {
+                self.mix(cast(chunk.map(&canonical)));
+            }
+        }
         for chunk in chunks {
             self.mix(cast(chunk.map(&canonical)));
         }
