@@ -179,7 +179,7 @@ impl<F: Frontend> SearchJob<'_, '_, F> {
 }
 
 /// The most queries of a call. In a large search of dense rows that is enough for the kernel to prepare them, if there
-/// is memory for that. Without `queries` it is all rows, since the kernel then computes each pair only once.
+/// is memory for that. Without `queries` it is all rows, since the kernel can then multiply each pair only once.
 fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize>) -> usize {
     const MANY: usize = 1 << 16;
     const MANY_PAIRS: usize = 1 << 28;

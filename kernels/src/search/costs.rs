@@ -16,7 +16,7 @@ use super::plan::{Availability, Shape};
 use crate::coding::{PANEL, SEGMENT};
 use crate::dense::bands::{BAND, bands};
 use crate::dense::search::float::unbundled;
-use crate::dense::search::int8::few_queries;
+use crate::dense::search::int8::{few_queries, symmetric_bytes};
 use crate::platform::cpu_level::CpuLevel;
 use crate::types::Metric;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
@@ -67,6 +67,17 @@ pub(super) fn suits_bands(rows: usize, dim: usize, lists: Option<usize>) -> bool
         Some(lists) => rows >= (MIN_ROWS_PER_LIST * lists).max(MIN_TRAINED_ROWS),
         None => rows >= MIN_UNTRAINED_ROWS && dim >= MIN_UNTRAINED_DIM,
     }
+}
+
+/// Whether a table that is searched for its own rows should multiply each pair once. That takes longer for each
+/// candidate, and keeps those of all rows at the same time.
+pub(super) fn suits_symmetry(rows: usize, dim: usize, k: usize) -> bool {
+    const MIN_ROWS: usize = 2_048;
+    const MIN_ROWS_PER_K: usize = 400;
+    const MAX_K: usize = 128;
+    const MAX_BYTES: usize = 2 << 30;
+
+    k <= MAX_K && rows >= MIN_ROWS.max(MIN_ROWS_PER_K * k) && symmetric_bytes(rows, dim, k) < MAX_BYTES
 }
 
 /// The nanoseconds of one multiply-add in a batch, by method, in vectors.
@@ -275,6 +286,7 @@ impl<'a> SearchModel<'a> {
         const SCATTERED_SLOWDOWN: f64 = 1.5;
         const CANDIDATE_NS: f64 = 12.0;
         const SCORED_PER_RESULT: f64 = 1.2;
+        const SYMMETRY_SAVING: f64 = 0.45;
 
         let Self { shape, queries, dim, rows, .. } = *self;
         let scanned = if shape.queries == 1 { self.scanned } else { self.allowed };
@@ -283,6 +295,8 @@ impl<'a> SearchModel<'a> {
         let slowdown = if scanned < SEQUENTIAL_SHARE * rows { SCATTERED_SLOWDOWN } else { 1.0 };
         let fetching = reading(rows * (padded + TERM_BYTES)) * slowdown * scanned / rows;
         let scanning = (scanned * int8_row(shape.level, shape.queries, shape.dim)).max(fetching);
+        let mirrored = if shape.is_symmetric { self.allowed / rows } else { 0.0 };
+        let scanning = scanning * (1.0 - SYMMETRY_SAVING * mirrored);
         let selecting = CANDIDATE_NS * self.candidates();
         CALL_NS + scanning + selecting + SCORED_PER_RESULT * self.scoring() + queries * dim
     }

@@ -33,6 +33,8 @@ pub(super) struct Shape {
     pub(super) forgone: f64,
     /// Whether the rows are in a file that a scan would have to read and verify first.
     pub(super) is_unread: bool,
+    /// Whether the queries are the rows, and the int8 scan would multiply each pair once.
+    pub(super) is_symmetric: bool,
 }
 
 /// Whether the data of a method exist.

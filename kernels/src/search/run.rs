@@ -13,11 +13,12 @@ use crate::dense::bands::{Banded, Members, Probe, Profile};
 use crate::dense::kd_tree;
 use crate::dense::search::DenseSearch;
 use crate::dense::search::float::portable;
-use crate::dense::search::int8::{PackedRows, WithinLists};
+use crate::dense::search::int8::{PackedRows, WithinLists, symmetric_bytes};
 #[cfg(feature = "gpu")]
 use crate::dense::search::listed::Listed;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
+use crate::platform::memory;
 use crate::platform::pool::map_tasks;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
@@ -55,8 +56,21 @@ impl<'a> SearchJob<'a> {
         };
         Shape {
             probed: self.within.map(share),
+            is_symmetric: self.is_symmetric(),
             ..self.source.shape(self.context, self.queries.rows(), &self.spec)
         }
+    }
+
+    /// [`Shape::is_symmetric`].
+    fn is_symmetric(&self) -> bool {
+        let rows = self.source.rows.for_metric(self.spec.metric);
+        let Some(k) = self.spec.goal.k else { return false };
+        self.within.is_none()
+            && self.spec.limits.is_empty()
+            && self.source.guard.is_none()
+            && costs::suits_symmetry(rows.rows(), rows.dim(), k)
+            && rows.is_same_table(self.queries)
+            && memory::is_available(2 * symmetric_bytes(rows.rows(), rows.dim(), k))
     }
 
     /// What the planner would choose.
@@ -229,7 +243,13 @@ impl<'a> SearchJob<'a> {
     }
 
     fn by_int8(&self, level: Level, threads: usize) -> Found {
-        let packed = self.packed(level, threads);
+        let is_symmetric = self.is_symmetric();
+        let mut packed = self.packed(level, threads);
+        if is_symmetric && packed.is_none() {
+            packed =
+                PackedRows::new(level, self.source.rows, threads, self.context.cancellation).map(Arc::new);
+        }
+
         let probes = self.within.iter().flat_map(|&(_, probes)| probes);
         let probed = Vec::from_iter(probes.map(|probe| &probe.lists[..]));
         let within = self.within.map(|(members, _)| WithinLists {
@@ -242,7 +262,10 @@ impl<'a> SearchJob<'a> {
         if let Some(packed) = &packed {
             search.squares = &packed.squares;
         }
-        let nearest = search.by_int8(self.queries, packed.as_deref(), within);
+        let nearest = match packed.as_deref() {
+            Some(packed) if is_symmetric => search.by_symmetry(packed),
+            packed => search.by_int8(self.queries, packed, within),
+        };
         (nearest, search.stats())
     }
 

@@ -164,6 +164,7 @@ impl<'a> SearchSource<'a> {
             profile,
             forgone: slot.forgone.load(Relaxed) as f64,
             is_unread: self.guard.is_some(),
+            is_symmetric: false,
         }
     }
 }

@@ -20,6 +20,7 @@ mod hard;
 mod order;
 mod ordinary;
 mod planning;
+mod symmetric;
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
 

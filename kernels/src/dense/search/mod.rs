@@ -73,6 +73,14 @@ pub(super) struct Counts {
     exact: AtomicU64,
 }
 
+impl Counts {
+    fn add(&self, stats: SearchStats) {
+        self.candidates.fetch_add(stats.candidates, Relaxed);
+        self.scored.fetch_add(stats.scored, Relaxed);
+        self.exact.fetch_add(stats.exact, Relaxed);
+    }
+}
+
 /// Answers a batch of queries, with the rows divided among this many threads.
 type AnswerBatch<'a> = dyn Fn(&[QueryRow<'_>], usize) -> Vec<Vec<Neighbor>> + Sync + 'a;
 
@@ -97,6 +105,11 @@ impl<'a> DenseSearch<'a> {
             listed: OnceLock::new(),
             met_non_finite: AtomicBool::new(false),
         }
+    }
+
+    /// The same search without a pool, and with counts of its own.
+    fn on_one_thread(&self) -> Self {
+        Self { squares: self.squares, ..Self::new(self.level, self.rows, self.spec, 1, self.cancellation) }
     }
 
     pub(crate) fn stats(&self) -> SearchStats {

@@ -8,7 +8,7 @@ use crate::types::{ByteView, DenseView, HalfKind, HalfView, Metric, RowMask, Sea
 
 /// How the rows of a corpus lie.
 #[derive(Debug, Clone, Copy)]
-enum Kind {
+pub(super) enum Kind {
     /// Independent components.
     Noise,
     /// All rows equal.
@@ -25,7 +25,7 @@ enum Kind {
     Vanishing,
 }
 
-const KINDS: [Kind; 7] = [
+pub(super) const KINDS: [Kind; 7] = [
     Kind::Noise,
     Kind::Equal,
     Kind::NearlyEqual,
@@ -36,7 +36,7 @@ const KINDS: [Kind; 7] = [
 ];
 
 /// Rows of a kind from a seed.
-fn hard_rows(kind: Kind, rows: usize, dim: usize, seed: u64) -> Rows {
+pub(super) fn hard_rows(kind: Kind, rows: usize, dim: usize, seed: u64) -> Rows {
     let mut state = seed | 1;
     let mut draw = move || {
         state ^= state << 13;

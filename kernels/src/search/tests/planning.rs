@@ -22,12 +22,14 @@ const BATCH: Shape = Shape {
     profile: Profile::TYPICAL,
     forgone: 0.0,
     is_unread: false,
+    is_symmetric: false,
 };
 
 #[test]
 fn each_method_has_its_searches() {
     for (shape, method) in [
         (BATCH, Bands),
+        (Shape { queries: 50_000, is_symmetric: true, ..BATCH }, Int8),
         (Shape { level: CpuLevel::Amx, ..BATCH }, Int8),
         (Shape { level: CpuLevel::Amx, queries: 1, ..BATCH }, Bands),
         (Shape { level: CpuLevel::Amx, probed: Some(0.3), ..BATCH }, Int8),

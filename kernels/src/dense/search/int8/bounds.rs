@@ -70,6 +70,24 @@ impl RowBatch {
         cutoffs: S::Floats,
         dots: &[Dots; BATCH],
     ) -> u32 {
+        self.bound_by(
+            simd,
+            queries,
+            dots,
+            #[inline(always)]
+            |_, upper| cutoffs.le(upper).any(),
+        )
+    }
+
+    /// The same with any test of a row's position and bounds. The closure must be `#[inline(always)]`.
+    #[inline(always)]
+    pub(super) fn bound_by<S: FloatSimd>(
+        &mut self,
+        simd: S,
+        queries: &QueryTerms,
+        dots: &[Dots; BATCH],
+        passes: impl Fn(usize, S::Floats) -> bool,
+    ) -> u32 {
         let heads = &queries.heads[..self.stride - HEAD];
         let scale = simd.load(&queries.scale);
         let margin = simd.load(&queries.margin);
@@ -94,7 +112,7 @@ impl RowBatch {
                 let scaled = simd.convert(&dots[first + r]) * simd.splat(rows[r][SCALE]);
                 let upper = scaled.mul_add(scale, rest).min(simd.splat(f32::INFINITY));
                 self.uppers[first + r] = upper.to_array();
-                passed = 2 * passed + u32::from(cutoffs.le(upper).any());
+                passed = 2 * passed + u32::from(passes(first + r, upper));
             }
         }
         passed & ((1_u64 << self.len) - 1) as u32

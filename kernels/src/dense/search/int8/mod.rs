@@ -4,13 +4,15 @@
 //! the pairs that may be wanted. Rows that were not packed are coded a chunk at a time, so their codes never leave the
 //! cache.
 //!
-//! A [`few`] queries are multiplied along the rows instead. For a large `k`, a [`pilot`] scan guesses the cutoffs.
+//! A [`few`] queries are multiplied along the rows instead. For a large `k`, a [`pilot`] scan guesses the cutoffs. A
+//! table that is searched for its own rows has a [`symmetric`] scan.
 
 mod bounds;
 mod few;
 mod packed;
 mod pilot;
 mod select;
+mod symmetric;
 mod terms;
 
 use std::ops::RangeInclusive;
@@ -24,6 +26,7 @@ pub(crate) use self::few::few_queries;
 pub(crate) use self::packed::PackedRows;
 use self::packed::TailEncoder;
 use self::select::{Selector, SkippedLists};
+pub(crate) use self::symmetric::symmetric_bytes;
 use self::terms::{Basis, QueryTerms};
 use super::rerank::Candidates;
 use super::{DenseSearch, QueryRow};
@@ -70,14 +73,8 @@ impl DenseSearch<'_> {
             &own
         };
 
-        // Codes with and without VNNI differ, and a level that has packed rows exists on this machine.
-        let level = match packed {
-            Some(packed) if packed.level.sums_in_16_bits() != self.level.sums_in_16_bits() => packed.level,
-            _ => self.level,
-        };
-        let basis = &Basis::new(frame, self.rows.dim(), self.spec.metric);
-        let packed = packed.map(|packed| (&packed.segments[..], packed.terms(self, basis)));
-        let scan = Int8Scan { search: self, level, frame, basis, packed, within };
+        let basis = Basis::new(frame, self.rows.dim(), self.spec.metric);
+        let scan = Int8Scan { within, ..Int8Scan::new(self, frame, &basis, packed) };
 
         let has_few_rows = self.selection().len() < 4 * self.threads * scan.cached_rows();
         let sizes = if has_few_rows {
@@ -113,7 +110,22 @@ struct CodedQueries {
     terms: Vec<QueryTerms>,
 }
 
-impl Int8Scan<'_> {
+impl<'s> Int8Scan<'s> {
+    fn new(
+        search: &'s DenseSearch<'s>,
+        frame: &'s HeadFrame,
+        basis: &'s Basis,
+        packed: Option<&'s PackedRows>,
+    ) -> Self {
+        // Codes with and without VNNI differ, and a level that has packed rows exists on this machine.
+        let level = match packed {
+            Some(packed) if packed.level.sums_in_16_bits() != search.level.sums_in_16_bits() => packed.level,
+            _ => search.level,
+        };
+        let packed = packed.map(|packed| (&packed.segments[..], packed.terms(search, basis)));
+        Self { search, level, frame, basis, packed, within: None }
+    }
+
     /// Segments of a row.
     const fn stride(&self) -> usize {
         self.search.rows.dim().div_ceil(SEGMENT)
@@ -123,9 +135,18 @@ impl Int8Scan<'_> {
         CACHED_BYTES.div_ceil(self.stride() * SEGMENT).next_multiple_of(BATCH)
     }
 
+    /// The prefetch distance.
+    const fn rows_ahead(&self) -> usize {
+        4 + AHEAD / (self.stride() * SEGMENT)
+    }
+
     fn code(&self, queries: &[QueryRow<'_>]) -> CodedQueries {
+        self.code_as(queries, queries.len() <= few_queries(self.level.cpu_level()))
+    }
+
+    /// Codes the queries as [`FewQueries`], or else in panels.
+    fn code_as(&self, queries: &[QueryRow<'_>], are_few: bool) -> CodedQueries {
         let rows = self.search.rows;
-        let are_few = queries.len() <= few_queries(self.level.cpu_level());
         let mut encoder = TailEncoder::new(self.level, self.frame, rows);
         let mut segments = vec![Segment::zeroed(); self.stride()];
         let mut few = are_few.then(|| FewQueries::zeroed(queries.len(), self.stride()));
@@ -254,7 +275,7 @@ impl Int8Scan<'_> {
         let (segments, terms) = self.packed.unwrap_or((&chunk.segments, &chunk.terms));
         let stride = self.basis.stride();
         let cached_panels = self.cached_rows() / PANEL;
-        let ahead = 4 + AHEAD / (self.stride() * SEGMENT);
+        let ahead = self.rows_ahead();
         let mut batch = RowBatch::new(stride);
 
         for first in (0..selectors.len()).step_by(cached_panels) {

@@ -79,6 +79,20 @@ impl<'a> Sorter<'a> {
         Some(sign * tightest)
     }
 
+    /// Drops the rows that are clearly not wanted, without deciding any tie. Returns the [`limit`](Self::limit).
+    pub(crate) fn prune(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) -> Option<f64> {
+        let limit = self.limit(query, ranking);
+        self.drop_beyond(limit, self.error(query, ranking), ranking);
+        limit
+    }
+
+    fn drop_beyond(&self, limit: Option<f64>, error: ScoreError, ranking: &mut Ranking) {
+        if let Some(limit) = limit {
+            let most = self.sign * limit + 2.0 * error.of(limit);
+            ranking.found.retain(|near| self.sign * near.score <= most);
+        }
+    }
+
     /// Leaves the wanted rows, nearest first, ties by the lower row.
     pub(crate) fn order(&mut self, query: &QueryRow<'_>, ranking: &mut Ranking) {
         let search = self.search;
@@ -93,10 +107,7 @@ impl<'a> Sorter<'a> {
 
         let needs_pruning = ranking.found.len() > k.saturating_mul(2).max(SHORT / 2);
         let limit = if needs_pruning { self.limit(query, ranking) } else { query.limit };
-        if let Some(limit) = limit {
-            let most = sign * limit + 2.0 * error.of(limit);
-            ranking.found.retain(|near| sign * near.score <= most);
-        }
+        self.drop_beyond(limit, error, ranking);
         let found = &mut ranking.found;
         self.sort(found);
 
