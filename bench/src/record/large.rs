@@ -65,6 +65,13 @@ pub(crate) enum Outcome {
         usage: Usage,
         quality: Quality,
     },
+    /// Finished on only the first `rows` rows. The whole job is estimated to take `factor` times as long.
+    Scaled {
+        usage: Usage,
+        quality: Quality,
+        rows: usize,
+        factor: f64,
+    },
     /// Stopped at the time limit, with what it had used until then.
     OverLimit {
         usage: Usage,
@@ -117,10 +124,8 @@ impl LargeRecord {
         serde_json::from_slice(&text).map(Some).map_err(layout)
     }
 
-    /// Fails now if [`add_to_file`](Self::add_to_file) would fail after minutes of measuring.
+    /// Fails now if [`add_to_file`](Self::add_to_file) could not write after minutes of measuring.
     pub fn check_writable(path: &Path) -> Result<(), RecordError> {
-        Self::read_or_empty(path)?;
-
         let folder = path.with_file_name(".");
         fs::create_dir_all(path.parent().unwrap_or(&folder)).map_err(io_error(path))?;
         tempfile::tempfile_in(folder).map(drop).map_err(io_error(path))
@@ -159,7 +164,22 @@ impl LargeRecord {
         Ok(format!("{{\"kind\":\"{KIND}\",\"format\":{FORMAT},\n\"jobs\":[\n{jobs}\n]}}\n"))
     }
 
-    fn read_or_empty(path: &Path) -> Result<Self, RecordError> {
+    /// The run of a full-size job at a tenth of its size, by the same commit on the same processor.
+    pub fn tenth_of(&self, job: &JobResult) -> Option<&JobResult> {
+        if job.scale != Scale::Full {
+            return None;
+        }
+        self.jobs.iter().find(|other| {
+            other.scale == Scale::Tenth
+                && other.job == job.job
+                && other.threads == job.threads
+                && other.environment.commit == job.environment.commit
+                && other.environment.cpu == job.environment.cpu
+        })
+    }
+
+    /// Reads a file that results are to be added to, and that need not exist yet.
+    pub fn read_or_empty(path: &Path) -> Result<Self, RecordError> {
         if !path.exists() {
             return Ok(Self::default());
         }
@@ -177,6 +197,15 @@ impl LargeRecord {
 impl JobResult {
     fn is_same_work(&self, other: &Self) -> bool {
         self.job == other.job && self.scale == other.scale && self.threads == other.threads
+    }
+}
+
+impl ContenderResult {
+    /// Our methods differ only by their settings, whereas a peer's settings change with the job's size.
+    pub fn is_same_method(&self, other: &Self) -> bool {
+        self.name == other.name
+            && self.version == other.version
+            && (!self.ours || self.settings == other.settings)
     }
 }
 

@@ -9,9 +9,9 @@ use super::{facts, page, section};
 use crate::record::large::{ContenderResult, JobResult, LargeRecord, Outcome, Quality, Usage};
 
 pub(crate) const LEGEND: &str = "A ratio is a time divided by that of our fastest method: CPU time on one thread, \
-                                 and elapsed time on more.";
+                                 and elapsed time on more. Growth is that time divided by the one saved with --tenth.";
 
-const HEADER: [&str; 7] = ["by", "time", "ratio", "busy cores", "peak MiB", "added MiB", "quality"];
+const HEADER: [&str; 8] = ["by", "time", "ratio", "growth", "busy cores", "peak MiB", "added MiB", "quality"];
 /// How many columns are names; the others are numbers.
 const NAMES: usize = 1;
 const NO_VALUE: &str = "-";
@@ -20,14 +20,16 @@ const MIN_SECONDS: f64 = 0.1;
 
 type Row = [String; HEADER.len()];
 
-/// The table of one job.
-pub(crate) fn text(job: &JobResult) -> String {
+/// The table of one job. Its growth is measured against `record`.
+pub(crate) fn text(job: &JobResult, record: &LargeRecord) -> String {
     let mut table = vec![HEADER.map(str::to_owned)];
-    table.extend(rows(job));
+    table.extend(rows(job, record));
 
     let mut out = format!("\n{}: {}\n", job.job, caption(job));
-    for [by, time, ratio, cores, peak, added, quality] in table {
-        out += &format!("  {by:<52} {time:>10} {ratio:>7} {cores:>11} {peak:>9} {added:>10}  {quality}\n");
+    for [by, time, ratio, growth, cores, peak, added, quality] in table {
+        out += &format!(
+            "  {by:<52} {time:>10} {ratio:>7} {growth:>7} {cores:>11} {peak:>9} {added:>10}  {quality}\n"
+        );
     }
     for note in notes(job) {
         out += &format!("  {note}\n");
@@ -42,7 +44,7 @@ pub(crate) fn markdown(record: &LargeRecord) -> String {
     let mut footnotes = String::new();
     for job in &record.jobs {
         let title = format!("**{}**: {}", job.job, caption(job));
-        for (position, row) in rows(job).enumerate() {
+        for (position, row) in rows(job, record).enumerate() {
             let first_cell = if position == 0 { title.as_str() } else { "" };
             table += &format!("| {first_cell} | {} |\n", row.join(" | "));
         }
@@ -58,7 +60,7 @@ pub(crate) fn html(record: &LargeRecord) -> String {
     let mut sections = String::new();
     for job in &record.jobs {
         let mut content = paragraph(&caption(job));
-        content += &markup::table(&HEADER.map(str::to_owned), rows(job), NAMES);
+        content += &markup::table(&HEADER.map(str::to_owned), rows(job, record), NAMES);
         content.extend(notes(job).map(|note| paragraph(&note)));
         content += &format!(
             "<details>\n<summary>{}</summary>\n{}</details>\n",
@@ -78,29 +80,46 @@ fn caption(job: &JobResult) -> String {
     format!("{}, {}", job.input, threads(job.threads))
 }
 
-/// Why contenders have no figures.
+/// Why contenders have no figures, or estimated ones.
 fn notes(job: &JobResult) -> impl Iterator<Item = String> {
     job.contenders.iter().filter_map(|contender| match &contender.outcome {
         Outcome::Skipped { reason } => Some(format!("SKIPPED: {}: {reason}", label(contender))),
         Outcome::Failed { reason } => Some(format!("FAILED: {}: {reason}", label(contender))),
+        Outcome::Scaled { usage, rows, factor, .. } => Some(format!(
+            "SCALED (~): {}: {factor} times the {:.2} s of the first {rows} rows",
+            label(contender),
+            usage.wall_s
+        )),
         Outcome::Finished { .. } | Outcome::OverLimit { .. } => None,
     })
 }
 
-fn rows(job: &JobResult) -> impl Iterator<Item = Row> {
+fn rows(job: &JobResult, record: &LargeRecord) -> impl Iterator<Item = Row> {
     job.contenders.iter().filter_map(|contender| match &contender.outcome {
         Outcome::Finished { usage, quality } => Some([
             label(contender),
             format!("{:.2} s", usage.wall_s),
             ratio(job, contender).map_or_else(|| NO_VALUE.to_owned(), times),
+            growth(job, contender, record).map_or_else(|| NO_VALUE.to_owned(), times),
             busy_cores(usage),
             mebibytes(usage.peak_bytes),
             mebibytes(usage.added_bytes),
             describe(quality),
         ]),
+        Outcome::Scaled { usage, quality, factor, .. } => Some([
+            label(contender),
+            format!("~{:.0} s", usage.wall_s * factor),
+            ratio(job, contender).map_or_else(|| NO_VALUE.to_owned(), |ratio| format!("~{}", times(ratio))),
+            NO_VALUE.to_owned(),
+            busy_cores(usage),
+            NO_VALUE.to_owned(),
+            NO_VALUE.to_owned(),
+            describe(quality),
+        ]),
         Outcome::OverLimit { usage } => Some([
             label(contender),
             format!("over {} s", job.limit_s),
+            NO_VALUE.to_owned(),
             NO_VALUE.to_owned(),
             busy_cores(usage),
             format!("≥ {}", mebibytes(usage.peak_bytes)),
@@ -122,18 +141,35 @@ fn label(contender: &ContenderResult) -> String {
     label
 }
 
-/// As [`LEGEND`] says, if both have finished.
+/// As [`LEGEND`] says. The divisor is never an estimate.
 fn ratio(job: &JobResult, contender: &ContenderResult) -> Option<f64> {
-    let seconds = |result: &ContenderResult| match result.outcome {
-        Outcome::Finished { usage, .. } if job.threads == 1 => Some(usage.cpu_s),
-        Outcome::Finished { usage, .. } => Some(usage.wall_s),
-        _ => None,
-    };
-    let our_times = job.contenders.iter().filter(|result| result.ours).filter_map(seconds);
+    let our_methods = job.contenders.iter().filter(|result| result.ours);
+    let ours = our_methods.filter_map(|result| finished_in(job, result)).min_by(f64::total_cmp)?;
 
-    let ours = our_times.min_by(f64::total_cmp)?;
-    let theirs = seconds(contender)?;
-    (ours.min(theirs) >= MIN_SECONDS).then_some(theirs / ours)
+    match &contender.outcome {
+        Outcome::Scaled { usage, factor, .. } => Some(factor * quotient(seconds(job, usage), ours)?),
+        _ => quotient(finished_in(job, contender)?, ours),
+    }
+}
+
+/// How many times as long a contender takes for the full job as for a tenth of it.
+fn growth(job: &JobResult, contender: &ContenderResult, record: &LargeRecord) -> Option<f64> {
+    let tenth = record.tenth_of(job)?;
+    let at_a_tenth = tenth.contenders.iter().find(|other| other.is_same_method(contender))?;
+    quotient(finished_in(job, contender)?, finished_in(tenth, at_a_tenth)?)
+}
+
+fn finished_in(job: &JobResult, contender: &ContenderResult) -> Option<f64> {
+    let Outcome::Finished { usage, .. } = &contender.outcome else { return None };
+    Some(seconds(job, usage))
+}
+
+fn seconds(job: &JobResult, usage: &Usage) -> f64 {
+    if job.threads == 1 { usage.cpu_s } else { usage.wall_s }
+}
+
+fn quotient(dividend_s: f64, divisor_s: f64) -> Option<f64> {
+    (dividend_s.min(divisor_s) >= MIN_SECONDS).then_some(dividend_s / divisor_s)
 }
 
 fn busy_cores(usage: &Usage) -> String {

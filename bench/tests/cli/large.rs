@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use rustix::process::{Pid, test_kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tensor_datasets::files::write_npy;
 use tensor_datasets::generate::{Distribution, dense_rows};
@@ -86,7 +86,8 @@ fn our_kernels_finish_every_job_and_what_is_missing_is_skipped() {
     fs::write(folder.join("generated-addresses.txt"), &lines).unwrap();
 
     let text = succeeded(&large(folder, &[]));
-    assert_eq!(text.matches("recall 1.0000").count(), 6, "{text}");
+    assert_eq!(text.matches("recall 1.0000").count(), 9, "{text}");
+    assert!(text.contains("25 times the") && text.contains("of the first 400 rows"), "{text}");
     assert!(text.contains("SKIPPED: pynndescent: needs --python"), "{text}");
     assert!(text.contains("duplicates/documents: SKIPPED: ./code is missing"), "{text}");
 
@@ -97,6 +98,13 @@ fn our_kernels_finish_every_job_and_what_is_missing_is_skipped() {
 
     let bytes = |field: &str| ours("neighbours/256")["usage"][field].as_u64().unwrap();
     assert!(bytes("peak_bytes") - bytes("added_bytes") > 2_000 * 256 * 4, "the input is loaded first");
+}
+
+#[test]
+fn our_methods_can_run_alone() {
+    let folder = codebook_data();
+    succeeded(&large(folder.path(), &["--filter=1024", "--peer=none"]));
+    assert_eq!(saved_jobs(folder.path())[0]["contenders"].as_array().unwrap().len(), 1);
 }
 
 #[test]
@@ -276,4 +284,50 @@ fn a_record_of_format_1_is_rendered() {
     for expected in ["<h2>codebook/1024</h2>", "over 1 s", "SKIPPED", "FAILED", "not a release build"] {
         assert!(page.contains(expected), "{expected}");
     }
+}
+
+/// The saved result of one of our methods.
+fn finished(settings: &str, seconds: f64) -> Value {
+    let usage = json!({"wall_s": seconds, "cpu_s": seconds, "peak_bytes": 0, "added_bytes": 0});
+    json!({"name": "ours", "settings": settings, "ours": true, "status": "finished", "usage": usage, "quality": {}})
+}
+
+/// A saved job on one thread.
+fn saved_job(scale: &str, contenders: &[Value]) -> Value {
+    let fixture: Value = serde_json::from_slice(&fs::read(FIXTURE).unwrap()).unwrap();
+    let mut job = fixture["jobs"][1].clone();
+    job["scale"] = scale.into();
+    job["contenders"] = contenders.into();
+    job
+}
+
+fn markdown_of(jobs: &[&Value]) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let record = json!({"kind": "large", "format": 1, "jobs": jobs});
+    fs::write(folder.path().join("large.json"), record.to_string()).unwrap();
+    succeeded(&bench(folder.path(), &["report", "large.json", "--markdown"]))
+}
+
+#[test]
+fn growth_compares_the_same_method_at_the_same_commit() {
+    let mut tenth = saved_job("tenth", &[finished("exact", 8.0), finished("approximate", 2.0)]);
+    let full = saved_job("full", &[finished("approximate", 24.0)]);
+    let table = markdown_of(&[&tenth, &full]);
+    assert!(table.contains("| 24.00 s | 1.00× | 12× |"), "{table}");
+
+    tenth["environment"]["commit"] = "another".into();
+    let table = markdown_of(&[&tenth, &full]);
+    assert!(table.contains("| 24.00 s | 1.00× | - |"), "{table}");
+}
+
+#[test]
+fn a_scaled_time_is_marked_and_is_never_the_divisor() {
+    let mut scaled = finished("exact", 16.0);
+    scaled["status"] = "scaled".into();
+    scaled["rows"] = 200.into();
+    scaled["factor"] = 25.into();
+
+    let table = markdown_of(&[&saved_job("full", &[finished("approximate", 20.0), scaled])]);
+    assert!(table.contains("| ~400 s | ~20× |"), "{table}");
+    assert!(table.contains("25 times the 16.00 s of the first 200 rows"), "{table}");
 }

@@ -1,5 +1,6 @@
 //! Runs one contender on a prepared job, and turns whatever happens into its result.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -9,9 +10,9 @@ use super::input::Input;
 use super::jobs::{Contender, Job, Task};
 use super::launcher;
 use super::process::{Ending, Process};
-use super::protocol::{self, Request};
+use super::protocol::{self, ExactAnswer, Request};
 use crate::error::BenchError;
-use crate::record::large::{ContenderResult, Outcome, Quality};
+use crate::record::large::{ContenderResult, Outcome, Quality, Scale, Usage};
 use crate::record::names::KERNELS;
 use crate::suites::peers::child::Python;
 
@@ -60,6 +61,7 @@ fn version_of(program: &Path, flag: &str) -> io::Result<String> {
 pub(super) struct Contest<'a> {
     pub programs: &'a Programs,
     pub job: &'a Job,
+    pub scale: Scale,
     pub input: &'a Input,
     pub folder: &'a Path,
     pub threads: usize,
@@ -69,7 +71,7 @@ pub(super) struct Contest<'a> {
 impl Contest<'_> {
     pub fn name_of(&self, contender: &Contender) -> &str {
         match contender {
-            Contender::Kernel(_) => KERNELS,
+            Contender::Kernel(_) | Contender::ScaledJoin { .. } => KERNELS,
             Contender::DedupeCommand => self.programs.tools.as_ref().map_or(TOOLS[0], |tools| &tools.name),
             Contender::Peer { package, .. } => package,
         }
@@ -87,20 +89,21 @@ impl Contest<'_> {
             }
         };
 
-        self.write_request(contender)?;
+        let request = self.request(contender);
+        protocol::write_json(&self.folder.join(protocol::REQUEST), &request)?;
         fs::create_dir(self.folder.join(protocol::OUT))?;
         let mut process = Process::start(command, self.folder)?;
         let ending = match contender {
             Contender::DedupeCommand => process.measure_command(self.limit).await,
-            Contender::Kernel(_) | Contender::Peer { .. } => process.measure_call(self.limit).await,
+            _ => process.measure_call(self.limit).await,
         };
         let version = process.version.take();
         let settings = process.settings.take();
         drop(process);
 
         let outcome = match ending {
-            Ok(Ending::Finished(usage)) => match self.check(contender) {
-                Ok(quality) => Outcome::Finished { usage, quality },
+            Ok(Ending::Finished(usage)) => match self.check(contender, &request.sample) {
+                Ok(quality) => self.finished(contender, usage, quality),
                 Err(error) => Outcome::Failed { reason: format!("wrong result: {error}") },
             },
             Ok(Ending::OverLimit(usage)) => Outcome::OverLimit { usage },
@@ -111,10 +114,18 @@ impl Contest<'_> {
         Ok(ContenderResult { name, version, settings, ours, outcome })
     }
 
+    fn finished(&self, contender: &Contender, usage: Usage, quality: Quality) -> Outcome {
+        let Contender::ScaledJoin { rows, .. } = *contender else {
+            return Outcome::Finished { usage, quality };
+        };
+        let factor = (self.scale.rows() as f64 / rows as f64).powi(2);
+        Outcome::Scaled { usage, quality, rows, factor }
+    }
+
     /// The contender's command line, or why it is skipped.
     fn command(&self, contender: &Contender) -> Result<Command, &'static str> {
         match contender {
-            Contender::Kernel(method) => {
+            Contender::Kernel(method) | Contender::ScaledJoin { method, .. } => {
                 let mut command = Command::new(&self.programs.bench);
                 command.args(["large-child", self.job.name, method.name]).arg(self.folder);
                 Ok(command)
@@ -150,25 +161,33 @@ impl Contest<'_> {
         Ok(command)
     }
 
-    fn write_request(&self, contender: &Contender) -> io::Result<()> {
-        let tuning = match contender {
-            Contender::Peer { tuning, .. } => tuning.as_slice(),
-            Contender::Kernel(_) | Contender::DedupeCommand => &[],
-        };
-        let request = Request {
+    fn request(&self, contender: &Contender) -> Request {
+        let mut request = Request {
             task: self.job.task,
             threads: self.threads,
-            tuning: tuning.iter().map(|&(setting, value)| (setting.to_owned(), value)).collect(),
+            first_rows: None,
+            tuning: BTreeMap::new(),
             sample: self.input.sample.clone(),
         };
-        protocol::write_json(&self.folder.join(protocol::REQUEST), &request)
+
+        match contender {
+            Contender::Peer { tuning, .. } => {
+                request.tuning.extend(tuning.iter().map(|&(setting, value)| (setting.to_owned(), value)));
+            }
+            Contender::ScaledJoin { rows, .. } => {
+                request.first_rows = Some(*rows);
+                request.sample = request.sample.iter().filter_map(|exact| exact.among_first(*rows)).collect();
+            }
+            Contender::Kernel(_) | Contender::DedupeCommand => {}
+        }
+        request
     }
 
     /// Scores the answer. A peer may be inaccurate, but our methods must keep their promises.
-    fn check(&self, contender: &Contender) -> Result<Quality, BenchError> {
-        let quality = self.input.check.score(&self.input.sample, self.folder)?;
+    fn check(&self, contender: &Contender, sample: &[ExactAnswer]) -> Result<Quality, BenchError> {
+        let quality = self.input.check.score(sample, self.folder)?;
         let min_recall = match contender {
-            Contender::Kernel(method) => method.min_recall,
+            Contender::Kernel(method) | Contender::ScaledJoin { method, .. } => method.min_recall,
             Contender::DedupeCommand => 1.0,
             Contender::Peer { .. } => return Ok(quality),
         };

@@ -12,6 +12,13 @@ use crate::record::large::Scale;
 const ROWS: usize = 1_000_000;
 const NEIGHBOURS: usize = 15;
 
+/// The recall that approximate searches are tuned to, ours and the peers'.
+pub(super) const SEARCH_RECALL: f64 = 0.95;
+/// The same for approximate joins.
+pub(super) const JOIN_RECALL: f64 = 0.99;
+/// How far the sample's recall may be below the target before our result counts as wrong.
+const RECALL_TOLERANCE: f64 = 0.01;
+
 pub(super) struct Job {
     pub name: &'static str,
     pub task: Task,
@@ -60,6 +67,9 @@ pub(super) fn decimal(threshold: f64) -> Result<Threshold, KernelError> {
 pub(super) enum Contender {
     /// A call of our kernels.
     Kernel(Method),
+    /// A dense join of ours that would pass the time limit. It gets only the first `rows` rows, and its time is scaled
+    /// by the number of pairs.
+    ScaledJoin { method: Method, rows: usize },
     /// Our whole `dedupe` command.
     DedupeCommand,
     /// The adapter for this package in `bench/peers/large_peers.py`, and the numbers that it is tuned by.
@@ -75,7 +85,9 @@ pub(super) struct Method {
 }
 
 const EXACT_SEARCH: Contender = exact("exact search", ours::exact_neighbours);
-const DENSE_JOIN: Contender = exact("exact join", ours::dense_join);
+const APPROXIMATE_SEARCH: Contender =
+    approximate("approximate search", ours::approximate_neighbours, SEARCH_RECALL);
+const APPROXIMATE_JOIN: Contender = approximate("approximate join", ours::approximate_join, JOIN_RECALL);
 const SPARSE_JOIN: Contender = exact("exact join", ours::sparse_join);
 const LLOYD: Contender = exact("Lloyd, with labels", ours::lloyd);
 
@@ -84,6 +96,12 @@ fn all(scale: Scale) -> Vec<Job> {
     let nn_descent = |at_a_tenth, at_full_size| {
         let length = if scale == Scale::Full { at_full_size } else { at_a_tenth };
         tuned_peer("pynndescent", "n_neighbors", length)
+    };
+
+    // At full size, an exact search of wide rows would only run into the time limit.
+    let wide_searches = |peer| match scale {
+        Scale::Full => vec![APPROXIMATE_SEARCH, peer],
+        Scale::Tenth | Scale::Quick => vec![APPROXIMATE_SEARCH, EXACT_SEARCH, peer],
     };
 
     vec![
@@ -97,19 +115,23 @@ fn all(scale: Scale) -> Vec<Job> {
             name: "neighbours/50",
             task: Task::Neighbours { columns: 50, metric: Distance::Euclidean, k: NEIGHBOURS },
             data: "sift-pca.npy",
-            contenders: vec![EXACT_SEARCH, nn_descent(18.0, 22.0)],
+            contenders: wide_searches(nn_descent(18.0, 22.0)),
         },
         Job {
             name: "neighbours/256",
             task: Task::Neighbours { columns: 256, metric: Distance::Cosine, k: NEIGHBOURS },
             data: "lines.npy",
-            contenders: vec![EXACT_SEARCH, nn_descent(26.0, 30.0)],
+            contenders: wide_searches(nn_descent(26.0, 30.0)),
         },
         Job {
             name: "duplicates/embeddings",
             task: Task::DensePairs { threshold: 0.9 },
             data: "lines.npy",
-            contenders: vec![DENSE_JOIN, tuned_peer("faiss-cpu", "recall", 0.99)],
+            contenders: vec![
+                APPROXIMATE_JOIN,
+                exact_dense_join(scale),
+                tuned_peer("faiss-cpu", "recall", JOIN_RECALL),
+            ],
         },
         Job {
             name: "codebook/1024",
@@ -148,6 +170,22 @@ const fn exact(name: &'static str, call: Call) -> Contender {
     Contender::Kernel(Method { name, call, min_recall: 1.0 })
 }
 
+const fn approximate(name: &'static str, call: Call, target: f64) -> Contender {
+    Contender::Kernel(Method { name, call, min_recall: target - RECALL_TOLERANCE })
+}
+
+fn exact_dense_join(scale: Scale) -> Contender {
+    /// Enough rows for the quadratic work to outweigh their preparation, which scaling overstates.
+    const TIMED_ROWS: usize = 200_000;
+
+    let method = Method { name: "exact join", call: ours::dense_join, min_recall: 1.0 };
+    match scale {
+        Scale::Tenth => Contender::Kernel(method),
+        // The smoke test takes the path of the full size.
+        Scale::Full | Scale::Quick => Contender::ScaledJoin { method, rows: scale.of(TIMED_ROWS) },
+    }
+}
+
 fn peer(package: &'static str) -> Contender {
     Contender::Peer { package, tuning: Vec::new() }
 }
@@ -170,9 +208,9 @@ pub(super) fn selected(scale: Scale, filter: Option<&str>) -> Result<Vec<Job>, B
     Ok(jobs)
 }
 
-/// Finds the method that a child process is to run. Methods are the same at every scale.
+/// Finds the method that a child process is to run. At a tenth of its size, a job has all its methods.
 pub(super) fn method(job_name: &str, method_name: &str) -> Option<Method> {
-    let job = all(Scale::Full).into_iter().find(|job| job.name == job_name)?;
+    let job = all(Scale::Tenth).into_iter().find(|job| job.name == job_name)?;
     job.contenders.into_iter().find_map(|contender| match contender {
         Contender::Kernel(method) if method.name == method_name => Some(method),
         _ => None,

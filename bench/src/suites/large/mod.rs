@@ -38,6 +38,8 @@ pub(crate) use ours::{ChildOptions, run_child};
 
 const DEFAULT_RECORD: &str = "target/tensor-bench/scoreboard-large.json";
 const HELP_HEADING: &str = "Large jobs";
+/// The value of `--peer` that runs only our methods.
+const NO_PEER: &str = "none";
 
 /// The flags of `scoreboard` that do not apply. Each flag below names them, because clap waives `requires = "large"`
 /// if a flag that conflicts with `--large` is present.
@@ -105,6 +107,7 @@ pub(crate) fn run(
     keep_peers(&mut jobs, &peers.peer)?;
 
     let record_path = options.json.clone().unwrap_or_else(|| DEFAULT_RECORD.into());
+    let earlier = LargeRecord::read_or_empty(&record_path)?;
     LargeRecord::check_writable(&record_path)?;
     let mut run = Run {
         options,
@@ -113,6 +116,7 @@ pub(crate) fn run(
         limit: large.time_limit.map_or(scale.time_limit(), |seconds| Duration::from_secs(seconds.into())),
         programs: Programs::find(peers.python.as_deref(), large.tools.as_deref())?,
         record_path,
+        earlier,
         record: LargeRecord::default(),
         failed_jobs: Vec::new(),
         progress: Progress::new(),
@@ -132,12 +136,12 @@ fn keep_peers(jobs: &mut [Job], wanted: &str) -> io::Result<()> {
     for job in jobs.iter_mut() {
         job.contenders.retain(|contender| match contender {
             Contender::Peer { package, .. } => package.contains(wanted),
-            Contender::Kernel(_) | Contender::DedupeCommand => true,
+            Contender::Kernel(_) | Contender::ScaledJoin { .. } | Contender::DedupeCommand => true,
         });
     }
 
     let mut remaining = jobs.iter().flat_map(|job| &job.contenders);
-    if !remaining.any(|contender| matches!(contender, Contender::Peer { .. })) {
+    if wanted != NO_PEER && !remaining.any(|contender| matches!(contender, Contender::Peer { .. })) {
         return Err(io::Error::other(format!("no peer of these jobs matches --peer {wanted:?}")));
     }
     Ok(())
@@ -171,7 +175,9 @@ struct Run<'a> {
     limit: Duration,
     programs: Programs,
     record_path: PathBuf,
-    /// The jobs of this run. The file may also hold earlier ones.
+    /// What the file held before this run.
+    earlier: LargeRecord,
+    /// The jobs of this run.
     record: LargeRecord,
     /// The jobs whose data are unusable, or in which a method of ours has failed.
     failed_jobs: Vec<&'static str>,
@@ -231,6 +237,7 @@ impl Run<'_> {
             let contest = Contest {
                 programs: &self.programs,
                 job,
+                scale: self.scale,
                 input: &input,
                 folder: folder.path(),
                 threads,
@@ -269,7 +276,7 @@ impl Run<'_> {
 
     /// Tries both, so that neither a closed pipe nor a full disk loses the result.
     fn print_and_save(&mut self, result: JobResult) -> Result<(), BenchError> {
-        let printed = self.print(&report::large::text(&result));
+        let printed = self.print(&report::large::text(&result, &self.earlier));
         if result.contenders.iter().any(|one| !matches!(one.outcome, Outcome::Skipped { .. })) {
             self.record.jobs.push(result.clone());
             LargeRecord::add_to_file(&self.record_path, result)?;

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::Rows;
 use tensor_kernels::{
-    Codebook, DensePairs, KMeansFitOptions, Kernels, Metric, Neighbor, Pairs, ScoredPair, Similarity,
-    SparseJoinOptions, Threads, Wanted,
+    AlignedBuf, Codebook, DensePairs, DenseRows, KMeansFitOptions, Kernels, Metric, Neighbor, Pairs,
+    RecallTarget, ScoredPair, Similarity, SparseJoinOptions, Threads, Wanted,
 };
 
-use super::jobs::{self, Task, decimal};
+use super::jobs::{self, JOIN_RECALL, SEARCH_RECALL, Task, decimal};
 use super::protocol::{self, ExactAnswer, Message, Request, dense};
 use crate::error::BenchError;
 
@@ -37,10 +37,29 @@ pub(super) fn exact_neighbours(kernels: &Kernels, rows: &Rows, task: Task) -> Re
     Ok(Answer::Neighbours(run.value))
 }
 
+pub(super) fn approximate_neighbours(
+    kernels: &Kernels,
+    rows: &Rows,
+    task: Task,
+) -> Result<Answer, BenchError> {
+    let Task::Neighbours { metric, k, .. } = task else { return Err(unsupported(task)) };
+    let target = RecallTarget::new(SEARCH_RECALL)?;
+    let run = kernels.approximate_neighbors(dense(rows)?, metric.into(), k, None, target)?;
+    Ok(Answer::Neighbours(run.value.found))
+}
+
 pub(super) fn dense_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
     let Task::DensePairs { threshold } = task else { return Err(unsupported(task)) };
     let run = kernels.dense_join(DensePairs::of(dense(rows)?), Metric::Cosine, decimal(threshold)?)?;
     Ok(Answer::Pairs(run.value))
+}
+
+pub(super) fn approximate_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::DensePairs { threshold } = task else { return Err(unsupported(task)) };
+    let pairs = DensePairs::of(dense(rows)?);
+    let target = RecallTarget::new(JOIN_RECALL)?;
+    let run = kernels.approximate_join(pairs, Metric::Cosine, decimal(threshold)?, target)?;
+    Ok(Answer::Pairs(run.value.found))
 }
 
 pub(super) fn sparse_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
@@ -81,7 +100,10 @@ pub(crate) fn run_child(options: &ChildOptions, out: &mut impl Write) -> Result<
         Task::TextPairs { .. } => protocol::SPARSE_ROWS,
         _ => protocol::DENSE_ROWS,
     };
-    let rows = protocol::read_rows(&folder.join(input))?;
+    let mut rows = protocol::read_rows(&folder.join(input))?;
+    if let Some(count) = request.first_rows {
+        rows = first_rows(&rows, count)?;
+    }
     let kernels = Kernels::at_level(Kernels::detect()?.level(), Threads::from_count(request.threads))?;
 
     let version = env!("CARGO_PKG_VERSION").to_owned();
@@ -91,6 +113,14 @@ pub(crate) fn run_child(options: &ChildOptions, out: &mut impl Write) -> Result<
     send(&Message::Done, out)?;
 
     Ok(save(&answer, &request.sample, folder)?)
+}
+
+fn first_rows(rows: &Rows, count: usize) -> Result<Rows, BenchError> {
+    let mut values = AlignedBuf::zeroed(count * rows.dim());
+    for (copy, row) in values.chunks_exact_mut(rows.dim()).zip(dense(rows)?.iter()) {
+        copy.copy_from_slice(row);
+    }
+    Ok(Rows::Dense(DenseRows::new(values, count, rows.dim())?))
 }
 
 fn send(message: &Message, out: &mut impl Write) -> io::Result<()> {

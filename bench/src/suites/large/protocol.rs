@@ -37,6 +37,9 @@ pub(super) const REMOVED: &str = "out/removed.jsonl";
 pub(super) struct Request {
     pub task: Task,
     pub threads: usize,
+    /// If set, the job is only that of so many first rows. Peers never get this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_rows: Option<usize>,
     pub tuning: BTreeMap<String, f64>,
     /// The rows to report on. A peer may tune itself with their exact answers.
     pub sample: Vec<ExactAnswer>,
@@ -50,6 +53,20 @@ pub(super) struct ExactAnswer {
     pub partners: Vec<usize>,
     /// In a search for pairs, the rows with a cosine of 1. Any method finds them, so they add nothing to the recall.
     pub copies: Vec<usize>,
+}
+
+impl ExactAnswer {
+    /// The answer of a join of only the first `rows` rows, if this row is one of them.
+    pub fn among_first(&self, rows: usize) -> Option<Self> {
+        if self.row >= rows {
+            return None;
+        }
+
+        let mut answer = self.clone();
+        answer.partners.retain(|&row| row < rows);
+        answer.copies.retain(|&row| row < rows);
+        Some(answer)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
