@@ -1,15 +1,18 @@
-//! Joins with a threshold, and the full matrix of scores.
+//! Whole tables: joins with a threshold, approximate neighbours, and the full matrix of scores.
 
 use std::time::Duration;
 
 use numpy::IntoPyArray;
 use pyo3::prelude::*;
-use tensor_datasets::matching::{self, Frontend, JoinOptions, JoinRows, RowMetric, RowsView};
+use tensor_datasets::matching::{
+    self, Frontend, JoinOptions, JoinRows, NeighborOptions, RecallReport, RowMetric, RowsView,
+};
 use tensor_kernels::{Kernels, RunInfo, ScoredPair, SparseBatch};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::{check_bytes, check_results};
+use crate::recall::{PyReport, PyTarget};
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists};
 
@@ -18,6 +21,7 @@ use crate::search::{Lists, PyLists};
 pub(crate) struct PythonFrontend {
     /// What ran last, with the time of all runs.
     pub(crate) info: Option<RunInfo>,
+    pub(crate) recall: RecallReport,
 }
 
 impl Frontend for PythonFrontend {
@@ -31,6 +35,10 @@ impl Frontend for PythonFrontend {
     fn record_run(&mut self, info: RunInfo) {
         let earlier = self.info.map_or(Duration::ZERO, |earlier| earlier.elapsed);
         self.info = Some(RunInfo { elapsed: earlier + info.elapsed, ..info });
+    }
+
+    fn record_recall(&mut self, report: RecallReport) {
+        self.recall.merge(report);
     }
 }
 
@@ -68,12 +76,14 @@ pub(crate) fn join<'py>(
     right: Option<PyRows<'py>>,
     metric: &str,
     threshold: &str,
-) -> Result<PyLists<'py>> {
+    target: Option<PyTarget>,
+) -> Result<(PyLists<'py>, Option<PyReport>)> {
     let left = left.borrow()?;
     let right = right.as_ref().map(PyRows::borrow).transpose()?;
-    let options = JoinOptions::new(metric.parse().map_err(Error::value)?, threshold.parse()?);
+    let mut options = JoinOptions::new(metric.parse().map_err(Error::value)?, threshold.parse()?);
+    options.recall = target.map(PyTarget::checked).transpose()?;
 
-    let lists = engine.run_any(py, left.work_with(&right.unwrap_or(left)), |kernels| {
+    let (lists, report) = engine.run_any(py, left.work_with(&right.unwrap_or(left)), |kernels| {
         let left_table = Table::new(left)?;
         let right_table = right.map(Table::new).transpose()?;
         let right_rows = right_table.as_ref().map(Table::rows);
@@ -88,9 +98,9 @@ pub(crate) fn join<'py>(
             found.extend_from_slice(pairs);
             Ok(())
         })?;
-        Ok((by_left_row(&found, left.count), frontend.info))
+        Ok(((by_left_row(&found, left.count), frontend.recall), frontend.info))
     })?;
-    Ok(lists.into_arrays(py))
+    Ok((lists.into_arrays(py), target.map(|_| report.into())))
 }
 
 fn by_left_row(mut pairs: &[ScoredPair], rows: usize) -> Lists {
@@ -101,6 +111,36 @@ fn by_left_row(mut pairs: &[ScoredPair], rows: usize) -> Lists {
         pairs = later;
     }
     lists
+}
+
+/// The `k` nearest other rows of each row. There are no lists if the caller must search exactly.
+#[pyfunction]
+pub(crate) fn approximate_neighbors<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    rows: PyRows<'py>,
+    metric: &str,
+    k: usize,
+    target: PyTarget,
+) -> Result<(Option<PyLists<'py>>, PyReport)> {
+    let rows = rows.borrow()?;
+    let target = target.checked()?;
+    let mut options = NeighborOptions::new(metric.parse().map_err(Error::value)?);
+    options.k = Some(k);
+
+    let (lists, report) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+        let table = Table::new(rows)?;
+        let mut frontend = PythonFrontend::default();
+        let found = matching::approximate_neighbors(kernels, &mut frontend, table.rows(), &options, target)?;
+
+        let lists = found.map(|found| {
+            let mut lists = Lists::new();
+            lists.extend(found);
+            lists
+        });
+        Ok(((lists, frontend.recall), frontend.info))
+    })?;
+    Ok((lists.map(|lists| lists.into_arrays(py)), report.into()))
 }
 
 /// The score of every dense left row with every right row, row-major.

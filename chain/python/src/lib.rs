@@ -17,6 +17,7 @@ mod ledger;
 mod matching;
 mod memory;
 mod read;
+mod recall;
 mod rows;
 mod search;
 mod spelling;
@@ -37,6 +38,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;
     module.add_function(wrap_pyfunction!(int8::quantize_int8, module)?)?;
     module.add_function(wrap_pyfunction!(int8::dequantize_int8, module)?)?;
+    module.add_function(wrap_pyfunction!(join::approximate_neighbors, module)?)?;
     module.add_function(wrap_pyfunction!(join::join, module)?)?;
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;

@@ -18,6 +18,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::join::PythonFrontend;
 use crate::memory::check_bytes;
+use crate::recall::{PyReport, PyTarget};
 use crate::rows::PyRows;
 
 /// Characters of a label in a report.
@@ -25,8 +26,9 @@ const LABEL_CHARS: usize = 300;
 
 type Array<'py, T> = Bound<'py, PyArray1<T>>;
 type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
-/// The removed rows, the rows that are kept in their place, their scores, the report, and the warnings.
-type Removed<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Vec<String>);
+/// The removed rows, the rows that are kept in their place, their scores, the page, the warnings and the recall.
+type Removed<'py> =
+    (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Vec<String>, Option<PyReport>);
 /// Left rows, right rows and scores.
 type Linked<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
 
@@ -153,6 +155,7 @@ pub(crate) struct DedupeOptions {
     nearest: bool,
     /// The rows that must be in no pair, ascending.
     unmatchable: Vec<usize>,
+    target: Option<PyTarget>,
 }
 
 /// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. The
@@ -172,8 +175,10 @@ pub(crate) fn duplicates<'py>(
     let threshold = options.threshold.parse()?;
     let mut join_options = JoinOptions::new(metric, threshold);
     join_options.skip_empty_rows = true;
+    join_options.recall = options.target.map(PyTarget::checked).transpose()?;
 
-    let (removed, kept, scores, page, warnings) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+    let work = rows.work_with(&rows);
+    let (removed, kept, scores, page, warnings, recall) = engine.run_any(py, work, |kernels| {
         let sparse = rows.is_sparse().then(|| rows.sparse()).transpose()?;
         let rows = match &sparse {
             Some(rows) => RowsView::Sparse(rows),
@@ -192,6 +197,7 @@ pub(crate) fn duplicates<'py>(
                 found.assign_nearest(&mut joiner, rows, &block.first, metric)?;
             }
         }
+        found.recall = options.target.map(|_| joiner.frontend.recall);
 
         let cells = |row: usize| text_columns.iter().map(|column| &*column[row]).collect();
         let warnings = text_warnings::of_dropped_rows(found.removed(), cells);
@@ -206,9 +212,9 @@ pub(crate) fn duplicates<'py>(
             found.report("Duplicates", rows, (metric, threshold), &|row| format!("row {row}{}", text(row)))
         };
         let page = labels.as_ref().map(report).unwrap_or_default();
-        Ok(((removed, kept, scores, page, warnings), joiner.frontend.info))
+        Ok(((removed, kept, scores, page, warnings, found.recall.map(PyReport::from)), joiner.frontend.info))
     })?;
-    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings))
+    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings, recall))
 }
 
 struct Join<'a> {

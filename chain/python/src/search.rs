@@ -35,6 +35,16 @@ impl Lists {
         Self { offsets: vec![0], ids: Vec::new(), scores: Vec::new() }
     }
 
+    /// Appends the lists of a kernel, and frees each as soon as it is copied.
+    pub(crate) fn extend<T: Found>(&mut self, lists: Vec<Vec<T>>) {
+        let results = lists.iter().map(Vec::len).sum();
+        self.ids.reserve(results);
+        self.scores.reserve(results);
+        for list in lists {
+            self.push(list.iter().map(T::id_and_score));
+        }
+    }
+
     pub(crate) fn push(&mut self, list: impl Iterator<Item = (u64, f64)> + Clone) {
         self.ids.extend(list.clone().map(|(id, _)| id.cast_signed()));
         self.scores.extend(list.map(|(_, score)| score));
@@ -88,10 +98,7 @@ pub(crate) fn in_batches<T: Found>(
     loop {
         let (end, before) = (queries.min(done + batch), lists.ids.len());
         let Run { value, info } = search(done..end)?;
-        let results = value.iter().map(Vec::len).sum();
-        lists.ids.reserve(results);
-        lists.scores.reserve(results);
-        value.iter().for_each(|list| lists.push(list.iter().map(T::id_and_score)));
+        lists.extend(value);
         if end == queries {
             return Ok(Run { value: lists, info: RunInfo { elapsed: start.elapsed(), ..info } });
         }

@@ -1,12 +1,26 @@
 //! Progress bars on stderr, shown only on a terminal.
 
 use std::fmt;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use tensor_kernels::Control;
 
 use crate::config::Config;
+
+/// The latest visible bar.
+static VISIBLE: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
+
+/// Hides the bar while `print` writes a line to stderr, from any thread.
+pub(crate) fn suspend(print: impl FnOnce()) {
+    let bar =
+        VISIBLE.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(WeakProgressBar::upgrade);
+    match bar {
+        Some(bar) => bar.suspend(print),
+        None => print(),
+    }
+}
 
 /// A bar for `total` steps of something; invisible off a terminal and with `-q`.
 #[derive(Debug)]
@@ -55,6 +69,7 @@ impl Progress {
         // This starts a thread, which panics under a tight memory limit.
         if !bar.is_hidden() {
             bar.enable_steady_tick(Duration::from_millis(200));
+            *VISIBLE.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.downgrade());
         }
         Self(bar)
     }

@@ -19,6 +19,12 @@ pub fn fits_in_memory(bytes: u64) -> bool {
     check(bytes).is_ok()
 }
 
+/// The most bytes that [`fits_in_memory`] would allow; `None` where the system does not tell.
+pub(crate) fn available_memory() -> Option<u64> {
+    let free = available().into_iter().chain(below_ulimit()).min()?;
+    Some(free.saturating_sub(HEADROOM))
+}
+
 /// Checks that `bytes` more fit in physical memory and in the address space.
 pub(super) fn check(bytes: u64) -> Result<(), Fault> {
     if bytes < SMALL {

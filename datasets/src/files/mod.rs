@@ -61,7 +61,7 @@ pub use field::Heading;
 pub use gaps::Gaps;
 pub use id_spelling::IdSpelling;
 pub use memory::fits_in_memory;
-pub(crate) use memory::{Meter, check_io as check_memory};
+pub(crate) use memory::{Meter, available_memory, check_io as check_memory};
 pub use npy::{copy_npy, write_npy};
 pub use npz::write_npz;
 pub use origin::Origin;

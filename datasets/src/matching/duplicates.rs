@@ -9,6 +9,7 @@ use super::histogram::Histogram;
 use super::joiner::Joiner;
 use super::metric::RowMetric;
 use super::page::{facts, page};
+use super::recall::RecallReport;
 use super::rows::{Block, RowsView};
 use crate::files::check_memory;
 
@@ -25,13 +26,15 @@ pub struct Duplicates {
     /// The score with the kept row; NaN where they were no pair.
     scores: Vec<f64>,
     pairs: u64,
+    /// What the joiner reached, if it had a recall target. The [`report`](Self::report) shows it.
+    pub recall: Option<RecallReport>,
 }
 
 impl Duplicates {
     /// Starts with all rows kept.
     pub fn new(rows: usize) -> io::Result<Self> {
         check_memory(12 * rows as u64)?;
-        Ok(Self { kept: Block::whole(rows, 0)?.first, scores: vec![f64::NAN; rows], pairs: 0 })
+        Ok(Self { kept: Block::whole(rows, 0)?.first, scores: vec![f64::NAN; rows], pairs: 0, recall: None })
     }
 
     /// Finds the duplicates among the ascending rows of a block. A row is a duplicate of the first kept row that it is
@@ -52,7 +55,7 @@ impl Duplicates {
             self.thin_out(joiner, rows, &compared)?
         }
         self.follow(&copies);
-        Ok(())
+        self.follow_first_equal(rows, &compared, &copies).map_err(|error| joiner.too_large(error))
     }
 
     /// Drops the duplicates among rows that no earlier row has dropped.
@@ -157,6 +160,28 @@ impl Duplicates {
         }
     }
 
+    /// If two equal rows lie in different halves, an approximate join can find a partner of the first and miss it for
+    /// the second. That must not keep all their copies, so these follow the first.
+    fn follow_first_equal(
+        &mut self,
+        rows: RowsView<'_>,
+        compared: &[u32],
+        copies: &[(u32, u32)],
+    ) -> io::Result<()> {
+        let mut candidates: Vec<u32> =
+            copies.iter().map(|&(copy, _)| copy).filter(|&copy| self.is_kept(copy as usize)).collect();
+        if candidates.is_empty() {
+            return Ok(());
+        }
+
+        candidates.extend(compared.iter().filter(|&&row| !self.is_kept(row as usize)));
+        candidates.sort_unstable();
+        let mut copies = rows.set_copies_aside(&mut candidates, 1)?;
+        copies.retain(|&(copy, _)| self.is_kept(copy as usize));
+        self.follow(&copies);
+        Ok(())
+    }
+
     /// Whether a row stays.
     #[must_use]
     pub fn is_kept(&self, row: usize) -> bool {
@@ -193,23 +218,30 @@ impl Duplicates {
         label: &dyn Fn(usize) -> String,
     ) -> String {
         let metric: RowMetric = metric.into();
-        let (mut histogram, mut removed) = (Histogram::new(metric, threshold.to_f64()), 0);
+        let mut histogram = Histogram::new(metric, threshold.to_f64());
+        let mut removed = 0;
         for (row, kept) in self.removed() {
             histogram.add(kept, row, self.score(row, rows, metric));
             removed += 1;
         }
-        let facts = facts(&[
+
+        let mut figures = vec![
             ("Rows", rows.rows().to_string()),
             ("Kept", (rows.rows() - removed).to_string()),
             ("Duplicates", removed.to_string()),
             ("Metric", metric.to_string()),
             ("Threshold", threshold.to_string()),
-        ]);
-        page(title, &(facts + &histogram.to_html("duplicates", ["kept", "duplicate"], &|_, row| label(row))))
+        ];
+        figures.extend(self.recall.map(RecallReport::fact));
+        page(
+            title,
+            &(facts(&figures)
+                + &histogram.to_html("duplicates", ["kept", "duplicate"], &|_, row| label(row))),
+        )
     }
 }
 
-/// Estimates from a sample whether the rows have many pairs. The answer decides only the time that they take.
+/// Estimates from a sample whether the rows have many pairs. With an exact join, the answer decides only the time.
 fn is_crowded<J: Joiner>(joiner: &mut J, rows: RowsView<'_>, some: &[u32]) -> Result<bool, J::Error> {
     // One row from each stretch, at an offset that no period in the file follows.
     let stretch = some.len().isqrt();
@@ -305,6 +337,39 @@ mod tests {
             .unwrap();
         assert!(found.removed().eq((1..block.len()).map(|row| (row, 0))));
         assert!(joiner.comparisons < 3 * block.len(), "{}", joiner.comparisons);
+    }
+
+    /// Misses the pair of the first and the third row.
+    struct Lossy(Products);
+
+    impl Joiner for Lossy {
+        type Error = io::Error;
+
+        fn pairs(
+            &mut self,
+            left: RowsView<'_>,
+            right: Option<RowsView<'_>>,
+            pair: &mut Pair<'_>,
+        ) -> io::Result<()> {
+            self.0.pairs(left, right, &mut |a, b, score| {
+                if (a, b) != (0, 2) {
+                    pair(a, b, score);
+                }
+            })
+        }
+
+        fn too_large(&self, error: io::Error) -> io::Error {
+            error
+        }
+    }
+
+    #[test]
+    fn a_missed_pair_keeps_only_one_of_many_equal_rows() {
+        let rows = RowsView::Dense(DenseView::new(&[1.0, 2.0, 2.0, 2.0, 2.0], 5, 1).unwrap());
+        let mut joiner = Lossy(Products { least: 1.0, comparisons: 0 });
+        let mut found = Duplicates::new(5).unwrap();
+        found.add_block(&mut joiner, rows, &[0, 1, 2, 3, 4], false).unwrap();
+        assert_eq!(found.kept, [0, 0, 2, 0, 0]);
     }
 
     /// By the definition, without setting copies aside: the kept row of each, and the number of pairs.

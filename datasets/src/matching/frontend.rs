@@ -5,6 +5,7 @@ use std::fmt;
 use tensor_kernels::{Control, KernelError, RunInfo};
 
 use super::metric::RowMetric;
+use super::recall::RecallReport;
 use super::search::SearchStages;
 
 /// The commands or the Python module: each words its own errors and shows its own progress.
@@ -18,6 +19,9 @@ pub trait Frontend {
 
     /// Called after each call of a kernel.
     fn record_run(&mut self, info: RunInfo);
+
+    /// Called for each search or join that has a recall target.
+    fn record_recall(&mut self, _report: RecallReport) {}
 
     /// May refuse a sparse index. `bytes` is an upper bound, so by default it is attempted.
     fn check_index_memory(&self, _bytes: u64) -> Result<(), Self::Error> {

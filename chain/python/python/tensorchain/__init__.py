@@ -13,7 +13,7 @@ from ._conflicts import Conflicts, conflicts
 from ._crdt import CrdtStore, Pattern
 from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
-from ._index import ApproximateNeighbors, Index, Training
+from ._index import Index, Training
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
@@ -22,7 +22,7 @@ from ._native import ConflictError, NoCollectionError, UnknownOutcomeError, __ve
 from ._pairs import distances, pairs
 from ._read import read
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation
-from ._search import range_search, search, top_n
+from ._search import ApproximateNeighbors, range_search, search, top_n
 from ._transaction import Receipt, Transaction
 
 __all__ = [

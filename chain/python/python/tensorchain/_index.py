@@ -32,7 +32,7 @@ from ._inputs import (
     threshold_text,
     warn,
 )
-from ._search import Lists, Neighbors, padded
+from ._search import ApproximateNeighbors, Lists, Neighbors, padded
 
 Ids: TypeAlias = ArrayLike | AbstractSet[int]
 
@@ -61,22 +61,6 @@ class Training(NamedTuple):
     def method(self) -> str:
         """``lists`` or ``graph``."""
         return "lists" if self.lists else "graph"
-
-
-class ApproximateNeighbors(tuple[NDArray[np.int64], NDArray[np.float64]]):
-    """The ids and the scores of a search with a recall. It unpacks into these two, as the result of an exact one does."""
-
-    recall: float
-    """The mean recall that was measured for this `k` and these lists or this beam; 1 if the search was exact."""
-    lists: int
-    """The lists that were probed for each query; 0 in a graph. A filter can add to them."""
-    beam: int = 0
-    """The nodes that a walk in a graph kept; 0 for any other search."""
-    exact: bool
-    """Whether all rows were searched, because the lists or the graph would not have helped."""
-    stale: bool = False
-    """Whether more than a fifth of the rows have changed since `Index.train`. The recall of lists may then be lower
-    than stated, and a graph is slower."""
 
 
 class Index:

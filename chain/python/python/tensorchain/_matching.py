@@ -16,6 +16,7 @@ from ._bits import as_bits, check_any_metric
 from ._cells import Column
 from ._engine import engine
 from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn, warn_if_packed
+from ._recall import attach_report, recall_target
 from ._search import without_self
 from ._texts import aligned, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
 
@@ -32,9 +33,7 @@ class Matches(NamedTuple):
     right_text: list[str]
 
 
-class Deduplicated(NamedTuple):
-    """Which rows stay, and why the others do not."""
-
+class _DeduplicatedFields(NamedTuple):
     keep: NDArray[np.bool_]
     """For each row, whether it stays."""
     removed: NDArray[np.int64]
@@ -43,6 +42,17 @@ class Deduplicated(NamedTuple):
     """For each removed row, the row that stays in its place."""
     score: NDArray[np.float64]
     """For each removed row, its score with that row."""
+
+
+class Deduplicated(_DeduplicatedFields):
+    """Which rows stay, and why the others do not. It unpacks into `keep`, `removed`, `kept` and `score`."""
+
+    recall: float = 1.0
+    """The estimated recall of the pairs, as in `pairs`. With blocks, the lowest of any block."""
+    exact: bool = True
+    """Whether no pair can have been missed."""
+    exact_reason: str | None = None
+    """Why a call with `recall` was exact."""
 
 
 def match(
@@ -116,7 +126,7 @@ def match(
     filled = [_without_empty(rows) for rows in sides]
     (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
     if k is None:
-        offsets, ids, scores = _native.join(pool, own, None if right is None else other, metric, limit)
+        (offsets, ids, scores), _ = _native.join(pool, own, None if right is None else other, metric, limit, None)
     else:
         k = integer("k", k, 1)
         found = _native.search(pool, other, own, metric, k + (right is None), limit)
@@ -146,6 +156,8 @@ def dedupe(
     block: Column = None,
     labels: Column = None,
     report: str | os.PathLike[str] | None = None,
+    recall: float | None = None,
+    seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
 ) -> Deduplicated:
@@ -161,6 +173,8 @@ def dedupe(
         terms: As for `match`, and so are `weights`, `shingles`, `fold_accents`, `split_numbers` and `block`.
         labels: What the report shows of each row. By default its text.
         report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
+        recall: As for `pairs`, and so is `seed`. Some duplicates may then stay, but no row is dropped without a true
+            partner.
 
     >>> import tensorchain as tc
     >>> found = tc.dedupe(["Müller AG", "Globex", "MULLER AG"], 0.8, fold_accents=True)
@@ -168,6 +182,7 @@ def dedupe(
     ([True, True, False], [2], [0])
     """
     metric = check_any_metric(_default_metric(terms, shingles) if metric is None else metric, packed)
+    target = recall_target(recall, seed)
     pool = engine(threads, device)
     if nearest and chains:
         raise ValueError("nearest: cannot be combined with chains")
@@ -207,6 +222,7 @@ def dedupe(
         "chains": bool(chains),
         "nearest": bool(nearest),
         "unmatchable": [] if texts is None else _unmatchable_texts(rows, metric, limit),
+        "target": target,
     }
     keys = None if block is None else as_keys(block, None, [rows])[0]
     if labels is not None:
@@ -215,14 +231,17 @@ def dedupe(
             raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
     shown = None if report is None else texts or []
 
-    removed, kept, scores, page, notes = _native.duplicates(pool, rows, options, keys, shown, text_columns)
+    removed, kept, scores, page, notes, reached = _native.duplicates(pool, rows, options, keys, shown, text_columns)
     for note in notes:
         warn(f"data: {note}")
     if report is not None:
         pathlib.Path(report).write_text(page, encoding="utf-8")
+
     keep = np.ones(rows.rows, bool)
     keep[removed] = False
-    return Deduplicated(keep, removed, kept, scores)
+    result = Deduplicated(keep, removed, kept, scores)
+    attach_report(result, reached)
+    return result
 
 
 def _default_metric(terms: str | None, shingles: int | None) -> str:

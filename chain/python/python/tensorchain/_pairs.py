@@ -11,6 +11,7 @@ from . import _native
 from ._bits import check_any_metric, comparable_bits, searchable
 from ._engine import engine
 from ._inputs import Matrix, comparable, scipy_sparse, threshold_text
+from ._recall import attach_report, recall_target
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -23,6 +24,8 @@ def pairs(
     threshold: float,
     metric: str = "cosine",
     packed: bool = False,
+    recall: float | None = None,
+    seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
 ) -> csr_array:
@@ -30,6 +33,10 @@ def pairs(
 
     The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
     of `search`. Two rows of zeros have a cosine of 0 and a Jaccard index of 1.
+
+    With `recall`, such as 0.99, many dense rows are joined faster, and some pairs may be missed. No pair is false, and
+    scores are exact. The result then has the attributes `recall`, `exact` and `exact_reason`. Its `recall` is an
+    estimate of the share of a row's partners that were found, averaged over the distinct rows that have any.
 
     Returns:
         Rows of X × rows of Y, with sorted indices. Without `Y`, each pair of different rows of `X` once, above the
@@ -43,13 +50,17 @@ def pairs(
     metric = check_any_metric(metric, packed)
     sparse = scipy_sparse("pairs")
     limit = threshold_text(threshold, metric)
+    target = recall_target(recall, seed)
     pool = engine(threads, device)
 
     sides = ("X", X), None if Y is None else ("Y", Y)
     # Booleans go to the sparse join by Jaccard, because it need not compare all pairs.
     left, right = comparable_bits(*sides, packed) if packed or metric == "hamming" else comparable(*sides, metric)
-    offsets, ids, scores = _native.join(pool, left, None if Y is None else right, metric, limit)
-    return sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
+    (offsets, ids, scores), report = _native.join(pool, left, None if Y is None else right, metric, limit, target)
+
+    result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
+    attach_report(result, report)
+    return result
 
 
 def distances(

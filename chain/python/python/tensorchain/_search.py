@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, TypeAlias, overload
 
 import numpy as np
 from numpy.typing import NDArray
@@ -11,12 +11,64 @@ from . import _native
 from ._bits import check_any_metric, searchable
 from ._engine import engine
 from ._inputs import DISTANCES, Matrix, integer, scipy_sparse, threshold_text
+from ._recall import Report, attach_report, recall_target
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
 
 Neighbors: TypeAlias = tuple[NDArray[np.int64], NDArray[np.float64]]
 Lists: TypeAlias = tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]]
+
+_EXACT_FOR_QUERIES: Report = (1.0, "separate queries need a trained Index")
+
+
+class ApproximateNeighbors(tuple[NDArray[np.int64], NDArray[np.float64]]):
+    """The ids and the scores of a search with a recall. It unpacks into these two, as the result of an exact one does."""
+
+    recall: float
+    """The mean recall that was measured on a sample of the rows, or in an `Index` for this `k` and these lists or
+    this beam; 1 if the search was exact."""
+    lists: int = 0
+    """The lists that were probed for each query; 0 without lists. A filter can add to them."""
+    beam: int = 0
+    """The nodes that a walk in a graph kept; 0 for any other search."""
+    exact: bool
+    """Whether all rows were searched, because an approximate search does not apply or would not have helped."""
+    exact_reason: str | None = None
+    """Why `tensorchain.search` was exact. An `Index` gives no reason."""
+    stale: bool = False
+    """Whether more than a fifth of the rows have changed since `Index.train`. The recall of lists may then be lower
+    than stated, and a graph is slower."""
+
+
+@overload
+def search(
+    corpus: Matrix,
+    queries: Matrix = None,
+    k: int = 10,
+    metric: str = "cosine",
+    *,
+    packed: bool = False,
+    recall: None = None,
+    seed: int = 0,
+    threads: int | None = None,
+    device: str = "cpu",
+) -> Neighbors: ...
+
+
+@overload
+def search(
+    corpus: Matrix,
+    queries: Matrix = None,
+    k: int = 10,
+    metric: str = "cosine",
+    *,
+    packed: bool = False,
+    recall: float,
+    seed: int = 0,
+    threads: int | None = None,
+    device: str = "cpu",
+) -> ApproximateNeighbors: ...
 
 
 def search(
@@ -26,10 +78,12 @@ def search(
     metric: str = "cosine",
     *,
     packed: bool = False,
+    recall: float | None = None,
+    seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
 ) -> Neighbors:
-    """The exact `k` nearest rows of `corpus` for each query.
+    """The `k` nearest rows of `corpus` for each query. They are exact unless you pass `recall`.
 
     Args:
         corpus: Dense or sparse rows. Values are rounded to float32, and results are exact for the rounded values.
@@ -40,6 +94,10 @@ def search(
             the columns that are not zero), or ``hamming`` (the number of columns that differ, for Booleans or 0 and 1).
         packed: The rows are uint8 with eight bits each, as `numpy.packbits` gives them. The metric must then be
             ``hamming`` or ``jaccard``, which chemists call Tanimoto.
+        recall: Without queries, finds only about this share of the true neighbours, such as 0.95. That is faster for
+            many dense rows by ``cosine`` or ``l2``; other searches stay exact. Scores are always exact. The result is
+            then an `ApproximateNeighbors`, which has the measured recall.
+        seed: Seeds the random choices of `recall`. One seed gives the same result on every machine.
         threads: All cores by default. Results never depend on it.
         device: ``cpu``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where one is
             measured to be faster. Results never depend on it.
@@ -57,15 +115,32 @@ def search(
     >>> ids.tolist(), scores.tolist()
     ([[1, 0]], [[1.0, 3.0]])
     """
-    k, metric = integer("k", k, 1), check_any_metric(metric, packed)
+    k = integer("k", k, 1)
+    metric = check_any_metric(metric, packed)
+    target = recall_target(recall, seed)
     left, right = searchable(
         ("corpus", corpus), None if queries is None else ("queries", queries), metric, packed, vector=True
     )
     _native.check_results(right.rows * k)
-    found = _native.search(engine(threads, device), left, right, metric, k + (queries is None), None)
-    _, ids, scores = without_self(found, k) if queries is None else found
+    pool = engine(threads, device)
+
+    found = None
+    report = _EXACT_FOR_QUERIES
+    if target is not None and queries is None:
+        found, report = _native.approximate_neighbors(pool, left, metric, k, target)
+    if found is None:
+        found = _native.search(pool, left, right, metric, k + (queries is None), None)
+        found = without_self(found, k) if queries is None else found
+
+    _, ids, scores = found
     shape = (right.rows, len(ids) // max(right.rows, 1))
-    return padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
+    neighbors = padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
+    if target is None:
+        return neighbors
+
+    result = ApproximateNeighbors(neighbors)
+    attach_report(result, report)
+    return result
 
 
 def range_search(

@@ -3,6 +3,7 @@
 //! | rows | metric | kernel |
 //! |---|---|---|
 //! | bits | Hamming, Jaccard | the bit join |
+//! | dense, with a recall target | cosine, L2 | the approximate join, where it applies |
 //! | dense | cosine, dot, L2 | the dense join, or a search if its copies do not fit in memory |
 //! | dense | Jaccard | as for sparse rows |
 //! | sparse, on either side | cosine or Jaccard of at least 0.0001 | the sparse join |
@@ -11,12 +12,14 @@
 use std::ops::ControlFlow;
 
 use tensor_kernels::{
-    BitPairs, BitView, Decimal, DensePairs, KernelError, Kernels, Metric, Pairs, Run, ScoredPair, SearchRows,
-    Similarity, SparseJoinOptions, Threshold,
+    BitPairs, BitView, Decimal, DensePairs, KernelError, Kernels, Metric, Pairs, RecallTarget, Run,
+    ScoredPair, SearchRows, Similarity, SparseJoinOptions, Threshold,
 };
 
+use super::approximate::{JoinPlan, within_memory};
 use super::frontend::Frontend;
 use super::metric::RowMetric;
+use super::recall::RecallReport;
 use super::rows::RowsView;
 use super::search::{NeighborOptions, search};
 use super::sparse::to_sparse;
@@ -41,13 +44,15 @@ pub struct JoinOptions {
     /// Searches sparse rows even where the sparse join applies. The pairs are the same, but the last bit of tied cosines
     /// can differ.
     pub search_sparse_rows: bool,
+    /// Allows the join to miss pairs. The frontend then gets a [`RecallReport`].
+    pub recall: Option<RecallTarget>,
 }
 
 impl JoinOptions {
     /// All pairs within the threshold.
     #[must_use]
     pub const fn new(metric: RowMetric, threshold: Threshold) -> Self {
-        Self { metric, threshold, skip_empty_rows: false, search_sparse_rows: false }
+        Self { metric, threshold, skip_empty_rows: false, search_sparse_rows: false, recall: None }
     }
 
     fn skips_empty_sets(&self) -> bool {
@@ -61,12 +66,19 @@ impl JoinOptions {
 pub enum JoinRows<'a> {
     /// Dense f32 rows, sparse rows or bits.
     View(RowsView<'a>),
-    /// Dense rows of f16 or int8. Only the dense join takes them.
+    /// Dense rows of f16 or int8. Only the dense kernels take them.
     Narrow(SearchRows<'a>),
 }
 
 impl<'a> JoinRows<'a> {
-    const fn dense(self) -> Option<SearchRows<'a>> {
+    pub(super) fn rows(self) -> usize {
+        match self {
+            Self::View(rows) => rows.rows(),
+            Self::Narrow(rows) => rows.rows(),
+        }
+    }
+
+    pub(super) const fn dense(self) -> Option<SearchRows<'a>> {
         match self {
             Self::View(RowsView::Dense(rows)) => Some(SearchRows::F32(rows)),
             Self::View(_) => None,
@@ -106,7 +118,17 @@ pub fn join<'r, F: Frontend, R: Into<JoinRows<'r>>>(
 ) -> Result<(), F::Error> {
     let mut job = JoinJob { kernels, frontend, options, has_two_tables: right.is_some(), sink };
     let left = left.into();
-    let right = right.map_or(left, Into::into);
+    let right = right.map(Into::into);
+
+    if let Some(target) = options.recall {
+        let rows = left.rows() + right.map_or(0, JoinRows::rows);
+        match JoinPlan::new(left, right, options, target) {
+            Ok(plan) => return job.approximate(&plan, target, rows),
+            Err(reason) => job.frontend.record_recall(RecallReport::Exact { reason, rows }),
+        }
+    }
+
+    let right = right.unwrap_or(left);
     let views = match (left, right) {
         (JoinRows::View(left), JoinRows::View(right)) => Some((left, right)),
         _ => None,
@@ -166,6 +188,25 @@ impl<F: Frontend> JoinJob<'_, '_, F> {
             self.frontend.show_join_method(&"k-d tree");
         }
         self.run(|kernels, sink| kernels.dense_join_into(pairs, metric, threshold, sink))
+    }
+
+    fn approximate(
+        &mut self,
+        plan: &JoinPlan<'_>,
+        target: RecallTarget,
+        rows: usize,
+    ) -> Result<(), F::Error> {
+        let threshold = self.options.threshold;
+        let target = within_memory(target);
+
+        let mut report = RecallReport::default();
+        self.run(|kernels, sink| {
+            let run = kernels.approximate_join_into(plan.pairs, plan.metric, threshold, target, sink)?;
+            report = RecallReport::of_kernel(&run.value, rows);
+            Ok(Run { value: run.value.found, info: run.info })
+        })?;
+        self.frontend.record_recall(report);
+        Ok(())
     }
 
     fn bits(&mut self, left: BitView<'_>, right: BitView<'_>) -> Result<(), F::Error> {

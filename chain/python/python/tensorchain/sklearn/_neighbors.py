@@ -1,4 +1,4 @@
-"""Exact nearest neighbours as estimators."""
+"""Nearest neighbours as estimators."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from sklearn.base import BaseEstimator, ClassNamePrefixFeaturesOutMixin, Transfo
 from sklearn.utils.validation import check_is_fitted, validate_data
 
 from .._inputs import Matrix, as_array, choice, decimal_text, from_dlpack, integer
+from .._recall import recall_target
 from .._search import range_search, search
 
 if TYPE_CHECKING:
@@ -39,12 +40,8 @@ class _KNeighbors(BaseEstimator):
         """Returns ``(distances, indices)``, nearest first. Without `X`, each fitted row's nearest other rows."""
         queries = self._queries(X)
         k = integer("n_neighbors", self.n_neighbors if n_neighbors is None else n_neighbors, 1)
-        own = int(X is None)
-        if k + own > self.n_samples_fit_:
-            raise ValueError(
-                f"Expected n_neighbors {'<' if own else '<='} n_samples_fit, "
-                f"but n_neighbors = {k}, n_samples_fit = {self.n_samples_fit_}"
-            )
+        own = X is None
+        self._check_enough_rows(k, excludes_self=own)
         ids, scores = search(
             self._rows, None if own else queries, k, self._metric, threads=self.threads, device=self.device
         )
@@ -55,6 +52,13 @@ class _KNeighbors(BaseEstimator):
         choice("mode", mode, _MODES)
         distances, ids = self.kneighbors(X, n_neighbors)
         return self._graph(np.arange(0, ids.size + 1, ids.shape[1]), ids.ravel(), distances.ravel(), mode)
+
+    def _check_enough_rows(self, k: int, *, excludes_self: bool) -> None:
+        if k + excludes_self > self.n_samples_fit_:
+            raise ValueError(
+                f"Expected n_neighbors {'<' if excludes_self else '<='} n_samples_fit, "
+                f"but n_neighbors = {k}, n_samples_fit = {self.n_samples_fit_}"
+            )
 
     def _queries(self, X: Matrix) -> Matrix:
         check_is_fitted(self)
@@ -143,14 +147,24 @@ class NearestNeighbors(_KNeighbors):
 
 
 class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _KNeighbors):
-    """Turns rows into the graph of their exact neighbours, for estimators with ``metric="precomputed"``.
+    """Turns rows into the graph of their neighbours, for estimators with ``metric="precomputed"``.
 
     As in scikit-learn, each row is its own neighbour, so ``mode="distance"`` stores `n_neighbors` + 1 entries for it.
+    `recall` and `seed` are those of `tensorchain.search`, and apply to `fit_transform`. Every other method is exact.
     The other arguments are those of `NearestNeighbors`.
+
+    Attributes:
+        recall_: After `fit_transform` with `recall`, the measured recall of the other rows; 1 if the graph is exact.
+        exact_: Whether that graph is exact.
+        exact_reason_: Why it is, or None.
 
     >>> KNeighborsTransformer(n_neighbors=1).fit_transform([[0, 0], [3, 4], [3, 5]]).toarray().tolist()
     [[0.0, 5.0, 0.0], [0.0, 0.0, 1.0], [0.0, 1.0, 0.0]]
     """
+
+    # For estimators that were pickled before these parameters existed.
+    recall: float | None = None
+    seed: int = 0
 
     def __init__(
         self,
@@ -158,21 +172,56 @@ class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _
         mode: str = "distance",
         n_neighbors: int = 5,
         metric: str = "euclidean",
+        recall: float | None = None,
+        seed: int = 0,
         threads: int | None = None,
         device: str = "cpu",
     ) -> None:
         self.mode = mode
         self.n_neighbors = n_neighbors
         self.metric = metric
+        self.recall = recall
+        self.seed = seed
         self.threads = threads
         self.device = device
 
     def fit(self, X: Matrix, y: object = None) -> Self:
         """Keeps the rows to search. `y` is ignored."""
         choice("mode", self.mode, _MODES)
+        recall_target(self.recall, self.seed)
         super().fit(X)
         self._n_features_out = self.n_samples_fit_
+        for outdated in ("recall_", "exact_", "exact_reason_"):
+            self.__dict__.pop(outdated, None)
         return self
+
+    def fit_transform(self, X: Matrix, y: object = None, **fit_params: Any) -> Any:
+        """Returns the graph of the rows of `X`. With `recall`, each row comes first in its own list, at distance 0."""
+        if self.recall is None:
+            return super().fit_transform(X, y, **fit_params)
+
+        self.fit(X, y, **fit_params)
+        entries = self.n_neighbors + (self.mode == "distance")
+        self._check_enough_rows(entries, excludes_self=False)
+
+        others = entries - 1
+        found = search(
+            self._rows,
+            k=max(others, 1),
+            metric=self._metric,
+            recall=self.recall,
+            seed=self.seed,
+            threads=self.threads,
+            device=self.device,
+        )
+        self.recall_ = found.recall
+        self.exact_ = found.exact
+        self.exact_reason_ = found.exact_reason
+
+        rows = self.n_samples_fit_
+        ids = np.column_stack([np.arange(rows), found[0][:, :others]])
+        distances = np.column_stack([np.zeros(rows), self._distances(found[1][:, :others])])
+        return self._graph(np.arange(0, ids.size + 1, entries), ids.ravel(), distances.ravel(), self.mode)
 
     def transform(self, X: Matrix) -> Any:
         """Returns a CSR matrix with one row for each row of `X` and one column for each fitted row."""

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::rc::Rc;
 use std::time::Instant;
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tensor_datasets::matching::{Frontend, NeighborOptions, RowMetric, RowsView, SearchStages, search};
-use tensor_kernels::{BackendKind, Control, Kernels, Neighbor, RunInfo, SparseMetric, Threshold};
+use tensor_datasets::matching::{Block, Frontend, RecallReport, RowMetric, RowsView, SearchStages};
+use tensor_kernels::{BackendKind, Control, Kernels, RecallTarget, RunInfo, SparseMetric, Threshold};
 
 use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
+use super::recall_hint::RecallHint;
 use crate::config::{Config, Device};
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -93,6 +95,9 @@ pub(super) struct Summary {
     device: String,
     /// Includes preparing the corpus and writing the results, but not reading the input.
     seconds: f64,
+    /// Only with `--recall` on a data file.
+    #[serde(flatten, serialize_with = "super::recall::serialize")]
+    pub(super) recall: Option<RecallReport>,
 }
 
 impl Summary {
@@ -112,6 +117,7 @@ impl Summary {
             corpus_rows,
             device: format!("{backends} ({}, {threads})", kernels.level()),
             seconds: began.elapsed().as_secs_f64(),
+            recall: None,
         }
     }
 }
@@ -121,21 +127,36 @@ impl fmt::Display for Summary {
         let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
         let queries = grouped(*queries as u64);
         let rows = counted(*corpus_rows as u64, "row");
-        write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")
+        write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")?;
+        if let Some(report) = self.recall {
+            write!(f, "\nthe result is {report}")?;
+        }
+        Ok(())
     }
+}
+
+/// Which rows count as near, and how many of them must be found.
+#[derive(Clone, Copy)]
+pub(super) struct Criteria {
+    pub(super) metric: MetricArg,
+    pub(super) threshold: Option<Threshold>,
+    pub(super) recall: Option<RecallTarget>,
 }
 
 /// Compares the rows of one or two files, in one call of a kernel or in one for each block.
 pub(super) struct Comparison<'a> {
     config: &'a Config,
     pub(super) kernels: &'a Kernels,
-    pub(super) metric: MetricArg,
-    threshold: Option<Threshold>,
+    pub(super) criteria: Criteria,
     corpus: &'a Input,
     queries: Option<&'a Input>,
     backends: BTreeSet<BackendKind>,
     /// Counts the blocks, if there are several. The calls then show no progress and no details of their own.
     blocks: Option<Progress>,
+    /// The pairs of rows in the blocks that have not begun.
+    later_pairs: u64,
+    recall: RecallReport,
+    hint: Rc<RecallHint<'a>>,
     began: Instant,
 }
 
@@ -144,10 +165,12 @@ impl<'a> Comparison<'a> {
     pub(super) fn new(
         config: &'a Config,
         kernels: &'a Kernels,
-        (metric, threshold): (MetricArg, Option<Threshold>),
-        (corpus, queries): (&'a Input, Option<&'a Input>),
-        blocks: usize,
+        criteria: Criteria,
+        corpus: &'a Input,
+        queries: Option<&'a Input>,
+        blocks: &[Block],
     ) -> Self {
+        let metric = criteria.metric;
         corpus.warn_of_other_metric(config, RowMetric::from(metric));
         let files = || std::iter::once(corpus).chain(queries);
         let has_no_zero =
@@ -163,28 +186,34 @@ impl<'a> Comparison<'a> {
             );
         }
 
-        let backends = BTreeSet::new();
-        let blocks = (blocks > 1).then(|| Progress::new(config, "blocks", blocks));
-        Self { config, kernels, metric, threshold, corpus, queries, backends, blocks, began: Instant::now() }
+        Self {
+            config,
+            kernels,
+            criteria,
+            corpus,
+            queries,
+            backends: BTreeSet::new(),
+            blocks: (blocks.len() > 1).then(|| Progress::new(config, "blocks", blocks.len())),
+            later_pairs: blocks.iter().map(|block| pairs_in_block(block, queries.is_some())).sum(),
+            recall: RecallReport::default(),
+            hint: Rc::new(RecallHint::new(config)),
+            began: Instant::now(),
+        }
     }
 
-    pub(super) fn count_block(&self) {
+    pub(super) fn begin_block(&mut self, block: &Block) {
         self.blocks.iter().for_each(Progress::step);
+        self.later_pairs -= pairs_in_block(block, self.queries.is_some());
     }
 
-    /// Calls `visit` with each query's neighbours, nearest first, in query order. Without `queries`, the corpus is
-    /// searched for its own rows.
-    pub(super) fn search(
-        &mut self,
-        corpus: RowsView<'_>,
-        queries: Option<RowsView<'_>>,
-        k: Option<usize>,
-        visit: &mut dyn FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        let mut options = NeighborOptions::new(self.metric.into());
-        options.k = k;
-        options.threshold = self.threshold;
-        search(self.kernels, self, corpus, queries, &options, visit)
+    /// The work of the blocks that have not begun, as a multiple of that on these rows.
+    pub(super) fn later_work(&self, left: RowsView<'_>, right: Option<RowsView<'_>>) -> f64 {
+        self.later_pairs as f64 / count_pairs(left.rows(), right.map(RowsView::rows)).max(1) as f64
+    }
+
+    /// Shared, because it watches calls that borrow the comparison.
+    pub(super) fn hint(&self) -> Rc<RecallHint<'a>> {
+        Rc::clone(&self.hint)
     }
 
     /// Summarises the work, and warns if a GPU was asked for in vain.
@@ -199,8 +228,22 @@ impl<'a> Comparison<'a> {
                 "the GPU could not run this search, so it ran on the CPU; the result is the same",
             );
         }
+
         let shape = (self.queries.unwrap_or(corpus).rows(), corpus.rows());
-        Summary::new((kernels, backends), (self.metric, self.threshold), shape, self.began)
+        let Criteria { metric, threshold, recall: target } = self.criteria;
+        let summary = Summary::new((kernels, backends), (metric, threshold), shape, self.began);
+        Summary { recall: target.map(|_| self.recall), ..summary }
+    }
+}
+
+fn pairs_in_block(block: &Block, has_two_files: bool) -> u64 {
+    count_pairs(block.first.len(), has_two_files.then_some(block.second.len()))
+}
+
+const fn count_pairs(left: usize, right: Option<usize>) -> u64 {
+    match right {
+        Some(right) => left as u64 * right as u64,
+        None => left as u64 * left.saturating_sub(1) as u64 / 2,
     }
 }
 
@@ -214,6 +257,10 @@ impl Frontend for Comparison<'_> {
 
     fn record_run(&mut self, info: RunInfo) {
         self.backends.insert(info.backend);
+    }
+
+    fn record_recall(&mut self, report: RecallReport) {
+        self.recall.merge(report);
     }
 
     fn check_index_memory(&self, bytes: u64) -> Result<(), Failure> {

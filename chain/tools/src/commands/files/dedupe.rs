@@ -11,12 +11,13 @@ use tensor_datasets::text_warnings;
 use tensor_kernels::Threshold;
 
 use super::blocks::BlockArgs;
-use super::comparison::{self, Comparison, MetricArg};
+use super::comparison::{self, Comparison, Criteria, MetricArg};
 use super::copy;
 use super::destination::Destination;
 use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
+use super::recall::RecallArgs;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::device;
@@ -61,6 +62,8 @@ pub struct DedupeArgs {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(flatten)]
+    recall: RecallArgs,
+    #[command(flatten)]
     block: BlockArgs,
     #[command(flatten)]
     input: InputArgs,
@@ -94,6 +97,8 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
     let threshold = args.threshold;
     metric.check(threshold)?;
+    let criteria = Criteria { metric, threshold: Some(threshold), recall: args.recall.target()? };
+
     let kernels = device::open(config)?;
     let loading = Loading::new(&args.input, &args.file, &args.block.block).with_sets(&args.sets, metric);
     let paths = loading.paths();
@@ -106,14 +111,14 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     copy::check_format(&input, &out)?;
 
     let blocks = args.block.for_pairs(config, &input, None)?;
-    let mut comparison =
-        Comparison::new(config, &kernels, (metric, Some(threshold)), (&input, None), blocks.len());
-    let found = comparison.duplicates(&input, &blocks, threshold, args.chains)?;
+    let mut comparison = Comparison::new(config, &kernels, criteria, &input, None, &blocks);
+    let mut found = comparison.duplicates(&input, &blocks, threshold, args.chains)?;
     let nearest = args
         .removed_nearest
         .then(|| comparison.nearest_kept(&input, &blocks, threshold, &found))
         .transpose()?;
     let comparison = comparison.conclude();
+    found.recall = comparison.recall;
     if let Some(texts) = &input.texts
         && !args.input.reads_sets()
         && !input.has_shingles()

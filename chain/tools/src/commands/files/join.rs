@@ -2,11 +2,14 @@
 
 use std::io;
 
-use tensor_datasets::matching::{Block, Duplicates, JoinOptions, Joiner, Pair, RowsView, join};
-use tensor_kernels::Threshold;
+use tensor_datasets::matching::{
+    Block, Duplicates, JoinOptions, Joiner, Pair, RowsView, can_approximate_join, join,
+};
+use tensor_kernels::{RecallTarget, ScoredPair, Threshold};
 
 use super::comparison::Comparison;
 use super::input::Input;
+use super::recall_hint::{ExactCall, RECALL_OF_PAIRS};
 use crate::exit::Failure;
 
 /// Up to and including this threshold, the commands pair empty rows too, and print the scores of a search.
@@ -22,13 +25,26 @@ impl Comparison<'_> {
         threshold: Threshold,
         visit: &mut (dyn FnMut(usize, usize, f64) -> Result<(), Failure> + '_),
     ) -> Result<(), Failure> {
-        let mut options = JoinOptions::new(self.metric.into(), threshold);
+        let mut options = JoinOptions::new(self.criteria.metric.into(), threshold);
         options.skip_empty_rows = threshold.to_f64() > LOW_THRESHOLD;
         options.search_sparse_rows = threshold.to_f64() <= LOW_THRESHOLD;
-
-        join(self.kernels, self, left, right, &options, &mut |pairs| {
+        options.recall = self.criteria.recall;
+        let mut sink = |pairs: &[ScoredPair]| {
             pairs.iter().try_for_each(|pair| visit(pair.left as usize, pair.right as usize, pair.score))
-        })
+        };
+
+        let target = RecallTarget::new(RECALL_OF_PAIRS)?;
+        if options.recall.is_some()
+            || !can_approximate_join(left.into(), right.map(Into::into), &options, target)
+        {
+            return join(self.kernels, self, left, right, &options, &mut sink);
+        }
+
+        let control = self.kernels.control().cloned().unwrap_or_default();
+        let kernels = self.kernels.with_control(&control);
+        let progress = || control.progress().fraction();
+        let call = ExactCall { target, later_work: self.later_work(left, right), progress: &progress };
+        self.hint().watch(&call, || join(&kernels, self, left, right, &options, &mut sink))
     }
 
     /// Which rows of each block are duplicates of which.
@@ -41,7 +57,7 @@ impl Comparison<'_> {
     ) -> Result<Duplicates, Failure> {
         let mut found = Duplicates::new(input.rows()).map_err(input.too_large())?;
         for block in blocks {
-            self.count_block();
+            self.begin_block(block);
             found.add_block(
                 &mut Within { comparison: self, input, threshold },
                 input.view(),
@@ -62,7 +78,7 @@ impl Comparison<'_> {
     ) -> Result<Duplicates, Failure> {
         input.check_memory(20 * input.rows() as u64, "the nearest rows")?;
         let mut nearest = found.clone();
-        let metric = self.metric.into();
+        let metric = self.criteria.metric.into();
         let mut joiner = Within { comparison: self, input, threshold };
         for block in blocks {
             nearest.assign_nearest(&mut joiner, input.view(), &block.first, metric)?;

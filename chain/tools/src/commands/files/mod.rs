@@ -2,8 +2,8 @@
 //! use no chain.
 //!
 //! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
-//! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
-//! `join`.
+//! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors`, or as a `join`. Both are
+//! exact unless there is a `recall` target.
 
 mod blocks;
 mod centroids;
@@ -20,8 +20,11 @@ mod join;
 mod kmeans;
 mod loading;
 mod merge;
+mod neighbors;
 mod pairs;
 mod quantize;
+mod recall;
+mod recall_hint;
 pub mod results;
 mod search;
 pub mod thresholds;

@@ -7,16 +7,17 @@ use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::matching::page::{facts, page};
-use tensor_datasets::matching::{Block, Duplicates, Histogram, Links};
+use tensor_datasets::matching::{Block, Duplicates, Histogram, Links, RecallReport};
 use tensor_kernels::Threshold;
 
 use super::blocks::{BlockArgs, Subset};
-use super::comparison::{Comparison, MetricArg, Summary};
+use super::comparison::{Comparison, Criteria, MetricArg, Summary};
 use super::copy;
 use super::destination::Destination;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
+use super::recall::RecallArgs;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::exit::Failure;
@@ -68,6 +69,8 @@ pub struct PairsArgs {
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     keep: Vec<String>,
     #[command(flatten)]
+    recall: RecallArgs,
+    #[command(flatten)]
     block: BlockArgs,
     #[command(flatten)]
     input: InputArgs,
@@ -78,8 +81,11 @@ pub struct PairsArgs {
 }
 
 pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
-    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
+    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let threshold = args.threshold;
     metric.check(threshold)?;
+    let criteria = Criteria { metric, threshold: Some(threshold), recall: args.recall.target()? };
+
     let kernels = device::open(config)?;
     let second = args.other.as_deref().map(|path| (path, &args.differences));
     let loading = Loading {
@@ -105,14 +111,16 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
     let (left, right) = (&left, right.as_ref());
     let blocks =
         args.block.for_pairs(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
-    let files = (right.unwrap_or(left), right.map(|_| left));
-    let start = |blocks| Comparison::new(config, &kernels, (metric, Some(threshold)), files, blocks);
+    let corpus = right.unwrap_or(left);
+    let start = || Comparison::new(config, &kernels, criteria, corpus, right.map(|_| left), &blocks);
+
     if args.groups {
         let side = Side { column: 0, names: ["id", "text"], input: left };
         let mut results = Results::new(config, out, &GROUP_COLUMNS, &[side], &args.keep)?;
-        let mut comparison = start(blocks.len());
-        let found = comparison.duplicates(left, &blocks, threshold, true)?;
+        let mut comparison = start();
+        let mut found = comparison.duplicates(left, &blocks, threshold, true)?;
         let search = comparison.conclude();
+        found.recall = search.recall;
         if let Some(report) = report {
             super::dedupe::write_report(&report, left, &found, metric, threshold)?;
             results.commit_last(report)?;
@@ -123,18 +131,22 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
 
     let sides = [
         Side { column: 0, names: ["left_id", "left_text"], input: left },
-        Side { column: 1, names: ["right_id", "right_text"], input: files.0 },
+        Side { column: 1, names: ["right_id", "right_text"], input: corpus },
     ];
     let mut results = Results::new(config, out, &PAIR_COLUMNS, &sides, &args.keep)?;
     let mut histogram = report.as_ref().map(|_| Histogram::new(metric, threshold.to_f64()));
     for (side, file) in sides.iter().zip(&unmatched) {
         file.iter().try_for_each(|file| copy::check_format(side.input, file))?;
     }
-    let (mut comparison, mut pairs) = (start(blocks.len()), 0);
+
+    let mut comparison = start();
+    let mut pairs = 0;
     let mut is_matched = sides.map(|side| vec![false; side.input.rows()]);
     let mut emit = |left: usize, right: usize, score| {
         histogram.iter_mut().for_each(|histogram| histogram.add(left, right, score));
-        (is_matched[0][left], is_matched[1][right], pairs) = (true, true, pairs + 1);
+        is_matched[0][left] = true;
+        is_matched[1][right] = true;
+        pairs += 1;
         results.push(&[integer(left), integer(right), Cell::Float(score)])
     };
     if args.one_to_one {
@@ -164,15 +176,16 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
     if let Some((report, histogram)) = report.zip(histogram) {
         let of_each =
             |text: fn(&Input) -> String| inputs.iter().copied().map(text).collect::<Vec<_>>().join(" and ");
-        let facts = facts(&[
+        let mut figures = vec![
             ("Rows", of_each(|input| grouped(input.rows() as u64))),
             ("Pairs", grouped(pairs)),
             ("Metric", metric.to_string()),
             ("Threshold", threshold.to_string()),
-        ]);
+        ];
+        figures.extend(summary.recall.map(RecallReport::fact));
         let scores = histogram.to_html("pairs", ["left", "right"], &|side, row| sides[side].input.label(row));
         let title = format!("Pairs in {}", of_each(|input| input.path.display().to_string()));
-        report.write_text(&page(&title, &(facts + &scores)))?;
+        report.write_text(&page(&title, &(facts(&figures) + &scores)))?;
         results.commit_last(report)?;
     }
     results.finish(config, &inputs, summary)
@@ -187,7 +200,7 @@ fn for_each_pair(
     visit: &mut dyn FnMut(usize, usize, f64) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     for block in blocks {
-        comparison.count_block();
+        comparison.begin_block(block);
         if block.first.is_empty() || right.map_or(block.first.len() == 1, |_| block.second.is_empty()) {
             continue;
         }

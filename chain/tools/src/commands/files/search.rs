@@ -1,17 +1,19 @@
-//! `search`: the exact nearest neighbours of each query.
+//! `search`: the nearest neighbours of each query.
 
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_kernels::Threshold;
+use tensor_kernels::{Neighbor, RecallTarget, Threshold};
 
 use super::blocks::{BlockArgs, Subset};
-use super::comparison::{Comparison, MetricArg};
+use super::comparison::{Comparison, Criteria, MetricArg};
 use super::destination::Destination;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::loading::Loading;
+use super::recall::RecallArgs;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::device;
@@ -42,9 +44,13 @@ pub struct SearchArgs {
     /// Return only rows with a score of at least T, or for l2 and hamming a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     pub(super) threshold: Option<Threshold>,
-    /// In an index, search only as many lists as find this share of the true neighbours on average, such as 0.95.
-    #[arg(long, value_name = "SHARE", conflicts_with = "threshold", allow_hyphen_values = true)]
+    /// Find only about this share of the true neighbours, such as 0.95, which is faster in an index, or for many dense
+    /// rows without QUERIES.
+    #[arg(long, value_name = "SHARE", allow_hyphen_values = true)]
     pub(super) recall: Option<f64>,
+    /// Seed of the random choices of --recall without QUERIES [default: 0].
+    #[arg(long, value_name = "N", requires = "recall", conflicts_with = "second")]
+    seed: Option<u64>,
     /// How to compare rows [default: cosine, jaccard with --sets or --shingles, or that of the index].
     #[arg(long)]
     pub(super) metric: Option<MetricArg>,
@@ -64,15 +70,35 @@ pub struct SearchArgs {
     pub(super) differences: SecondArgs,
 }
 
-pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
-    if args.recall.is_some() {
-        return Err(Failure::new(
-            Exit::Usage,
-            format!("--recall needs an index; `{} index build` makes one", config.program),
-        ));
+impl SearchArgs {
+    /// The target of `--recall` on a data file.
+    fn recall_target(&self, config: &Config) -> Result<Option<RecallTarget>, Failure> {
+        if self.recall.is_none() {
+            return Ok(None);
+        }
+
+        let refusal = if self.queries.is_some() {
+            "with QUERIES, --recall needs an index".to_owned()
+        } else if is_missing(&self.corpus) {
+            format!("{}: no such file; --recall needs a data file or an index", self.corpus.display())
+        } else {
+            return RecallArgs { recall: self.recall, seed: self.seed }.target();
+        };
+        Err(Failure::new(Exit::Usage, format!("{refusal}; `{} index build` makes one", config.program)))
     }
-    let (metric, threshold) = (MetricArg::choose(args.metric, &args.input, &args.sets)?, args.threshold);
+}
+
+/// Whether the path names neither stdin nor any file, even as a pattern.
+fn is_missing(path: &Path) -> bool {
+    path != Path::new("-") && files_of(path).iter().all(|file| matches!(file.try_exists(), Ok(false)))
+}
+
+pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
+    let recall = args.recall_target(config)?;
+    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let threshold = args.threshold;
     threshold.map_or(Ok(()), |threshold| metric.check(threshold))?;
+
     let kernels = device::open(config)?;
     let second = args.queries.as_deref().map(|path| (path, &args.differences));
     let loading = Loading {
@@ -100,10 +126,11 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let drops_zeros = corpus.texts().is_some() && threshold.is_none() && metric != MetricArg::L2;
     // Two empty sets have a Jaccard index of 1.
     let drops_empty = corpus.has_shingles() && metric == MetricArg::Jaccard;
-    let mut comparison =
-        Comparison::new(config, &kernels, (metric, threshold), (&corpus, queries), blocks.len());
+
+    let criteria = Criteria { metric, threshold, recall };
+    let mut comparison = Comparison::new(config, &kernels, criteria, &corpus, queries, &blocks);
     for block in blocks {
-        comparison.count_block();
+        comparison.begin_block(&block);
         let asked = Subset::new(sides[0].input, if excludes_self { &block.first } else { &block.second })?;
         if asked.rows.is_empty() {
             continue;
@@ -119,25 +146,30 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
             .then(|| Subset::new(&corpus, &rows))
             .transpose()?;
         let searched = other.as_ref().unwrap_or(&asked);
-        comparison.search(
-            searched.view(),
-            other.as_ref().map(|_| asked.view()),
-            k_with_self,
-            &mut |query, neighbors| {
-                let query = asked.row(query);
-                if drops_empty && sides[0].input.view().entries(query).next().is_none() {
-                    return Ok(());
-                }
-                let found =
-                    neighbors.iter().map(|neighbor| (searched.row(neighbor.row as usize), neighbor.score));
-                let found = found
-                    .filter(|&(row, score)| !(excludes_self && row == query || drops_zeros && score <= 0.0));
-                found.take(k.unwrap_or(usize::MAX)).enumerate().try_for_each(|(rank, (row, score))| {
-                    results.push(&[integer(query), integer(rank), integer(row), Cell::Float(score)])
-                })
-            },
-        )?;
+
+        let mut visit = |query, neighbors: Vec<Neighbor>| {
+            let query = asked.row(query);
+            if drops_empty && sides[0].input.view().entries(query).next().is_none() {
+                return Ok(());
+            }
+            let found =
+                neighbors.iter().map(|neighbor| (searched.row(neighbor.row as usize), neighbor.score));
+            let found =
+                found.filter(|&(row, score)| !(excludes_self && row == query || drops_zeros && score <= 0.0));
+            found.take(k.unwrap_or(usize::MAX)).enumerate().try_for_each(|(rank, (row, score))| {
+                results.push(&[integer(query), integer(rank), integer(row), Cell::Float(score)])
+            })
+        };
+
+        if let Some(lists) = comparison.approximate_neighbors(asked.view(), k)? {
+            lists.into_iter().enumerate().try_for_each(|(query, neighbors)| visit(query, neighbors))?;
+        } else if other.is_some() {
+            comparison.search(searched.view(), asked.view(), k_with_self, &mut visit)?;
+        } else {
+            comparison.search_own_rows(asked.view(), k, &mut visit)?;
+        }
     }
+
     let inputs: Vec<_> = std::iter::once(&corpus).chain(queries).collect();
     results.finish(config, &inputs, comparison.conclude())
 }

@@ -74,6 +74,9 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let usage =
         |message: &str| Err(Failure::new(Exit::Usage, format!("{}: {message}", args.corpus.display())));
     let Some(path) = &args.queries else { return usage("a search in an index needs a file of queries") };
+    if args.recall.is_some() && args.threshold.is_some() {
+        return usage("in an index, --recall cannot be used with --threshold");
+    }
     let mut options = args.input.vectors.options();
     if args.input.reads_words()
         || options.standardize
@@ -137,7 +140,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
             let batch = DenseView::new(&values, batch.len(), rows.dim())?;
             let mut query = Query::new(metric);
             (query.k, query.recall) = (k, args.recall);
-            query.threshold = args.threshold.filter(|_| args.recall.zip(k).is_none());
+            query.threshold = args.threshold;
             let run = index.query(&kernels, batch, &query)?;
             backends.insert(run.info.backend);
             stats += run.value.stats;
