@@ -13,9 +13,9 @@ use crate::simd::{LaneSimd, with_integers};
 /// The number of a centre replaces the last bits of its distance, so that one comparison finds both.
 pub(super) const MAX_CELLS: usize = 1 << 10;
 /// The most cells that a point joins.
-const MAX_OVERLAP: usize = 3;
+const MAX_OVERLAP: usize = 4;
 /// Points of the sample of k-means, for each centre.
-const DRAWS_PER_CELL: usize = 24;
+const DRAWS_PER_CELL: usize = 16;
 /// Points that one task assigns.
 const TASK_POINTS: usize = 2_048;
 
@@ -78,19 +78,16 @@ impl Division {
         let mut lanes = Lanes::default();
         let mut tile = Tile::default();
         let centre_panels = self.cells.div_ceil(PANEL);
-        let prefetched_per_tile = PANEL.div_ceil(centre_panels);
 
         for (number, (own, out)) in ids.chunks(PANEL).zip(out.chunks_mut(PANEL)).enumerate() {
             points.load(simd, codes, own);
             lanes.load(simd, points.panel(0));
-            let mut upcoming =
-                ids.chunks(PANEL).nth(number + 1).unwrap_or_default().chunks(prefetched_per_tile);
+            codes.enqueue(ids.chunks(PANEL).nth(number + 1).unwrap_or_default(), &mut lanes.upcoming);
 
             let mut nearest = [Line([i32::MAX; PANEL]); MAX_OVERLAP];
             for panel in 0..centre_panels {
-                codes.prefetch(upcoming.next().unwrap_or_default());
                 lanes.distances(simd, centres.panel(panel), &mut tile);
-                keep_nearest(simd, &tile, panel * PANEL, &mut nearest);
+                keep_nearest(simd, &tile, panel * PANEL, &mut nearest[..self.overlap]);
             }
 
             for (lane, out) in out.iter_mut().enumerate() {
@@ -104,18 +101,25 @@ impl Division {
 
 /// Sorts the centres from `first` on into the nearest ones of each lane.
 #[inline(always)]
-fn keep_nearest<S: LaneSimd>(simd: S, tile: &Tile, first: usize, nearest: &mut [Line; MAX_OVERLAP]) {
+fn keep_nearest<S: LaneSimd>(simd: S, tile: &Tile, first: usize, nearest: &mut [Line]) {
     let leading_bits = simd.splat(-i32::from(MAX_CELLS as u16));
     for v in 0..S::LINE_VECTORS {
         let mut centre = simd.splat(i32::from(first as u16));
-        for distances in tile {
-            let mut key = simd.xor(simd.and(simd.load(&distances.0, v), leading_bits), centre);
-            for place in &mut *nearest {
-                let held = simd.load(&place.0, v);
-                simd.store(&mut place.0, v, simd.min(held, key));
-                key = simd.max(held, key);
-            }
+        let mut keys = [simd.zero(); PANEL];
+        for (key, distances) in keys.iter_mut().zip(tile) {
+            *key = simd.xor(simd.and(simd.load(&distances.0, v), leading_bits), centre);
             centre = simd.add(centre, simd.splat(1));
+        }
+
+        // Each place keeps the least key, and passes on the others.
+        for place in &mut *nearest {
+            let mut least = simd.load(&place.0, v);
+            for key in &mut keys {
+                let greater = simd.max(least, *key);
+                least = simd.min(least, *key);
+                *key = greater;
+            }
+            simd.store(&mut place.0, v, least);
         }
     }
 }

@@ -17,10 +17,11 @@ use bytemuck::{Pod, Zeroable, cast, cast_slice, cast_slice_mut};
 use rayon::prelude::*;
 
 use super::job::Job;
-use super::points::{Points, SUM_LANES};
+use super::points::{Points, SUM_LANES, fold_lanes};
 use crate::coding::sample;
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::prefetch::prefetch;
+use crate::platform::prefetch::{PrefetchQueue, prefetch_lines};
+use crate::simd::arch::portable::Portable;
 use crate::simd::{IntegerSimd, with_integers};
 use crate::types::KernelError;
 
@@ -37,7 +38,9 @@ const RELATIVE_MARGIN: f64 = 1.0 / (1_u64 << 10) as f64;
 const ABSOLUTE_MARGIN: f64 = 1.0 / (1_u64 << 36) as f64;
 
 /// Codes cannot rank distances of fewer steps than this.
-const RESOLVED_STEPS: f32 = 32.0;
+const RESOLVED_STEPS: f32 = 24.0;
+/// Four standard deviations of the square of such a distance, in squared steps.
+const MAX_DEVIATION: f32 = 80.0;
 /// The most points whose median is the centre.
 const CENTRE_SAMPLE: usize = 255;
 /// Points that one task codes or copies.
@@ -58,13 +61,6 @@ pub(super) struct Terms {
 
 impl Terms {
     pub(super) const WORDS: usize = size_of::<Self>() / size_of::<i32>();
-
-    /// The squared distance of codes below which they cannot rank this point's neighbours. Rounding adds a twelfth of
-    /// a squared step for each value of each point.
-    #[inline(always)]
-    pub(super) fn resolution(self, dim: usize) -> f32 {
-        self.step * self.step * (RESOLVED_STEPS * RESOLVED_STEPS + dim as f32 / 3.0)
-    }
 }
 
 /// Coded vectors, each with its [`Terms`] before its bytes. Up to 52 columns, that is one cache line.
@@ -75,6 +71,9 @@ pub(super) struct Codes {
     pub(super) words: AlignedBuf<i32>,
     /// The ε of the error bound.
     error: f64,
+    /// Twice what rounding adds to a squared distance on average, in squared steps: a twelfth for each value of each
+    /// point.
+    noise: f32,
 }
 
 impl Codes {
@@ -84,7 +83,7 @@ impl Codes {
 
     fn zeroed(len: usize, dim: usize) -> Self {
         let stride = Self::row_bytes(dim) / size_of::<i32>();
-        Self { dim, stride, words: AlignedBuf::zeroed(len * stride), error: 0.0 }
+        Self { dim, stride, words: AlignedBuf::zeroed(len * stride), error: 0.0, noise: dim as f32 / 3.0 }
     }
 
     /// Codes at least one point, around the median of a sample.
@@ -151,22 +150,49 @@ impl Codes {
 
     #[inline(always)]
     pub(super) fn prefetch(&self, ids: &[u32]) {
-        let words = &self.words[..];
-        let bytes = self.stride * size_of::<i32>();
         for &id in ids {
-            for line in 0..bytes.div_ceil(64) {
-                prefetch(words, id as usize * bytes + 64 * line);
-            }
+            prefetch_lines(self.vector(id));
         }
+    }
+
+    /// Replaces the lines of a queue by those of some vectors.
+    #[inline(always)]
+    pub(super) fn enqueue(&self, ids: &[u32], queue: &mut PrefetchQueue) {
+        queue.clear();
+        queue.add_rows(&self.words, self.stride * size_of::<i32>(), ids);
     }
 
     /// The squared distance of two vectors, with the bits that [panels](super::panels) give.
     pub(super) fn squared_distance(&self, a: u32, b: u32) -> f32 {
-        let dot: i32 =
-            self.bytes(a).iter().zip(self.bytes(b)).map(|(&x, &y)| i32::from(x) * i32::from(y)).sum();
+        let add_products = |sums, x: [i32; 4], y: [i32; 4]| {
+            let x = Portable.widen_signed(cast(x));
+            let y = Portable.widen_signed(cast(y));
+            Portable.dot2(Portable.dot2(sums, x[0], y[0]), x[1], y[1])
+        };
+
+        // Sixteen bytes at a time, which every processor can. The first word of codes follows the terms.
+        let x = self.vector(a).as_chunks::<4>().0;
+        let y = self.vector(b).as_chunks::<4>().0;
+        let mut sums = add_products(Portable.zero(), [0, 0, 0, x[0][Terms::WORDS]], y[0]);
+        for (&x, &y) in x[1..].iter().zip(&y[1..]) {
+            sums = add_products(sums, x, y);
+        }
+        let dot = sums.reduce_add();
+
         let a = self.terms(a);
         let b = self.terms(b);
         (a.square + b.square) - 2.0 * a.step * b.step * dot as f32
+    }
+
+    /// The squared distance below which codes with this step cannot rank points.
+    #[inline(always)]
+    pub(super) fn resolution(&self, step: f32) -> f32 {
+        step * step * (RESOLVED_STEPS * RESOLVED_STEPS + self.noise)
+    }
+
+    /// Below their resolution, codes hardly ever overstate a squared distance by more than this.
+    pub(super) fn max_excess(&self, step: f32) -> f32 {
+        step * step * (MAX_DEVIATION + self.noise)
     }
 
     /// Every point within `radius` of one with this [`Terms::square`] has codes within the returned squared distance.
@@ -293,8 +319,6 @@ impl Encoder {
 /// Adds up the first two lanes of every four, and the last two.
 #[inline(always)]
 fn by_16_bit_sum(lanes: [f32; SUM_LANES]) -> [f32; 2] {
-    // Otherwise the compiler narrows the loop that made the lanes to the width of these sums.
-    let [a, b, c, d]: [[f32; 4]; 4] = cast(std::hint::black_box(lanes));
-    let sum = |lane: usize| (a[lane] + b[lane]) + (c[lane] + d[lane]);
-    [sum(0) + sum(1), sum(2) + sum(3)]
+    let [a, b, c, d] = fold_lanes(lanes);
+    [a + b, c + d]
 }

@@ -9,6 +9,7 @@ use bytemuck::{Pod, Zeroable, cast};
 
 use super::codes::{Codes, Terms};
 use crate::coding::PANEL;
+use crate::platform::prefetch::PrefetchQueue;
 use crate::simd::LaneSimd;
 
 /// The lines of a panel that hold its vectors' [`Terms`].
@@ -25,6 +26,18 @@ pub(super) const INFINITE: Distance = f32::INFINITY.to_bits().cast_signed();
 #[derive(Clone, Copy, Default, Pod, Zeroable)]
 #[repr(C, align(64))]
 pub(super) struct Line(pub(super) [i32; PANEL]);
+
+impl Line {
+    /// A bit for each word that is below the limit.
+    #[inline(always)]
+    pub(super) fn below<S: LaneSimd>(&self, simd: S, limit: i32) -> u32 {
+        let mut bits = 0;
+        for v in 0..S::LINE_VECTORS {
+            bits |= simd.greater_bits(simd.splat(limit), simd.load(&self.0, v)) << (v * S::LANES);
+        }
+        bits
+    }
+}
 
 /// The distances between two panels, with a line for each vector of the broadcast one.
 pub(super) type Tile = [Line; PANEL];
@@ -84,6 +97,12 @@ impl Panels {
         &self.lines[number * self.stride..][..self.depth]
     }
 
+    /// [`Terms::step`] of one vector.
+    #[inline(always)]
+    pub(super) fn step(&self, vector: usize) -> f32 {
+        cast(self.lines[vector / PANEL * self.stride + STEP].0[vector % PANEL])
+    }
+
     /// [`Terms::square`] of a panel's vectors.
     #[inline(always)]
     pub(super) fn squares(&self, number: usize) -> [f32; PANEL] {
@@ -97,6 +116,8 @@ pub(super) struct Lanes {
     squares: Line,
     doubled_steps: Line,
     codes: Vec<Line>,
+    /// What is loaded during the products, while memory would be idle.
+    pub(super) upcoming: PrefetchQueue,
 }
 
 impl Lanes {
@@ -117,7 +138,7 @@ impl Lanes {
 
     /// The distances of these vectors from each one of a panel.
     #[inline(always)]
-    pub(super) fn distances<S: LaneSimd>(&self, simd: S, panel: &[Line], out: &mut Tile) {
+    pub(super) fn distances<S: LaneSimd>(&mut self, simd: S, panel: &[Line], out: &mut Tile) {
         if const { S::LANES == 16 } {
             self.in_registers::<S, 16, 1>(simd, panel, out);
         } else if const { S::LANES == 8 } {
@@ -130,7 +151,7 @@ impl Lanes {
     /// Takes `R` lines of the tile at a time, each of `V` vectors.
     #[inline(always)]
     fn in_registers<S: LaneSimd, const R: usize, const V: usize>(
-        &self,
+        &mut self,
         simd: S,
         panel: &[Line],
         out: &mut Tile,
@@ -143,7 +164,9 @@ impl Lanes {
                 partials[r] = [simd.splat(terms[START].0[first + r]); V];
             }
 
+            let mut upcoming = self.upcoming.take(codes.len());
             for (lanes, words) in self.codes.iter().zip(codes) {
+                upcoming.next();
                 for r in 0..R {
                     let word = simd.splat(words.0[first + r]);
                     for v in 0..V {

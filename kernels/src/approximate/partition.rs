@@ -31,6 +31,8 @@ pub(super) struct Shape {
     pub(super) overlap: [usize; 2],
     /// The mean number of points in a leaf.
     pub(super) leaf: usize,
+    /// The rounds of k-means below the first level. Without any, the centres are drawn points.
+    pub(super) later_rounds: usize,
 }
 
 impl Shape {
@@ -69,7 +71,7 @@ impl Region<'_> {
         let drawn = |draw: usize| cell[draw * cell.len() / (2 * PAIRS)];
         let is_close = |&pair: &usize| {
             codes.squared_distance(drawn(pair), drawn(pair + PAIRS))
-                < codes.terms(drawn(pair)).resolution(codes.dim)
+                < codes.resolution(codes.terms(drawn(pair)).step)
         };
         (0..PAIRS).filter(is_close).count() >= 2
     }
@@ -138,7 +140,7 @@ impl Partition<'_> {
                 ((cell.len().isqrt() as f64 * self.shape.first_cells) as usize).next_multiple_of(PANEL);
             Division { cells: cells.min(leaves).min(MAX_CELLS), overlap, rounds: 2, seed }
         } else {
-            Division { cells: leaves.min(MAX_CELLS), overlap, rounds: 1, seed }
+            Division { cells: leaves.min(MAX_CELLS), overlap, rounds: self.shape.later_rounds, seed }
         };
         division.apply(self.job, codes, cell)
     }

@@ -3,6 +3,9 @@
 //! For the cosine, a point is its row at length 1, and rows of zeros have none. For the distance, all rows are scaled
 //! by one power of two, so that squares neither overflow nor underflow in f32.
 
+use std::hint::black_box;
+use std::ops::{Add, AddAssign, Mul};
+
 use rayon::prelude::*;
 
 use super::job::Job;
@@ -47,7 +50,8 @@ pub(super) struct Points<'a> {
     pub(super) metric: Metric,
     pub(super) left: Table<'a>,
     right: Option<Table<'a>>,
-    points: Vec<Point>,
+    rows: Vec<u32>,
+    factors: Vec<f64>,
     pub(super) left_len: usize,
     level: Option<Level>,
 }
@@ -72,11 +76,12 @@ impl<'a> Points<'a> {
         }
 
         job.check_cancellation()?;
-        Ok(Self { metric, left, right, points, left_len, level: job.level })
+        let (rows, factors) = points.iter().map(|point| (point.row, point.factor)).unzip();
+        Ok(Self { metric, left, right, rows, factors, left_len, level: job.level })
     }
 
     pub(super) const fn len(&self) -> usize {
-        self.points.len()
+        self.rows.len()
     }
 
     pub(super) const fn dim(&self) -> usize {
@@ -108,20 +113,21 @@ impl<'a> Points<'a> {
 
     /// The rows of that table which are points, unless all are.
     pub(super) fn right_mask(&self) -> Option<RowMask> {
-        let points = if self.has_two_tables() { &self.points[self.left_len..] } else { &self.points };
+        let points = if self.has_two_tables() { &self.rows[self.left_len..] } else { &self.rows };
         let rows = self.right().rows.rows();
-        (points.len() < rows).then(|| RowMask::of(rows, points.iter().map(|point| point.row as usize)))
+        (points.len() < rows).then(|| RowMask::of(rows, points.iter().map(|&row| row as usize)))
     }
 
     /// The first row of a point in its table.
     #[inline(always)]
     pub(super) fn row(&self, id: u32) -> u32 {
-        self.points[id as usize].row
+        self.rows[id as usize]
     }
 
     /// Gives the points of a single table new ids, which are their positions in `order`.
     pub(super) fn reorder(&mut self, order: &[u32]) {
-        self.points = order.par_iter().map(|&id| self.points[id as usize]).collect();
+        self.rows = order.par_iter().map(|&id| self.rows[id as usize]).collect();
+        self.factors = order.par_iter().map(|&id| self.factors[id as usize]).collect();
     }
 
     /// At least the distance of two points whose rows are within the threshold.
@@ -129,7 +135,7 @@ impl<'a> Points<'a> {
         // Each formula allows for the rounding of the threshold.
         let threshold = threshold.clamped();
         if self.metric == Metric::L2 {
-            threshold.max(0.0).next_up() * self.points[0].factor
+            threshold.max(0.0).next_up() * self.factors[0]
         } else {
             (2.0 - 2.0 * threshold.min(1.0) + 4.0 * f64::EPSILON).sqrt()
         }
@@ -138,8 +144,7 @@ impl<'a> Points<'a> {
     /// The values of a point's row, and their factor. The scratch space has room for a row.
     #[inline(always)]
     pub(super) fn values<'s>(&'s self, id: u32, scratch: &'s mut [f32]) -> (&'s [f32], f64) {
-        let Point { row, factor } = self.points[id as usize];
-        (read(self.level, self.rows_with(id), row, scratch), factor)
+        (read(self.level, self.rows_with(id), self.row(id), scratch), self.factors[id as usize])
     }
 
     #[inline(always)]
@@ -172,7 +177,7 @@ impl<'a> Points<'a> {
 #[inline(always)]
 pub(super) fn sum_of_squares<T>(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> T) -> T
 where
-    T: Copy + Default + std::ops::AddAssign + std::ops::Mul<Output = T>,
+    T: Copy + Default + Add<Output = T> + AddAssign + Mul<Output = T>,
 {
     let (a_lines, a_rest) = a.as_chunks::<SUM_LANES>();
     let (b_lines, b_rest) = b.as_chunks::<SUM_LANES>();
@@ -189,10 +194,17 @@ where
         let term = term(x, y);
         total += term * term;
     }
-    for sum in sums {
-        total += sum;
-    }
-    total
+    let [a, b, c, d] = fold_lanes(sums);
+    total + ((a + b) + (c + d))
+}
+
+/// Adds up every fourth lane.
+#[inline(always)]
+pub(super) fn fold_lanes<T: Copy + Add<Output = T>>(lanes: [T; SUM_LANES]) -> [T; 4] {
+    // Otherwise the compiler narrows the loop that made the lanes to the width of these sums.
+    let lanes = black_box(lanes);
+    let sum = |lane: usize| (lanes[lane] + lanes[lane + 4]) + (lanes[lane + 8] + lanes[lane + 12]);
+    [sum(0), sum(1), sum(2), sum(3)]
 }
 
 #[inline(always)]

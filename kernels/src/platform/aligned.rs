@@ -57,6 +57,7 @@ impl<T: Pod> AlignedBuf<T> {
         Some(Store::Mapped(map))
     }
 
+    #[inline]
     fn bytes(&self) -> &[u8] {
         match &self.store {
             Store::Lines(lines) => bytemuck::cast_slice(lines),
@@ -87,6 +88,7 @@ pub(crate) fn zeroed_vec<T: Pod>(len: usize) -> Vec<T> {
 impl<T: Pod> std::ops::Deref for AlignedBuf<T> {
     type Target = [T];
 
+    #[inline(always)]
     fn deref(&self) -> &[T] {
         bytemuck::cast_slice(&self.bytes()[..self.len * size_of::<T>()])
     }

@@ -2,13 +2,16 @@
 
 /// Asks for the line `ahead` bytes behind `at`, while there is something else to do than to wait for it.
 #[inline(always)]
+pub(crate) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
+    prefetch_address(std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead));
+}
+
+#[inline(always)]
 #[cfg_attr(
     any(target_arch = "x86_64", target_arch = "aarch64"),
     expect(unsafe_code, reason = "a prefetch is an intrinsic on a pointer, or assembly")
 )]
-pub(crate) fn prefetch<T: ?Sized>(at: &T, ahead: usize) {
-    let line = std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead);
-
+fn prefetch_address(line: *const i8) {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: a prefetch reads nothing and faults nowhere, whatever the address.
     unsafe {
@@ -39,5 +42,44 @@ pub(crate) fn prefetch_all<T>(items: &[T]) {
 pub(crate) fn prefetch_lines<T>(row: &[T]) {
     for line in row.iter().step_by(64 / size_of::<T>()).take(24) {
         prefetch(line, 0);
+    }
+}
+
+/// Scattered lines, which a loop that needs no memory asks for one at a time. A burst of prefetches would fill the
+/// processor's few buffers, and then wait like a load.
+#[derive(Default)]
+pub(crate) struct PrefetchQueue {
+    addresses: Vec<usize>,
+    next: usize,
+}
+
+impl PrefetchQueue {
+    /// Drops the lines that have not been asked for.
+    pub(crate) fn clear(&mut self) {
+        self.addresses.clear();
+        self.next = 0;
+    }
+
+    /// Adds some rows of `bytes` each, in a table that begins at `start`.
+    #[inline(always)]
+    pub(crate) fn add_rows<T>(&mut self, start: &[T], bytes: usize, rows: &[u32]) {
+        let start = start.as_ptr().addr();
+        let lines = bytes.div_ceil(64);
+        // A few rows at a time, so that the lines of a row stay close, and the loop over the rows vectorises.
+        for rows in rows.chunks(32) {
+            for line in 0..lines {
+                self.addresses.extend(rows.iter().map(|&row| start + row as usize * bytes + 64 * line));
+            }
+        }
+    }
+
+    /// Removes up to `count` lines, and asks for one of them at each step of the iterator.
+    #[inline(always)]
+    pub(crate) fn take(&mut self, count: usize) -> impl Iterator<Item = ()> {
+        let start = self.next;
+        self.next = self.addresses.len().min(start + count);
+        self.addresses[start..self.next]
+            .iter()
+            .map(|&address| prefetch_address(std::ptr::without_provenance(address)))
     }
 }

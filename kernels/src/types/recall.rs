@@ -98,7 +98,7 @@ pub enum ExactReason {
     ManyNeighbors,
     /// So many pairs are within the threshold that scoring them takes most of the time.
     ManyPairs,
-    /// The method had not reached the target with the work of an exact answer.
+    /// The method stalled, or had not reached the target with the work of an exact answer.
     NoGain,
 }
 
@@ -111,7 +111,7 @@ impl fmt::Display for ExactReason {
             Self::FewColumns => "the exact method is as fast in so few columns",
             Self::ManyColumns => "the rows have too many columns to be approximated",
             Self::ManyNeighbors => "too many neighbours are wanted to approximate them",
-            Self::ManyPairs => "a large share of all pairs is within the threshold",
+            Self::ManyPairs => "very many pairs are within the threshold",
             Self::NoGain => "approximating would take longer on these rows",
         })
     }

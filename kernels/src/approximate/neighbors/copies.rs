@@ -32,17 +32,17 @@ impl<'a> Copies<'a> {
         Self { level: job.level, request, equal, repeated, zero_rows }
     }
 
-    /// Appends the neighbours of a row and of each of its copies, given those of its point.
-    pub(super) fn expand(&self, row: u32, nearest: &[Neighbor], answers: &mut Vec<(u32, Vec<Neighbor>)>) {
+    /// Given the nearest other points of a row, enough nearest rows for it and for each of its copies.
+    pub(super) fn expand(&self, row: u32, nearest: Vec<Neighbor>) -> Vec<Neighbor> {
         let Request { rows, metric, k, threshold } = self.request;
         let is_repeated = |row: u32| self.repeated.allows(row as usize);
         if self.zero_rows.is_empty() && !is_repeated(row) && !nearest.iter().any(|near| is_repeated(near.row))
         {
-            return answers.push((row, nearest.to_vec()));
+            return nearest;
         }
 
         let own = Neighbor { row, score: if metric == Metric::L2 { 0.0 } else { 1.0 } };
-        let points = [&[own], nearest].concat();
+        let points = [&[own], &nearest[..]].concat();
         let copies = points.iter().flat_map(|point| {
             let group = if is_repeated(point.row) {
                 self.equal.group(point.row as usize)
@@ -58,19 +58,17 @@ impl<'a> Copies<'a> {
         let is_plain = points.is_sorted_by(|a, b| is_before(a.score, b.score))
             && (self.zero_rows.is_empty() || points.get(k).is_some_and(|last| is_before(last.score, 0.0)))
             && threshold.is_none_or(|threshold| is_before(own.score, threshold.clamped()));
-        let ranked = if is_plain {
+        if is_plain {
             copies.take(k + 1).collect()
         } else {
             self.rank(row, copies.map(|copy| copy.row).chain(self.zero_rows.iter().copied().take(k)))
-        };
-        answers.extend(self.for_each_of(self.equal.group(row as usize), &ranked));
+        }
     }
 
     /// A row of zeros has the cosine 0 with all rows, so the first ones are its neighbours.
-    pub(super) fn of_zero_rows(&self) -> Vec<(u32, Vec<Neighbor>)> {
+    pub(super) fn of_zero_rows(&self) -> Vec<Neighbor> {
         let Some(&row) = self.zero_rows.first() else { return Vec::new() };
-        let ranked = self.rank(row, 0..=self.request.k as u32);
-        self.for_each_of(&self.zero_rows, &ranked).collect()
+        self.rank(row, 0..=self.request.k as u32)
     }
 
     /// The nearest `k + 1` candidates, since the row itself may be one.
@@ -79,14 +77,5 @@ impl<'a> Copies<'a> {
         let mut chosen = Chosen::default();
         chosen.push(row, candidates);
         chosen.rank(self.level, rows, rows, SearchSpec::new(metric, Some(k + 1), threshold), &[]).remove(0)
-    }
-
-    /// Gives each of some equal rows their common ranking without itself.
-    fn for_each_of(&self, rows: &[u32], ranked: &[Neighbor]) -> impl Iterator<Item = (u32, Vec<Neighbor>)> {
-        rows.iter().map(move |&row| {
-            let mut nearest = Vec::with_capacity(self.request.k.min(ranked.len()));
-            nearest.extend(ranked.iter().filter(|near| near.row != row).take(self.request.k));
-            (row, nearest)
-        })
     }
 }

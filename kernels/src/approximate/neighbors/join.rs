@@ -1,28 +1,34 @@
-//! Offers the members of a group to each other's lists.
+//! Joins groups: sorts the offers that each makes into the lists of its members.
 //!
-//! Codes cannot rank near copies, or the points of a tight cluster. So a distance below their resolution is computed
-//! again from the rows, just before it enters a list. That too depends only on the two points.
+//! Codes cannot rank near copies, or the points of a tight cluster. That has two remedies:
+//!
+//! * A distance below their resolution is computed from the rows, just before it enters a list.
+//! * A *crowd* of such points would get its slots by chance. So it is joined by itself, with codes around its own
+//!   centre. These only choose the offers, because the distance in a list must depend on nothing but its two points.
 
-use bytemuck::{cast, cast_slice_mut};
+use bytemuck::cast;
 
-use super::lists::{List, Lists, SharedLists, Tag, id_of, tag_of};
-use super::matrix::{Group, Matrix};
-use super::offers::Offers;
+use super::lists::{Lists, SharedLists, id_of};
+use super::offers::{Group, Offers, Slots};
 use crate::approximate::codes::Codes;
 use crate::approximate::job::Job;
-use crate::approximate::panels::{Distance, Line, first_lines};
+use crate::approximate::panels::{Distance, INFINITE};
 use crate::approximate::points::Points;
 use crate::coding::PANEL;
+use crate::platform::bits::set_bits;
 use crate::simd::{LaneSimd, with_integers};
 use crate::types::KernelError;
 
 /// Visiting a member's list costs about as much as this many comparisons.
 const VISIT_WORK: usize = 64;
-/// Offers are collected this many members before they are made, while the list is loaded.
-const AHEAD: usize = 8;
-/// Below the resolution, codes overstate a squared distance by less than this many squared steps, and by a third of one
-/// for each column. That is about four standard deviations, and twice the mean.
-const MAX_EXCESS: f32 = 100.0;
+/// A member is in a crowd if more than so many of sixteen offers are below the resolution.
+const MAX_UNRESOLVED: u32 = 14;
+/// The squared radius of a crowd, in resolutions.
+const CROWD_REACH: f32 = 9.0;
+/// The most crowds within each other.
+const MAX_DEPTH: usize = 3;
+/// Prefetch distance, in members.
+const AHEAD: usize = 6;
 
 /// What the threads of a step share.
 pub(super) struct Join<'a> {
@@ -30,38 +36,8 @@ pub(super) struct Join<'a> {
     points: &'a Points<'a>,
     codes: &'a Codes,
     lists: SharedLists<'a>,
-}
-
-/// The buffers of a task.
-#[derive(Default)]
-struct Buffers {
-    matrix: Matrix,
-    tags: Vec<Line>,
-    offers: [Offers; AHEAD],
-    two_rows: Vec<f32>,
-}
-
-/// How far the codes of a point can be trusted.
-#[derive(Clone, Copy)]
-struct Precision {
-    resolution: Distance,
-    max_excess: f32,
-}
-
-impl Precision {
-    #[inline(always)]
-    fn of(codes: &Codes, id: u32) -> Self {
-        let terms = codes.terms(id);
-        let max_excess = terms.step * terms.step * (MAX_EXCESS + codes.dim as f32 / 3.0);
-        Self { resolution: cast(terms.resolution(codes.dim)), max_excess }
-    }
-
-    /// The least that a distance below the resolution can become. Offers are skipped by this bound, depending on the
-    /// order of the threads. So it is enforced, and not only likely.
-    #[inline(always)]
-    fn least_refined(self, distance: Distance) -> Distance {
-        cast((cast::<_, f32>(distance) - self.max_excess).max(f32::MIN_POSITIVE))
-    }
+    /// The slots of a member: more than the neighbours that it wants, and at least half as many as its list has places.
+    slots: usize,
 }
 
 impl<'a> Join<'a> {
@@ -70,8 +46,9 @@ impl<'a> Join<'a> {
         points: &'a Points<'a>,
         codes: &'a Codes,
         lists: &'a mut Lists,
+        k: usize,
     ) -> Self {
-        Self { job, points, codes, lists: lists.share() }
+        Self { job, points, codes, slots: (k + 1).max(lists.len / 2), lists: lists.share() }
     }
 
     /// Joins one group after the other.
@@ -79,99 +56,120 @@ impl<'a> Join<'a> {
         let work = |group: &Group<'_>| group.tiles() * PANEL * PANEL + group.members.len() * VISIT_WORK;
         self.job.count_work(groups.iter().map(work).sum());
 
-        let mut buffers = Buffers { two_rows: vec![0.0; 2 * self.codes.dim], ..Buffers::default() };
-        let largest = groups.iter().map(|group| group.members.len()).max().unwrap_or(0);
-        for offers in &mut buffers.offers {
-            offers.reserve(largest);
-        }
-
+        let mut task =
+            Task { join: self, offers: Offers::default(), two_rows: vec![0.0; 2 * self.codes.dim] };
         let mut groups = groups.iter().filter(|group| group.new > 0).peekable();
         while let Some(&group) = groups.next() {
             self.job.check_cancellation()?;
-            let upcoming = groups.peek().map(|next| next.members).unwrap_or_default();
-            with_integers!(self.job.level, |simd| self.multiply(simd, group, upcoming, &mut buffers.matrix));
-            with_integers!(self.job.level, |simd| self.offer_all(simd, group, &mut buffers));
+            let upcoming = &mut task.offers.lanes.upcoming;
+            self.codes.enqueue(groups.peek().map(|next| next.members).unwrap_or_default(), upcoming);
+            self.lists.enqueue(group.members, upcoming);
+            task.join(group, self.codes, group.members, 0)?;
+        }
+        Ok(())
+    }
+}
+
+/// One thread's part of a step.
+struct Task<'t, 'a> {
+    join: &'t Join<'a>,
+    offers: Offers,
+    two_rows: Vec<f32>,
+}
+
+impl Task<'_, '_> {
+    /// Joins a group whose members have these positions among the codes, and then its crowds.
+    fn join(
+        &mut self,
+        group: Group<'_>,
+        codes: &Codes,
+        positions: &[u32],
+        depth: usize,
+    ) -> Result<(), KernelError> {
+        let Join { job, points, slots, .. } = *self.join;
+        let width = slots.div_ceil(PANEL).min(group.panels());
+        with_integers!(job.level, |simd| self.offers.fill(simd, group, codes, positions, width));
+        let mut crowded = with_integers!(job.level, |simd| self.offer_all(simd, group, depth));
+
+        while let Some(first) = crowded.pop() {
+            let is_near = members_near(codes, positions, first);
+            crowded.retain(|&member| !is_near[member]);
+
+            let members =
+                Vec::from_iter((0..is_near.len()).filter(|&at| is_near[at]).map(|at| group.members[at]));
+            let own_codes = Codes::new(job, points, &members)?;
+            let positions = Vec::from_iter(0..members.len() as u32);
+            self.join(Group::all_new(&members), &own_codes, &positions, depth + 1)?;
         }
         Ok(())
     }
 
-    /// Fills the matrix. Memory is idle meanwhile, so it loads the upcoming points.
+    /// Returns the members that are in crowds. They get no offers from those yet.
     #[inline(always)]
-    fn multiply<S: LaneSimd>(&self, simd: S, group: Group<'_>, upcoming: &[u32], matrix: &mut Matrix) {
-        let mut upcoming = upcoming.chunks(upcoming.len() / group.tiles() + 1);
-        matrix.fill(
-            simd,
-            self.codes,
-            group,
-            #[inline(always)]
-            || {
-                let ids = upcoming.next().unwrap_or_default();
-                self.codes.prefetch(ids);
-                for &id in ids {
-                    self.lists.prefetch_limit(id);
+    fn offer_all<S: LaneSimd>(&mut self, simd: S, group: Group<'_>, depth: usize) -> Vec<usize> {
+        let Join { points, codes, ref lists, .. } = *self.join;
+        let mut measure = Measure { points, codes, two_rows: &mut self.two_rows };
+        let mut cursor = lists.cursor();
+        let mut crowded = Vec::new();
+
+        for (member, &id) in group.members.iter().enumerate() {
+            if let Some(&later) = group.members.get(member + AHEAD) {
+                lists.prefetch(later);
+            }
+            let resolution: Distance = cast(codes.resolution(self.offers.step(member)));
+            let mut list = cursor.list(id);
+
+            for slots in self.offers.of_member(member) {
+                // Most offers that are near enough are in the list already.
+                let mut new = list.lacks(simd, &slots.tags);
+                let unresolved = slots.distances.below(simd, resolution);
+                if unresolved.count_ones() > MAX_UNRESOLVED && depth < MAX_DEPTH {
+                    crowded.push(member);
+                    new &= !unresolved;
                 }
-            },
-        );
-    }
 
-    #[inline(always)]
-    fn offer_all<S: LaneSimd>(&self, simd: S, group: Group<'_>, buffers: &mut Buffers) {
-        let members = group.members;
-        let tags = first_lines(&mut buffers.tags, members.len().div_ceil(PANEL));
-        for (tag, &id) in cast_slice_mut::<_, Tag>(tags).iter_mut().zip(members) {
-            *tag = tag_of(id);
-        }
-
-        for member in 0..members.len() + AHEAD {
-            let offers = &mut buffers.offers[member % AHEAD];
-            if member >= AHEAD && offers.len > 0 {
-                let id = members[member - AHEAD];
-                self.lists.update(
-                    id,
-                    #[inline(always)]
-                    |list| self.insert(simd, id, offers, list, &mut buffers.two_rows),
-                );
-            }
-
-            let Some(&id) = members.get(member) else { continue };
-            self.lists.prefetch(id);
-            let resolution = Precision::of(self.codes, id).resolution;
-            offers.collect(
-                simd,
-                tags,
-                buffers.matrix.row(group, member),
-                self.lists.limit(id).max(resolution),
-            );
-            if offers.len > self.lists.len * 3 / 2 {
-                offers.keep_nearest(simd, self.lists.len, resolution);
+                let provisional = if depth == 0 { unresolved } else { slots.distances.below(simd, INFINITE) };
+                if provisional & new != 0 {
+                    measure.settle(id, slots, provisional & new, list.limit());
+                }
+                list.insert_all(simd, slots, new & slots.distances.below(simd, list.limit() + 1));
             }
         }
+        crowded
     }
+}
 
-    #[inline(always)]
-    fn insert<S: LaneSimd>(
-        &self,
-        simd: S,
-        id: u32,
-        offers: &mut Offers,
-        list: &mut List<'_>,
-        two_rows: &mut [f32],
-    ) {
-        offers.remove_listed(simd, list);
-        let precision = Precision::of(self.codes, id);
-        for (&tag, &distance) in offers.iter() {
-            if distance >= precision.resolution {
-                list.insert(simd, tag, distance);
-                continue;
-            }
+/// For each member of a group, whether it belongs to the crowd around one of them.
+fn members_near(codes: &Codes, positions: &[u32], member: usize) -> Vec<bool> {
+    let centre = positions[member];
+    let reach = CROWD_REACH * codes.resolution(codes.terms(centre).step);
+    positions.iter().map(|&position| codes.squared_distance(centre, position) < reach).collect()
+}
 
-            let least = precision.least_refined(distance);
-            if least <= list.limit() {
-                // Rows of extreme sizes can give NaN, which `min` passes over.
-                let refined =
-                    self.points.squared_distance(id, id_of(tag), two_rows).min(cast(precision.resolution));
-                list.insert(simd, tag, least.max(cast(refined)));
+/// Defines the distance with which a point enters a list.
+struct Measure<'a> {
+    points: &'a Points<'a>,
+    codes: &'a Codes,
+    two_rows: &'a mut [f32],
+}
+
+impl Measure<'_> {
+    /// Gives the offers in these lanes their final distances, unless they are beyond the list's limit in any case.
+    #[inline(never)]
+    fn settle(&mut self, id: u32, slots: &mut Slots, lanes: u32, limit: Distance) {
+        let step = self.codes.terms(id).step;
+        for lane in set_bits(lanes) {
+            let partner = id_of(slots.tags.0[lane]);
+            let mut distance = self.codes.squared_distance(id, partner);
+            if distance < self.codes.resolution(step) {
+                // The limit depends on the order of the threads, so this bound is enforced, and not only likely. That
+                // also removes the NaN that rows of extreme sizes can give.
+                distance = (distance - self.codes.max_excess(step)).max(f32::MIN_POSITIVE);
+                if distance <= cast(limit) {
+                    distance = distance.max(self.points.squared_distance(id, partner, self.two_rows));
+                }
             }
+            slots.distances.0[lane] = cast(distance);
         }
     }
 }

@@ -3,21 +3,22 @@
 //! A list is some lines of [`Tag`]s, followed by as many of their distances. Its empty places hold the point itself, at
 //! the distance [`EMPTY`].
 
-use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytemuck::{cast_slice, cast_slice_mut};
 use rayon::prelude::*;
 
+use super::offers::Slots;
 use crate::approximate::panels::{Distance, INFINITE, Line};
 use crate::coding::PANEL;
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::prefetch::prefetch;
+use crate::platform::bits::set_bits;
+use crate::platform::prefetch::{PrefetchQueue, prefetch};
 use crate::simd::LaneSimd;
 
 pub(super) const EMPTY: Distance = INFINITE - 1;
-/// Lists that share a lock. So the locks stay in the cache, and threads still seldom meet.
-const LISTS_PER_LOCK: usize = 64;
+/// Locks for each thread beyond the first. So few stay in the cache, and threads still seldom meet.
+const LOCKS_PER_THREAD: usize = 512;
 
 /// The id of a partner, above two flags that a new entry lacks.
 pub(super) type Tag = i32;
@@ -41,8 +42,6 @@ pub(super) struct Lists {
     /// The places of a list: a multiple of sixteen.
     pub(super) len: usize,
     lines: AlignedBuf<Line>,
-    /// The last distance of each list. Most offers are refused by it, without the lock.
-    limits: Vec<AtomicI32>,
 }
 
 impl Lists {
@@ -68,11 +67,11 @@ impl Lists {
                 half[first.len()..].fill(empty);
             }
         });
-        Self { len, lines, limits: (0..points).map(|_| AtomicI32::new(EMPTY)).collect() }
+        Self { len, lines }
     }
 
-    pub(super) const fn points(&self) -> usize {
-        self.limits.len()
+    pub(super) fn points(&self) -> usize {
+        self.lines.len() * PANEL / (2 * self.len)
     }
 
     /// The tags and the distances of a point.
@@ -89,11 +88,12 @@ impl Lists {
     }
 
     pub(super) fn share(&mut self) -> SharedLists<'_> {
+        let locks = 1 + LOCKS_PER_THREAD * (rayon::current_num_threads() - 1);
+        let block_points = self.points().div_ceil(locks).next_power_of_two();
         let half = self.len / PANEL;
         let (start, lines) = self.lines.split_at_mut(0);
-        let blocks =
-            lines.chunks_mut(LISTS_PER_LOCK * 2 * half).map(|lines| Mutex::new(Block { lines, half }));
-        SharedLists { len: self.len, start, blocks: blocks.collect(), limits: &self.limits }
+        let blocks = lines.chunks_mut(block_points * 2 * half).map(|lines| Mutex::new(Block { lines, half }));
+        SharedLists { len: self.len, start, blocks: blocks.collect(), block_bits: block_points.ilog2() }
     }
 }
 
@@ -122,38 +122,46 @@ pub(super) struct SharedLists<'a> {
     /// The address of the first list, for prefetching.
     start: &'a [Line],
     blocks: Vec<Mutex<Block<'a>>>,
-    limits: &'a [AtomicI32],
+    /// The bits of an id that give its position in its block.
+    block_bits: u32,
 }
 
-impl SharedLists<'_> {
-    /// The list takes nothing farther. Limits only fall, so an outdated one loses no offer.
-    #[inline(always)]
-    pub(super) fn limit(&self, id: u32) -> Distance {
-        self.limits[id as usize].load(Relaxed)
-    }
-
-    /// The closure must be `#[inline(always)]`.
-    #[inline(always)]
-    pub(super) fn update(&self, id: u32, change: impl FnOnce(&mut List<'_>)) {
-        let id = id as usize;
-        let mut block = self.blocks[id / LISTS_PER_LOCK].lock().unwrap_or_else(PoisonError::into_inner);
-        let mut list = block.list(id % LISTS_PER_LOCK);
-        change(&mut list);
-        self.limits[id].store(list.limit(), Relaxed);
+impl<'a> SharedLists<'a> {
+    pub(super) const fn cursor(&self) -> Cursor<'_, 'a> {
+        Cursor { lists: self, block: 0, guard: None }
     }
 
     #[inline(always)]
-    pub(super) fn prefetch_limit(&self, id: u32) {
-        prefetch(self.limits, id as usize * size_of::<Distance>());
+    pub(super) fn enqueue(&self, ids: &[u32], queue: &mut PrefetchQueue) {
+        queue.add_rows(self.start, Lists::row_bytes(self.len), ids);
     }
 
     #[inline(always)]
     pub(super) fn prefetch(&self, id: u32) {
-        prefetch(&self.blocks[id as usize / LISTS_PER_LOCK], 0);
         let bytes = Lists::row_bytes(self.len);
         for line in 0..bytes / size_of::<Line>() {
             prefetch(self.start, id as usize * bytes + line * size_of::<Line>());
         }
+    }
+}
+
+/// Visits one list after the other. It holds at most one lock, and keeps it while the lists are in the same block.
+pub(super) struct Cursor<'s, 'a> {
+    lists: &'s SharedLists<'a>,
+    block: u32,
+    guard: Option<MutexGuard<'s, Block<'a>>>,
+}
+
+impl Cursor<'_, '_> {
+    #[inline(always)]
+    pub(super) fn list(&mut self, id: u32) -> List<'_> {
+        let block = id >> self.lists.block_bits;
+        if block != self.block {
+            self.guard = None;
+            self.block = block;
+        }
+        let lock = || self.lists.blocks[block as usize].lock().unwrap_or_else(PoisonError::into_inner);
+        self.guard.get_or_insert_with(lock).list((id - (block << self.lists.block_bits)) as usize)
     }
 }
 
@@ -170,19 +178,48 @@ impl List<'_> {
 
     /// A bit for each lane whose point is not in the list.
     #[inline(always)]
-    pub(super) fn lacks<S: LaneSimd>(&self, simd: S, tags: S::Words) -> u32 {
-        let mut least_difference = simd.splat(i32::MAX);
+    pub(super) fn lacks<S: LaneSimd>(&self, simd: S, tags: &Line) -> u32 {
+        let mut differences = Line([i32::MAX; PANEL]);
         for line in &*self.tags {
             for &listed in &line.0 {
-                least_difference = simd.min(least_difference, simd.xor(tags, simd.splat(listed)));
+                for v in 0..S::LINE_VECTORS {
+                    let difference = simd.xor(simd.load(&tags.0, v), simd.splat(listed));
+                    let least = simd.min(simd.load(&differences.0, v), difference);
+                    simd.store(&mut differences.0, v, least);
+                }
             }
         }
-        simd.greater_bits(least_difference, simd.splat(FLAGS))
+        !differences.below(simd, FLAGS + 1)
+    }
+
+    /// Sorts in the offers in these lanes, which the list must lack.
+    #[inline(always)]
+    pub(super) fn insert_all<S: LaneSimd>(&mut self, simd: S, offers: &Slots, lanes: u32) {
+        if lanes == 0 {
+            return;
+        }
+        if let ([tags_0, tags_1], [distances_0, distances_1]) = (&*self.tags, &*self.distances) {
+            // A copy of the usual short list stays in registers, so no insertion waits for the stores of the last.
+            let mut copy =
+                List { tags: &mut [*tags_0, *tags_1], distances: &mut [*distances_0, *distances_1] };
+            copy.insert_each(simd, offers, lanes);
+            self.tags.copy_from_slice(copy.tags);
+            self.distances.copy_from_slice(copy.distances);
+        } else {
+            self.insert_each(simd, offers, lanes);
+        }
+    }
+
+    #[inline(always)]
+    fn insert_each<S: LaneSimd>(&mut self, simd: S, offers: &Slots, lanes: u32) {
+        for lane in set_bits(lanes) {
+            self.insert(simd, offers.tags.0[lane], offers.distances.0[lane]);
+        }
     }
 
     /// Sorts in a point that the list lacks, without a branch. The last entry falls out, which may be the new one.
     #[inline(always)]
-    pub(super) fn insert<S: LaneSimd>(&mut self, simd: S, tag: Tag, distance: Distance) {
+    fn insert<S: LaneSimd>(&mut self, simd: S, tag: Tag, distance: Distance) {
         let tag = simd.splat(tag);
         let distance = simd.splat(distance);
 

@@ -1,25 +1,26 @@
 //! The approximate neighbours of every row.
 //!
 //! 1. Each point keeps the nearest partners that it has been offered in one of the [`lists`].
-//! 2. The [`join`] of a group computes its [`matrix`] of distances, and makes [`offers`] to each member.
+//! 2. The [`join`] of a group multiplies all its members, and sorts the best [`offers`] into their lists.
 //! 3. The first groups are the leaves of a partition. The later ones are the [`neighborhoods`] of points, as in
 //!    NN-descent.
 //! 4. After each step, a [`sample`] is compared with its exact answers. If the recall stalls, the lists grow.
-//! 5. The [`ranking`] scores the best partners exactly, and puts the [`copies`] back.
+//! 5. The [`ranking`] scores the best partners exactly, and the [`output`] puts the [`copies`] back.
 
 mod copies;
 mod join;
 mod lists;
-mod matrix;
 mod neighborhoods;
 mod offers;
+mod output;
 mod ranking;
 mod sample;
 
 use self::join::Join;
 use self::lists::Lists;
-use self::matrix::Group;
 use self::neighborhoods::{Neighborhoods, STEPS_PER_CYCLE};
+use self::offers::Group;
+use self::output::Output;
 use self::ranking::Ranking;
 use self::sample::{SAMPLE_POINTS, Sample};
 use super::codes::Codes;
@@ -32,7 +33,7 @@ use crate::types::{
     DensePairs, ExactReason, KernelError, Metric, Neighbor, RecallTarget, SearchRows, Threshold, WithRecall,
 };
 
-const PARTITION: Shape = Shape { first_cells: 1.0, overlap: [3, 3], leaf: 256 };
+const PARTITION: Shape = Shape { first_cells: 0.4, overlap: [4, 4], leaf: 176, later_rounds: 1 };
 const MIN_LIST_LEN: usize = 32;
 const MAX_LIST_LEN: usize = 256;
 /// The lists are too short if a cycle leaves more than this share of the neighbours that were missing before it.
@@ -60,11 +61,14 @@ impl Request<'_> {
     /// Checks the memory of the whole call, with lists of this length.
     fn reserve(self, job: &Job<'_>, list_len: usize) -> Result<(), KernelError> {
         let codes = Codes::row_bytes(self.rows.dim());
-        let result = size_of::<Neighbor>() * (self.k + 4);
-        // Sorting copies the codes before there are lists. Groups, and lists that have been outgrown, are gone before
-        // there is a result.
         let lists = Lists::row_bytes(list_len);
-        let row_bytes = Points::ROW_BYTES + codes + codes.max(lists + result.max(lists));
+        let output = Output::row_bytes(self.k);
+        let result = size_of::<Vec<Neighbor>>() + size_of::<Neighbor>() * (self.k + 1);
+
+        // The groups of a step take less than the lists, and so do lists that are being outgrown.
+        let while_sorting = 2 * codes;
+        let with_lists = codes + lists + lists.max(output);
+        let row_bytes = Points::ROW_BYTES + while_sorting.max(with_lists).max(output + result);
         job.reserve("the neighbours of all rows", row_bytes.saturating_mul(self.rows.rows()))
     }
 }
@@ -79,7 +83,7 @@ pub(crate) fn find(
     request.reserve(job, request.first_list_len())?;
     let mut points = Points::new(job, DensePairs::of(request.rows), request.metric)?;
     if points.len() <= SAMPLE_POINTS {
-        let found = Ranking::new(job, &points, request).all_exact()?;
+        let found = Ranking::new(job, &points, request).all_exact()?.by_row();
         return Ok(WithRecall::exact(found, ExactReason::SmallTable));
     }
 
@@ -87,11 +91,12 @@ pub(crate) fn find(
     let lists = Lists::new(points.len(), request.first_list_len());
     let mut descent = Descent { job, request, points: &points, codes, lists };
     if let Some(recall) = descent.reach_target()? {
-        let found = Ranking::new(job, &points, request).all_listed(&descent.codes, &descent.lists)?;
-        Ok(WithRecall::approximate(found, recall))
+        let output = Ranking::new(job, &points, request).all_listed(&descent.codes, &descent.lists)?;
+        drop(descent);
+        Ok(WithRecall::approximate(output.by_row(), recall))
     } else {
         drop(descent);
-        Ok(WithRecall::exact(Ranking::new(job, &points, request).all_exact()?, ExactReason::NoGain))
+        Ok(WithRecall::exact(Ranking::new(job, &points, request).all_exact()?.by_row(), ExactReason::NoGain))
     }
 }
 
@@ -114,7 +119,7 @@ struct Descent<'a> {
 }
 
 impl Descent<'_> {
-    /// The recall that was reached, or `None` once that has taken as long as the exact answer would.
+    /// The recall that was reached, or `None` if the longest lists stall, or the exact answer would have been as fast.
     fn reach_target(&mut self) -> Result<Option<f64>, KernelError> {
         let len = self.points.len();
         self.join_leaves(0)?;
@@ -136,6 +141,9 @@ impl Descent<'_> {
             if step > 0 && step % STEPS_PER_CYCLE == 0 {
                 let missing = 1.0 - recall.mean;
                 if missing > STALLED * missing_before {
+                    if self.lists.len == MAX_LIST_LEN {
+                        return Ok(None);
+                    }
                     self.grow_lists()?;
                     self.join_leaves(step)?;
                 }
@@ -147,11 +155,10 @@ impl Descent<'_> {
     }
 
     fn join_leaves(&mut self, step: usize) -> Result<(), KernelError> {
-        let join = Join::new(self.job, self.points, &self.codes, &mut self.lists);
-        // Lists compare the distances of different groups, so even a tight leaf is joined with the common codes.
+        let join = Join::new(self.job, self.points, &self.codes, &mut self.lists, self.request.k);
         let visit = &|region: Region<'_>, leaves: &[&[u32]]| {
             let leaves = Vec::from_iter(leaves.iter().map(|leaf| region.ids(leaf)));
-            join.run(&Vec::from_iter(leaves.iter().map(|members| Group { members, new: members.len() })))
+            join.run(&Vec::from_iter(leaves.iter().map(|members| Group::all_new(members))))
         };
         let partition = Partition { job: self.job, points: self.points, shape: PARTITION, visit };
         partition.run(&self.codes, self.job.seed().part(step), PARTITION_PROGRESS)
@@ -159,7 +166,7 @@ impl Descent<'_> {
 
     fn join_neighborhoods(&mut self, step: usize) -> Result<(), KernelError> {
         let neighborhoods = Neighborhoods::new(self.job, &mut self.lists, step)?;
-        let join = Join::new(self.job, self.points, &self.codes, &mut self.lists);
+        let join = Join::new(self.job, self.points, &self.codes, &mut self.lists, self.request.k);
         let stage = self.job.stage(STEP_PROGRESS, neighborhoods.len());
         neighborhoods.try_for_each(|groups| {
             stage.advance(groups.len());
@@ -169,10 +176,8 @@ impl Descent<'_> {
 
     fn grow_lists(&mut self) -> Result<(), KernelError> {
         let len = (self.lists.len * 3 / 2).next_multiple_of(PANEL).min(MAX_LIST_LEN);
-        if len > self.lists.len {
-            self.request.reserve(self.job, len)?;
-            self.lists = self.lists.with_len(len);
-        }
+        self.request.reserve(self.job, len)?;
+        self.lists = self.lists.with_len(len);
         Ok(())
     }
 }

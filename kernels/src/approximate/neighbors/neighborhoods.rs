@@ -7,9 +7,10 @@ use bytemuck::cast_slice_mut;
 use rayon::prelude::*;
 
 use super::lists::{Block, Lists, OWNER_JOINED, PARTNER_JOINED, Tag, id_of, tag_of};
-use super::matrix::Group;
+use super::offers::Group;
 use crate::approximate::groups::Groups;
 use crate::approximate::job::Job;
+use crate::approximate::panels::Line;
 use crate::coding::PANEL;
 use crate::platform::prefetch::prefetch;
 use crate::simd::{LaneSimd, with_integers};
@@ -18,7 +19,7 @@ use crate::types::KernelError;
 /// A power of two.
 pub(super) const STEPS_PER_CYCLE: usize = 4;
 /// The most points that a hub takes beside its own list. In many dimensions, a few points are in thousands of lists.
-const MAX_REVERSE: usize = 192;
+const MAX_REVERSE: usize = 480;
 /// About the most blocks of points. Each sends links to each.
 const MAX_BLOCKS: usize = 256;
 const MIN_BLOCK_POINTS: usize = 2_048;
@@ -177,10 +178,10 @@ impl Step {
             }
 
             let owners = owners.members(position / STEPS_PER_CYCLE);
-            for owners in owners[..owners.len().min(MAX_REVERSE)].chunks(S::LANES) {
+            for owners in owners[..owners.len().min(MAX_REVERSE)].chunks(PANEL) {
                 let mut padded = [0; PANEL];
                 padded[..owners.len()].copy_from_slice(owners);
-                let lacking = list.lacks(simd, simd.load(&padded, 0));
+                let lacking = list.lacks(simd, &Line(padded));
                 for (lane, &tag) in owners.iter().enumerate() {
                     members.add_if(lacking >> lane & 1 == 1, id_of(tag), tag & OWNER_JOINED == 0);
                 }

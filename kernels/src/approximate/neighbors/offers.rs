@@ -1,125 +1,172 @@
-//! The members of a group that may enter one list. They are filtered in vectors, without a branch for each.
+//! What a group offers to each of its members.
+//!
+//! Few members of a group are near enough for a list. So a member has only a few *slots*, to which the others are dealt
+//! in turn, and each slot keeps its nearest. That takes one comparison for sixteen pairs, and no branch. A near point
+//! that loses its slot to a nearer one gets another chance in the next group that has both.
 
-use super::lists::{List, Tag};
-use crate::approximate::panels::{Distance, INFINITE, Line};
+use bytemuck::cast_slice_mut;
+
+use super::lists::{Tag, tag_of};
+use crate::approximate::codes::Codes;
+use crate::approximate::panels::{INFINITE, Lanes, Line, Panels, Tile, first_lines};
 use crate::coding::PANEL;
 use crate::simd::LaneSimd;
 
+/// Different points that are compared with each other.
+#[derive(Clone, Copy)]
+pub(super) struct Group<'a> {
+    pub(super) members: &'a [u32],
+    /// So many of the first members are new. The others have met before.
+    pub(super) new: usize,
+}
+
+impl<'a> Group<'a> {
+    pub(super) const fn all_new(members: &'a [u32]) -> Self {
+        Self { members, new: members.len() }
+    }
+
+    pub(super) const fn panels(self) -> usize {
+        self.members.len().div_ceil(PANEL)
+    }
+
+    const fn new_panels(self) -> usize {
+        self.new.div_ceil(PANEL)
+    }
+
+    /// The tiles that are multiplied: each new panel with itself and the later ones.
+    pub(super) const fn tiles(self) -> usize {
+        let new = self.new_panels();
+        new * (new + 1) / 2 + new * (self.panels() - new)
+    }
+}
+
+/// Sixteen offers to one member. An empty slot is infinitely far.
+#[derive(Clone, Copy)]
+pub(super) struct Slots {
+    pub(super) tags: Line,
+    pub(super) distances: Line,
+}
+
+impl Slots {
+    const EMPTY: Self = Self { tags: Line([0; PANEL]), distances: Line([INFINITE; PANEL]) };
+
+    /// Lets one vector of the slots take the points that are nearer than those it has.
+    #[inline(always)]
+    fn keep_nearer<S: LaneSimd>(&mut self, simd: S, v: usize, tags: S::Words, distances: S::Words) {
+        let held_tags = simd.load(&self.tags.0, v);
+        let held = simd.load(&self.distances.0, v);
+        let is_nearer = simd.greater(held, distances);
+        simd.store(&mut self.tags.0, v, simd.select(is_nearer, tags, held_tags));
+        simd.store(&mut self.distances.0, v, simd.min(held, distances));
+    }
+}
+
+/// The offers of one group after the other.
 #[derive(Default)]
 pub(super) struct Offers {
-    pub(super) len: usize,
-    /// Both have room for a vector after the last offer.
-    tags: Vec<Tag>,
-    distances: Vec<Distance>,
+    panels: Panels,
+    pub(super) lanes: Lanes,
+    tile: Tile,
+    tags: Vec<Line>,
+    /// The lines of slots that a member has.
+    width: usize,
+    /// By panel, then by line, then by member of the panel.
+    slots: Vec<[Slots; PANEL]>,
 }
 
 impl Offers {
-    pub(super) fn reserve(&mut self, members: usize) {
-        let len = self.tags.len().max(members + 2 * PANEL);
-        self.tags.resize(len, 0);
-        self.distances.resize(len, 0);
-    }
-
-    /// Replaces the offers by the members that are at most `limit` away.
+    /// Multiplies each pair once, and deals it to both members. They have these positions among the codes.
     #[inline(always)]
-    pub(super) fn collect<S: LaneSimd>(
+    pub(super) fn fill<S: LaneSimd>(
         &mut self,
         simd: S,
-        tags: &[Line],
-        distances: &[Line],
-        limit: Distance,
+        group: Group<'_>,
+        codes: &Codes,
+        positions: &[u32],
+        width: usize,
     ) {
-        let beyond = simd.splat(limit + 1);
-        let mut kept = self.rewrite();
-        for (tags, distances) in tags.iter().zip(distances) {
-            for v in 0..S::LINE_VECTORS {
-                let distances = simd.load(&distances.0, v);
-                kept.append(simd, simd.load(&tags.0, v), distances, simd.greater_bits(beyond, distances));
+        self.reset(group, width);
+        self.panels.load(simd, codes, positions);
+
+        let line_of = |panel: usize| (panel as u32 % width as u32) as usize;
+        for first in 0..group.new_panels() {
+            self.lanes.load(simd, self.panels.panel(first));
+            for second in first..group.panels() {
+                self.lanes.distances(simd, self.panels.panel(second), &mut self.tile);
+                if first == second {
+                    for (member, distances) in self.tile.iter_mut().enumerate() {
+                        distances.0[member] = INFINITE;
+                    }
+                } else {
+                    deal_columns(
+                        simd,
+                        &self.tile,
+                        self.tags[second],
+                        &mut self.slots[first * width + line_of(second)],
+                    );
+                }
+                deal_rows(
+                    simd,
+                    &self.tile,
+                    self.tags[first],
+                    &mut self.slots[second * width + line_of(first)],
+                );
             }
         }
-        self.len = kept.len;
     }
 
-    /// Keeps the nearest `count` offers, those up to the distance `least`, and few others. For a list that is still
-    /// poor, a bisection is cheaper than inserting offers that later ones push out.
     #[inline(always)]
-    pub(super) fn keep_nearest<S: LaneSimd>(&mut self, simd: S, count: usize, least: Distance) {
-        simd.store(&mut self.distances[self.len..], 0, simd.splat(INFINITE));
-        let distances = &self.distances[..self.len.next_multiple_of(S::LANES)];
-
-        // At least `count` offers are below `high`.
-        let mut low = least;
-        let mut high = INFINITE;
-        let mut below_high = self.len;
-        while below_high > count + count / 4 && high - low > 1 {
-            // Few distances are over 2¹⁰ times the least, so the first guess is in the middle of that range.
-            let middle = low + ((high - low) / 2).min(5 << (f32::MANTISSA_DIGITS - 1));
-            let mut below = 0;
-            for distances in distances.chunks_exact(S::LANES) {
-                below += simd.greater_bits(simd.splat(middle), simd.load(distances, 0)).count_ones() as usize;
-            }
-            let is_enough = below >= count;
-            low = std::hint::select_unpredictable(is_enough, low, middle);
-            high = std::hint::select_unpredictable(is_enough, middle, high);
-            below_high = std::hint::select_unpredictable(is_enough, below, below_high);
+    fn reset(&mut self, group: Group<'_>, width: usize) {
+        let tags = cast_slice_mut::<_, Tag>(first_lines(&mut self.tags, group.panels()));
+        for (tag, &id) in tags.iter_mut().zip(group.members) {
+            *tag = tag_of(id);
         }
 
-        self.retain(
-            simd,
-            #[inline(always)]
-            |_, distances| simd.greater_bits(simd.splat(high), distances),
-        );
-    }
-
-    /// Most offers are in the list already.
-    #[inline(always)]
-    pub(super) fn remove_listed<S: LaneSimd>(&mut self, simd: S, list: &List<'_>) {
-        self.retain(
-            simd,
-            #[inline(always)]
-            |tags, _| list.lacks(simd, tags),
-        );
-    }
-
-    #[inline(always)]
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Tag, &Distance)> {
-        self.tags[..self.len].iter().zip(&self.distances)
-    }
-
-    /// Keeps the offers for whose tags and distances `test` sets a bit.
-    #[inline(always)]
-    fn retain<S: LaneSimd>(&mut self, simd: S, test: impl Fn(S::Words, S::Words) -> u32) {
-        let len = self.len;
-        let mut kept = self.rewrite();
-        for vector in 0..len.div_ceil(S::LANES) {
-            let tags = simd.load(kept.tags, vector);
-            let distances = simd.load(kept.distances, vector);
-            let used_lanes = (1 << (len - vector * S::LANES).min(S::LANES)) - 1;
-            kept.append(simd, tags, distances, test(tags, distances) & used_lanes);
+        let len = group.panels() * width;
+        if self.slots.len() < len {
+            self.slots.resize(len, [Slots::EMPTY; PANEL]);
         }
-        self.len = kept.len;
+        for slots in self.slots[..len].as_flattened_mut() {
+            slots.distances = Slots::EMPTY.distances;
+        }
+        self.width = width;
+    }
+
+    /// The step of a member's codes.
+    #[inline(always)]
+    pub(super) fn step(&self, member: usize) -> f32 {
+        self.panels.step(member)
     }
 
     #[inline(always)]
-    fn rewrite(&mut self) -> Writer<'_> {
-        Writer { distances: &mut self.distances[..self.tags.len()], tags: &mut self.tags, len: 0 }
+    pub(super) fn of_member(&mut self, member: usize) -> impl Iterator<Item = &mut Slots> {
+        let lines = &mut self.slots[member / PANEL * self.width..][..self.width];
+        lines.iter_mut().map(move |slots| &mut slots[member % PANEL])
     }
 }
 
-/// Writes offers from the front. Unlike those of [`Offers`], its fields stay in registers.
-struct Writer<'a> {
-    tags: &'a mut [Tag],
-    distances: &'a mut [Distance],
-    len: usize,
+/// Gives each member of a panel its row of the tile.
+#[inline(always)]
+fn deal_rows<S: LaneSimd>(simd: S, tile: &Tile, tags: Line, members: &mut [Slots; PANEL]) {
+    for (slots, distances) in members.iter_mut().zip(tile) {
+        for v in 0..S::LINE_VECTORS {
+            slots.keep_nearer(simd, v, simd.load(&tags.0, v), simd.load(&distances.0, v));
+        }
+    }
 }
 
-impl Writer<'_> {
-    /// Appends the lanes whose bits are set.
-    #[inline(always)]
-    fn append<S: LaneSimd>(&mut self, simd: S, tags: S::Words, distances: S::Words, bits: u32) {
-        let places = self.len..self.len + S::LANES;
-        simd.store(&mut self.tags[places.clone()], 0, simd.compress(tags, bits));
-        simd.store(&mut self.distances[places], 0, simd.compress(distances, bits));
-        self.len += bits.count_ones() as usize;
+/// Gives each member of a panel its column of the tile.
+#[inline(always)]
+fn deal_columns<S: LaneSimd>(simd: S, tile: &Tile, tags: Line, members: &mut [Slots; PANEL]) {
+    for (quad, members) in members.as_chunks_mut::<4>().0.iter_mut().enumerate() {
+        for v in 0..S::LINE_VECTORS {
+            let columns = simd.transpose(
+                #[inline(always)]
+                |lane| tile[v * S::LANES + lane].0.as_chunks().0[quad],
+            );
+            for (slots, &column) in members.iter_mut().zip(&columns) {
+                slots.keep_nearer(simd, v, simd.load(&tags.0, v), column);
+            }
+        }
     }
 }

@@ -1,14 +1,13 @@
 //! The neighbours of points with their exact scores, in their exact order: from the lists, or by an exact search.
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError};
 
 use bytemuck::cast;
 use rayon::prelude::*;
 
 use super::Request;
-use super::copies::Copies;
 use super::lists::{EMPTY, Lists, id_of};
+use super::output::Output;
 use crate::approximate::codes::Codes;
 use crate::approximate::job::Job;
 use crate::approximate::points::Points;
@@ -19,11 +18,11 @@ use crate::types::{KernelError, Metric, Neighbor, SearchSpec};
 const TASK_POINTS: usize = 256;
 /// Points of one exact search.
 const SEARCHED_POINTS: usize = 8_192;
-/// Two standard errors of a coded squared distance, in steps times the distance.
-const MARGIN: f32 = 1.7;
+/// About one and a half standard errors of a coded squared distance, in steps times the distance.
+const MARGIN: f32 = 1.2;
 
 /// For some points, the first rows of their neighbours.
-type Nearest = Vec<Vec<Neighbor>>;
+pub(super) type Nearest = Vec<Vec<Neighbor>>;
 
 pub(super) struct Ranking<'a> {
     job: &'a Job<'a>,
@@ -39,46 +38,32 @@ impl<'a> Ranking<'a> {
         Self { job, points, request, squares: (0..squared_rows).map(|_| AtomicU64::new(0)).collect() }
     }
 
-    /// The neighbours of all rows, from the lists.
-    pub(super) fn all_listed(&self, codes: &Codes, lists: &Lists) -> Result<Nearest, KernelError> {
-        self.all(TASK_POINTS, &|ids| Ok(self.listed(codes, lists, ids)))
-    }
-
-    /// The true neighbours of all rows.
-    pub(super) fn all_exact(&self) -> Result<Nearest, KernelError> {
-        self.all(SEARCHED_POINTS, &|ids| self.exact(ids, &[]))
-    }
-
-    fn all(
-        &self,
-        task_points: usize,
-        find: &(impl Fn(&[u32]) -> Result<Nearest, KernelError> + Sync),
-    ) -> Result<Nearest, KernelError> {
-        let stage = self.job.stage(1.0, self.points.len());
-        let copies = Copies::new(self.job, self.points, self.request);
-        let by_row = Mutex::new(vec![Vec::new(); self.request.rows.rows()]);
-        let store = |mut answers: Vec<(u32, Vec<Neighbor>)>| {
-            for (_, nearest) in &mut answers {
-                self.request.metric.clamp_scores(nearest.iter_mut().map(|near| &mut near.score));
-            }
-            let mut by_row = by_row.lock().unwrap_or_else(PoisonError::into_inner);
-            for (row, nearest) in answers {
-                by_row[row as usize] = nearest;
-            }
+    /// [`listed`](Self::listed) for all points. The rare one that has met fewer than `k` others is searched exactly.
+    pub(super) fn all_listed(&self, codes: &Codes, lists: &Lists) -> Result<Output<'a>, KernelError> {
+        let is_short = |&id: &u32| {
+            let [_, distances] = lists.list(id);
+            distances[self.request.k - 1] == EMPTY
         };
+        let short: Vec<u32> = self.points.ids().into_par_iter().filter(is_short).collect();
+        let mut searched = Vec::new();
+        for ids in short.chunks(SEARCHED_POINTS) {
+            searched.extend(self.exact(ids, &[])?);
+        }
 
-        self.points.ids().par_chunks(task_points).with_max_len(4).try_for_each(|ids| {
-            self.job.check_cancellation()?;
-            let mut answers = Vec::with_capacity(ids.len());
-            for (&id, nearest) in ids.iter().zip(find(ids)?) {
-                copies.expand(self.points.row(id), &nearest, &mut answers);
+        Output::new(self.job, self.points, self.request, TASK_POINTS, &|ids| {
+            let mut found = self.listed(codes, lists, ids);
+            for (id, nearest) in ids.iter().zip(&mut found) {
+                if let Ok(position) = short.binary_search(id) {
+                    nearest.clone_from(&searched[position]);
+                }
             }
-            store(answers);
-            stage.advance(ids.len());
-            Ok::<(), KernelError>(())
-        })?;
-        store(copies.of_zero_rows());
-        Ok(by_row.into_inner().unwrap_or_else(PoisonError::into_inner))
+            Ok(found)
+        })
+    }
+
+    /// [`exact`](Self::exact) for all points.
+    pub(super) fn all_exact(&self) -> Result<Output<'a>, KernelError> {
+        Output::new(self.job, self.points, self.request, SEARCHED_POINTS, &|ids| self.exact(ids, &[]))
     }
 
     /// The nearest of each point's listed partners. Only those are scored whose codes give them a chance.
@@ -91,7 +76,7 @@ impl<'a> Ranking<'a> {
             let step = codes.terms(id).step;
             let limit = (EMPTY - 1).min(cast(last + MARGIN * step * (last.sqrt() + step)));
 
-            let candidates = &tags[..distances.partition_point(|&distance| distance <= limit)];
+            let candidates = &tags[..distances.iter().filter(|&&distance| distance <= limit).count()];
             chosen.push(self.points.row(id), candidates.iter().map(|&tag| self.points.row(id_of(tag))));
         }
         chosen.rank(self.job.level, rows, rows, SearchSpec::new(metric, Some(k), threshold), &self.squares)

@@ -2,6 +2,7 @@
 
 use rayon::prelude::*;
 
+use super::Request;
 use super::lists::Lists;
 use super::ranking::Ranking;
 use crate::approximate::codes::Codes;
@@ -11,8 +12,9 @@ use crate::types::{KernelError, Metric, Neighbor};
 pub(super) const SAMPLE_POINTS: usize = 1_024;
 /// Points that one task ranks.
 const TASK_POINTS: usize = 128;
-/// Far more than the rounding of a cosine, or the relative one of a distance.
-const SCORE_MARGIN: f64 = 1e-9;
+/// Cosines that differ by less count as equal, and so do distances that differ by less than this share. It covers the
+/// rounding of scores, and copies that differ only in the last digits of f32.
+const TOLERANCE: f64 = 1e-11;
 
 /// The share of a point's true neighbours that its list has. A point as near as the last of them counts as one.
 pub(super) struct Recall {
@@ -39,14 +41,8 @@ impl<'a> Sample<'a> {
         let mut sample = Self { ranking, ids, truth: Vec::new() };
 
         // What the lists have already spares the search most of its candidates.
-        let limit = |nearest: &Vec<Neighbor>| {
-            let last = nearest.get(ranking.request.k - 1)?.score;
-            Some(if ranking.request.metric == Metric::L2 {
-                last * (1.0 + SCORE_MARGIN)
-            } else {
-                last - SCORE_MARGIN
-            })
-        };
+        let Request { metric, k, .. } = ranking.request;
+        let limit = |nearest: &Vec<Neighbor>| nearest.get(k - 1).map(|last| just_beyond(metric, last.score));
         let limits = Vec::from_iter(sample.listed(codes, lists).iter().map(limit));
         sample.truth = ranking.exact(&sample.ids, &limits)?;
         Ok(sample)
@@ -55,8 +51,8 @@ impl<'a> Sample<'a> {
     pub(super) fn measure(&self, codes: &Codes, lists: &Lists) -> Recall {
         let metric = self.ranking.request.metric;
         let share = |(found, truth): (&Vec<Neighbor>, &Vec<Neighbor>)| {
-            let last = truth.last()?;
-            let hits = found.iter().filter(|near| !metric.is_nearer(last.score, near.score)).count();
+            let last = just_beyond(metric, truth.last()?.score);
+            let hits = found.iter().filter(|near| !metric.is_nearer(last, near.score)).count();
             Some(hits as f64 / truth.len() as f64)
         };
         let shares = Vec::from_iter(self.listed(codes, lists).iter().zip(&self.truth).filter_map(share));
@@ -70,4 +66,8 @@ impl<'a> Sample<'a> {
     fn listed(&self, codes: &Codes, lists: &Lists) -> Vec<Vec<Neighbor>> {
         self.ids.par_chunks(TASK_POINTS).flat_map_iter(|ids| self.ranking.listed(codes, lists, ids)).collect()
     }
+}
+
+fn just_beyond(metric: Metric, score: f64) -> f64 {
+    if metric == Metric::L2 { score * (1.0 + TOLERANCE) } else { score - TOLERANCE }
 }

@@ -12,10 +12,14 @@ use crate::types::{KernelError, ScoredPair, SearchSpec, Threshold};
 
 /// Left rows that share a lock.
 const SHARD_ROWS: usize = 64;
-/// The most bytes of a candidate: its key and its pair in growing lists, and the pair under both its rows.
-const CANDIDATE_BYTES: usize = 72;
-/// Memory is reserved for this many candidates at a time.
-const RESERVED_AT_ONCE: usize = 1 << 18;
+/// The most bytes of a candidate, in two growing lists.
+const CANDIDATE_BYTES: usize = 24;
+/// The further bytes of one that is a pair: in a growing list, and in the output.
+const PAIR_BYTES: usize = 48;
+/// Bytes that are reserved at a time.
+const RESERVED_AT_ONCE: usize = 8 << 20;
+/// Scoring a candidate costs about as much as this many comparisons of codes.
+const SCORING_WORK: usize = 100;
 /// The output numbers each pair twice, in 32 bits.
 const MAX_CANDIDATES: usize = i32::MAX as usize;
 /// Candidates that are scored between two checks for cancellation.
@@ -27,8 +31,8 @@ pub(super) struct Candidates<'a> {
     pub(super) threshold: Threshold,
     shards: Vec<Mutex<Shard>>,
     len: AtomicUsize,
-    /// The memory of the call without its candidates.
-    fixed_bytes: usize,
+    /// The memory of the whole call.
+    bytes: AtomicUsize,
 }
 
 /// The candidates of some left rows.
@@ -50,7 +54,14 @@ impl<'a> Candidates<'a> {
             Mutex::new(Shard { seen: [const { Vec::new() }; _], undecided: Vec::new(), pairs: Vec::new() })
         };
         let shards = (0..points.left.rows.rows().div_ceil(SHARD_ROWS)).map(shard).collect();
-        Self { job, points, threshold, shards, len: AtomicUsize::new(0), fixed_bytes }
+        Self {
+            job,
+            points,
+            threshold,
+            shards,
+            len: AtomicUsize::new(0),
+            bytes: AtomicUsize::new(fixed_bytes),
+        }
     }
 
     /// Adds the pairs of a row with these ascending ones.
@@ -61,8 +72,7 @@ impl<'a> Candidates<'a> {
             return Ok(());
         }
 
-        let before = self.len.fetch_add(added, Relaxed);
-        let got = before + added;
+        let got = self.len.fetch_add(added, Relaxed) + added;
         if got > MAX_CANDIDATES {
             return Err(KernelError::TooLarge {
                 what: "pairs of a call with a recall",
@@ -70,10 +80,7 @@ impl<'a> Candidates<'a> {
                 limit: MAX_CANDIDATES,
             });
         }
-        if got / RESERVED_AT_ONCE > before / RESERVED_AT_ONCE {
-            self.job.reserve("the pairs that were found", self.fixed_bytes + CANDIDATE_BYTES * got)?;
-        }
-        Ok(())
+        reserve(self.job, &self.bytes, CANDIDATE_BYTES * added)
     }
 
     /// Decides the new candidates, and returns the pairs among them.
@@ -81,8 +88,12 @@ impl<'a> Candidates<'a> {
         let Self { job, points, threshold, .. } = *self;
         let shards =
             self.shards.par_iter_mut().map(|shard| shard.get_mut().unwrap_or_else(PoisonError::into_inner));
-        let new: Vec<_> =
-            shards.map(|shard| shard.decide(job, points, threshold)).collect::<Result<_, _>>()?;
+        let new = shards.map(|shard| {
+            let pairs = shard.decide(job, points, threshold)?;
+            reserve(job, &self.bytes, PAIR_BYTES * pairs.len())?;
+            Ok(pairs)
+        });
+        let new: Vec<_> = new.collect::<Result<_, KernelError>>()?;
         Ok(new.into_iter().flatten())
     }
 
@@ -99,6 +110,16 @@ impl<'a> Candidates<'a> {
             self.shards.into_iter().map(|shard| shard.into_inner().unwrap_or_else(PoisonError::into_inner));
         Ok(shards.map(|shard| shard.pairs).collect())
     }
+}
+
+/// Adds to the bytes that a call holds.
+fn reserve(job: &Job<'_>, held: &AtomicUsize, bytes: usize) -> Result<(), KernelError> {
+    let before = held.fetch_add(bytes, Relaxed);
+    let total = before + bytes;
+    if total / RESERVED_AT_ONCE > before / RESERVED_AT_ONCE {
+        job.reserve("the pairs that were found", total)?;
+    }
+    Ok(())
 }
 
 impl Shard {
@@ -130,6 +151,7 @@ impl Shard {
         threshold: Threshold,
     ) -> Result<&[ScoredPair], KernelError> {
         let before = self.pairs.len();
+        let candidates = self.undecided.len();
         for undecided in std::mem::take(&mut self.undecided).chunks(SCORED_AT_ONCE) {
             job.check_cancellation()?;
             let by_left = undecided.chunk_by(|a, b| a[0] == b[0]);
@@ -150,6 +172,10 @@ impl Shard {
                 }));
             }
         }
-        Ok(&self.pairs[before..])
+
+        let new = &self.pairs[before..];
+        // The exact join would score the true pairs too, but it has finer codes to rule out the others.
+        job.count_work((candidates - new.len()) * SCORING_WORK);
+        Ok(new)
     }
 }

@@ -8,15 +8,24 @@ use crate::approximate::points::Points;
 use crate::types::{KernelError, ScoredPair, SearchSpec, Threshold};
 
 const SAMPLE_POINTS: usize = 256;
-/// If more than one pair in so many is within the threshold, scoring them costs more than the exact join's filter.
-const MIN_PAIRS_PER_PARTNER: usize = 100;
-/// That rule spares points with no more partners than this.
-const FEW_PARTNERS: usize = 256;
+/// The sample counts no more partners of a point, which bounds its time and memory.
+const MAX_COUNTED_PARTNERS: usize = 2_048;
+/// With more partners than this for each point, scoring takes long in any case, and the exact join need not hold them.
+const MANY_PARTNERS: usize = 512;
 /// The pairs that are left get ever harder to find, so gains fall more slowly than they did, by about this factor.
 const SLOWDOWN: f64 = 1.2;
 /// The limits of the assumed ratio of a gain to the one before.
 const MIN_RATIO: f64 = 0.5;
 const MAX_RATIO: f64 = 0.95;
+/// The ratio of two gains of fewer rows than this is mostly chance, and is drawn toward the lower limit.
+const SMOOTHING: f64 = 8.0;
+
+/// What a partition has added.
+struct Gain {
+    /// For each row that has partners, the share of them that is new.
+    sum: f64,
+    rows: f64,
+}
 
 /// The partners of a row that have been found.
 #[derive(Clone, Copy, Default)]
@@ -54,12 +63,10 @@ impl<'a> Estimate<'a> {
         let ids = job.seed().part(usize::MAX).sample(points.left_len, SAMPLE_POINTS);
         let rows = Vec::from_iter(ids.map(|id| points.row(id as u32) as usize));
 
-        // The cap bounds the memory of a loose threshold.
-        let many = (right.rows() / MIN_PAIRS_PER_PARTNER).max(FEW_PARTNERS);
         let only = points.right_mask();
         let spec = SearchSpec {
             only: only.as_ref(),
-            ..SearchSpec::new(points.metric, Some(4 * many), Some(threshold))
+            ..SearchSpec::new(points.metric, Some(MAX_COUNTED_PARTNERS), Some(threshold))
         };
         let truth = job.search_exactly(right, left, rows.iter().copied(), spec)?;
 
@@ -69,12 +76,13 @@ impl<'a> Estimate<'a> {
             .zip(truth)
             .map(|(&row, within)| Known { row, partners: within.len().saturating_sub(own) });
         let sample = Vec::from_iter(known.filter(|known| known.partners > 0));
-        if sample.iter().map(|known| known.partners).sum::<usize>() > many * rows.len() {
+        let counted: usize = sample.iter().map(|known| known.partners).sum();
+        if counted * points.left_len / rows.len() > MANY_PARTNERS * points.len() {
             return Ok(None);
         }
 
         let partners = vec![Partners::default(); first_right(points) + right.rows()];
-        Ok(Some(Self { points, sample, partners, last_gain: f64::MIN_POSITIVE, imagined_gain: 1.0 }))
+        Ok(Some(Self { points, sample, partners, last_gain: 0.0, imagined_gain: 1.0 }))
     }
 
     /// The recall after a partition that has added these pairs.
@@ -84,15 +92,15 @@ impl<'a> Estimate<'a> {
             self.partners[first_right(self.points) + pair.right as usize].new += 1;
         }
 
-        let gain = self.take_gain();
-        let ratio = (SLOWDOWN * gain / self.last_gain).clamp(MIN_RATIO, MAX_RATIO);
-        self.last_gain = gain;
-        let later_gains = gain * ratio / (1.0 - ratio);
+        let Gain { sum, rows } = self.take_gain();
+        let ratio = (SLOWDOWN * sum + MIN_RATIO * SMOOTHING) / (self.last_gain + SMOOTHING);
+        let ratio = ratio.clamp(MIN_RATIO, MAX_RATIO);
+        self.last_gain = sum;
+        let later_gains = sum / rows * ratio / (1.0 - ratio);
         1.0 - later_gains.max(self.missed_in_sample())
     }
 
-    /// The mean share of a row's partners that is new.
-    fn take_gain(&mut self) -> f64 {
+    fn take_gain(&mut self) -> Gain {
         self.imagined_gain /= 2.0;
         let mut rows = 2.0;
         let mut sum = rows * self.imagined_gain;
@@ -104,7 +112,7 @@ impl<'a> Estimate<'a> {
                 sum += f64::from(new) / f64::from(partners.all);
             }
         }
-        sum / rows
+        Gain { sum, rows }
     }
 
     fn missed_in_sample(&self) -> f64 {

@@ -63,7 +63,7 @@ impl LeafJoin<'_> {
             |left_panel: usize| left_panel.max(first_right / PANEL)..leaf.len().div_ceil(PANEL);
         let tiles: usize = (0..left_len.div_ceil(PANEL)).map(|panel| right_panels(panel).len()).sum();
         self.job.count_work(tiles * PANEL * PANEL);
-        let mut upcoming = upcoming.chunks(upcoming.len() / tiles + 1);
+        region.codes.enqueue(upcoming, &mut lanes.upcoming);
 
         for left_panel in 0..left_len.div_ceil(PANEL) {
             self.job.check_cancellation()?;
@@ -75,7 +75,6 @@ impl LeafJoin<'_> {
 
             let first_left = left_panel * PANEL;
             for right_panel in right_panels(left_panel) {
-                region.codes.prefetch(upcoming.next().unwrap_or_default());
                 lanes.distances(simd, panels.panel(right_panel), tile);
                 if lanes_below(simd, tile, &beyond) == 0 {
                     continue;

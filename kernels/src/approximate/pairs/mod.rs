@@ -20,7 +20,7 @@ use super::points::Points;
 use crate::search::Context;
 use crate::types::{DensePairs, ExactReason, KernelError, Metric, RecallTarget, Threshold};
 
-const FIRST_PARTITION: Shape = Shape { first_cells: 0.25, overlap: [2, 2], leaf: 96 };
+const FIRST_PARTITION: Shape = Shape { first_cells: 0.25, overlap: [2, 2], leaf: 112, later_rounds: 0 };
 /// After this many partitions, each has leaves half as large again. A crowd of close points needs leaves of its size.
 const EQUAL_PARTITIONS: usize = 3;
 /// The share of the remaining progress that a partition takes.

@@ -1,0 +1,108 @@
+//! Collects the rankings of all points, and gives each row that of its point.
+//!
+//! Points are ranked in the order of their ids, which keeps their candidates in the cache. The result is allocated in
+//! the order of the rows, in which it will be read and freed.
+
+use bytemuck::{Pod, Zeroable};
+use rayon::prelude::*;
+
+use super::Request;
+use super::copies::Copies;
+use super::ranking::Nearest;
+use crate::approximate::job::Job;
+use crate::approximate::points::Points;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::prefetch::prefetch_all;
+use crate::types::{KernelError, Neighbor};
+
+/// The share of the remaining progress that the ranking takes.
+const PROGRESS: f64 = 0.9;
+/// Prefetch distance, in rows.
+const AHEAD: usize = 8;
+
+/// A neighbour, or with [`Place::EMPTY`] the end of a short ranking.
+#[derive(Clone, Copy, Pod, Zeroable)]
+#[repr(C, packed(4))]
+struct Place {
+    row: u32,
+    score: f64,
+}
+
+impl Place {
+    const EMPTY: Self = Self { row: u32::MAX, score: 0.0 };
+}
+
+/// For each point, and last for the rows of zeros, the `k + 1` nearest rows. Its own may be among them.
+pub(super) struct Output<'a> {
+    job: &'a Job<'a>,
+    points: &'a Points<'a>,
+    request: Request<'a>,
+    places: AlignedBuf<Place>,
+}
+
+impl<'a> Output<'a> {
+    pub(super) const fn row_bytes(k: usize) -> usize {
+        (k + 1) * size_of::<Place>()
+    }
+
+    /// Asks `find` for the nearest other points of so many points at a time.
+    pub(super) fn new(
+        job: &'a Job<'a>,
+        points: &'a Points<'a>,
+        request: Request<'a>,
+        task_points: usize,
+        find: &(dyn Fn(&[u32]) -> Result<Nearest, KernelError> + Sync),
+    ) -> Result<Self, KernelError> {
+        let stage = job.stage(PROGRESS, points.len());
+        let copies = Copies::new(job, points, request);
+        let len = request.k + 1;
+        let mut places = AlignedBuf::zeroed((points.len() + 1) * len);
+        let (of_points, of_zero_rows) = places.split_at_mut(points.len() * len);
+        write(&copies.of_zero_rows(), of_zero_rows);
+
+        let ids = points.ids();
+        let tasks = ids.par_chunks(task_points).zip(of_points.par_chunks_mut(task_points * len));
+        tasks.try_for_each(|(ids, places)| {
+            job.check_cancellation()?;
+            for ((&id, nearest), places) in ids.iter().zip(find(ids)?).zip(places.chunks_exact_mut(len)) {
+                write(&copies.expand(points.row(id), nearest), places);
+            }
+            stage.advance(ids.len());
+            Ok::<(), KernelError>(())
+        })?;
+        Ok(Self { job, points, request, places })
+    }
+
+    pub(super) fn by_row(&self) -> Nearest {
+        let Request { rows, metric, k, .. } = self.request;
+        let mut ids = vec![self.points.len() as u32; rows.rows()];
+        for id in 0..self.points.len() as u32 {
+            ids[self.points.row(id) as usize] = id;
+        }
+        let ranking = |row: usize| {
+            let id = ids[self.points.left.equal.first(row) as usize];
+            &self.places[id as usize * (k + 1)..][..=k]
+        };
+
+        let nearest_of = |row: usize| {
+            if self.job.is_cancelled() {
+                return Vec::new();
+            }
+            prefetch_all(ranking((row + AHEAD).min(ids.len() - 1)));
+            let others =
+                ranking(row).iter().filter(|place| ![row as u32, Place::EMPTY.row].contains(&place.row));
+            let mut nearest = Vec::with_capacity(k);
+            nearest.extend(others.take(k).map(|&Place { row, score }| Neighbor { row, score }));
+            metric.clamp_scores(nearest.iter_mut().map(|near| &mut near.score));
+            nearest
+        };
+        (0..ids.len()).into_par_iter().map(nearest_of).collect()
+    }
+}
+
+fn write(nearest: &[Neighbor], places: &mut [Place]) {
+    for (place, &Neighbor { row, score }) in places.iter_mut().zip(nearest) {
+        *place = Place { row, score };
+    }
+    places[nearest.len()..].fill(Place::EMPTY);
+}
