@@ -60,7 +60,7 @@ fn open(bytes: &[u8]) -> Result<Index, IndexError> {
 }
 
 /// A checksum over a whole file would not change, because its parts end in their own checksums.
-fn digest(bytes: &[u8]) -> u64 {
+pub fn digest(bytes: &[u8]) -> u64 {
     bytes
         .iter()
         .fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))

@@ -5,6 +5,7 @@
 mod adversarial;
 mod all_pairs;
 mod all_pairs_scores;
+mod approximate;
 mod check_regions;
 mod conflict_matrix;
 mod conflict_window;
