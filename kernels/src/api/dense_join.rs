@@ -19,8 +19,8 @@ impl Kernels {
     ///
     /// Agreement: exact, with the scores of [`search_within`](Self::search_within). Cost: O(pairs · dim) at worst. A
     /// tight threshold is several times faster, because a few principal directions then rule out most pairs.
-    /// Distances and cosines in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree), always on the
-    /// CPU. It holds at most about two bytes for each component and 200 for each row besides the result.
+    /// Distances and cosines in up to 16 columns may use a [k-d tree](Self::dense_join_uses_tree). It holds at most
+    /// about two bytes for each component and 200 for each row besides the result.
     ///
     /// ```
     /// use tensor_kernels::{DensePairs, DenseView, Kernels, Metric};
@@ -87,8 +87,11 @@ impl Kernels {
         run.transpose()
     }
 
-    /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance or cosine, in up to four
-    /// dimensions, and among enough rows to repay building it. The result is the same either way.
+    /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree on the CPU, whatever the threshold:
+    /// by distance or cosine, in up to four columns, and among enough rows to repay building it.
+    ///
+    /// In 5 to 16 columns this is false, but a join on the CPU still uses a tree if a trial with its threshold shows a
+    /// gain. A tree that does not fit in memory is never used. The result is the same either way.
     #[must_use]
     pub fn dense_join_uses_tree(&self, pairs: DensePairs<'_>, metric: Metric) -> bool {
         self.engine.dense_join_uses_tree(pairs, metric)

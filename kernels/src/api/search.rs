@@ -263,8 +263,8 @@ impl Kernels {
         })?
     }
 
-    /// The options of a search that is offered to an accelerator or a custom backend. A k-d tree beats both, but an
-    /// accelerator without a selector is always asked.
+    /// The options of a search that is offered to an accelerator or a custom backend. A k-d tree that skips nearly all
+    /// rows beats both, but an accelerator without a selector is always asked.
     fn delegated<'a>(&self, job: &SearchJob<'a>) -> Option<SearchOptions<'a>> {
         let SearchSpec { metric, goal, only, limits, method } = job.spec;
         let has_other = self.accelerated.is_some() || matches!(self.engine, Engine::Custom(_));
@@ -274,7 +274,9 @@ impl Kernels {
         let wanted = goal.to_wanted()?;
 
         let is_offered = match job.method() {
-            SearchMethod::Tree => self.accelerated.is_some() && self.selector().is_none(),
+            SearchMethod::Tree if job.has_unrivalled_tree() => {
+                self.accelerated.is_some() && self.selector().is_none()
+            }
             SearchMethod::Bands if job.source.preparation.is_some() => self.may_accelerate(),
             _ => limits.is_empty() || self.may_accelerate(),
         };

@@ -5,8 +5,7 @@ use std::ops::ControlFlow;
 use rayon::ThreadPool;
 
 use super::Engine;
-use crate::dense::join::{JoinJob, PairSink};
-use crate::dense::kd_tree;
+use crate::dense::join::{JoinJob, PairSink, always_suits_tree};
 use crate::dense::score_matrix::{Score, score_matrix};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::BackendKind;
@@ -32,11 +31,11 @@ impl Engine {
         cancellation.begin(pairs.count());
 
         let job = JoinJob { level: self.simd(), pool, pairs, metric, threshold, cancellation };
-        if self.dense_join_uses_tree(pairs, metric) { job.by_tree(sink) } else { Ok(job.by_scan(sink)) }
+        Ok(if self.kind() == BackendKind::Scalar { job.by_scan(sink) } else { job.by_fastest(sink) })
     }
 
     pub(crate) fn dense_join_uses_tree(&self, pairs: DensePairs<'_>, metric: Metric) -> bool {
-        self.kind() != BackendKind::Scalar && kd_tree::join::pays(pairs, metric)
+        self.kind() != BackendKind::Scalar && always_suits_tree(pairs, metric)
     }
 
     pub(crate) fn score_matrix<T: Score>(

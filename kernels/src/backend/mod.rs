@@ -33,7 +33,7 @@ pub(crate) use engine::Engine;
 /// [`Kernels`](crate::Kernels) documents each operation.
 ///
 /// Other operations, such as `dense_join`, `sparse_join`, `score_matrix`, `search_sparse` and `kmeans_fit`, run the
-/// built-in code of the backend's [`level`](Self::level). So do searches by k-d tree, and some by `search_slice` or in
+/// built-in code of the backend's [`level`](Self::level). So do some searches by k-d tree, by `search_slice` or in
 /// an `Index`. A method that calls [`ScalarBackend`] or [`SimdBackend`] on its own thread passes on cancellation and
 /// progress.
 pub trait Backend: Send + Sync + Debug {

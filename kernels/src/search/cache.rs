@@ -18,10 +18,10 @@ pub(crate) struct Cache {
     /// Whether searches add the packed rows and the k-d tree. Only a [`Preparation`](super::Preparation) adds bands.
     pub(crate) keeps: bool,
     packed: Mutex<Option<Arc<PackedRows>>>,
-    pub(super) tree: OnceLock<Tree>,
     pub(super) copies: OnceLock<Copies>,
-    /// By metric.
+    /// Both by metric.
     slots: [Slot; 3],
+    trees: [OnceLock<Box<Tree>>; 3],
 }
 
 #[derive(Debug, Default)]
@@ -48,6 +48,10 @@ impl Cache {
         &self.slots[metric as usize]
     }
 
+    pub(super) const fn tree(&self, metric: Metric) -> &OnceLock<Box<Tree>> {
+        &self.trees[metric as usize]
+    }
+
     pub(crate) fn prepared(&self, metric: Metric) -> Option<&Prepared> {
         self.slot(metric).prepared.get().map(Box::as_ref)
     }
@@ -65,8 +69,8 @@ impl Cache {
         let prepared =
             self.slots.iter().filter_map(|slot| slot.prepared.get()).map(|prepared| prepared.bytes());
         let packed = self.packed().as_ref().map_or(0, |packed| packed.bytes());
-        let tree = self.tree.get().map_or(0, Tree::bytes);
-        packed + tree + prepared.sum::<usize>()
+        let trees = self.trees.iter().filter_map(OnceLock::get).map(|tree| tree.bytes());
+        packed + trees.sum::<usize>() + prepared.sum::<usize>()
     }
 }
 

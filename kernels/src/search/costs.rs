@@ -15,6 +15,7 @@
 use super::plan::{Availability, Shape};
 use crate::coding::{PANEL, SEGMENT};
 use crate::dense::bands::{BAND, bands};
+use crate::dense::kd_tree::{self, Effort};
 use crate::dense::search::float::unbundled;
 use crate::dense::search::int8::{few_queries, symmetric_bytes};
 use crate::platform::cpu_level::CpuLevel;
@@ -29,8 +30,12 @@ pub(super) const SHORT_CALL_ON_ONE_THREAD: f64 = 5e6;
 pub(super) const LONG_CALL: f64 = 5e6;
 /// Fewer rows are neither packed by an index nor searched for copies: they fit in a cache, and are soon merged.
 pub(crate) const MIN_KEPT_ROWS: usize = 256;
+/// From this many rows on, a corpus that a tree can search is packed only once a scan needs that.
+pub(super) const MIN_LAZILY_PACKED_ROWS: usize = 1 << 16;
 /// The most components that one call prepares for itself from rows that are not packed, and so may not fit in memory.
 pub(super) const MAX_TEMPORARY_VALUES: usize = 1 << 30;
+/// A tree that compares a greater share of the rows may be slower than an accelerator's scan.
+pub(super) const MAX_UNRIVALLED_TREE_SHARE: f64 = 0.03;
 /// One multiply-add of a vector with the directions of the bands, or with the centroids of their √rows lists.
 const ROTATION_PRODUCT_NS: f64 = 0.02;
 
@@ -335,11 +340,26 @@ impl<'a> SearchModel<'a> {
     }
 
     fn tree(&self) -> f64 {
-        const QUERY_COLUMN_NS: f64 = 60.0;
-        const RESULT_COLUMN_NS: f64 = 18.0;
-        const MIN_COLUMNS: f64 = 2.0;
+        const QUERY_NS: f64 = 120.0;
+        const RESULT: RowCost = RowCost { fixed_ns: 25.0, column_ns: 6.0 };
+        /// A cosine is computed from the rows themselves.
+        const COSINE_RESULT_NS: f64 = 50.0;
+        /// A point that ties with the last result, as far as the tree can tell.
+        const TIED_POINT_NS: f64 = 150.0;
+        /// Fetching a value of a leaf, which the queries that read it share.
+        const FETCHED_VALUE_NS: f64 = 0.17;
 
-        self.queries * (QUERY_COLUMN_NS + RESULT_COLUMN_NS * self.wanted) * self.dim.max(MIN_COLUMNS)
+        let Self { shape, queries, dim, allowed, wanted, .. } = *self;
+        let typical = shape.expected_tree_effort();
+        let growth = (wanted / TYPICAL_K as f64).cbrt();
+        let compared = (typical.compared * growth).min(typical.compared.max(allowed));
+        let sharers = 1.0 + (queries - 1.0) * compared / allowed;
+        let fetching = compared * dim * FETCHED_VALUE_NS / sharers;
+        let comparing = Effort { compared, ..typical }.comparing_ns(shape.level, shape.dim);
+
+        let per_result = RESULT.at(dim) + if shape.metric == Metric::Cosine { COSINE_RESULT_NS } else { 0.0 };
+        let tied = (typical.ranked - TYPICAL_K as f64).max(0.0);
+        queries * (QUERY_NS + fetching + comparing + wanted * per_result + tied * TIED_POINT_NS)
     }
 
     /// The number of pairs that pass the cutoffs while those rise.
@@ -376,7 +396,7 @@ pub(super) fn building(shape: &Shape, method: SearchMethod) -> f64 {
         (_, Availability::Ready) | (Direct | Float, _) => 0.0,
         (Int8, Availability::ToKeep) => packing(shape.rows, shape.dim),
         (Int8, _) => packing(shape.allowed, shape.dim),
-        (Tree, _) => building_tree(shape),
+        (Tree, _) => kd_tree::Tree::building_ns(shape.allowed, shape.dim),
         (Bands, _) => building_bands(shape),
     }
 }
@@ -389,15 +409,6 @@ fn packing(rows: usize, dim: usize) -> f64 {
 
     let rows = rows as f64;
     (rows + rows.clamp(MIN_SETUP_ROWS, MAX_SETUP_ROWS)) * ROW.at(dim as f64)
-}
-
-fn building_tree(shape: &Shape) -> f64 {
-    const CALL_NS: f64 = 15_000.0;
-    const ROW_NS: f64 = 20.0;
-    const ROW_LEVEL_NS: f64 = 3.0;
-
-    let levels = (shape.rows as f64).log2();
-    CALL_NS + shape.allowed as f64 * (ROW_NS + ROW_LEVEL_NS * levels)
 }
 
 fn building_bands(shape: &Shape) -> f64 {

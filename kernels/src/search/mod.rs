@@ -4,6 +4,7 @@
 //! 2. [`plan`] chooses the method with the least expected time. It is a pure function of the shape, with all its
 //!    figures in [`costs`].
 //! 3. [`run`] builds what the method needs, such as [`prepared`] rows, and keeps it in the [`cache`] of the [`corpus`].
+//!    A new k-d tree is tried on a sample, and the call is planned again with the result.
 //! 4. It masks surplus [`copies`] of equal rows, and calls the kernel in [`dense`](crate::dense).
 //!
 //! Every method gives the answers of the [reference](crate::dense::reference::search), so the plan affects only the

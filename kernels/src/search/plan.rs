@@ -2,11 +2,12 @@
 //!
 //! A k-d tree and the bands must be built first. They are chosen once the time that they would have saved, in this call
 //! and in earlier ones, has reached the time of building them. So no sequence of calls takes more than twice as long as
-//! the best choice in hindsight, and calls that would not gain never cause any building.
+//! the best choice in hindsight, and calls that would not gain never cause any building. The exception is a call so long
+//! that it can afford to build a tree just for a trial.
 
 use super::costs;
 use crate::dense::bands::{self, Profile};
-use crate::dense::kd_tree;
+use crate::dense::kd_tree::{self, Effort};
 use crate::platform::cpu_level::CpuLevel;
 use crate::simd::tile::DIM_LIMIT;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
@@ -27,6 +28,8 @@ pub(super) struct Shape {
     pub(super) probed: Option<f64>,
     pub(super) int8: Availability,
     pub(super) tree: Availability,
+    /// What a query for [`costs::TYPICAL_K`] rows takes in the tree, if that has had a trial.
+    pub(super) tree_effort: Option<Effort>,
     pub(super) bands: Availability,
     pub(super) profile: Profile,
     /// The nanoseconds that a tree or bands would have saved so far.
@@ -59,7 +62,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    fn of(shape: &Shape, method: SearchMethod) -> Self {
+    pub(super) fn of(shape: &Shape, method: SearchMethod) -> Self {
         let building = costs::building(shape, method);
         Self { method, time: building + costs::searching(shape, method), building, forgone: 0.0 }
     }
@@ -100,7 +103,15 @@ pub(super) fn plan(shape: &Shape) -> Plan {
             best.forgone = best.forgone.max(least - searching);
         }
     }
-    best
+    if is_tree_worth_trying(shape, best.time) { Plan::of(shape, Tree) } else { best }
+}
+
+/// Whether building a tree adds so little to a call of this time that its trial should decide, and not a guess.
+fn is_tree_worth_trying(shape: &Shape, time: f64) -> bool {
+    matches!(shape.tree, Availability::ToKeep | Availability::ForCall)
+        && lacks(shape, Tree).is_none()
+        && !shape.always_suits_tree()
+        && costs::building(shape, Tree) <= kd_tree::MAX_WASTED_SHARE * time
 }
 
 /// What a method needs and the search does not have.
@@ -112,7 +123,9 @@ fn lacks(shape: &Shape, method: SearchMethod) -> Option<&'static str> {
         Int8 if dim >= DIM_LIMIT => "fewer than 131,072 columns",
         Bands if metric == Metric::Dot => "the metric cosine or l2",
         Bands if dim > bands::MAX_DIM => "at most 4,096 columns",
-        Tree if metric != Metric::L2 || dim > kd_tree::MAX_DIM => "the metric l2 and at most four columns",
+        Tree if !kd_tree::serves(metric, dim) => {
+            "the metric l2 and at most 16 columns, or cosine and 2 to 16"
+        }
         Tree if shape.probed.is_some() || goal.k.is_none() && goal.threshold.is_none() => {
             "an exact search with k or a threshold"
         }
@@ -129,5 +142,14 @@ impl Shape {
             Bands => self.bands,
             Tree => self.tree,
         }
+    }
+
+    /// Whether a tree is fast for any such rows, and so needs no trial. Nearly parallel rows defeat one by cosine.
+    pub(super) fn always_suits_tree(&self) -> bool {
+        self.metric == Metric::L2 && self.dim <= kd_tree::LOW_DIM
+    }
+
+    pub(super) fn expected_tree_effort(&self) -> Effort {
+        self.tree_effort.unwrap_or_else(|| Effort::guess(self.allowed, self.dim))
     }
 }

@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 
 use super::cache::get_or_make;
 use super::copies::Copies;
-use super::plan::Availability::Ready;
+use super::plan::Availability::{Never, Ready, ToKeep};
 use super::plan::{Plan, Shape, plan};
 use super::{Cache, Context, SearchSource, costs};
 use crate::dense;
 use crate::dense::bands::{Banded, Members, Probe, Profile};
-use crate::dense::kd_tree;
+use crate::dense::kd_tree::{self, TreeSearch};
 use crate::dense::search::DenseSearch;
 use crate::dense::search::float::portable;
 use crate::dense::search::int8::{PackedRows, WithinLists, symmetric_bytes};
@@ -22,7 +22,7 @@ use crate::platform::memory;
 use crate::platform::pool::map_tasks;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
-    Answers, Cancellation, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats,
+    Answers, Cancellation, Goal, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats,
 };
 
 /// What a kernel returns.
@@ -78,12 +78,22 @@ impl<'a> SearchJob<'a> {
         plan(&self.shape()).method
     }
 
+    /// Whether a k-d tree is expected to skip so many rows that no scan can compete, on any device.
+    pub(crate) fn has_unrivalled_tree(&self) -> bool {
+        let shape = self.shape();
+        let share = shape.expected_tree_effort().compared / shape.allowed as f64;
+        shape.always_suits_tree() || share <= costs::MAX_UNRIVALLED_TREE_SHARE
+    }
+
     /// # Errors
-    /// The spec forces a method that cannot answer it.
+    /// The spec forces a method that cannot answer it, or a tree that does not fit in memory.
     pub(crate) fn run(&self) -> Result<Answers<Neighbor>, KernelError> {
         let Some(method) = self.spec.method else { return Ok(self.run_unforced()) };
         let shape = self.shape();
         let plan = Plan::forced(&shape, method)?;
+        if method == Tree && shape.tree != Ready {
+            kd_tree::Tree::check_memory(shape.allowed, shape.dim)?;
+        }
         Ok(self.execute(&shape, plan))
     }
 
@@ -127,20 +137,28 @@ impl<'a> SearchJob<'a> {
         if plan.method == Bands && shape.bands != Ready {
             return self.prepare_and_run();
         }
+        if plan.method == Tree {
+            return match self.source.cache.tree(shape.metric).get() {
+                Some(tree) if shape.tree == Ready => self.by_tree(tree, shape, plan),
+                _ => self.build_tree_and_run(shape),
+            };
+        }
         if plan.forgone > 0.0 {
             self.source.cache.slot(shape.metric).forgone.fetch_add(plan.forgone as u64, Relaxed);
         }
 
-        let needs_pool = match plan.method {
-            Tree => shape.tree != Ready || shape.queries > kd_tree::TASK,
-            method => method == Float && self.context.simd.is_none(),
-        };
+        let needs_pool = plan.method == Float && self.context.simd.is_none();
         let time = if needs_pool { f64::INFINITY } else { plan.time };
-        let (mut nearest, stats) = self.context.on_threads(time, |threads| {
+        let found = self.context.on_threads(time, |threads| {
             let thinned = self.without_copies(shape, plan);
             let spec = SearchSpec { only: thinned.as_ref().or(self.spec.only), ..self.spec };
             SearchJob { spec, ..*self }.by(plan.method, threads)
         });
+        Self::answers(shape, plan, found)
+    }
+
+    fn answers(shape: &Shape, plan: Plan, found: Found) -> Answers<Neighbor> {
+        let (mut nearest, stats) = found;
         shape.metric.clamp_lists(&mut nearest);
 
         let queries_by = |method| if method == plan.method { shape.queries as u64 } else { 0 };
@@ -189,7 +207,7 @@ impl<'a> SearchJob<'a> {
 
     /// The mask of a scan without its surplus [`Copies`], where looking for them is repaid.
     fn without_copies(&self, shape: &Shape, plan: Plan) -> Option<RowMask> {
-        if plan.method == Tree || shape.level == CpuLevel::Scalar || shape.allowed < costs::MIN_KEPT_ROWS {
+        if shape.level == CpuLevel::Scalar || shape.allowed < costs::MIN_KEPT_ROWS {
             return None;
         }
 
@@ -204,7 +222,7 @@ impl<'a> SearchJob<'a> {
         copies.thinned(shape.rows, &self.spec)
     }
 
-    /// Calls the kernel of a method.
+    /// Calls the kernel of a method other than the tree.
     fn by(&self, method: SearchMethod, threads: usize) -> Found {
         let Self { context, source, queries, spec, within } = *self;
         let with = |level, kernel: &dyn Fn(&DenseSearch<'_>) -> Vec<Vec<Neighbor>>| {
@@ -214,7 +232,6 @@ impl<'a> SearchJob<'a> {
         };
 
         match (method, context.simd, within) {
-            (Tree, ..) => self.by_tree(threads),
             (Bands, Some(level), _) if let Some(banded) = self.banded() => {
                 let probes = within.map(|(_, probes)| probes);
                 with(level, &|search| search.by_bands(queries, banded, probes))
@@ -230,15 +247,50 @@ impl<'a> SearchJob<'a> {
         }
     }
 
-    fn by_tree(&self, threads: usize) -> Found {
-        let Context { simd, cancellation, .. } = self.context;
-        let SearchSource { rows, cache, .. } = self.source;
-
+    /// Builds the tree, and plans again with what its trial has shown.
+    fn build_tree_and_run(&self, shape: &Shape) -> Answers<Neighbor> {
         let for_this_call = OnceLock::new();
-        let slot = if self.spec.only.is_none() && cache.keeps { &cache.tree } else { &for_this_call };
-        match get_or_make(slot, || kd_tree::Tree::new(rows, self.spec.only, cancellation)) {
-            Some(tree) => tree.search(simd, rows, self.queries, self.spec.goal, threads, cancellation),
-            None => Found::default(),
+        let slot = if shape.tree == ToKeep { self.source.cache.tree(shape.metric) } else { &for_this_call };
+        if let Some(tree) = get_or_make(slot, || self.context.in_pool(|_| self.build_tree(shape))) {
+            let shape = Shape { tree: Ready, tree_effort: tree.effort, ..*shape };
+            let plan = if self.spec.method.is_some() { Plan::of(&shape, Tree) } else { plan(&shape) };
+            if plan.method == Tree {
+                return self.by_tree(tree, &shape, plan);
+            }
+        }
+
+        drop(for_this_call);
+        let shape = Shape { tree: Never, ..*shape };
+        self.execute(&shape, plan(&shape))
+    }
+
+    /// `None` if it does not fit in memory, or the call is cancelled.
+    fn build_tree(&self, shape: &Shape) -> Option<Box<kd_tree::Tree>> {
+        let cancellation = self.context.cancellation;
+        let mut tree =
+            kd_tree::Tree::new(self.source.rows, shape.metric, self.spec.only, cancellation).ok()?;
+        if !shape.always_suits_tree() {
+            let goal = Goal { k: Some(costs::TYPICAL_K), threshold: None };
+            tree.effort = Some(TreeSearch { goal, ..self.tree_search(&tree, 1) }.trial_of_own_rows());
+        }
+        if cancellation.is_cancelled() { None } else { Some(Box::new(tree)) }
+    }
+
+    fn by_tree(&self, tree: &kd_tree::Tree, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
+        let found =
+            self.context.on_threads(plan.time, |threads| self.tree_search(tree, threads).run(self.queries));
+        Self::answers(shape, plan, found)
+    }
+
+    fn tree_search<'t>(&'t self, tree: &'t kd_tree::Tree, threads: usize) -> TreeSearch<'t> {
+        TreeSearch {
+            tree,
+            rows: self.source.rows.for_metric(self.spec.metric),
+            only: self.spec.only,
+            goal: self.spec.goal,
+            level: self.context.simd,
+            threads,
+            cancellation: self.context.cancellation,
         }
     }
 

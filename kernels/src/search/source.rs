@@ -130,6 +130,7 @@ impl<'a> SearchSource<'a> {
         let dim = self.rows.dim();
         let slot = cache.slot(metric);
         let codes = self.codes(metric);
+        let tree = cache.tree(metric).get().filter(|_| only.is_none());
 
         let keeps = cache.keeps;
         let missing = if keeps { ToKeep } else { ForCall };
@@ -159,7 +160,8 @@ impl<'a> SearchSource<'a> {
             probed: None,
             int8: kept(cache.packed().as_ref().is_some_and(|packed| packed.has_terms(metric))),
             // A mask gets a tree of its own rows, so that no walk passes rows that it may not return.
-            tree: if only.is_some() { ForCall } else { kept(cache.tree.get().is_some()) },
+            tree: if only.is_some() { ForCall } else { kept(tree.is_some()) },
+            tree_effort: tree.and_then(|tree| tree.effort),
             bands,
             profile,
             forgone: slot.forgone.load(Relaxed) as f64,

@@ -6,7 +6,8 @@
 
 use super::IntegerSimd;
 
-/// Every level has these operations, including the portable one, and all give the same bits.
+/// Every level has these operations, including the portable one, and all give the same bits unless it is
+/// stated otherwise.
 pub(crate) trait LaneSimd: IntegerSimd {
     fn and(self, a: Self::Words, b: Self::Words) -> Self::Words;
     fn min(self, a: Self::Words, b: Self::Words) -> Self::Words;
@@ -28,6 +29,21 @@ pub(crate) trait LaneSimd: IntegerSimd {
     fn add_f32(self, a: Self::Words, b: Self::Words) -> Self::Words;
     fn sub_f32(self, a: Self::Words, b: Self::Words) -> Self::Words;
     fn mul_f32(self, a: Self::Words, b: Self::Words) -> Self::Words;
+    /// `sum + a · b`, for filters only: a level without a fused instruction rounds the product first.
+    fn add_product_f32(self, sum: Self::Words, a: Self::Words, b: Self::Words) -> Self::Words;
+    /// For these two, no lane may be NaN, and a zero may get either sign.
+    fn min_f32(self, a: Self::Words, b: Self::Words) -> Self::Words;
+    fn max_f32(self, a: Self::Words, b: Self::Words) -> Self::Words;
+
+    /// The least word.
+    #[inline(always)]
+    fn least(self, words: Self::Words) -> i32 {
+        let mut least = i32::MAX;
+        for &word in bytemuck::cast_slice::<_, i32>(&[words]) {
+            least = least.min(word);
+        }
+        least
+    }
 
     #[inline(always)]
     fn splat_f32(self, value: f32) -> Self::Words {

@@ -100,7 +100,8 @@ pub enum SearchMethod {
     /// Reads the leading four-bit PCA codes of [prepared](crate::Index::prepare) rows. It needs SIMD above the portable
     /// level, the cosine or the distance, and at most 4,096 columns.
     Bands,
-    /// Walks a k-d tree. It needs the distance, at most four columns, and an exact search with `k` or a threshold.
+    /// Walks a k-d tree. It needs the distance in at most 16 columns or the cosine in 2 to 16, and an exact search
+    /// with `k` or a threshold.
     Tree,
 }
 

@@ -19,8 +19,9 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&self, kernels: &Kernels, corpus: &Corpus<'_>) -> Vec<Vec<Neighbor>> {
-        let has_methods = kernels.level() > CpuLevel::Portable;
-        let query = if has_methods { self.query.by(self.method) } else { self.query };
+        let highest_without =
+            if self.method == SearchMethod::Tree { CpuLevel::Scalar } else { CpuLevel::Portable };
+        let query = if kernels.level() > highest_without { self.query.by(self.method) } else { self.query };
         kernels.query(corpus, self.vectors, &query).unwrap().value.nearest
     }
 
@@ -125,6 +126,14 @@ fn bands_of_random_shapes() {
     for seed in seeds() {
         let case = Case::with_dim_among(seed, &[5, 63, 64, 65, 112, 129, 200]);
         compare_random_search(case, SearchMethod::Bands, &[Metric::Cosine, Metric::L2]);
+    }
+}
+
+#[test]
+fn tree_of_random_shapes() {
+    for seed in seeds() {
+        let case = Case::with_dim_among(seed, &[2, 3, 5, 8, 9, 16]);
+        compare_random_search(case, SearchMethod::Tree, &[Metric::Cosine, Metric::L2]);
     }
 }
 

@@ -8,12 +8,12 @@ use rayon::ThreadPool;
 use rayon::prelude::*;
 
 use super::CodedJoin;
-use crate::dense::kd_tree::cosine;
 use crate::dense::kd_tree::join::TreeJoin;
+use crate::dense::kd_tree::{Tree, TreeSearch};
 use crate::dense::reference;
 use crate::platform::isa::Level;
 use crate::platform::pool::install;
-use crate::types::{Cancellation, DensePairs, KernelError, Metric, ScoredPair, Threshold};
+use crate::types::{Cancellation, DensePairs, Goal, Metric, ScoredPair, Threshold};
 
 /// Left rows of one task: whole tiles, and enough to pay for a pass over the right rows.
 const TASK_ROWS: usize = 64;
@@ -36,6 +36,14 @@ pub(crate) struct JoinJob<'a> {
 }
 
 impl JoinJob<'_> {
+    /// Runs the method that is expected to be faster.
+    pub(crate) fn by_fastest(&self, sink: PairSink<'_>) -> ControlFlow<()> {
+        match self.faster_tree() {
+            Some(tree) => self.by_tree(tree, sink),
+            None => self.by_scan(sink),
+        }
+    }
+
     /// Compares all pairs: through the int8 filter, or by the reference if there is no SIMD level.
     pub(crate) fn by_scan(&self, sink: PairSink<'_>) -> ControlFlow<()> {
         let Self { level, pool, pairs, metric, threshold, cancellation } = *self;
@@ -70,34 +78,27 @@ impl JoinJob<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Walks a k-d tree. For the cosine it holds unit vectors, whose close pairs are then decided exactly.
-    pub(crate) fn by_tree(&self, sink: PairSink<'_>) -> Result<ControlFlow<()>, KernelError> {
-        let Self { pool, pairs, metric, threshold, .. } = *self;
-        if metric == Metric::L2 {
-            return Ok(self.within_radius(pairs, threshold, sink));
+    /// The search for the partners of left rows in a tree of the right ones.
+    pub(super) fn search_in<'t>(&'t self, tree: &'t Tree) -> TreeSearch<'t> {
+        TreeSearch {
+            tree,
+            rows: self.pairs.right,
+            only: None,
+            goal: Goal { k: None, threshold: Some(self.threshold) },
+            level: self.level,
+            threads: self.pool.current_num_threads(),
+            cancellation: self.cancellation,
         }
-
-        let right_units = cosine::units(pairs.right, threshold);
-        let left_units = if pairs.triangle { &right_units } else { &cosine::units(pairs.left, threshold) };
-        let units = DensePairs {
-            left: pairs.left.view_of(left_units).into(),
-            right: pairs.right.view_of(&right_units).into(),
-            ..pairs
-        };
-
-        let radius = cosine::radius(threshold)?;
-        let decide: PairSink<'_> = &mut |close| {
-            let found = install(pool, || cosine::decide(pairs, threshold, close));
-            if found.is_empty() { ControlFlow::Continue(()) } else { sink(&found) }
-        };
-        Ok(self.within_radius(units, radius, decide))
     }
 
-    fn within_radius(&self, pairs: DensePairs<'_>, radius: Threshold, sink: PairSink<'_>) -> ControlFlow<()> {
-        let Self { level, pool, cancellation, .. } = *self;
-        let Some(mut join) = install(pool, || TreeJoin::new(level, pairs, radius, cancellation)) else {
-            return ControlFlow::Continue(());
-        };
+    /// Walks a k-d tree of the right rows.
+    pub(crate) fn by_tree(&self, mut tree: Tree, sink: PairSink<'_>) -> ControlFlow<()> {
+        let Self { pool, pairs, cancellation, .. } = *self;
+        if pairs.triangle {
+            tree.restrict_to_later_rows();
+        }
+
+        let mut join = TreeJoin::new(self.search_in(&tree), pairs);
         while let Some(found) = install(pool, || join.next_round()) {
             for batch in found.chunks(TREE_BATCH_PAIRS) {
                 if cancellation.is_cancelled() {

@@ -7,8 +7,10 @@
 //!    how many coordinates that takes; with a loose threshold it is all of them, unrotated.
 //! 4. The [`scorer`] decides the remaining pairs exactly.
 //!
-//! Centre, directions and their number affect speed only. A [`job`] runs these stages, or the k-d tree, in rounds.
+//! Centre, directions and their number affect speed only. A [`job`] runs these stages in rounds, unless its
+//! [`choice`] is the k-d tree.
 
+mod choice;
 mod filter;
 mod job;
 mod scorer;
@@ -16,6 +18,7 @@ mod space;
 
 use std::ops::Range;
 
+pub(crate) use self::choice::always_suits_tree;
 use self::filter::{Basis, CodedSide};
 pub(crate) use self::job::{JoinJob, PairSink};
 pub(crate) use self::scorer::Scorer;

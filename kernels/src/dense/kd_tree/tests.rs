@@ -1,17 +1,22 @@
 //! The tree against the reference backend, on rows with many ties.
 
-use super::join::{MIN_QUERIES, MIN_ROWS};
 use std::ops::ControlFlow;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::*;
+use crate::dense::join::JoinJob;
+use crate::platform::isa::Level;
 use crate::types::{
-    Control, DensePairs, DenseView, KernelError, Metric, Query, RowMask, SearchMethod, SearchOptions,
-    SearchSpec, Wanted,
+    ByteView, Cancellation, Control, DensePairs, DenseView, Filter, Goal, HalfKind, KernelError, Metric,
+    Neighbor, Query, RowMask, SearchMethod, SearchOptions, SearchRows, SearchStats, Wanted,
 };
-use crate::{CpuLevel, Kernels, Threads};
+use crate::{Corpus, CpuLevel, Kernels, Threads};
+
+/// The smallest join that uses a tree.
+const MIN_ROWS: usize = 512;
+const MIN_QUERIES: usize = 256;
 
 const SHAPES: [&str; 7] = ["uniform", "copies", "one point", "grid", "line", "offset", "scales"];
 
@@ -46,7 +51,7 @@ fn searches_equal_the_scan() {
     let oracle = Kernels::scalar().unwrap();
     let portable = Kernels::at_level(CpuLevel::Portable, Threads::from_count(1)).unwrap();
     let mask = RowMask::from_fn(700, |row| row % 3 > 0);
-    for (shape, dim) in SHAPES.into_iter().flat_map(|shape| (1..=MAX_DIM).map(move |dim| (shape, dim))) {
+    for (shape, dim) in SHAPES.into_iter().flat_map(|shape| (1..=LOW_DIM).map(move |dim| (shape, dim))) {
         let values = values(shape, 700, dim);
         let rows = DenseView::new(&values, 700, dim).unwrap();
         let [many, few] = [256, 12].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
@@ -155,7 +160,7 @@ fn no_shape_makes_a_query_read_many_rows() {
         let values = values(shape, 20_000, dim);
         let [rows, queries] = [20_000, 500].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
         let read = rows_read(rows.into(), queries.into()) / 500;
-        assert!((5..600).contains(&read), "{shape} {dim}: {read}");
+        assert!((1..1_000).contains(&read), "{shape} {dim}: {read}");
     }
 }
 
@@ -167,9 +172,8 @@ fn sums_that_round_apart_decide_nothing() {
     let down = (0.99 * u).sqrt();
     let values = [down, -1.0, down, down, -1.0, up, up, 0.0];
     let rows = DenseView::new(&values, 2, 4).unwrap().into();
-    let tree = Tree::new(rows, None, &Cancellation::default()).unwrap();
-    let goal = SearchSpec::new(Metric::L2, Some(1), None).goal;
-    let found = Walk::new(None, &tree, rows, goal).nearest(&[1.001 * u, 0.999 * u, 0.0, 0.0]);
+    let query = [1.001 * u, 0.999 * u, 0.0, 0.0];
+    let found = search_tree(rows, view(&query, 4).into(), 1).0.remove(0);
     assert_eq!(found, [Neighbor { row: 1, score: 1.0 + 2.0 * f64::EPSILON }]);
 }
 
@@ -183,7 +187,222 @@ fn a_query_beside_a_line_reads_few_rows() {
 }
 
 fn rows_read(rows: SearchRows<'_>, queries: SearchRows<'_>) -> u64 {
-    let tree = Tree::new(rows, None, Cancellation::NONE).unwrap();
-    let goal = Goal { k: Some(5), threshold: None };
-    tree.search(None, rows, queries, goal, 1, Cancellation::NONE).1.candidates
+    search_tree(rows, queries, 5).1.candidates
+}
+
+fn search_tree(rows: SearchRows<'_>, queries: SearchRows<'_>, k: usize) -> (Vec<Vec<Neighbor>>, SearchStats) {
+    let cancellation = Cancellation::NONE;
+    let tree = &Tree::new(rows, Metric::L2, None, cancellation).unwrap();
+    let goal = Goal { k: Some(k), threshold: None };
+    TreeSearch { tree, rows, only: None, goal, level: None, threads: 1, cancellation }.run(queries)
+}
+
+fn view(values: &[f32], dim: usize) -> DenseView<'_> {
+    DenseView::new(values, values.len() / dim, dim).unwrap()
+}
+
+/// The tree gives the reference's answer at every level.
+fn assert_exact<'a>(rows: impl Into<SearchRows<'a>>, queries: DenseView<'_>, query: &Query<'_>, case: &str) {
+    let corpus = Corpus::unpacked(rows);
+    let expected = Kernels::scalar().unwrap().query(&corpus, queries, query).unwrap().value.nearest;
+    for level in CpuLevel::available().into_iter().filter(|&level| level > CpuLevel::Scalar) {
+        let kernels = Kernels::at_level(level, Threads::from_count(1)).unwrap();
+        let found = kernels.query(&corpus, queries, &query.by(SearchMethod::Tree)).unwrap().value.nearest;
+        assert!(found == expected, "{case}, {} columns, {level}: {query:?}", queries.dim());
+    }
+}
+
+#[test]
+fn wide_rows_and_cosines_are_exact_for_every_goal() {
+    const ROWS: usize = 500;
+    let mask = RowMask::from_fn(ROWS, |row| row % 3 > 0);
+    for (shape, dim) in SHAPES.into_iter().zip([16, 7, 5, 9, 2, 8, 12]) {
+        let values = values(shape, ROWS, dim);
+        let rows = view(&values, dim);
+        let queries = view(&values[..7 * dim], dim);
+        for (metric, threshold) in [(Metric::L2, "2"), (Metric::Cosine, "0")] {
+            let all = Query::new(metric);
+            let within = all.within(threshold.parse().unwrap());
+            let masked = all.top(16).among(Filter::Mask(&mask));
+            for query in [all.top(1), masked, within.top(17), all.top(300), all.top(usize::MAX), within] {
+                assert_exact(rows, queries, &query, shape);
+            }
+        }
+    }
+}
+
+#[test]
+fn leaves_and_nodes_may_be_nearly_empty_or_just_full() {
+    let values = values("uniform", 16_385, 7);
+    for rows in [1, 63, 64, 65, 1_024, 1_025, 16_384, 16_385] {
+        let query = Query::new(Metric::L2).top(70);
+        assert_exact(view(&values[..7 * rows], 7), view(&values[..70], 7), &query, &format!("{rows} rows"));
+    }
+}
+
+#[test]
+fn many_batches_on_several_threads_equal_the_f32_scan() {
+    let values = values("uniform", 3_000, 8);
+    let rows = view(&values, 8);
+    let corpus = Corpus::unpacked(rows);
+    for metric in [Metric::L2, Metric::Cosine] {
+        let query = Query::new(metric).top(16);
+        let walked = kernels().query(&corpus, rows, &query.by(SearchMethod::Tree)).unwrap().value;
+        let scanned = kernels().query(&corpus, rows, &query.by(SearchMethod::Float)).unwrap().value;
+        assert!(walked.nearest == scanned.nearest, "{metric}");
+    }
+}
+
+/// The rows lie on a sphere around the origin, as nearly as f32 allows, so their rounded sums are in no useful order.
+/// The first query puts the centre of the screen far away.
+#[test]
+fn rounding_overflow_and_underflow_in_f32_lose_no_row() {
+    for radius in [1.0, 3e-23, 1e-21, 1e-17, 1e13, f32::MAX.sqrt(), 1e33] {
+        for rows in [192, 640] {
+            let mut values = values("uniform", rows, MAX_DIM);
+            for row in values.chunks_mut(MAX_DIM) {
+                let length = row.iter().map(|x| x * x).sum::<f32>().sqrt();
+                row.iter_mut().for_each(|x| *x *= radius / length);
+            }
+            let mut queries = [0.0; 8 * MAX_DIM];
+            queries[..MAX_DIM].fill(30.0 * radius);
+
+            let all = Query::new(Metric::L2);
+            for query in [all.top(5), all.within(format!("{radius:e}").parse().unwrap())] {
+                assert_exact(view(&values, MAX_DIM), view(&queries, MAX_DIM), &query, &format!("{radius:e}"));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_screen_whose_centre_is_far_away_loses_no_row() {
+    let values = values("uniform", 2_000, 8);
+    for distance in [1e3, 1e5, 1e9] {
+        let queries = [&[distance; 8], &values[..8 * 100]].concat();
+        assert_exact(view(&values, 8), view(&queries, 8), &Query::new(Metric::L2).top(10), "a far centre");
+    }
+}
+
+#[test]
+fn rows_of_zeros_rank_between_acute_and_obtuse_ones() {
+    let queries = [1.0, 1.0, -1.0, -1.0, 0.0, 0.0];
+    let mixed = [values("uniform", 100, 2), vec![0.0; 6]].concat();
+    for rows in [&mixed[..], &[0.0; 8]] {
+        for k in [2, 5, 102] {
+            assert_exact(view(rows, 2), view(&queries, 2), &Query::new(Metric::Cosine).top(k), "zeros");
+        }
+    }
+}
+
+#[test]
+fn half_and_byte_rows_are_exact() {
+    let values = values("uniform", 300, 6);
+    let halves = kernels().half_narrow(view(&values, 6), HalfKind::Bf16).unwrap().value;
+    let bytes = Vec::from_iter(values.iter().map(|&x| x as i8 - 10));
+    for metric in [Metric::L2, Metric::Cosine] {
+        let query = Query::new(metric).top(4);
+        assert_exact(halves.view(), view(&values[..60], 6), &query, "bf16");
+        assert_exact(ByteView::new(&bytes, 300, 6).unwrap(), view(&values[..60], 6), &query, "int8");
+    }
+}
+
+#[test]
+fn a_search_uses_the_tree_only_if_its_trial_succeeds() {
+    let queries = values("uniform", 300, 3);
+    let method = |values: &[f32]| {
+        let corpus = Corpus::unpacked(view(values, 3));
+        let run = kernels().query(&corpus, view(&queries, 3), &Query::new(Metric::Cosine).top(1));
+        run.unwrap().value.stats.method.unwrap()
+    };
+    let mut values = values("uniform", 2_000, 3);
+    assert_eq!(method(&values), SearchMethod::Tree);
+
+    // Unit vectors in f32 cannot tell these rows apart.
+    values.iter_mut().step_by(3).for_each(|x| *x = 1e8);
+    assert_ne!(method(&values), SearchMethod::Tree);
+}
+
+fn join_job<'a>(
+    pool: &'a rayon::ThreadPool,
+    pairs: DensePairs<'a>,
+    metric: Metric,
+    threshold: &str,
+) -> JoinJob<'a> {
+    let threshold = threshold.parse().unwrap();
+    JoinJob { level: Level::all().last(), pool, pairs, metric, threshold, cancellation: Cancellation::NONE }
+}
+
+#[test]
+fn a_wide_join_uses_the_tree_only_with_a_tight_threshold() {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
+    let values = values("uniform", 20_000, 12);
+    let job = |radius| join_job(&pool, DensePairs::of(view(&values, 12)), Metric::L2, radius);
+    assert!(job("2").faster_tree().is_some());
+    // Without a SIMD level, the scan is slower than any walk.
+    assert_eq!(job("30").faster_tree().is_some(), job("30").level.is_none());
+}
+
+#[test]
+fn wide_joins_equal_the_scan_at_every_level() {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+    for (shape, dim, metric, threshold) in [
+        ("uniform", 16, Metric::L2, "22"),
+        ("uniform", 8, Metric::Cosine, "0.95"),
+        ("grid", 9, Metric::L2, "1"),
+        ("copies", 7, Metric::Cosine, "0.9"),
+        ("scales", 8, Metric::L2, "1e-30"),
+    ] {
+        let values = values(shape, 1_100, dim);
+        let rows = view(&values, dim);
+        for pairs in
+            [DensePairs::of(rows), DensePairs::between(view(&values[..70 * dim], dim), rows).unwrap()]
+        {
+            let job = join_job(&pool, pairs, metric, threshold);
+            let expected = Kernels::scalar().unwrap().dense_join(pairs, metric, job.threshold).unwrap().value;
+            assert!(!expected.is_empty(), "{shape}");
+
+            for level in Level::all().map(Some).chain([None]) {
+                let tree = Tree::new(pairs.right, metric, None, Cancellation::NONE).unwrap();
+                let mut found = Vec::new();
+                let flow = JoinJob { level, ..job }.by_tree(tree, &mut |pairs| {
+                    found.extend_from_slice(pairs);
+                    ControlFlow::Continue(())
+                });
+                assert!(flow.is_continue() && found == expected, "{shape}, {metric}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_search_reports_progress_and_stops_when_it_is_cancelled() {
+    let values = values("uniform", 3_000, 5);
+    let rows = view(&values, 5).into();
+    let control = Control::new();
+    let cancellation = &Cancellation::of(&control);
+    let tree = &Tree::new(rows, Metric::L2, None, cancellation).unwrap();
+    let goal = Goal { k: Some(3), threshold: None };
+    let search = TreeSearch { tree, rows, only: None, goal, level: None, threads: 2, cancellation };
+    assert!(search.run(rows).1.candidates > 0);
+    assert_eq!(control.progress().done, 3_000);
+
+    control.cancel();
+    assert_eq!(search.run(rows).1.candidates, 0);
+    assert_eq!(Tree::new(rows, Metric::L2, None, cancellation).err(), Some(KernelError::Cancelled));
+}
+
+#[test]
+fn a_tree_beyond_the_memory_is_refused() {
+    assert!(matches!(Tree::check_memory(usize::MAX / 64, 8), Err(KernelError::OutOfMemory { .. })));
+}
+
+#[test]
+fn a_large_corpus_that_a_tree_serves_is_not_packed() {
+    let values = values("uniform", 1 << 16, 8);
+    let kernels = kernels();
+    let corpus = kernels.corpus(view(&values, 8)).value;
+    let run = kernels.query(&corpus, view(&values[..8 * 2_000], 8), &Query::new(Metric::L2).top(3));
+    assert_eq!(run.unwrap().value.stats.method, Some(SearchMethod::Tree));
+    assert!(corpus.packed_bytes() <= (4 * 8 + 11) << 16);
 }

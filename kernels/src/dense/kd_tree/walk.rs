@@ -1,273 +1,332 @@
-//! One query's walk through the tree, nearer boxes first.
+//! The walk of a batch of queries through the tree. Each box is entered by those of them whose limits reach it.
 //!
-//! # The bound
-//! A squared distance is summed as [`Refiner`] sums it: in f64, in ascending dimension. With u = 2⁻⁵³, the rounding of
-//! a difference moves its square by a relative 2u, squaring by u, and at most three additions by u each; nothing
-//! overflows or underflows. So a sum is within 6u of the truth, to first order, and a row that is truly no farther than
-//! another has a sum of at most 1 + 12u times the other's. [`MARGIN`] is 1 + 14u: one u for multiplying by it, one for
-//! higher orders. The square of a threshold is within 3u, so the same margin serves. If it underflows, it still lies
-//! below every sum but 0.
-//!
-//! A box needs no margin. Its sum takes the same steps from its nearest point, whose differences are no larger than
-//! those of any row in it, and rounding is monotonic. The same holds for one term of that sum.
+//! With a `k`, each query first descends into its nearest boxes, which gives it a tight limit. The other children of a
+//! node are visited in one order for all queries: by their total distance.
 
-use super::build::{LEAF, Node, Tree};
-use super::{MAX_DIM, Point};
-use crate::exact::Refiner;
-use crate::platform::isa::{Level, compiled_for};
-use crate::simd::short_sort::{SHORT, ShortSort};
-use crate::simd::vectors::Points;
-use crate::types::{Goal, Metric, Neighbor, ScoredPair, SearchRows, SearchStats};
+use super::distances::Sums;
+use super::points::{lacks_direction, write_point};
+use super::screen::Screen;
+use super::search::TreeSearch;
+use super::shortlist::{Hit, Shortlists};
+use super::tree::{FAN, LEAF, Node, descending_key};
+use crate::platform::bits::set_bits;
+use crate::simd::bit_count::counted_bits;
+use crate::simd::{LaneSimd, with_integers};
+use crate::types::SearchRows;
 
-const MARGIN: f64 = 1.0 + 7.0 * f64::EPSILON;
-/// Up to this `k`, the least sums are kept in order; beyond it they are selected now and then.
-const FEW: usize = 32;
+/// The queries whose sums with a leaf are computed before any is looked at.
+const QUERIES_AT_ONCE: usize = u64::BITS as usize;
+/// Words behind a list, so that it can be read and written in whole vectors.
+const PADDING: usize = 16;
 
-/// The state of a walk, reused from query to query.
+/// The state of a walk, reused from batch to batch.
 pub(super) struct Walk<'a> {
-    level: Option<Level>,
-    tree: &'a Tree,
-    rows: SearchRows<'a>,
-    goal: Goal,
-    /// The square of the threshold: infinite without one, negative for a negative one.
-    radius: f64,
-    /// No wanted row has a greater sum.
-    reach: f64,
-    /// Lower rows are not wanted.
-    first: u32,
-    /// The `k` least sums in ascending order behind zeros, if `k` is at most [`FEW`].
-    least: [f64; FEW],
-    /// The stack of boxes still to visit, each with a lower bound on its squared distance.
-    waiting: Vec<(&'a Node, f64)>,
-    prune_at: usize,
-    /// Rows that were within reach, with their sums as scores.
-    found: Vec<Neighbor>,
-    sorter: ShortSort,
-    pub(super) stats: SearchStats,
+    search: TreeSearch<'a>,
+    /// The point of each query. From here on, a query is known by its number in the batch.
+    points: Vec<f32>,
+    /// In a self-join, the [`descending_key`] of each query's row.
+    own_rows: Vec<i32>,
+    screen: Screen,
+    shortlists: Shortlists,
+    /// The walk ends early once it has more hits.
+    max_hits: usize,
+    leaf_sums: Vec<Sums<LEAF>>,
+    /// The memory of the [`Stack`].
+    box_sums: Vec<Sums<FAN>>,
+    words: Vec<u32>,
+    /// The points that were compared with a query of the batch.
+    pub(super) compared: u64,
+}
+
+/// Scratch space for the nodes from one height down.
+struct Stack<'s> {
+    box_sums: &'s mut [Sums<FAN>],
+    words: &'s mut [u32],
+}
+
+/// The visit of some queries to a node.
+struct Visit<'s> {
+    node: Node,
+    queries: &'s [u32],
+    /// For each of those queries, its sums with the children's boxes.
+    box_sums: &'s mut [Sums<FAN>],
+    /// For each of them, a bit for each child that it may enter.
+    children: &'s mut [u32],
+    /// Room for the queries that enter one child.
+    entering: &'s mut [u32],
+    below: Stack<'s>,
+}
+
+/// Whether the queries that enter a box have yet to read their first leaf.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    FirstDescent,
+    Backtracking,
 }
 
 impl<'a> Walk<'a> {
-    /// The tree is of these rows. The goal's `k` is not 0.
-    pub(super) fn new(level: Option<Level>, tree: &'a Tree, rows: SearchRows<'a>, goal: Goal) -> Self {
-        let radius = match goal.threshold.map(|threshold| threshold.clamped()) {
-            None => f64::INFINITY,
-            Some(t) if t < 0.0 => -1.0,
-            Some(t) => t * t,
-        };
-        let (least, waiting) = ([0.0; FEW], vec![(&tree.root, 0.0); tree.depth + 1]);
-        let (found, sorter, stats) = Default::default();
+    pub(super) fn new(search: TreeSearch<'a>) -> Self {
         Self {
-            level,
-            tree,
-            rows,
-            goal,
-            radius,
-            reach: 0.0,
-            first: 0,
-            least,
-            waiting,
-            prune_at: 0,
-            found,
-            sorter,
-            stats,
+            search,
+            points: Vec::new(),
+            own_rows: Vec::new(),
+            screen: Screen::default(),
+            shortlists: Shortlists::new(&search),
+            max_hits: usize::MAX,
+            leaf_sums: Vec::new(),
+            box_sums: Vec::new(),
+            words: Vec::new(),
+            compared: 0,
         }
     }
 
-    /// The wanted rows, nearest first, ties by the lower row.
-    pub(super) fn nearest(&mut self, query: &Point) -> Vec<Neighbor> {
-        self.collect(query, 0);
-        // Sums are not negative, so their bits are in the same order.
-        self.found.sort_unstable_by_key(|near| near.score.to_bits());
-        let is_in_order = self.found.is_sorted_by(|a, b| a.score * MARGIN < b.score);
-        if is_in_order && self.is_inside() {
-            self.roots().take(self.goal.k.unwrap_or(usize::MAX)).collect()
-        } else {
-            self.refine(query)
+    /// Walks with a batch of these queries. Returns false if it is cancelled, or has more than `max_hits` hits.
+    pub(super) fn run(&mut self, queries: SearchRows<'_>, batch: &[u32], max_hits: usize) -> bool {
+        let TreeSearch { tree, level, goal, .. } = self.search;
+        let len = batch.len();
+        self.max_hits = max_hits;
+        self.compared = 0;
+        self.shortlists.reset(len);
+        self.leaf_sums.resize(len.min(QUERIES_AT_ONCE), Sums::ZERO);
+        self.points.resize(len * tree.dim, 0.0);
+        for (query, point) in self.points.chunks_exact_mut(tree.dim).enumerate() {
+            write_point(queries, tree.metric, batch[query] as usize, point);
+            if lacks_direction(tree.metric, point) {
+                self.shortlists.give_up(query);
+            }
         }
-    }
-
-    /// Appends the pairs of a query, the row `left`, with the rows from `first` on that are within the threshold, in
-    /// ascending order. The goal has no `k`.
-    pub(super) fn within(&mut self, query: &Point, (left, first): (u32, u32), pairs: &mut Vec<ScoredPair>) {
-        self.collect(query, first);
-        let pair = |near: Neighbor| ScoredPair { left, right: near.row, score: near.score };
-        if !self.is_inside() {
-            let mut found = self.refine(query);
-            found.sort_unstable_by_key(|near| near.row);
-            return pairs.extend(found.into_iter().map(pair));
+        self.screen.reset(&self.points, tree.dim);
+        if !tree.last_rows.is_empty() {
+            self.own_rows.clear();
+            self.own_rows.extend(batch.iter().map(|&row| descending_key(row)));
         }
-        if self.found.len() <= SHORT {
-            self.sorter.sort(self.level, &mut self.found, |_, near| near.row.cast_signed() ^ i32::MIN);
-        } else {
-            self.found.sort_unstable_by_key(|near| near.row);
+
+        let root = tree.root();
+        let mut box_sums = std::mem::take(&mut self.box_sums);
+        let mut words = std::mem::take(&mut self.words);
+        box_sums.resize(root.height * len, Sums::ZERO);
+        words.resize(len + root.height * 2 * (len + PADDING), 0);
+        let (all, free) = words.split_at_mut(len);
+        for (number, query) in (0..).zip(&mut *all) {
+            *query = number;
         }
-        pairs.extend(self.roots().map(pair));
-    }
 
-    /// Whether all rows found are certainly within the threshold.
-    fn is_inside(&self) -> bool {
-        self.found.iter().all(|near| near.score * MARGIN < self.radius)
-    }
-
-    fn roots(&self) -> impl Iterator<Item = Neighbor> {
-        self.found.iter().map(|near| Neighbor { row: near.row, score: near.score.sqrt() })
-    }
-
-    /// Decides what the sums leave open.
-    fn refine(&mut self, query: &Point) -> Vec<Neighbor> {
-        let refiner = Refiner::new(Metric::L2, self.rows, &query[..self.rows.dim()]);
-        let candidates = self.found.iter().map(|near| refiner.scored(near.row, near.score, 0.0));
-        let nearest = refiner.nearest(candidates.collect(), self.goal);
-        self.stats.exact += refiner.exact_rows();
-        nearest
-    }
-
-    /// Finds rows that include the wanted ones.
-    fn collect(&mut self, query: &Point, first: u32) {
-        (self.first, self.reach) = (first, self.radius * MARGIN);
-        self.prune_at = self.goal.k.filter(|&k| k > FEW).unwrap_or(usize::MAX);
-        if let Some(k) = self.goal.k.filter(|&k| k <= FEW) {
-            self.least[FEW - k..].fill(f64::INFINITY);
+        let stack = Stack { box_sums: &mut box_sums, words: free };
+        let phase = if goal.k.is_some() { Phase::FirstDescent } else { Phase::Backtracking };
+        if tree.len > 0 {
+            with_integers!(level, |simd| self.visit(simd, root, all, phase, stack));
         }
-        self.found.clear();
-        let [x, y, z, w] = query.map(f64::from);
-        compiled_for(
-            self.level,
+        self.box_sums = box_sums;
+        self.words = words;
+        !self.must_stop()
+    }
+
+    /// What the walk has found for a query of the batch.
+    pub(super) fn outcome(&mut self, query: usize) -> Outcome<'_> {
+        let dim = self.search.tree.dim;
+        Outcome { point: &self.points[query * dim..][..dim], hits: self.shortlists.finish(query) }
+    }
+
+    fn must_stop(&self) -> bool {
+        self.shortlists.total_hits > self.max_hits || self.search.cancellation.is_cancelled()
+    }
+
+    /// Recursion cannot be inlined, so each node enters the level's code again.
+    #[inline(never)]
+    fn visit<S: LaneSimd>(&mut self, simd: S, node: Node, queries: &[u32], phase: Phase, stack: Stack<'_>) {
+        if self.must_stop() {
+            return;
+        }
+
+        simd.run(
             #[inline(always)]
-            || match self.rows.dim() {
-                1 | 2 => self.visit(query, &[x, y]),
-                3 => self.visit(query, &[x, y, z]),
-                _ => self.visit(query, &[x, y, z, w]),
+            || {
+                let mut visit = Visit::new(node, queries, stack);
+                let boxes = self.search.tree.boxes_of(node);
+                for (sums, &query) in visit.box_sums.iter_mut().zip(queries) {
+                    let point = &self.points[query as usize * boxes.len()..][..boxes.len()];
+                    *sums = Sums::of_boxes(simd, boxes, point);
+                }
+
+                if phase == Phase::FirstDescent {
+                    self.enter_nearest(simd, &mut visit);
+                }
+                self.enter_others(simd, &mut visit, phase);
             },
         );
-        if self.goal.k.is_some() {
-            self.prune();
-        }
-        self.stats.scored += self.found.len() as u64;
     }
 
+    /// Sends each query into its nearest child.
     #[inline(always)]
-    fn visit<const D: usize>(&mut self, point: &Point, query: &[f64; D]) {
-        // One coordinate of each cut finds the first leaf, and bounds what is passed by.
-        let (mut node, mut waiting) = (&self.tree.root, 0);
-        while let Some(split) = &node.split {
-            let (axis, near) = (split.axis % MAX_DIM, split.side_of(point));
-            let gap = f64::from(point[axis]) - f64::from(split.edges[near]);
-            self.waiting[waiting] = (&split.halves[1 - near], gap * gap);
-            waiting += usize::from(gap * gap <= self.reach);
-            node = &split.halves[near];
+    fn enter_nearest<S: LaneSimd>(&mut self, simd: S, visit: &mut Visit<'_>) {
+        let present = self.search.tree.children_of(visit.node);
+        let mut waiting = 0;
+        for (children, sums) in visit.children.iter_mut().zip(&*visit.box_sums) {
+            *children = 1 << sums.nearest(simd, present);
+            waiting |= *children;
         }
-        loop {
-            if let Some(split) = &node.split {
-                // Whole boxes give the order from here on: cuts would lead a query beside a line all along it.
-                let sums = [to_box(&split.halves[0], query), to_box(&split.halves[1], query)];
-                let near = usize::from(sums[1] < sums[0]);
-                self.waiting[waiting] = (&split.halves[1 - near], sums[1 - near]);
-                waiting += usize::from(sums[1 - near] <= self.reach);
-                if sums[near] <= self.reach {
-                    node = &split.halves[near];
-                    continue;
-                }
-            } else {
-                self.read(node, query);
-            }
-            node = loop {
-                let Some(last) = waiting.checked_sub(1) else { return };
-                waiting = last;
-                let (node, least) = self.waiting[last];
-                if least <= self.reach && to_box(node, query) <= self.reach {
-                    break node;
-                }
+
+        for child in set_bits(waiting) {
+            let count = visit.select(simd, child);
+            self.enter(simd, visit, child, count, Phase::FirstDescent);
+        }
+    }
+
+    /// Sends each query into the children within its limit that it has not entered yet.
+    #[inline(always)]
+    fn enter_others<S: LaneSimd>(&mut self, simd: S, visit: &mut Visit<'_>, phase: Phase) {
+        let limits = &self.shortlists.limits[..];
+        let mut totals = Sums::ZERO;
+        let mut waiting = 0;
+        for ((children, sums), &query) in visit.children.iter_mut().zip(&*visit.box_sums).zip(visit.queries) {
+            *children = sums.below(simd, limits[query as usize]) as u32 & !*children;
+            waiting |= *children;
+            totals.add(simd, sums);
+        }
+
+        waiting &= self.search.tree.children_of(visit.node);
+        while waiting != 0 {
+            let child = totals.nearest(simd, waiting);
+            waiting &= !(1 << child);
+            // Only near its first leaf does a query's limit fall fast enough to repay a second look.
+            let count = match phase {
+                Phase::FirstDescent => visit.select_within(simd, child, &self.shortlists.limits),
+                Phase::Backtracking => visit.select(simd, child),
             };
+            self.enter(simd, visit, child, count, Phase::Backtracking);
         }
     }
 
+    /// Sends the first `count` of the entering queries into a child.
     #[inline(always)]
-    fn read<const D: usize>(&mut self, leaf: &Node, query: &[f64; D]) {
-        let (tree, start, len) = (self.tree, leaf.start as usize, leaf.len as usize);
-        let known = self.found.len();
-        if len > LEAF {
-            // Copies of one point, in ascending order: only the first k can be wanted.
-            let (score, rows) = (to_box(leaf, query), &tree.rows[start..][..len]);
-            let rows = &rows[rows.partition_point(|&row| row < self.first)..];
-            let wanted = if score <= self.reach { self.goal.k.unwrap_or(usize::MAX) } else { 0 };
-            self.found.extend(rows.iter().take(wanted).map(|&row| Neighbor { row, score }));
-            self.stats.candidates += (self.found.len() - known) as u64;
+    fn enter<S: LaneSimd>(
+        &mut self,
+        simd: S,
+        visit: &mut Visit<'_>,
+        child: usize,
+        count: usize,
+        phase: Phase,
+    ) {
+        if count == 0 {
+            return;
+        }
+
+        let queries = &visit.entering[..count];
+        let node = visit.node.child(child);
+        if node.height == 0 {
+            self.read_leaf(simd, node.index, queries, phase);
         } else {
-            self.stats.candidates += len as u64;
-            // Always a whole leaf's length, and masks: both the length and the rows within reach are unpredictable.
-            let rows = &tree.rows[start..];
-            let mut sums = [0.0; LEAF];
-            let points = Points::new(&tree.columns, &tree.rows, start);
-            let mut open = points.near(self.level, query, self.reach, self.first, &mut sums);
-            open &= ((1_u64 << len) - 1) as u32;
-            while open != 0 {
-                let lane = open.trailing_zeros() as usize;
-                open &= open - 1;
-                self.found.push(Neighbor { row: rows[lane], score: sums[lane] });
-            }
-        }
-        match self.goal.k {
-            Some(..=4) => self.insert::<4>(known),
-            Some(5..=12) => self.insert::<12>(known),
-            Some(13..=FEW) => self.insert::<FEW>(known),
-            _ if self.found.len() >= self.prune_at => self.prune(),
-            _ => {}
+            let stack = Stack { box_sums: visit.below.box_sums, words: visit.below.words };
+            self.visit(simd, node, queries, phase, stack);
         }
     }
 
-    /// Merges the rows behind the `known` ones into the least sums, for a `k` of at most `N`: in registers, without a
-    /// branch.
+    /// A function of its own, so that its loops have all registers.
+    #[inline(never)]
+    fn read_leaf<S: LaneSimd>(&mut self, simd: S, leaf: usize, queries: &[u32], phase: Phase) {
+        let tree = self.search.tree;
+        self.compared += (queries.len() * tree.leaf_len(leaf)) as u64;
+
+        simd.run(
+            #[inline(always)]
+            move || {
+                let is_screened =
+                    phase == Phase::Backtracking && self.screen.load(simd, tree.leaf(leaf), queries.len());
+                for queries in queries.chunks(QUERIES_AT_ONCE) {
+                    let open = if is_screened {
+                        self.screen.passing(simd, queries, &self.shortlists.limits)
+                    } else {
+                        u64::MAX >> (QUERIES_AT_ONCE - queries.len())
+                    };
+                    if open != 0 {
+                        self.offer_leaf(simd, leaf, queries, open);
+                    }
+                }
+            },
+        );
+    }
+
+    /// Offers the points of a leaf to those of the queries that have a bit in `open`.
     #[inline(always)]
-    fn insert<const N: usize>(&mut self, known: usize) {
-        let mut least = [0.0; N];
-        least.copy_from_slice(&self.least[FEW - N..]);
-        for near in &self.found[known..] {
-            let old = least;
-            least[0] = lesser(old[0], near.score);
-            for at in 1..N {
-                least[at] = greater(old[at - 1], lesser(old[at], near.score));
+    fn offer_leaf<S: LaneSimd>(&mut self, simd: S, leaf: usize, queries: &[u32], open: u64) {
+        let tree = self.search.tree;
+        let columns = tree.leaf(leaf);
+
+        // Which queries have a hit is unpredictable, so they are marked without a branch.
+        let mut with_hits = 0;
+        for (at, sums) in counted_bits(open).zip(&mut self.leaf_sums) {
+            let query = queries[at] as usize;
+            let point = &self.points[query * columns.len()..][..columns.len()];
+            with_hits |= u64::from(sums.fill(simd, columns, point, self.shortlists.limits[query])) << at;
+        }
+
+        let present = u64::MAX >> (LEAF - tree.leaf_len(leaf));
+        for at in counted_bits(with_hits) {
+            let query = queries[at] as usize;
+            let eligible = match tree.last_rows.get(leaf) {
+                Some(last_rows) => last_rows.below(simd, self.own_rows[query]),
+                None => present,
+            };
+            let open_before = (open & ((1 << at) - 1)).count_ones() as usize;
+            self.shortlists.offer(simd, query, leaf, eligible, &self.leaf_sums[open_before]);
+        }
+    }
+}
+
+/// What a walk has found for a query.
+pub(super) struct Outcome<'w> {
+    pub(super) point: &'w [f32],
+    /// They include all wanted points. `None` if the query has given up.
+    pub(super) hits: Option<&'w [Hit]>,
+}
+
+impl<'s> Visit<'s> {
+    #[inline(always)]
+    fn new(node: Node, queries: &'s [u32], stack: Stack<'s>) -> Self {
+        let (box_sums, free_sums) = stack.box_sums.split_at_mut(queries.len());
+        let (children, words) = stack.words.split_at_mut(queries.len() + PADDING);
+        let (entering, words) = words.split_at_mut(queries.len() + PADDING);
+        children.fill(0);
+        Self { node, queries, box_sums, children, entering, below: Stack { box_sums: free_sums, words } }
+    }
+
+    /// Lists and counts the queries that have a bit for a child.
+    #[inline(always)]
+    fn select<S: LaneSimd>(&mut self, simd: S, child: usize) -> usize {
+        let mut count = 0;
+        for (children, queries) in
+            self.children.chunks_exact(S::LANES).zip(self.queries.chunks_exact(S::LANES))
+        {
+            let bits = lanes_with_bit(simd, children, child);
+            simd.store(&mut self.entering[count..], 0, simd.compress(simd.load(queries, 0), bits));
+            count += bits.count_ones() as usize;
+        }
+
+        let rest = self.queries.len() / S::LANES * S::LANES;
+        for lane in set_bits(lanes_with_bit(simd, &self.children[rest..], child)) {
+            self.entering[count] = self.queries[rest + lane];
+            count += 1;
+        }
+        count
+    }
+
+    /// The same without those whose limits no longer reach the child.
+    #[inline(always)]
+    fn select_within<S: LaneSimd>(&mut self, simd: S, child: usize, limits: &[i32]) -> usize {
+        let mut count = 0;
+        for first in (0..self.queries.len()).step_by(S::LANES) {
+            for lane in set_bits(lanes_with_bit(simd, &self.children[first..], child)) {
+                let query = self.queries[first + lane];
+                self.entering[count] = query;
+                count += usize::from(self.box_sums[first + lane].0[child] < limits[query as usize]);
             }
         }
-        self.least[FEW - N..].copy_from_slice(&least);
-        self.reach = lesser(self.reach, least[N - 1] * MARGIN);
-    }
-
-    /// Drops the rows that are out of reach by now.
-    fn prune(&mut self) {
-        if let Some(k) = self.goal.k.filter(|&k| k > FEW && k <= self.found.len()) {
-            let kth = self.found.select_nth_unstable_by_key(k - 1, |near| near.score.to_bits()).1;
-            self.reach = lesser(self.reach, kth.score * MARGIN);
-        }
-        let mut kept = 0;
-        for at in 0..self.found.len() {
-            let near = self.found[at];
-            self.found[kept] = near;
-            kept += usize::from(near.score <= self.reach);
-        }
-        self.found.truncate(kept);
-        self.prune_at = kept + kept / 2;
+        count
     }
 }
 
-/// The sum of the nearest point of a box.
+/// The lanes of the first vector of these words in which a bit is set.
 #[inline(always)]
-fn to_box<const D: usize>(node: &Node, query: &[f64; D]) -> f64 {
-    let mut sum = 0.0;
-    for (axis, &q) in query.iter().enumerate() {
-        let difference = q - lesser(greater(q, node.low[axis].into()), node.high[axis].into());
-        sum += difference * difference;
-    }
-    sum
-}
-
-/// One instruction, unlike `min`, which cares for NaN.
-#[inline(always)]
-fn lesser(a: f64, b: f64) -> f64 {
-    if a < b { a } else { b }
-}
-
-#[inline(always)]
-fn greater(a: f64, b: f64) -> f64 {
-    if a > b { a } else { b }
+fn lanes_with_bit<S: LaneSimd>(simd: S, words: &[u32], bit: usize) -> u32 {
+    simd.greater_bits(simd.and(simd.load(words, 0), simd.splat(1 << bit)), simd.zero())
 }

@@ -3,13 +3,14 @@
 pub(crate) mod batching;
 
 use self::batching::SearchBatcher;
+use crate::dense::kd_tree;
 use crate::dense::search::int8::PackedRows;
 use crate::platform::isa::Level;
-use crate::search::{Cache, SearchSource};
+use crate::search::{Cache, SearchSource, costs};
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
-use crate::types::{Cancellation, SearchRows};
+use crate::types::{Cancellation, Metric, SearchRows};
 
 /// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
 ///
@@ -19,8 +20,10 @@ use crate::types::{Cancellation, SearchRows};
 ///
 /// A packed row takes 68 bytes for every 64 components or part of them, plus 12, plus 16 for each metric that it is
 /// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
-/// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
-/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes per row. One call with
+/// bytes each, for each metric. The first search by a metric then reads all rows once more.
+///
+/// In up to 16 columns, many searches by distance or cosine add a k-d tree for that metric, of at most 4 · dim + 11
+/// bytes per row. From 65,536 such rows on, they are packed only once a search needs that. One call with
 /// tens of thousands of queries may [prepare](crate::Index::prepare) the rows for itself, and frees that memory again.
 #[derive(Debug)]
 pub struct Corpus<'a> {
@@ -40,10 +43,12 @@ impl<'a> Corpus<'a> {
         Self::new(rows.into(), Cache::default())
     }
 
-    /// Packs the rows for repeated search.
+    /// Packs the rows for repeated search, unless a tree is likely to answer instead.
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>, cancellation: &Cancellation) -> Self {
         let can_pack = (1..DIM_LIMIT).contains(&rows.dim());
-        let packed = if can_pack {
+        let awaits_tree =
+            rows.rows() >= costs::MIN_LAZILY_PACKED_ROWS && kd_tree::serves(Metric::L2, rows.dim());
+        let packed = if can_pack && !awaits_tree {
             PackedRows::new(level, rows, rayon::current_num_threads(), cancellation)
         } else {
             None

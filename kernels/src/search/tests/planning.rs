@@ -1,6 +1,7 @@
 //! What the planner chooses, for levels that this machine need not have.
 
 use crate::dense::bands::Profile;
+use crate::dense::kd_tree::Effort;
 use crate::platform::cpu_level::CpuLevel;
 use crate::search::plan::Availability::{ForCall, Never, Ready, ToKeep};
 use crate::search::plan::{Plan, Shape, plan};
@@ -18,6 +19,7 @@ const BATCH: Shape = Shape {
     probed: None,
     int8: Ready,
     tree: ForCall,
+    tree_effort: None,
     bands: Ready,
     profile: Profile::TYPICAL,
     forgone: 0.0,
@@ -44,7 +46,25 @@ fn each_method_has_its_searches() {
         assert_eq!(plan(&shape).method, method, "{shape:?}");
     }
     let refusal = Plan::forced(&BATCH, Tree).unwrap_err().to_string();
-    assert_eq!(refusal, r#"the search method "k-d tree" needs the metric l2 and at most four columns"#);
+    assert_eq!(
+        refusal,
+        r#"the search method "k-d tree" needs the metric l2 and at most 16 columns, or cosine and 2 to 16"#
+    );
+}
+
+#[test]
+fn a_trial_decides_between_the_tree_and_a_scan() {
+    let untried = Shape { dim: 16, queries: 20_000, bands: Never, ..BATCH };
+    assert_eq!(plan(&untried).method, Tree);
+    assert_eq!(plan(&Shape { queries: 50_000, is_symmetric: true, ..untried }).method, Tree);
+    assert_eq!(plan(&Shape { queries: 500, ..untried }).method, Int8);
+
+    for (compared, ranked, method) in
+        [(15_000.0, 10.0, Tree), (50_000.0, 10.0, Int8), (2_000.0, 1_000.0, Int8)]
+    {
+        let tried = Shape { tree: Ready, tree_effort: Some(Effort { compared, ranked }), ..untried };
+        assert_eq!(plan(&tried).method, method, "{tried:?}");
+    }
 }
 
 #[test]

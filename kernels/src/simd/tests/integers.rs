@@ -2,7 +2,7 @@
 
 use std::array::from_fn;
 
-use bytemuck::cast;
+use bytemuck::{cast, cast_slice};
 
 use super::{SEEDS, assert_lanes, levels, random};
 use crate::platform::isa::Level;

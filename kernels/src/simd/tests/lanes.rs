@@ -15,6 +15,7 @@ fn comparisons_and_permutations<S: LaneSimd>(simd: S, seed: u64) {
     assert_lanes(simd.max(x, y), |at| a[at].max(b[at]));
     assert_lanes(simd.select(simd.greater(x, y), x, y), |at| a[at].max(b[at]));
     assert_lanes(simd.shift_in(x, y), |at| if at == 0 { a[S::LANES - 1] } else { b[at - 1] });
+    assert_eq!(Some(&simd.least(x)), a[..S::LANES].iter().min());
 
     let greater = (0..S::LANES).filter(|&at| a[at] > b[at]);
     let bits = simd.greater_bits(x, y);
@@ -39,6 +40,12 @@ fn arithmetic<S: LaneSimd>(simd: S, seed: u64) {
     assert_lanes(simd.add_f32(x, y), |at| a[at] + b[at]);
     assert_lanes(simd.sub_f32(x, y), |at| a[at] - b[at]);
     assert_lanes(simd.mul_f32(x, y), |at| a[at] * b[at]);
+    assert_lanes(simd.min_f32(x, y), |at| a[at].min(b[at]));
+    assert_lanes(simd.max_f32(x, y), |at| a[at].max(b[at]));
+
+    for (at, &sum) in cast_slice::<_, f32>(&[simd.add_product_f32(x, y, y)]).iter().enumerate() {
+        assert!(sum == b[at].mul_add(b[at], a[at]) || sum == a[at] + b[at] * b[at]);
+    }
 }
 
 #[test]

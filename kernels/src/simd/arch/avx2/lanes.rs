@@ -84,4 +84,19 @@ impl<const VNNI: bool> LaneSimd for Avx2<VNNI> {
     fn mul_f32(self, a: __m256i, b: __m256i) -> __m256i {
         cast(self.0.avx._mm256_mul_ps(cast(a), cast(b)))
     }
+
+    #[inline(always)]
+    fn add_product_f32(self, sum: __m256i, a: __m256i, b: __m256i) -> __m256i {
+        cast(self.0.fma._mm256_fmadd_ps(cast(a), cast(b), cast(sum)))
+    }
+
+    #[inline(always)]
+    fn min_f32(self, a: __m256i, b: __m256i) -> __m256i {
+        cast(self.0.avx._mm256_min_ps(cast(a), cast(b)))
+    }
+
+    #[inline(always)]
+    fn max_f32(self, a: __m256i, b: __m256i) -> __m256i {
+        cast(self.0.avx._mm256_max_ps(cast(a), cast(b)))
+    }
 }

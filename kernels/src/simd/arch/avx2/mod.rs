@@ -6,7 +6,6 @@ pub(in crate::simd) mod half;
 mod i16x16;
 mod integers;
 mod lanes;
-pub(in crate::simd) mod points;
 
 use pulp::x86::V3;
 

@@ -88,4 +88,19 @@ impl<const VNNI: bool> LaneSimd for Avx512<VNNI> {
     fn mul_f32(self, a: __m512i, b: __m512i) -> __m512i {
         cast(self.0.avx512f._mm512_mul_ps(cast(a), cast(b)))
     }
+
+    #[inline(always)]
+    fn add_product_f32(self, sum: __m512i, a: __m512i, b: __m512i) -> __m512i {
+        cast(self.0.avx512f._mm512_fmadd_ps(cast(a), cast(b), cast(sum)))
+    }
+
+    #[inline(always)]
+    fn min_f32(self, a: __m512i, b: __m512i) -> __m512i {
+        cast(self.0.avx512f._mm512_min_ps(cast(a), cast(b)))
+    }
+
+    #[inline(always)]
+    fn max_f32(self, a: __m512i, b: __m512i) -> __m512i {
+        cast(self.0.avx512f._mm512_max_ps(cast(a), cast(b)))
+    }
 }

@@ -82,4 +82,19 @@ impl<S: FourLanes> LaneSimd for S {
     fn mul_f32(self, a: i32x4, b: i32x4) -> i32x4 {
         cast(cast::<_, f32x4>(a) * cast::<_, f32x4>(b))
     }
+
+    #[inline(always)]
+    fn add_product_f32(self, sum: i32x4, a: i32x4, b: i32x4) -> i32x4 {
+        cast(cast::<_, f32x4>(a).mul_add(cast(b), cast(sum)))
+    }
+
+    #[inline(always)]
+    fn min_f32(self, a: i32x4, b: i32x4) -> i32x4 {
+        cast(cast::<_, f32x4>(a).fast_min(cast(b)))
+    }
+
+    #[inline(always)]
+    fn max_f32(self, a: i32x4, b: i32x4) -> i32x4 {
+        cast(cast::<_, f32x4>(a).fast_max(cast(b)))
+    }
 }

@@ -1,0 +1,65 @@
+//! Chooses between the scan and the k-d tree for a join. Times are nanoseconds, on the scale of the search planner.
+
+use super::JoinJob;
+use crate::dense::kd_tree::{self, Effort, Tree};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
+use crate::platform::pool::install;
+use crate::types::{DensePairs, Metric};
+
+/// A scan of fewer rows takes no longer than a walk.
+const MIN_ROWS: usize = 512;
+/// Building takes about as long as scanning for this many left rows.
+const MIN_QUERIES: usize = 256;
+
+/// Whether a tree finds these pairs faster than a scan, whatever the threshold.
+pub(crate) fn always_suits_tree(pairs: DensePairs<'_>, metric: Metric) -> bool {
+    pairs.right.dim() <= kd_tree::LOW_DIM && may_suit_tree(pairs, metric)
+}
+
+fn may_suit_tree(pairs: DensePairs<'_>, metric: Metric) -> bool {
+    kd_tree::serves(metric, pairs.right.dim())
+        && pairs.right.rows() >= MIN_ROWS
+        && pairs.left.rows() >= MIN_QUERIES
+}
+
+impl JoinJob<'_> {
+    /// The tree of the right rows, if it fits in memory and is expected to beat the scan.
+    pub(in crate::dense) fn faster_tree(&self) -> Option<Tree> {
+        let Self { pairs, metric, cancellation, .. } = *self;
+        let build = || install(self.pool, || Tree::new(pairs.right, metric, None, cancellation)).ok();
+        if always_suits_tree(pairs, metric) {
+            return build();
+        }
+
+        let building = Tree::building_ns(pairs.right.rows(), pairs.right.dim());
+        if !may_suit_tree(pairs, metric) || building > kd_tree::MAX_WASTED_SHARE * self.scanning_ns() {
+            return None;
+        }
+
+        let tree = build()?;
+        let effort = self.search_in(&tree).trial(pairs.left);
+        (self.walking_ns(effort) < self.scanning_ns()).then_some(tree)
+    }
+
+    fn cpu_level(&self) -> CpuLevel {
+        self.level.map_or(CpuLevel::Portable, Level::cpu_level)
+    }
+
+    fn scanning_ns(&self) -> f64 {
+        const REFERENCE_PAIR_NS: f64 = 15.0;
+        const INT8_PAIR_NS: f64 = 0.4;
+
+        let pair_ns = if self.level.is_some() { INT8_PAIR_NS } else { REFERENCE_PAIR_NS };
+        self.pairs.count() as f64 * pair_ns
+    }
+
+    fn walking_ns(&self, effort: Effort) -> f64 {
+        const QUERY_NS: f64 = 150.0;
+        /// What a close point costs beyond the scoring, which the scan does too.
+        const RANKED_NS: f64 = 5.0;
+
+        let comparing = effort.comparing_ns(self.cpu_level(), self.pairs.right.dim());
+        self.pairs.left.rows() as f64 * (QUERY_NS + comparing + RANKED_NS * effort.ranked)
+    }
+}
