@@ -53,7 +53,7 @@ impl<'a> Ranker<'a> {
 
         // A point may stand for many rows, so the first few may be enough.
         let mut within = reach(tree.metric, self.squared_radius);
-        let mut rows = Vec::with_capacity(self.points.len());
+        let mut rows = Vec::with_capacity(self.points.len().min(k));
         let mut is_in_order = true;
         let mut before = f64::NEG_INFINITY;
         for &Neighbor { row: position, score } in &self.points {

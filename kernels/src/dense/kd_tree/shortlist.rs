@@ -150,13 +150,14 @@ impl Shortlists {
         let len = hits.len();
         *prune_at = match self.lines {
             0 if len < k => (2 * len).min(k),
-            0 => len + len / 2,
+            0 => 2 * len,
             _ => len + MAX_UNDECIDED,
         };
 
         let own_limit = self.limits[query];
         let undecided = hits.iter().filter(|hit| limit(metric, limit(metric, hit.sum)) >= own_limit);
-        if len > MAX_UNDECIDED && undecided.count() > MAX_UNDECIDED {
+        let surplus = len.checked_sub(k).unwrap_or(len);
+        if surplus > MAX_UNDECIDED && undecided.count() > MAX_UNDECIDED {
             self.give_up(query);
         }
     }
