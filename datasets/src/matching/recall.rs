@@ -37,6 +37,7 @@ impl fmt::Display for WhyExact {
 
 /// What came of a recall target, in one call of a kernel or in several.
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[non_exhaustive]
 pub enum RecallReport {
     Approximate {
         recall: f64,

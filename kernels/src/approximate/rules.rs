@@ -23,7 +23,7 @@ impl RecallTarget {
             Some(ExactReason::ManyNeighbors)
         } else if is_small && !self.even_if_small || k == 0 || k >= rows.rows() {
             Some(ExactReason::SmallTable)
-        } else if metric == Metric::L2 && rows.dim() <= MAX_TREE_DIM {
+        } else if rows.dim() <= MAX_TREE_DIM {
             Some(ExactReason::FewColumns)
         } else {
             None
