@@ -3,7 +3,7 @@
 use super::bounds::{bits, limit, squared_radius};
 use super::distances::Sums;
 use super::search::TreeSearch;
-use super::tree::LEAF;
+use super::tree::{LEAF, Tree};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::simd::LaneSimd;
@@ -94,6 +94,28 @@ impl Shortlists {
     /// Keeps a query from entering any further box.
     pub(super) fn give_up(&mut self, query: usize) {
         self.limits[query] = GIVEN_UP;
+    }
+
+    /// Tightens the limit if the nearest point of a query's first leaf stands for `k` equal rows. Otherwise the
+    /// walk would go on until it has `k` points.
+    #[inline(always)]
+    pub(super) fn limit_by_copies<S: LaneSimd>(
+        &mut self,
+        simd: S,
+        query: usize,
+        tree: &Tree,
+        leaf: usize,
+        sums: &Sums<LEAF>,
+    ) {
+        if self.k > tree.rows.len() || !self.lists[query].hits.is_empty() {
+            return;
+        }
+
+        let least = sums.0.iter().fold(bits(f32::INFINITY), |least, &sum| least.min(sum));
+        let lane = sums.below(simd, least + 1).trailing_zeros() as usize;
+        if lane < tree.leaf_len(leaf) && tree.rows_at((leaf * LEAF + lane) as u32).len() >= self.k {
+            self.limits[query] = limit(self.metric, least).min(self.limits[query]);
+        }
     }
 
     /// Takes those points of a leaf that are below the query's limit. Only those with a bit in `eligible` count.

@@ -268,7 +268,11 @@ impl<'a> Walk<'a> {
                 None => present,
             };
             let open_before = (open & ((1 << at) - 1)).count_ones() as usize;
-            self.shortlists.offer(simd, query, leaf, eligible, &self.leaf_sums[open_before]);
+            let sums = &self.leaf_sums[open_before];
+            if !tree.starts.is_empty() {
+                self.shortlists.limit_by_copies(simd, query, tree, leaf, sums);
+            }
+            self.shortlists.offer(simd, query, leaf, eligible, sums);
         }
     }
 }
