@@ -144,7 +144,7 @@ def test_the_command_deduplicates_parquet(pairs: Any, tmp_path: Path) -> None:
     ("rows", "metric", "threshold", "reason"),
     [
         (SMALL, "cosine", 0.5, "few distinct"),
-        (SMALL, "dot", 30_000, "only the cosine"),
+        (SMALL, "dot", 30_000, "neither cosine nor l2"),
         (SMALL > 0, "jaccard", 0.7, "neither cosine nor l2"),
         (SMALL > 0, "hamming", 4, "neither cosine nor l2"),
         (scipy.sparse.csr_array(SMALL), "cosine", 0.5, "sparse"),

@@ -22,9 +22,9 @@ pub enum WhyExact {
 impl fmt::Display for WhyExact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // The kernel sees one block at a time.
+            // The kernel sees one block, or one part of a crowded table, at a time.
             Self::Kernel(ExactReason::SmallTable) => {
-                f.write_str("a table or each block has few distinct rows")
+                f.write_str("few distinct rows had to be compared at once")
             }
             Self::Kernel(reason) => write!(f, "{reason}"),
             Self::SetMetric => f.write_str("the metric is neither cosine nor l2"),

@@ -82,9 +82,13 @@ impl<'a> Job<'a> {
 
     /// Checks that the call may hold this many bytes in all, before it allocates them.
     pub(super) fn reserve(&self, what: &'static str, total: usize) -> Result<(), KernelError> {
+        if total as u64 > self.target.memory_limit {
+            return Err(KernelError::OutOfMemory { what, bytes: total - self.target.memory_limit as usize });
+        }
+
         let before = self.memory.fetch_max(total as u64, Relaxed) as usize;
         let bytes = total.saturating_sub(before);
-        if total as u64 > self.target.memory_limit || !memory::is_available(bytes) {
+        if !memory::is_available(bytes) {
             return Err(KernelError::OutOfMemory { what, bytes });
         }
         Ok(())

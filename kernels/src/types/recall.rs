@@ -106,7 +106,7 @@ impl fmt::Display for ExactReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Self::FullRecall => "a recall of 1 was asked for",
-            Self::DotProduct => "only the cosine and the distance are approximated",
+            Self::DotProduct => "the metric is neither cosine nor l2",
             Self::SmallTable => "the table is small",
             Self::FewColumns => "the exact method is as fast in so few columns",
             Self::ManyColumns => "the rows have too many columns to be approximated",

@@ -98,6 +98,16 @@ fn a_loose_threshold_gives_the_exact_answer() {
     assert_eq!(reason, Some(ExactReason::ManyPairs));
 }
 
+#[test]
+fn a_large_crowd_in_a_small_table_gives_the_exact_answer() {
+    let table =
+        Table::from_fn(25_000, 20, |row, column| noise(row, column) * if row < 4_500 { 1e-3 } else { 1.0 });
+    let pairs = DensePairs::of(table.view());
+    let stop = &mut |_: &[ScoredPair]| ControlFlow::Break(());
+    let run = kernels().approximate_join_into(pairs, Metric::L2, "0.1".parse().unwrap(), target(0.9), stop);
+    assert_eq!(run.unwrap().value.exact, Some(ExactReason::ManyPairs));
+}
+
 /// In so many columns, all distances of noise are within the error of the codes.
 #[test]
 #[ignore = "slow tier"]

@@ -69,7 +69,7 @@ impl Request<'_> {
         let while_sorting = 2 * codes;
         let with_lists = codes + lists + lists.max(output);
         let row_bytes = Points::ROW_BYTES + while_sorting.max(with_lists).max(output + result);
-        job.reserve("the neighbours of all rows", row_bytes.saturating_mul(self.rows.rows()))
+        job.reserve("finding neighbours with a recall", row_bytes.saturating_mul(self.rows.rows()))
     }
 }
 

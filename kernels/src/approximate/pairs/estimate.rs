@@ -10,6 +10,8 @@ use crate::types::{KernelError, ScoredPair, SearchSpec, Threshold};
 const SAMPLE_POINTS: usize = 256;
 /// The sample counts no more partners of a point, which bounds its time and memory.
 const MAX_COUNTED_PARTNERS: usize = 2_048;
+/// A smaller table counts proportionally more, since a crowd is then a greater share of its work.
+const LARGE_TABLE: usize = 1 << 18;
 /// With more partners than this for each point, scoring takes long in any case, and the exact join need not hold them.
 const MANY_PARTNERS: usize = 512;
 /// The pairs that are left get ever harder to find, so gains fall more slowly than they did, by about this factor.
@@ -63,11 +65,10 @@ impl<'a> Estimate<'a> {
         let ids = job.seed().part(usize::MAX).sample(points.left_len, SAMPLE_POINTS);
         let rows = Vec::from_iter(ids.map(|id| points.row(id as u32) as usize));
 
+        let most = MAX_COUNTED_PARTNERS * LARGE_TABLE.div_ceil(right.rows());
         let only = points.right_mask();
-        let spec = SearchSpec {
-            only: only.as_ref(),
-            ..SearchSpec::new(points.metric, Some(MAX_COUNTED_PARTNERS), Some(threshold))
-        };
+        let spec =
+            SearchSpec { only: only.as_ref(), ..SearchSpec::new(points.metric, Some(most), Some(threshold)) };
         let truth = job.search_exactly(right, left, rows.iter().copied(), spec)?;
 
         let own = usize::from(!points.has_two_tables());

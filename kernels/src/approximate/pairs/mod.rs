@@ -45,7 +45,7 @@ pub(crate) fn find<'a>(
     let job = &Job::new(context, target);
     let row_bytes = Points::ROW_BYTES + Codes::row_bytes(pairs.left.dim()) + ROW_BYTES;
     let fixed_bytes = row_bytes.saturating_mul(pairs.distinct_rows());
-    job.reserve("the codes of all rows", fixed_bytes)?;
+    job.reserve("finding pairs with a recall", fixed_bytes)?;
 
     let points = Points::new(job, pairs, metric)?;
     let mut candidates = Candidates::new(job, &points, threshold, fixed_bytes);

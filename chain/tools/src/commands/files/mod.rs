@@ -53,7 +53,7 @@ pub enum FileCommand {
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
     ///
     /// The result has the columns left, right and score. Each pair appears once, sorted by left and then right. Memory
-    /// use does not depend on the number of pairs, except with --one-to-one.
+    /// use does not depend on the number of pairs, except with --one-to-one or --recall.
     #[command(after_help = "Examples:
   tensorchain pairs embeddings.npy --threshold 0.95 --out pairs.parquet
   tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
