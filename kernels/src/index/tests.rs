@@ -172,7 +172,10 @@ fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
     values[..DIM].fill(0.0);
     (1..50).for_each(|copy| values.copy_within(DIM..2 * DIM, copy * 200 * DIM));
     let corpus = Corpus::unpacked(view(&values));
-    let all = view(&values);
+    // In the table's own order, the planner would rather multiply each pair once.
+    let mut queries = values.clone();
+    queries.rotate_right(DIM);
+    let all = view(&queries);
     let query = Query::new(Metric::Cosine).top(2);
     let found = kernels.query(&corpus, all, &query).unwrap().value;
     assert!(
