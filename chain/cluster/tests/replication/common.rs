@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use tensor_chain::dir::DataDir;
 use tensor_chain::{BlockHash, ChainConfig, Changeset, NodeId, Operation};
 use tensor_cluster::api::{Committed, Peer, ReplicaStatus, Role, SessionRequest, SubmitError, Write};
 use tensor_cluster::memory_link::MemoryNetwork;
@@ -71,6 +72,11 @@ impl Cluster {
     }
 
     pub async fn start(&mut self, index: usize) {
+        // A blocking job or a peer's request can hold the chain of a stopped replica, and so its lock, for a moment.
+        let dir = self.dir(index);
+        let unlocked = tokio::task::spawn_blocking(|| DataDir::open_timeout(dir, DEADLINE).map(drop));
+        unlocked.await.unwrap().unwrap();
+
         let config = ReplicaConfig {
             // A busy machine lets a node wait for longer than a real one would.
             timing: Timing { election_min_ms: 1_000, election_max_ms: 2_000, heartbeat_ms: 200 },
