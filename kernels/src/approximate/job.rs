@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::graph::mix;
 use crate::platform::isa::Level;
 use crate::platform::memory;
 use crate::search::{Cache, Context, SearchJob, SearchSource};
+use crate::types::seed::Seed;
 use crate::types::{KernelError, Neighbor, RecallTarget, SearchRows, SearchSpec};
 
 /// The units of progress of a call.
@@ -52,7 +52,7 @@ impl<'a> Job<'a> {
     }
 
     pub(super) const fn seed(&self) -> Seed {
-        Seed(mix(self.target.seed))
+        Seed::new(self.target.seed)
     }
 
     pub(super) fn is_cancelled(&self) -> bool {
@@ -112,30 +112,5 @@ impl<'a> Job<'a> {
         let answers = search.run_unforced();
         self.check_cancellation()?;
         Ok(answers.nearest)
-    }
-}
-
-/// A source of random choices without state, so that they do not depend on the order in which threads make them.
-#[derive(Clone, Copy)]
-pub(super) struct Seed(u64);
-
-impl Seed {
-    /// An independent seed for each part of some work.
-    pub(super) const fn part(self, part: usize) -> Self {
-        Self(mix(self.0 ^ mix(part as u64)))
-    }
-
-    pub(super) const fn below(self, limit: usize) -> usize {
-        (self.0 % limit as u64) as usize
-    }
-
-    /// Up to `count` ascending numbers below `len`, one from each stretch of that range.
-    pub(super) fn sample(self, len: usize, count: usize) -> impl ExactSizeIterator<Item = usize> {
-        let count = count.min(len);
-        (0..count).map(move |draw| {
-            let start = draw * len / count;
-            let end = (draw + 1) * len / count;
-            start + self.part(draw).below(end - start)
-        })
     }
 }

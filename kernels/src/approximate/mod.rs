@@ -4,9 +4,9 @@
 //! choice of the groups.
 //!
 //! 1. The [`rules`] leave small tables, and others that would gain nothing, to the exact kernels.
-//! 2. Equal rows become one of the [`points`], and each point gets its [`codes`].
+//! 2. Equal rows become one of the [`points`], and each point gets its [codes](crate::coding::canonical).
 //! 3. A [`partition`] divides the points into overlapping [`cells`], and those into leaves, which are the first
-//!    [`groups`]. The distances in a group come from its [`panels`].
+//!    groups.
 //! 4. [`neighbors`] goes on with the neighbourhoods of points, and [`pairs`] with further partitions, until the recall
 //!    is reached.
 //! 5. What was found is scored as in an exact search, and the equal rows are put back.
@@ -17,12 +17,9 @@
 //! the result of a step is the union, or the best, of what its groups offer.
 
 mod cells;
-mod codes;
-mod groups;
 mod job;
 pub(crate) mod neighbors;
 pub(crate) mod pairs;
-mod panels;
 mod partition;
 mod points;
 mod rules;

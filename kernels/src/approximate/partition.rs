@@ -6,12 +6,13 @@
 use rayon::prelude::*;
 
 use super::cells::{Division, MAX_CELLS};
-use super::codes::Codes;
-use super::groups::Groups;
-use super::job::{Job, Seed, Stage};
+use super::job::{Job, Stage};
 use super::points::Points;
 use crate::coding::PANEL;
+use crate::coding::canonical::Codes;
 use crate::types::KernelError;
+use crate::types::groups::Groups;
+use crate::types::seed::Seed;
 
 /// A leaf has at most this many times the mean size.
 const MAX_LEAF_FACTOR: usize = 3;
@@ -107,7 +108,7 @@ impl Partition<'_> {
         self.job.check_cancellation()?;
         if region.is_tight(cell) {
             let ids = region.ids(cell);
-            let codes = Codes::new(self.job, self.points, &ids)?;
+            let codes = self.points.code(self.job, &ids)?;
             let positions = Vec::from_iter(0..ids.len() as u32);
             return self.descend(Region { codes: &codes, ids: Some(&ids) }, &positions, depth, seed, stage);
         }

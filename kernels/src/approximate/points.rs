@@ -3,12 +3,10 @@
 //! For the cosine, a point is its row at length 1, and rows of zeros have none. For the distance, all rows are scaled
 //! by one power of two, so that squares neither overflow nor underflow in f32.
 
-use std::hint::black_box;
-use std::ops::{Add, AddAssign, Mul};
-
 use rayon::prelude::*;
 
 use super::job::Job;
+use crate::coding::canonical::{Codes, Vectors, centre_of, read, sum_of_squares};
 use crate::coding::{fetch, sample};
 use crate::platform::isa::{Level, compiled_for};
 use crate::types::{DensePairs, EqualRows, KernelError, Metric, RowMask, SearchRows, Threshold};
@@ -17,8 +15,6 @@ use crate::types::{DensePairs, EqualRows, KernelError, Metric, RowMask, SearchRo
 const MAX_ROWS: usize = 1 << 29;
 /// Rows from which the scale is taken.
 const SCALE_SAMPLE: usize = 255;
-/// Sums have this many independent parts at every level.
-pub(super) const SUM_LANES: usize = 16;
 
 /// A table, and which of its rows are equal.
 pub(super) struct Table<'a> {
@@ -92,6 +88,11 @@ impl<'a> Points<'a> {
         (0..self.len() as u32).collect()
     }
 
+    /// The codes of at least one point, around their own centre.
+    pub(super) fn code(&self, job: &Job<'_>, ids: &[u32]) -> Result<Codes, KernelError> {
+        Codes::new(job.level, self, ids, &centre_of(self, ids), job.context.cancellation)
+    }
+
     pub(super) const fn has_two_tables(&self) -> bool {
         self.right.is_some()
     }
@@ -141,17 +142,6 @@ impl<'a> Points<'a> {
         }
     }
 
-    /// The values of a point's row, and their factor. The scratch space has room for a row.
-    #[inline(always)]
-    pub(super) fn values<'s>(&'s self, id: u32, scratch: &'s mut [f32]) -> (&'s [f32], f64) {
-        (read(self.level, self.rows_with(id), self.row(id), scratch), self.factors[id as usize])
-    }
-
-    #[inline(always)]
-    pub(super) fn prefetch(&self, id: u32) {
-        fetch::prefetch_row(self.rows_with(id), self.row(id) as usize);
-    }
-
     #[inline(always)]
     fn rows_with(&self, id: u32) -> SearchRows<'a> {
         if (id as usize) < self.left_len { self.left.rows } else { self.right().rows }
@@ -173,45 +163,19 @@ impl<'a> Points<'a> {
     }
 }
 
-/// The sum of the squares of `term(a[i], b[i])`, in an order that is the same at every level.
-#[inline(always)]
-pub(super) fn sum_of_squares<T>(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> T) -> T
-where
-    T: Copy + Default + Add<Output = T> + AddAssign + Mul<Output = T>,
-{
-    let (a_lines, a_rest) = a.as_chunks::<SUM_LANES>();
-    let (b_lines, b_rest) = b.as_chunks::<SUM_LANES>();
-    let mut sums = [T::default(); SUM_LANES];
-    for (a, b) in a_lines.iter().zip(b_lines) {
-        for lane in 0..SUM_LANES {
-            let term = term(a[lane], b[lane]);
-            sums[lane] += term * term;
-        }
+impl Vectors for Points<'_> {
+    fn dim(&self) -> usize {
+        self.left.rows.dim()
     }
 
-    let mut total = T::default();
-    for (&x, &y) in a_rest.iter().zip(b_rest) {
-        let term = term(x, y);
-        total += term * term;
+    #[inline(always)]
+    fn values<'s>(&'s self, id: u32, scratch: &'s mut [f32]) -> (&'s [f32], f64) {
+        (read(self.level, self.rows_with(id), self.row(id), scratch), self.factors[id as usize])
     }
-    let [a, b, c, d] = fold_lanes(sums);
-    total + ((a + b) + (c + d))
-}
 
-/// Adds up every fourth lane.
-#[inline(always)]
-pub(super) fn fold_lanes<T: Copy + Add<Output = T>>(lanes: [T; SUM_LANES]) -> [T; 4] {
-    // Otherwise the compiler narrows the loop that made the lanes to the width of these sums.
-    let lanes = black_box(lanes);
-    let sum = |lane: usize| (lanes[lane] + lanes[lane + 4]) + (lanes[lane + 8] + lanes[lane + 12]);
-    [sum(0), sum(1), sum(2), sum(3)]
-}
-
-#[inline(always)]
-fn read<'a>(level: Option<Level>, rows: SearchRows<'a>, row: u32, scratch: &'a mut [f32]) -> &'a [f32] {
-    match level {
-        Some(level) => fetch::row(level, rows, row as usize, scratch),
-        None => rows.row(row as usize, scratch),
+    #[inline(always)]
+    fn prefetch(&self, id: u32) {
+        fetch::prefetch_row(self.rows_with(id), self.row(id) as usize);
     }
 }
 

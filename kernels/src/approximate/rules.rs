@@ -1,6 +1,6 @@
 //! Which calls are exact from the start. These rules decide answers, so they consult no table of costs.
 
-use super::codes::MAX_DIM;
+use crate::coding::canonical::MAX_DIM;
 use crate::types::{DensePairs, ExactReason, Metric, RecallTarget, SearchRows, Threshold};
 
 /// The method costs about as much for each row as this many exact comparisons.

@@ -10,8 +10,10 @@
 //! vectors. Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
 //! [`fetch`] reads rows as f32, [`selection`] says which ones, and [`wide`] is the vector arithmetic in f64.
 //!
-//! Codes depend on the level. They only ever filter, so answers do not.
+//! These codes depend on the level. They only ever filter, so answers do not. Where codes decide an answer, they are
+//! [`canonical`].
 
+pub(crate) mod canonical;
 mod coder;
 pub(crate) mod fetch;
 mod frame;

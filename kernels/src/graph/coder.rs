@@ -3,10 +3,10 @@
 //! The vector is normalised for the cosine, centred and scaled. Random signs and a Hadamard transform of 64 then spread
 //! outlier columns, so that all components have a similar size. Each vector has its own step, so norms may be uneven.
 
-use super::mix;
 use crate::platform::isa::{Level, compiled_for};
 use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
 use crate::types::Metric;
+use crate::types::seed::mix;
 
 const BLOCK: usize = size_of::<ByteBlock>();
 /// Beyond these steps, squared distances could overflow or become subnormal. A typical step is near 1.

@@ -8,8 +8,9 @@ use super::lists::{IvfLists, SAMPLE_PER_LIST};
 use super::{Index, IndexError};
 use crate::api::Kernels;
 use crate::backend::Engine;
-use crate::graph::{self, BeamRecall, Graph, mix};
+use crate::graph::{self, BeamRecall, Graph};
 use crate::kmeans::require_memory;
+use crate::types::seed::mix;
 use crate::types::{DenseView, KernelError, Metric, Probing};
 
 /// Twice the default for the most rows that an index holds.

@@ -10,11 +10,10 @@ use bytemuck::cast;
 
 use super::lists::{Lists, SharedLists, id_of};
 use super::offers::{Group, Offers, Slots};
-use crate::approximate::codes::Codes;
 use crate::approximate::job::Job;
-use crate::approximate::panels::{Distance, INFINITE};
 use crate::approximate::points::Points;
 use crate::coding::PANEL;
+use crate::coding::canonical::{Codes, Distance, INFINITE};
 use crate::platform::bits::set_bits;
 use crate::simd::{LaneSimd, with_integers};
 use crate::types::KernelError;
@@ -97,7 +96,7 @@ impl Task<'_, '_> {
 
             let members =
                 Vec::from_iter((0..is_near.len()).filter(|&at| is_near[at]).map(|at| group.members[at]));
-            let own_codes = Codes::new(job, points, &members)?;
+            let own_codes = points.code(job, &members)?;
             let positions = Vec::from_iter(0..members.len() as u32);
             self.join(Group::all_new(&members), &own_codes, &positions, depth + 1)?;
         }

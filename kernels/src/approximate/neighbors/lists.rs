@@ -9,8 +9,8 @@ use bytemuck::{cast_slice, cast_slice_mut};
 use rayon::prelude::*;
 
 use super::offers::Slots;
-use crate::approximate::panels::{Distance, INFINITE, Line};
 use crate::coding::PANEL;
+use crate::coding::canonical::{Distance, INFINITE, Line};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::bits::set_bits;
 use crate::platform::prefetch::{PrefetchQueue, prefetch};

@@ -23,11 +23,11 @@ use self::offers::Group;
 use self::output::Output;
 use self::ranking::Ranking;
 use self::sample::{SAMPLE_POINTS, Sample};
-use super::codes::Codes;
 use super::job::Job;
 use super::partition::{Partition, Region, Shape, sort_by_place};
 use super::points::Points;
 use crate::coding::PANEL;
+use crate::coding::canonical::Codes;
 use crate::search::Context;
 use crate::types::{
     DensePairs, ExactReason, KernelError, Metric, Neighbor, RecallTarget, SearchRows, Threshold, WithRecall,
@@ -102,7 +102,7 @@ pub(crate) fn find(
 
 /// Gives near points near ids, and returns their codes.
 fn sort_and_code(job: &Job<'_>, points: &mut Points<'_>) -> Result<Codes, KernelError> {
-    let codes = Codes::new(job, points, &points.ids())?;
+    let codes = points.code(job, &points.ids())?;
     let order = sort_by_place(job, &codes, &points.ids(), 0, job.seed());
     job.check_cancellation()?;
     points.reorder(&order);

@@ -8,13 +8,13 @@ use rayon::prelude::*;
 
 use super::lists::{Block, Lists, OWNER_JOINED, PARTNER_JOINED, Tag, id_of, tag_of};
 use super::offers::Group;
-use crate::approximate::groups::Groups;
 use crate::approximate::job::Job;
-use crate::approximate::panels::Line;
 use crate::coding::PANEL;
+use crate::coding::canonical::Line;
 use crate::platform::prefetch::prefetch;
 use crate::simd::{LaneSimd, with_integers};
 use crate::types::KernelError;
+use crate::types::groups::Groups;
 
 /// A power of two.
 pub(super) const STEPS_PER_CYCLE: usize = 4;

@@ -7,9 +7,8 @@
 use bytemuck::cast_slice_mut;
 
 use super::lists::{Tag, tag_of};
-use crate::approximate::codes::Codes;
-use crate::approximate::panels::{INFINITE, Lanes, Line, Panels, Tile, first_lines};
 use crate::coding::PANEL;
+use crate::coding::canonical::{Codes, INFINITE, Lanes, Line, Panels, Tile, first_lines};
 use crate::simd::LaneSimd;
 
 /// Different points that are compared with each other.

@@ -8,9 +8,9 @@ use rayon::prelude::*;
 use super::Request;
 use super::lists::{EMPTY, Lists, id_of};
 use super::output::Output;
-use crate::approximate::codes::Codes;
 use crate::approximate::job::Job;
 use crate::approximate::points::Points;
+use crate::coding::canonical::Codes;
 use crate::dense::search::chosen::Chosen;
 use crate::types::{KernelError, Metric, Neighbor, SearchSpec};
 

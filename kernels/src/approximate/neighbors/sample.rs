@@ -5,8 +5,8 @@ use rayon::prelude::*;
 use super::Request;
 use super::lists::Lists;
 use super::ranking::Ranking;
-use crate::approximate::codes::Codes;
 use crate::approximate::job::Job;
+use crate::coding::canonical::Codes;
 use crate::types::{KernelError, Metric, Neighbor};
 
 pub(super) const SAMPLE_POINTS: usize = 1_024;

@@ -4,10 +4,10 @@ use bytemuck::cast;
 
 use super::candidates::Candidates;
 use crate::approximate::job::Job;
-use crate::approximate::panels::{Distance, Lanes, Line, Panels, Tile};
 use crate::approximate::partition::Region;
 use crate::approximate::points::Points;
 use crate::coding::PANEL;
+use crate::coding::canonical::{Distance, Lanes, Line, Panels, Tile};
 use crate::platform::bits::set_bits;
 use crate::simd::{LaneSimd, with_integers};
 use crate::types::KernelError;

@@ -13,10 +13,10 @@ use self::candidates::Candidates;
 use self::estimate::Estimate;
 use self::leaves::LeafJoin;
 pub(crate) use self::output::Found;
-use super::codes::Codes;
 use super::job::Job;
 use super::partition::{Partition, Shape};
 use super::points::Points;
+use crate::coding::canonical::Codes;
 use crate::search::Context;
 use crate::types::{DensePairs, ExactReason, KernelError, Metric, RecallTarget, Threshold};
 
@@ -71,7 +71,7 @@ fn reach_target(
     candidates: &mut Candidates<'_>,
     mut estimate: Estimate<'_>,
 ) -> Result<Option<f64>, KernelError> {
-    let codes = Codes::new(job, points, &points.ids())?;
+    let codes = points.code(job, &points.ids())?;
     let radius = points.radius(candidates.threshold);
     let mut shape = FIRST_PARTITION;
     let mut partitions = 0;

@@ -2,9 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use crate::approximate::groups::Groups;
 use crate::approximate::points::Points;
 use crate::dense::join::PairSink;
+use crate::types::groups::Groups;
 use crate::types::{Cancellation, ScoredPair};
 
 /// The pairs from which on a batch is passed to the sink.

@@ -1,9 +1,9 @@
-//! Lists of points, stored one after the other.
+//! Numbered lists, stored one after the other.
 
-use crate::types::buckets::Buckets;
+use super::buckets::Buckets;
 
 /// The members of some numbered groups.
-pub(super) struct Groups<T = u32> {
+pub(crate) struct Groups<T = u32> {
     len: usize,
     buckets: Buckets,
     members: Vec<T>,
@@ -11,23 +11,23 @@ pub(super) struct Groups<T = u32> {
 
 impl<T: Copy + Default> Groups<T> {
     /// Sorts pairs of a group and a member into `len` groups. The members of each keep their order.
-    pub(super) fn new(len: usize, entries: impl Iterator<Item = (u32, T)> + Clone) -> Self {
+    pub(crate) fn new(len: usize, entries: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut buckets = Buckets::of_keys(len, entries.clone().map(|(group, _)| group));
         let mut members = vec![T::default(); entries.clone().count()];
         entries.for_each(|(group, member)| members[buckets.place(group)] = member);
         Self { len, buckets, members }
     }
 
-    pub(super) const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
     #[inline(always)]
-    pub(super) fn members(&self, group: usize) -> &[T] {
+    pub(crate) fn members(&self, group: usize) -> &[T] {
         &self.members[self.buckets.range(group as u32)]
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &[T]> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &[T]> {
         (0..self.len).map(|group| self.members(group))
     }
 }

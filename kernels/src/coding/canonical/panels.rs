@@ -18,19 +18,19 @@ const STEP: usize = 1;
 const START: usize = 2;
 
 /// A squared distance as the bits of its f32, which are compared as integers. Rounding can make it negative.
-pub(super) type Distance = i32;
+pub(crate) type Distance = i32;
 /// The distance from a lane that holds no vector.
-pub(super) const INFINITE: Distance = f32::INFINITY.to_bits().cast_signed();
+pub(crate) const INFINITE: Distance = f32::INFINITY.to_bits().cast_signed();
 
 /// One word for each vector of a panel.
 #[derive(Clone, Copy, Default, Pod, Zeroable)]
 #[repr(C, align(64))]
-pub(super) struct Line(pub(super) [i32; PANEL]);
+pub(crate) struct Line(pub(crate) [i32; PANEL]);
 
 impl Line {
     /// A bit for each word that is below the limit.
     #[inline(always)]
-    pub(super) fn below<S: LaneSimd>(&self, simd: S, limit: i32) -> u32 {
+    pub(crate) fn below<S: LaneSimd>(&self, simd: S, limit: i32) -> u32 {
         let mut bits = 0;
         for v in 0..S::LINE_VECTORS {
             bits |= simd.greater_bits(simd.splat(limit), simd.load(&self.0, v)) << (v * S::LANES);
@@ -40,11 +40,11 @@ impl Line {
 }
 
 /// The distances between two panels, with a line for each vector of the broadcast one.
-pub(super) type Tile = [Line; PANEL];
+pub(crate) type Tile = [Line; PANEL];
 
 /// Makes a buffer at least this long, and returns that part.
 #[inline(always)]
-pub(super) fn first_lines(buffer: &mut Vec<Line>, len: usize) -> &mut [Line] {
+pub(crate) fn first_lines(buffer: &mut Vec<Line>, len: usize) -> &mut [Line] {
     if buffer.len() < len {
         buffer.resize(len, Line::default());
     }
@@ -53,7 +53,7 @@ pub(super) fn first_lines(buffer: &mut Vec<Line>, len: usize) -> &mut [Line] {
 
 /// Some coded vectors, sixteen side by side.
 #[derive(Default)]
-pub(super) struct Panels {
+pub(crate) struct Panels {
     lines: Vec<Line>,
     /// The lines of a panel, with and without padding.
     stride: usize,
@@ -63,7 +63,7 @@ pub(super) struct Panels {
 impl Panels {
     /// Replaces the vectors. Lanes beyond the last are infinitely far from everything.
     #[inline(always)]
-    pub(super) fn load<S: LaneSimd>(&mut self, simd: S, codes: &Codes, ids: &[u32]) {
+    pub(crate) fn load<S: LaneSimd>(&mut self, simd: S, codes: &Codes, ids: &[u32]) {
         self.stride = codes.stride;
         self.depth = Terms::WORDS + codes.dim.div_ceil(4);
         let lines = first_lines(&mut self.lines, ids.len().div_ceil(PANEL) * codes.stride);
@@ -93,36 +93,36 @@ impl Panels {
     }
 
     #[inline(always)]
-    pub(super) fn panel(&self, number: usize) -> &[Line] {
+    pub(crate) fn panel(&self, number: usize) -> &[Line] {
         &self.lines[number * self.stride..][..self.depth]
     }
 
     /// [`Terms::step`] of one vector.
     #[inline(always)]
-    pub(super) fn step(&self, vector: usize) -> f32 {
+    pub(crate) fn step(&self, vector: usize) -> f32 {
         cast(self.lines[vector / PANEL * self.stride + STEP].0[vector % PANEL])
     }
 
     /// [`Terms::square`] of a panel's vectors.
     #[inline(always)]
-    pub(super) fn squares(&self, number: usize) -> [f32; PANEL] {
+    pub(crate) fn squares(&self, number: usize) -> [f32; PANEL] {
         cast(self.panel(number)[SQUARE])
     }
 }
 
 /// A panel as the side that stays in the lanes.
 #[derive(Default)]
-pub(super) struct Lanes {
+pub(crate) struct Lanes {
     squares: Line,
     doubled_steps: Line,
     codes: Vec<Line>,
     /// What is loaded during the products, while memory would be idle.
-    pub(super) upcoming: PrefetchQueue,
+    pub(crate) upcoming: PrefetchQueue,
 }
 
 impl Lanes {
     #[inline(always)]
-    pub(super) fn load<S: LaneSimd>(&mut self, simd: S, panel: &[Line]) {
+    pub(crate) fn load<S: LaneSimd>(&mut self, simd: S, panel: &[Line]) {
         let (terms, codes) = panel.split_at(Terms::WORDS);
         self.squares = terms[SQUARE];
         for v in 0..S::LINE_VECTORS {
@@ -138,7 +138,7 @@ impl Lanes {
 
     /// The distances of these vectors from each one of a panel.
     #[inline(always)]
-    pub(super) fn distances<S: LaneSimd>(&mut self, simd: S, panel: &[Line], out: &mut Tile) {
+    pub(crate) fn distances<S: LaneSimd>(&mut self, simd: S, panel: &[Line], out: &mut Tile) {
         if const { S::LANES == 16 } {
             self.in_registers::<S, 16, 1>(simd, panel, out);
         } else if const { S::LANES == 8 } {
