@@ -106,6 +106,7 @@ pub use half::{bf16, f16};
 pub use index::{
     Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainMethod, TrainOptions, Training,
 };
+pub use kmeans::local::{LloydReason, LocalKMeans, LocalKMeansOptions};
 pub use kmeans::residual::{HierarchicalCodes, entry_is_within, residual};
 pub use kmeans::stream::{KMeansStream, StreamRate};
 pub use kmeans::{
@@ -157,6 +158,7 @@ pub mod clustering {
     #[doc(no_inline)]
     pub use crate::{
         Codebook, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, KMeansStream,
+        LloydReason, LocalKMeans, LocalKMeansOptions,
     };
 }
 

@@ -22,6 +22,7 @@ mod isa_setting;
 mod ivf;
 mod join_stream;
 mod kmeans;
+mod local_kmeans;
 mod pairs;
 mod search;
 #[cfg(test)]

@@ -11,6 +11,8 @@
 //! With trained centroids, [`nearest`] labels rows and [`quantize`] also scores them. [`residual`] and [`stream`] build
 //! residual quantisation and online k-means on that.
 //!
+//! [`local`] is another way to train, for large k. It shares none of these stages.
+//!
 //! # Methods
 //! These stages see the rows only through [`Points`], which each backend implements. For dense rows, [`simd::points`]
 //! chooses the implementation by the CPU level, and [`nearest::costs`] chooses between filters in f32 and in int8.
@@ -30,6 +32,7 @@ mod fit;
 mod fit_tests;
 mod job;
 mod lloyd;
+pub(crate) mod local;
 pub(crate) mod nearest;
 mod normalize;
 mod options;

@@ -9,8 +9,9 @@ use bytemuck::{Pod, Zeroable, cast};
 
 use super::codes::{Codes, Terms};
 use crate::coding::PANEL;
+use crate::platform::isa::Level;
 use crate::platform::prefetch::PrefetchQueue;
-use crate::simd::LaneSimd;
+use crate::simd::{LaneSimd, with_integers};
 
 /// The lines of a panel that hold its vectors' [`Terms`].
 const SQUARE: usize = 0;
@@ -90,6 +91,11 @@ impl Panels {
             }
             panel[SQUARE].0[ids.len()..].fill(INFINITE);
         }
+    }
+
+    /// [`load`](Self::load) for code that is not compiled for a level.
+    pub(crate) fn load_at(&mut self, level: Option<Level>, codes: &Codes, ids: &[u32]) {
+        with_integers!(level, |simd| self.load(simd, codes, ids));
     }
 
     #[inline(always)]

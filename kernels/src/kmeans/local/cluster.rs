@@ -1,0 +1,179 @@
+//! A cluster during training, and the moves of points between clusters.
+//!
+//! Each cluster first sends off the members that leave it, and then takes in those that arrive. So one thread owns it
+//! in either phase, and the order of its members does not depend on the threads.
+
+use rayon::prelude::*;
+
+use super::centroids::{Momentum, Slot};
+use super::points::CodedPoints;
+use super::scan::{Choice, leaving_factor};
+use super::sum::Sum;
+use crate::coding::canonical::Encoder;
+use crate::types::groups::Groups;
+
+/// A cluster of this size overshoots by half its step. The steps of small clusters are mostly noise.
+const HALF_OVERSHOOT_SIZE: f32 = 30.0;
+/// The clusters of one task have about this many points.
+const TASK_POINTS: usize = 1_024;
+
+/// The clusters that one task should take.
+pub(super) fn clusters_per_task(points: &CodedPoints<'_>, k: usize) -> usize {
+    (TASK_POINTS * k).div_ceil(points.len())
+}
+
+/// At least one point, between the phases of a move.
+pub(super) struct Cluster {
+    pub(super) id: u32,
+    /// Clusters of one family are close to each other. It is below k.
+    pub(super) family: u32,
+    pub(super) members: Vec<u32>,
+    /// The second choice of each member, or this cluster if it has had none yet.
+    pub(super) runners_up: Vec<u32>,
+    pub(super) sum: Sum,
+    pub(super) costs: Costs,
+    /// Whether the previous mean says nothing about the direction in which the centroid moves.
+    pub(super) has_jumped: bool,
+    previous_mean: Vec<f32>,
+}
+
+/// What the last round found for the members that a cluster had then.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Costs {
+    /// Their share of the inertia.
+    pub(super) error: f64,
+    /// What it would add to the inertia to move them to their second choices.
+    pub(super) removal: f64,
+    /// The one with the greatest cost, and that cost.
+    pub(super) worst_point: u32,
+    pub(super) worst_cost: f64,
+}
+
+/// A point on its way to another cluster.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Move {
+    point: u32,
+    to: Destination,
+}
+
+/// Where a point belongs next.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Destination {
+    pub(super) cluster: u32,
+    pub(super) runner_up: u32,
+}
+
+impl Cluster {
+    pub(super) fn new(points: &CodedPoints<'_>, id: u32, family: u32, members: &[u32]) -> Self {
+        Self {
+            id,
+            family,
+            members: members.to_vec(),
+            runners_up: vec![id; members.len()],
+            sum: Sum::of(points, members),
+            costs: Costs::default(),
+            has_jumped: true,
+            previous_mean: vec![0.0; points.dim()],
+        }
+    }
+
+    pub(super) fn write_centroid(
+        &mut self,
+        points: &CodedPoints<'_>,
+        encoder: &mut Encoder,
+        slot: Slot<'_>,
+        may_overshoot: bool,
+    ) {
+        let size = self.members.len() as f32;
+        let overshoot =
+            if may_overshoot && !self.has_jumped { size / (size + HALF_OVERSHOOT_SIZE) } else { 0.0 };
+        slot.set(points, encoder, &self.sum, Some(Momentum { previous: &mut self.previous_mean, overshoot }));
+        self.has_jumped = false;
+    }
+
+    /// Lets each member follow its choice, except that one always stays.
+    pub(super) fn follow(&mut self, points: &CodedPoints<'_>, choices: &mut [Choice], moves: &mut Vec<Move>) {
+        self.costs = self.costs_of(points, choices);
+        if choices.iter().all(|choice| choice.best.centroid != self.id) {
+            choices[0].second = choices[0].best;
+            choices[0].best.centroid = self.id;
+        }
+
+        let destination = |choice: &Choice| Destination {
+            cluster: choice.best.centroid,
+            runner_up: choice.second.centroid,
+        };
+        self.send_off(points, choices.iter().map(destination), moves);
+    }
+
+    fn costs_of(&self, points: &CodedPoints<'_>, choices: &[Choice]) -> Costs {
+        let mut costs = Costs::default();
+        for (&point, choice) in self.members.iter().zip(choices) {
+            let weight = f64::from(points.weight(point));
+            let cost = weight * f64::from(choice.best.cost);
+            costs.error += cost;
+            costs.removal += weight * f64::from(choice.second.cost);
+            if cost > costs.worst_cost {
+                costs.worst_cost = cost;
+                costs.worst_point = point;
+            }
+        }
+
+        // Members that leave together save only their squared distances.
+        costs.removal -= costs.error / f64::from(leaving_factor(self.members.len() as f32, 1.0).max(1.0));
+        costs
+    }
+
+    /// Takes a destination for each member, and adds those that leave to `moves`.
+    pub(super) fn send_off(
+        &mut self,
+        points: &CodedPoints<'_>,
+        destinations: impl Iterator<Item = Destination>,
+        moves: &mut Vec<Move>,
+    ) {
+        let mut kept = 0;
+        for (at, to) in destinations.enumerate() {
+            let point = self.members[at];
+            if to.cluster == self.id {
+                self.members[kept] = point;
+                self.runners_up[kept] = to.runner_up;
+                kept += 1;
+            } else {
+                self.sum.subtract(points, &[point]);
+                moves.push(Move { point, to });
+            }
+        }
+        self.members.truncate(kept);
+        self.runners_up.truncate(kept);
+    }
+
+    fn take_in(&mut self, points: &CodedPoints<'_>, arrivals: &[Move]) {
+        let kept = self.members.len();
+        self.members.reserve_exact(arrivals.len());
+        self.members.extend(arrivals.iter().map(|arrival| arrival.point));
+        self.runners_up.reserve_exact(arrivals.len());
+        self.runners_up.extend(arrivals.iter().map(|arrival| arrival.to.runner_up));
+
+        if self.sum.is_accurate() {
+            self.sum.add(points, &self.members[kept..]);
+        } else {
+            self.sum = Sum::of(points, &self.members);
+        }
+    }
+}
+
+/// Brings the points that some tasks have sent off to their new clusters, and counts them.
+pub(super) fn deliver(points: &CodedPoints<'_>, clusters: &mut [Cluster], moves: &[Vec<Move>]) -> usize {
+    /// Arrivals of the next cluster that are prefetched.
+    const AHEAD: usize = 6;
+
+    let arrivals =
+        Groups::new(clusters.len(), moves.iter().flatten().map(|&moved| (moved.to.cluster, moved)));
+    clusters.par_iter_mut().enumerate().for_each(|(id, cluster)| {
+        for upcoming in arrivals.members((id + 1) % arrivals.len()).iter().take(AHEAD) {
+            points.codes.prefetch(&[upcoming.point]);
+        }
+        cluster.take_in(points, arrivals.members(id));
+    });
+    moves.iter().map(Vec::len).sum()
+}
