@@ -84,6 +84,12 @@ pub mod equal_rows {
     pub use crate::types::{EqualRows, RowHash};
 }
 
+/// The steps of k-means that the Python package runs on Dask.
+#[doc(hidden)]
+pub mod partitioned_kmeans {
+    pub use crate::kmeans::partitioned::{Partition, run_seeds, sample};
+}
+
 /// The allocator of this project's programs.
 #[doc(hidden)]
 pub mod allocator {

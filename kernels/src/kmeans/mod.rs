@@ -36,6 +36,7 @@ pub(crate) mod local;
 pub(crate) mod nearest;
 mod normalize;
 mod options;
+pub(crate) mod partitioned;
 pub(crate) mod quantize;
 pub(crate) mod reference;
 pub(crate) mod residual;
