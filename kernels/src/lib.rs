@@ -132,9 +132,10 @@ pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
     HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeyRelation, KeySets,
-    MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT, MapError, MappedRows, Measure, Metric, Neighbor, PairScores, Pairs,
-    PreparedSparse, RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity,
-    SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
+    MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT, MapError, MappedRows, Measure, Metric, NarrowRows, NarrowType,
+    Neighbor, PairScores, Pairs, PreparedSparse, RowMask, Rule, ScoredPair, SearchOptions, SearchRows,
+    SearchStats, Similarity, SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder, Vectors,
+    Wanted,
 };
 pub use types::{Control, DeltaWindow, FloatSlice, Progress, SparseMetric, WindowConflicts};
 pub use types::{ExactReason, RecallTarget, WithRecall};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use proptest::prelude::*;
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    ByteView, Control, Decimal, DenseView, Fallback, HalfKind, KernelError, Kernels, Metric, Neighbor,
-    RowMask, SearchOptions, SearchRows, Wanted,
+    ByteView, Control, Decimal, DenseView, Fallback, HalfKind, Int8Mode, KernelError, Kernels, Metric,
+    Neighbor, RowMask, SearchOptions, SearchRows, Wanted,
 };
 
 use crate::rows::{bytes, floats, scattered, view};
@@ -121,6 +121,27 @@ fn bytes_halves_and_masks() {
     let nothing = RowMask::none(rows);
     let options = SearchOptions::new(Metric::Dot, Wanted::Top(3)).only(&nothing);
     assert!(check(&gpu, signed.into(), signed.into(), &options).iter().all(Vec::is_empty));
+}
+
+#[test]
+fn uint8_and_codes_with_offsets_are_searched_as_their_values() {
+    const COUNT: usize = 70;
+    const DIM: usize = 40;
+
+    let Some(gpu) = shared() else { return };
+    let gpu = kernels(gpu);
+    let bits: Vec<u8> = bytes(COUNT, DIM, 5).into_iter().map(i8::cast_unsigned).collect();
+    let unsigned = ByteView::unsigned(&bits, COUNT, DIM).unwrap().into();
+    let data = values(COUNT, DIM, 6);
+    let dense = DenseView::new(&data, COUNT, DIM).unwrap();
+    let quantized = Kernels::scalar().unwrap().int8_quantize(dense, Int8Mode::MinMax).value;
+    let quantized = quantized.view().unwrap().into();
+
+    for metric in METRICS {
+        let options = SearchOptions::new(metric, Wanted::Top(3));
+        check(&gpu, unsigned, quantized, &options);
+        check(&gpu, quantized, unsigned, &options);
+    }
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Reads rows of any element type as f32.
 
 use crate::convert::half::widen_block;
-use crate::platform::isa::Level;
+use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::{prefetch, prefetch_lines};
 use crate::simd::rounding::AHEAD;
-use crate::types::SearchRows;
+use crate::types::{ByteView, SearchRows};
 
 /// [`SearchRows::row`], widened in SIMD.
 #[inline(always)]
@@ -16,13 +16,26 @@ pub(crate) fn row<'a>(level: Level, rows: SearchRows<'a>, row: usize, scratch: &
             scratch
         }
         SearchRows::Bytes(bytes) => {
-            let scale = bytes.scale(row).unwrap_or(1.0);
-            for (out, &code) in scratch.iter_mut().zip(bytes.row(row)) {
-                *out = (f32::from(code) * scale).clamp(f32::MIN, f32::MAX);
-            }
+            widen_bytes(level, &bytes, row, scratch);
             scratch
         }
     }
+}
+
+fn widen_bytes(level: Level, rows: &ByteView<'_>, row: usize, out: &mut [f32]) {
+    let codes = rows.row(row);
+    compiled_for(
+        Some(level),
+        #[inline(always)]
+        || match rows.fused_mapping(row) {
+            Some(mapping) => {
+                for (out, &code) in out.iter_mut().zip(codes) {
+                    *out = mapping.value(code);
+                }
+            }
+            None => rows.widen(row, codes, out),
+        },
+    );
 }
 
 /// Several rows. Those that are not stored as f32 are written to `scratch`, which grows as needed.

@@ -14,10 +14,10 @@ use crate::types::{ClassShape, ConflictList, CosineRows, Thresholds};
 /// The rows as codes, if the device supports them and they have enough pairs.
 pub(super) fn for_gpu(least_pairs: u64, rows: CosineRows<'_>) -> Result<CodedRows<'_>, Fallback> {
     let coded = match rows {
-        CosineRows::Bytes(rows) => CodedRows::Bytes(rows),
+        CosineRows::Bytes(rows) if rows.is_along_codes() => CodedRows::Bytes(rows),
         CosineRows::Deltas(rows) => CodedRows::Deltas(rows),
-        // f32 rows have no exact planes of bytes.
-        CosineRows::F32(_) => return Err(Fallback::NoVersion),
+        // Other rows have no exact planes of int8.
+        CosineRows::F32(_) | CosineRows::Bytes(_) => return Err(Fallback::NoVersion),
     };
     let n = rows.rows() as u64;
     check_shape(least_pairs, n * n.saturating_sub(1) / 2, rows.dim())?;

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use half::slice::HalfFloatSliceExt;
+use half::slice::{HalfBitsSliceExt, HalfFloatSliceExt};
 use half::{bf16, f16};
 
 use super::dense_view::checked_len;
@@ -31,6 +31,15 @@ impl HalfKind {
         match self {
             Self::F16 => f16::MAX.to_f32(),
             Self::Bf16 => bf16::MAX.to_f32(),
+        }
+    }
+
+    /// Writes values in f32. Both slices have the same length.
+    #[inline]
+    pub(super) fn widen(self, bits: &[u16], out: &mut [f32]) {
+        match self {
+            Self::F16 => bits.reinterpret_cast::<f16>().convert_to_f32_slice(out),
+            Self::Bf16 => bits.reinterpret_cast::<bf16>().convert_to_f32_slice(out),
         }
     }
 

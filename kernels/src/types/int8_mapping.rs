@@ -16,7 +16,24 @@ pub(crate) struct Mapping {
     least: f64,
 }
 
+/// A [`Mapping`] whose values take one fused multiply-add in f32.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FusedMapping {
+    scale: f32,
+    offset: f32,
+    least: f32,
+}
+
+impl FusedMapping {
+    /// [`Mapping::value`], for code that is compiled for a SIMD level.
+    #[inline(always)]
+    pub(crate) fn value(self, code: i8) -> f32 {
+        (f32::from(code) - self.least).mul_add(self.scale, self.offset)
+    }
+}
+
 impl Mapping {
+    #[inline(always)]
     pub(crate) fn new(mode: Int8Mode, scale: Int8Scale) -> Self {
         let offset = f64::from(scale.offset);
         let scale = f64::from(scale.scale);
@@ -51,18 +68,23 @@ impl Mapping {
         (position + (LAST_PLACE_IS_1 + self.least)).to_bits() as i8
     }
 
-    /// Scale, offset and least code as f32, where one fused multiply-add of these gives [`value`](Self::value).
+    /// The mapping in f32, where one fused multiply-add gives [`value`](Self::value).
     ///
     /// `value` rounds twice: offset + (code − least) · scale to f64, then to f32. The product has at most
     /// 32 significant bits, from the last place of the scale, 2⁻²³ of its leading bit, up to 2⁸ times the leading bit.
     /// With an offset of 0, or between 2⁻²⁰ and 2²⁰ times the scale, no bit of either lies 2⁵² below the
     /// leading bit of the sum, so the sum is exact in f64 and is rounded only once. Where the greatest
     /// magnitude stays below f32::MAX, nothing is clamped; a scale of 0 is left to `value` for its signs of zero.
-    pub(crate) fn in_f32(self) -> Option<(f32, f32, f32)> {
+    #[inline(always)]
+    pub(crate) fn fused(self) -> Option<FusedMapping> {
         let offset = self.offset.abs();
         let near = offset == 0.0 || (self.scale * TWO_TO_MINUS_20..=self.scale * TWO_TO_20).contains(&offset);
         let fits = self.scale > 0.0 && offset + 256.0 * self.scale < f64::from(f32::MAX);
-        (near && fits).then_some((self.scale as f32, self.offset as f32, self.least as f32))
+        (near && fits).then_some(FusedMapping {
+            scale: self.scale as f32,
+            offset: self.offset as f32,
+            least: self.least as f32,
+        })
     }
 
     /// The value of a code.

@@ -1,6 +1,6 @@
 //! Dense rows as int8 with one scale per row.
 
-use super::KernelError;
+use super::{ByteView, KernelError};
 use crate::platform::aligned::AlignedBuf;
 
 /// How a row is mapped to bytes.
@@ -77,24 +77,22 @@ impl Int8Rows {
             let expected = scales.len().saturating_mul(dim);
             return Err(KernelError::LengthMismatch { what: "codes", got: codes.len(), expected });
         }
-        if let Some(position) = scales.iter().position(|s| !s.scale.is_finite() || !s.offset.is_finite()) {
-            return Err(KernelError::NonFinite { position });
-        }
-        if scales.iter().any(|s| s.scale < 0.0) {
-            return Err(KernelError::NotCanonical { what: "a scale is negative" });
-        }
-        if mode == Int8Mode::Symmetric {
-            if scales.iter().any(|s| s.offset != 0.0) {
-                return Err(KernelError::NotCanonical { what: "a symmetric row has an offset" });
-            }
-            if codes.contains(&i8::MIN) {
-                return Err(KernelError::NotCanonical { what: "a symmetric code is -128" });
-            }
+        check_scales(mode, &scales)?;
+        if mode == Int8Mode::Symmetric && codes.contains(&i8::MIN) {
+            return Err(KernelError::NotCanonical { what: "a symmetric code is -128" });
         }
 
         let mut rows = Self { mode, dim, codes: AlignedBuf::zeroed(codes.len()), scales };
         rows.codes.copy_from_slice(codes);
         Ok(rows)
+    }
+
+    /// The rows that the codes stand for, as an input of kernels.
+    ///
+    /// # Errors
+    /// A shape that [`ByteView::new`] refuses.
+    pub fn view(&self) -> Result<ByteView<'_>, KernelError> {
+        ByteView::quantized(self.mode, self.dim, &self.codes, &self.scales)
     }
 
     /// Codes and scales, for a kernel to fill.
@@ -131,6 +129,25 @@ impl Int8Rows {
     pub fn scales(&self) -> &[Int8Scale] {
         &self.scales
     }
+}
+
+/// Refuses scales that quantising in this mode cannot have given.
+pub(super) fn check_scales(mode: Int8Mode, scales: &[Int8Scale]) -> Result<(), KernelError> {
+    let is_finite = |row: &Int8Scale| row.scale.is_finite() & row.offset.is_finite();
+    let allows_offsets = mode == Int8Mode::MinMax;
+    // Without a branch, so that the loop is vectorised: a search of borrowed rows checks them at every call.
+    let is_valid = |row| is_finite(row) & (row.scale >= 0.0) & (allows_offsets | (row.offset == 0.0));
+    if scales.iter().fold(true, |all, row| all & is_valid(row)) {
+        return Ok(());
+    }
+
+    if let Some(position) = scales.iter().position(|row| !is_finite(row)) {
+        return Err(KernelError::NonFinite { position });
+    }
+    if scales.iter().any(|row| row.scale < 0.0) {
+        return Err(KernelError::NotCanonical { what: "a scale is negative" });
+    }
+    Err(KernelError::NotCanonical { what: "a symmetric row has an offset" })
 }
 
 #[cfg(test)]

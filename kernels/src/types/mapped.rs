@@ -27,7 +27,7 @@ pub enum MapError {
         /// Bytes needed for the offset and the rows.
         expected: u64,
     },
-    /// The offset is not aligned for f32.
+    /// The offset is not aligned for the values.
     #[error("values begin at byte {offset}, which is not a multiple of 4")]
     Misaligned {
         /// The offset that was given.
@@ -69,20 +69,10 @@ impl MappedRows {
     /// A file that is too short or cannot be mapped, an offset that is not a multiple of 4, and any error of
     /// [`DenseView::new`].
     pub fn new(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
-        let too_large =
-            || KernelError::TooLarge { what: "rows × dimension", got: rows, limit: usize::MAX / 4 };
-        let bytes =
-            rows.checked_mul(dim).and_then(|n| n.checked_mul(size_of::<f32>())).ok_or_else(too_large)?;
-        let got = file.metadata()?.len();
-        let expected = offset.saturating_add(bytes as u64);
-        if got < expected {
-            return Err(MapError::TooShort { got, expected });
-        }
-
-        let map = map(file, offset, bytes)?;
-        let values = bytemuck::try_cast_slice(&map).map_err(|_| MapError::Misaligned { offset })?;
+        let bytes = Bytes::map_rows(file, offset, rows, dim.saturating_mul(size_of::<f32>()))?;
+        let values = bytemuck::try_cast_slice(&bytes).map_err(|_| MapError::Misaligned { offset })?;
         check_dense(values, rows, dim)?;
-        Ok(Self::unchecked(Bytes::Mapped(map), rows, dim))
+        Ok(Self::unchecked(bytes, rows, dim))
     }
 
     /// Reads no value. The bytes are `rows × dim` aligned values, and the caller must check each row before a kernel
@@ -128,6 +118,28 @@ impl Bytes {
         let mut copy = AlignedBuf::zeroed(bytes.len());
         copy.copy_from_slice(bytes);
         Self::Memory(copy)
+    }
+
+    /// Maps `rows × row_bytes` bytes from `offset` on, if the file has them.
+    pub(super) fn map_rows(
+        file: &File,
+        offset: u64,
+        rows: usize,
+        row_bytes: usize,
+    ) -> Result<Self, MapError> {
+        let Some(bytes) = rows.checked_mul(row_bytes).filter(|&bytes| bytes < usize::MAX) else {
+            return Err(KernelError::TooLarge {
+                what: "rows × dimension", got: rows, limit: usize::MAX / 4
+            }
+            .into());
+        };
+
+        let got = file.metadata()?.len();
+        let expected = offset.saturating_add(bytes as u64);
+        if got < expected {
+            return Err(MapError::TooShort { got, expected });
+        }
+        Ok(Self::Mapped(map(file, offset, bytes)?))
     }
 
     /// Maps `len` bytes from `offset` on, which the file has.

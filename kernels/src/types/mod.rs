@@ -6,7 +6,7 @@
 //! | Subject | Main types |
 //! |---|---|
 //! | Dense rows | [`DenseView`], [`HalfView`], [`ByteView`], and any of them as [`SearchRows`]; [`BitView`] |
-//! | Their owners | [`DenseRows`], [`HalfRows`], [`Int8Rows`], [`MappedRows`] |
+//! | Their owners | [`DenseRows`], [`HalfRows`], [`Int8Rows`], [`MappedRows`], [`NarrowRows`] |
 //! | Sparse rows | [`SparseVec`], [`SparseBatch`], [`PreparedSparse`] |
 //! | Deltas | [`DeltaVector`], [`DeltaBatch`], [`DeltaSum`], [`DeltaWindow`] |
 //! | Search | [`Query`], [`Metric`], [`Threshold`], [`RowMask`], [`Answers`] |
@@ -46,6 +46,7 @@ mod int8_rows;
 mod key_sets;
 mod mapped;
 mod measure;
+mod narrow_rows;
 mod neighbor;
 mod pairs;
 mod prepared_sparse;
@@ -70,6 +71,7 @@ mod validate;
 mod vectors;
 
 pub use bit_view::{BitMetric, BitPairs, BitView};
+pub(crate) use byte_view::ByteKind;
 pub use byte_view::ByteView;
 pub use class_matrix::ClassMatrix;
 pub(crate) use class_matrix::{BLOCK as CLASS_BLOCK, ClassShape};
@@ -103,6 +105,7 @@ pub use key_sets::{KeyRelation, KeySets};
 pub(crate) use mapped::Bytes;
 pub use mapped::{MapError, MappedRows};
 pub use measure::Measure;
+pub use narrow_rows::{NarrowRows, NarrowType};
 pub use neighbor::{Metric, Neighbor, Wanted};
 pub use pairs::{Pairs, ScoredPair, Similarity};
 pub(crate) use prepared_sparse::{GROUP, scores};

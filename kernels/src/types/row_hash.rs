@@ -37,10 +37,12 @@ impl RowHash {
     #[inline]
     pub(crate) fn of_row(rows: SearchRows<'_>, row: usize) -> Self {
         let hash = Self::of_components(rows, rows.stored(row));
-        match rows {
-            SearchRows::Bytes(rows) => hash.floats(rows.scale(row).as_slice()),
-            _ => hash,
+        if let SearchRows::Bytes(rows) = rows
+            && let Some(scale) = rows.scale(row)
+        {
+            return hash.floats(&[scale.scale, scale.offset]);
         }
+        hash
     }
 
     /// The hash of some [stored](SearchRows::stored) components of one of these rows.

@@ -1,8 +1,8 @@
 //! Dense rows of any kind that can be searched.
 
-use half::{bf16, f16};
+use std::ops::Range;
 
-use super::{ByteView, DenseView, HalfKind, HalfView, Metric};
+use super::{ByteKind, ByteView, DenseView, HalfView, Metric};
 
 /// Rows of a corpus, or queries: each row is the vector of real numbers it denotes, all of which f32 holds exactly.
 #[derive(Debug, Clone, Copy)]
@@ -11,7 +11,7 @@ pub enum SearchRows<'a> {
     F32(DenseView<'a>),
     /// f16 or bf16 components.
     Half(HalfView<'a>),
-    /// int8 codes: the integers themselves, times each row's scale if the [`ByteView`] has scales.
+    /// int8 or uint8 components, or the rows that quantised codes stand for.
     Bytes(ByteView<'a>),
 }
 
@@ -36,6 +36,65 @@ impl<'a> SearchRows<'a> {
         }
     }
 
+    /// The bytes that store the components of one row.
+    #[must_use]
+    pub const fn row_bytes(&self) -> usize {
+        match self {
+            Self::F32(rows) => rows.dim() * size_of::<f32>(),
+            Self::Half(rows) => rows.dim() * size_of::<u16>(),
+            Self::Bytes(rows) => rows.dim(),
+        }
+    }
+
+    /// Some consecutive rows.
+    ///
+    /// # Panics
+    /// If the range reaches past the last row.
+    #[must_use]
+    pub fn slice(&self, rows: Range<usize>) -> Self {
+        assert!(rows.end <= self.rows(), "rows {rows:?} of {}", self.rows());
+        let dim = self.dim();
+        match self {
+            _ if rows.is_empty() => DenseView::from_checked(&[], 0, dim).into(),
+            Self::F32(all) => all.slice(rows.start, rows.len()).into(),
+            Self::Half(all) => {
+                let bits = &all.bits()[rows.start * dim..rows.end * dim];
+                HalfView::from_checked(all.kind(), bits, rows.len(), dim).into()
+            }
+            Self::Bytes(all) => all.slice(rows).into(),
+        }
+    }
+
+    /// One component.
+    ///
+    /// # Panics
+    /// If there is no such row or column.
+    #[must_use]
+    #[inline]
+    pub fn value(&self, row: usize, column: usize) -> f32 {
+        let mut value = [0.0];
+        self.write_columns(row, column..column + 1, &mut value);
+        value[0]
+    }
+
+    /// Writes the components of a row in f32.
+    ///
+    /// # Panics
+    /// If there is no such row, or `out` has another length than a row.
+    pub fn write_row(&self, row: usize, out: &mut [f32]) {
+        assert_eq!(out.len(), self.dim(), "the length of a row");
+        self.write_columns(row, 0..self.dim(), out);
+    }
+
+    #[inline(always)]
+    fn write_columns(&self, row: usize, columns: Range<usize>, out: &mut [f32]) {
+        match self {
+            Self::F32(rows) => out.copy_from_slice(&rows.row(row)[columns]),
+            Self::Half(rows) => rows.kind().widen(&bytemuck::cast_slice(self.stored(row))[columns], out),
+            Self::Bytes(rows) => rows.widen(row, &rows.row(row)[columns], out),
+        }
+    }
+
     /// Scratch space for a row in f32, which rows of f32 do not need.
     pub(crate) fn scratch(&self) -> Vec<f32> {
         if matches!(self, Self::F32(_)) { Vec::new() } else { vec![0.0; self.dim()] }
@@ -46,24 +105,10 @@ impl<'a> SearchRows<'a> {
     where
         'a: 'r,
     {
-        match self {
-            Self::F32(rows) => return rows.row(row),
-            Self::Half(rows) => {
-                let bits = &rows.bits()[row * rows.dim()..][..rows.dim()];
-                for (out, &bits) in scratch.iter_mut().zip(bits) {
-                    *out = match rows.kind() {
-                        HalfKind::F16 => f16::from_bits(bits).to_f32(),
-                        HalfKind::Bf16 => bf16::from_bits(bits).to_f32(),
-                    };
-                }
-            }
-            Self::Bytes(rows) => {
-                let scale = rows.scale(row).unwrap_or(1.0);
-                for (out, &code) in scratch.iter_mut().zip(rows.row(row)) {
-                    *out = (f32::from(code) * scale).clamp(f32::MIN, f32::MAX);
-                }
-            }
+        if let Self::F32(rows) = self {
+            return rows.row(row);
         }
+        self.write_row(row, &mut scratch[..self.dim()]);
         scratch
     }
 
@@ -77,7 +122,12 @@ impl<'a> SearchRows<'a> {
 
     /// Whether these are int8 values without scales.
     pub(crate) const fn are_integers(&self) -> bool {
-        matches!(self, Self::Bytes(rows) if !rows.has_scales())
+        matches!(self, Self::Bytes(rows) if matches!(rows.kind(), ByteKind::Signed))
+    }
+
+    /// Whether [`for_metric`](Self::for_metric) may change the values, or may have done so.
+    pub(crate) const fn depend_on_metric(&self) -> bool {
+        matches!(self, Self::Bytes(rows) if rows.is_along_codes())
     }
 
     /// The bytes in which the components of a row are stored.
@@ -131,7 +181,9 @@ impl<'a> SearchRows<'a> {
         let has_same_meaning = match (self, other) {
             (Self::F32(_), SearchRows::F32(_)) => true,
             (Self::Half(a), SearchRows::Half(b)) => a.kind() == b.kind(),
-            (Self::Bytes(a), SearchRows::Bytes(b)) => (0..a.rows()).all(|row| a.scale(row) == b.scale(row)),
+            (Self::Bytes(a), SearchRows::Bytes(b)) => {
+                a.kind() == b.kind() && (0..a.rows()).all(|row| a.scale(row) == b.scale(row))
+            }
             _ => false,
         };
         let are_equal = |a: &[u8], b: &[u8]| std::ptr::eq(a, b) || a == b;

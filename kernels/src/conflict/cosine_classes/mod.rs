@@ -48,6 +48,9 @@ pub(crate) fn cosine_classes(
     matrix: &mut ClassMatrix,
     cancellation: &Cancellation,
 ) {
+    let mut widened = Vec::new();
+    let rows = rows.widen_if_needed(&mut widened);
+
     begin_progress(rows, cancellation);
     let shape = matrix.shape();
     let step = shape.blocks() / (TASKS_PER_THREAD * rayon::current_num_threads());
@@ -85,6 +88,9 @@ pub(crate) fn cosine_conflicts(
     thresholds: &Thresholds,
     cancellation: &Cancellation,
 ) -> ConflictList {
+    let mut widened = Vec::new();
+    let rows = rows.widen_if_needed(&mut widened);
+
     begin_progress(rows, cancellation);
     let shape = ClassShape::new(rows.rows());
     if !fills_tiles(rows) {

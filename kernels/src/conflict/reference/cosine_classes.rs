@@ -10,6 +10,9 @@ pub(crate) fn cosine_classes(
     matrix: &mut ClassMatrix,
     cancellation: &Cancellation,
 ) {
+    let mut widened = Vec::new();
+    let rows = rows.widen_if_needed(&mut widened);
+
     let exact = Directions::new(rows);
     let shape = matrix.shape();
     for i in cancellation.rows(rows.rows()) {

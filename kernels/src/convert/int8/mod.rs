@@ -236,10 +236,10 @@ impl WithSimd for DequantizeRows<'_> {
 
 #[inline(always)]
 fn dequantize_row(mapping: Mapping, codes: &[i8], out: &mut [f32]) {
-    match mapping.in_f32() {
-        Some((scale, offset, least)) => {
+    match mapping.fused() {
+        Some(fused) => {
             for (value, &code) in out.iter_mut().zip(codes) {
-                *value = (f32::from(code) - least).mul_add(scale, offset);
+                *value = fused.value(code);
             }
         }
         None => {

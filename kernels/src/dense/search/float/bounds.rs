@@ -87,7 +87,12 @@ pub(crate) fn row_terms(metric: Metric, epsilon: f32, squared_norm: f32, row: &[
         let slack = if is_zero { 0.0 } else { f32::INFINITY };
         return RowTerms { scale: 0.0, offset: 0.0, slack, fixed: 0.0 };
     }
+    ordinary_row_terms(metric, epsilon, squared_norm)
+}
 
+/// The terms of a row whose squared norm [is ordinary](is_ordinary).
+#[inline(always)]
+pub(super) fn ordinary_row_terms(metric: Metric, epsilon: f32, squared_norm: f32) -> RowTerms {
     let norm = squared_norm.sqrt();
     match metric {
         Metric::Dot => RowTerms { scale: 1.0, offset: 0.0, slack: epsilon * norm, fixed: 0.0 },

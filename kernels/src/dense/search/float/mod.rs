@@ -2,24 +2,26 @@
 //! defines its keys and proves their error bound.
 //!
 //! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
-//! component at a time; a few queries are taken one by one along the row.
+//! component at a time; a few queries are taken one by one along the row. Rows of bytes first pass [`byte_filter`].
 
 pub(super) mod bounds;
+mod byte_filter;
+mod byte_sums;
 pub(super) mod dots;
 pub(crate) mod portable;
 
 use std::convert::identity;
-use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use pulp::Simd;
 
 use self::bounds::RowTerms;
+use self::byte_filter::ByteFilter;
 use self::dots::BUNDLE;
 use super::shortlist::{self, Shortlist};
 use super::{DenseSearch, QueryRow};
 use crate::coding::fetch;
-use crate::coding::selection::spread;
+use crate::coding::selection::{RowSelection, spread};
 use crate::convert::half::{widen_bf16, widen_f16};
 use crate::platform::pool::map_tasks;
 use crate::types::{HalfKind, Neighbor, SearchRows};
@@ -103,7 +105,8 @@ impl<'a> QueryGroup<'a> {
     fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
         let &DenseSearch { level, rows: corpus, cancellation, .. } = self.search;
         let selection = self.search.selection();
-        let row_bytes = size_of::<f32>() * corpus.dim();
+        let filter = ByteFilter::new(self.search, self.queries);
+        let row_bytes = if filter.is_some() { corpus.row_bytes() } else { size_of::<f32>() * corpus.dim() };
         let block = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS).next_multiple_of(BLOCK_STEP);
         let order = Vec::from_iter(spread(selection.len().div_ceil(block)));
         let next = AtomicUsize::new(0);
@@ -111,15 +114,22 @@ impl<'a> QueryGroup<'a> {
         let scan = |_| {
             let mut state = self.start();
             let mut scratch = Vec::new();
+            let mut passed = Vec::new();
             while let Some(index) = order.get(next.fetch_add(1, Relaxed)) {
                 if cancellation.is_cancelled() {
                     break;
                 }
-                let rows = index * block..((index + 1) * block).min(selection.len());
+                let mut rows = selection.part(index * block..(index + 1) * block);
                 cancellation.advance((self.queries.len() * rows.len()) as u64);
+                if let Some(filter) = &filter {
+                    rows = filter.apply(rows, &state.cutoffs, &mut passed);
+                }
+                if rows.len() == 0 {
+                    continue;
+                }
 
-                let shared = if self.queries.len() > 1 { rows.clone() } else { 0..0 };
-                let values = fetch::rows(level, corpus, selection.part(shared).iter(), &mut scratch);
+                let shared = if self.queries.len() > 1 { rows } else { rows.part(0..0) };
+                let values = fetch::rows(level, corpus, shared.iter(), &mut scratch);
                 level.dispatch(ScanBlock { group: self, rows, values: &values, state: &mut state });
                 for (query, list) in self.queries.iter().zip(&mut state.shortlists) {
                     self.search.settle_if_crowded(query, list);
@@ -142,8 +152,7 @@ impl<'a> QueryGroup<'a> {
 /// Offers the rows of one block to every query.
 struct ScanBlock<'a> {
     group: &'a QueryGroup<'a>,
-    /// Positions among the selected rows.
-    rows: Range<usize>,
+    rows: RowSelection<'a>,
     /// Empty for a single query, which takes the rows straight from the corpus.
     values: &'a [&'a [f32]],
     state: &'a mut ScanState,
@@ -164,7 +173,7 @@ impl pulp::WithSimd for ScanBlock<'_> {
 
         if last.is_some() {
             for at in 0..self.rows.len() {
-                self.compare(queries.len() - 1, self.rows.start + at, self.state.last_dots[at]);
+                self.compare(queries.len() - 1, at, self.state.last_dots[at]);
             }
         }
         for query in in_bundles..queries.len() - 1 {
@@ -186,7 +195,7 @@ impl ScanBlock<'_> {
     fn first_pass<S: Simd>(&mut self, simd: S, query: Option<&QueryRow<'_>>) -> bool {
         let DenseSearch { level, rows: corpus, spec, .. } = *self.group.search;
         let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
-        let selection = self.group.search.selection().part(self.rows.clone());
+        let selection = self.rows;
         // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
         let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
 
@@ -237,7 +246,7 @@ impl ScanBlock<'_> {
     /// Offers the row at a position to one query, unless it is below the cutoff.
     #[inline(always)]
     fn compare(&mut self, query: usize, position: usize, dot: f32) {
-        let terms = self.state.terms[position - self.rows.start];
+        let terms = self.state.terms[position];
         let (_, upper) = terms.bounds(dot, self.group.norms[query]);
         if !shortlist::below(upper, self.state.cutoffs[query]) {
             self.offer(query, position, dot);
@@ -247,8 +256,8 @@ impl ScanBlock<'_> {
     /// Offers the row at a position to the shortlist of one query.
     #[inline(always)] // without the level, the fused operations of the bounds would be calls
     fn offer(&mut self, query: usize, position: usize, dot: f32) {
-        let row = self.group.search.selection().row(position);
-        let terms = self.state.terms[position - self.rows.start];
+        let row = self.rows.row(position);
+        let terms = self.state.terms[position];
         let shortlist = &mut self.state.shortlists[query];
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         shortlist.offer(row as u32, terms.bounds(dot, self.group.norms[query]));
@@ -258,16 +267,16 @@ impl ScanBlock<'_> {
     /// The `R` rows from `start` on; past the block's end its last row again.
     #[inline(always)]
     fn tile<const R: usize>(&self, start: usize) -> [&[f32]; R] {
-        std::array::from_fn(|r| self.values[(start + r).min(self.rows.end - 1) - self.rows.start])
+        std::array::from_fn(|r| self.values[(start + r).min(self.rows.len() - 1)])
     }
 
     /// One query along the rows.
     #[inline(always)]
     fn one<S: Simd>(&mut self, simd: S, query: usize) {
-        for start in self.rows.clone().step_by(ROWS_AT_ONCE) {
+        for start in (0..self.rows.len()).step_by(ROWS_AT_ONCE) {
             let dots: [f32; ROWS_AT_ONCE] =
                 dots::dots_of_rows(simd, self.tile(start), self.group.queries[query].values);
-            for (row, dot) in (start..self.rows.end).zip(dots) {
+            for (row, dot) in (start..self.rows.len()).zip(dots) {
                 self.compare(query, row, dot);
             }
         }
@@ -280,11 +289,11 @@ impl ScanBlock<'_> {
         for (index, bundle) in group.bundles.chunks(group.search.rows.dim().max(1)).enumerate() {
             let queries = index * BUNDLE..((index + 1) * BUNDLE).min(group.queries.len());
             let (norms, _) = group.norms[queries.start..].as_chunks::<BUNDLE>();
-            for start in self.rows.clone().step_by(R) {
+            for start in (0..self.rows.len()).step_by(R) {
                 let tile: [&[f32]; R] = self.tile(start);
                 let dots = dots::dots_of_bundle::<S, V, R>(simd, bundle, tile);
-                for (row, dots) in (start..self.rows.end).zip(&dots) {
-                    let terms = self.state.terms[row - self.rows.start];
+                for (row, dots) in (start..self.rows.len()).zip(&dots) {
+                    let terms = self.state.terms[row];
                     let (cutoffs, _) = self.state.cutoffs[queries.start..].as_chunks::<BUNDLE>();
                     // Bit i: query i cannot leave the row out.
                     let mut open = 0u32;

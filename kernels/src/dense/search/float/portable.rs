@@ -72,12 +72,7 @@ fn widen(rows: SearchRows<'_>, row: usize, out: &mut [f32]) {
                 }
             }
         }
-        SearchRows::Bytes(bytes) if !bytes.has_scales() => {
-            for (out, &code) in out.iter_mut().zip(bytes.row(row)) {
-                *out = code.into();
-            }
-        }
-        SearchRows::Bytes(_) => _ = rows.row(row, out),
+        SearchRows::Bytes(bytes) => bytes.widen(row, bytes.row(row), out),
     }
 }
 

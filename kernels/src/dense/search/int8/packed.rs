@@ -84,8 +84,7 @@ impl PackedRows {
             return None;
         }
 
-        // The values of bytes depend on the metric.
-        let keeps_squares = rows.dim() >= MIN_KEPT_SQUARE_DIM && !matches!(rows, SearchRows::Bytes(_));
+        let keeps_squares = rows.dim() >= MIN_KEPT_SQUARE_DIM && !rows.depend_on_metric();
         let kept = if keeps_squares { rows.rows() } else { 0 };
         let squares = (0..kept).map(|_| AtomicU64::new(0)).collect();
         Some(Self { level, frame, segments, coded, squares, terms: Default::default() })
