@@ -13,7 +13,7 @@ import tensorchain as tc
 
 dim, dtype, metric = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 rows = np.random.default_rng(0).standard_normal((4_000_000 // dim, dim), np.float32).astype(dtype)
-rows[5] = 0  # by the cosine, the other rows are then copied
+rows[5] = 0  # by the cosine, it takes no part
 fit = lambda rows: tc.kmeans(rows, 40, metric=metric, max_iter=2, threads=2)
 fit(rows[: len(rows) // 20])  # starts the threads
 used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()

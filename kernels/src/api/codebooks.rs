@@ -93,12 +93,9 @@ impl Kernels {
         let run = self.watched(|cancellation| {
             let on_device = |accelerator: &dyn Accelerator| {
                 let train = |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
-                Stopped::split(on_directions(rows, metric, train))
+                Stopped::split(on_directions(None, rows, metric, |kept| kept.with_view(train)))
             };
-            let on_cpu = || {
-                let train = |rows: DenseView<'_>| self.engine.kmeans(rows, options, cancellation);
-                self.run(|_| on_directions(rows, metric, train))
-            };
+            let on_cpu = || self.run(|_| self.engine.kmeans(rows, options, cancellation));
             self.run_task(&task, on_device, on_cpu)
         })?;
         run.transpose()

@@ -6,7 +6,7 @@ use super::{Kernels, same_len};
 use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{
-    KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, require_memory, with_view,
+    KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, PointRows, require_memory,
 };
 use crate::run::{Fallback, Run};
 use crate::types::{Cancellation, Codebook, DenseView, KernelError};
@@ -55,7 +55,8 @@ impl Kernels {
             let KMeansRows::Dense(dense) = rows else { return on_cpu() };
             let on_device = |accelerator: &dyn Accelerator| {
                 let train = |_: &KMeansJob<'_>, kept: &[usize], options: &KMeansFitOptions<'_>| {
-                    with_view(dense, kept, |view| train_on(accelerator, cancellation, view, options))
+                    PointRows::listed(None, dense, kept)
+                        .with_view(|view| train_on(accelerator, cancellation, view, options))
                 };
                 Stopped::split(job().map_err(Stopped::from).and_then(|job| job.fit(options, train)))
             };
@@ -128,7 +129,7 @@ impl Kernels {
     /// # Errors
     /// As [`kmeans_predict`](Self::kmeans_predict).
     pub fn kmeans_labels(&self, book: &Codebook, rows: KMeansRows<'_>) -> Result<Run<Vec<u32>>, KernelError> {
-        self.with_centroids(book, rows, |job| job.labels(book))
+        self.with_centroids(book, rows, |job| job.labels())
     }
 
     /// Writes the Euclidean distance of each row from each centroid to `out`, row-major. For a codebook by cosine, both

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::Engine::{Custom, Portable, Scalar, Simd};
 use super::{Backend, Engine, ScalarBackend, SimdBackend};
 use crate::exact::{AnyComparison, ConflictInput};
-use crate::kmeans::{DensePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, fit};
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::run::BackendKind;
@@ -208,10 +208,7 @@ operations! {
     }
 
     fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; cancellation) -> Result<KMeans, KernelError> {
-        ref engine => {
-            let points = kmeans::simd::points(engine.level(), DensePoints::new(rows, options.metric)?, cancellation);
-            fit(&*points, rows.dim(), &options.into(), &[])
-        },
+        ref engine => kmeans::train_dense(engine.level(), rows, options, cancellation),
     }
 
     fn kmeans_codes(codes: &[i8], dim: u32, options: &KMeansCodesOptions) -> Result<KMeansCodes, KernelError> {

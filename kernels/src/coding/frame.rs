@@ -27,6 +27,9 @@ pub(crate) struct Frame {
 }
 
 impl Frame {
+    /// The most rows that are read to find a centre.
+    pub(crate) const CENTRE_ROWS: usize = 160;
+
     /// A frame around `rows`, with σ as near to 2^`exponent` as an f32 can be.
     pub(crate) fn around(rows: DenseView<'_>, exponent: i32) -> Self {
         Self::new(&centre_of(rows), exponent, true)
@@ -144,7 +147,7 @@ impl Frame {
 /// it.
 fn centre_of(rows: DenseView<'_>) -> Vec<f32> {
     let parts = rows.rows().clamp(1, 5);
-    let each = (rows.rows() / parts).min(32);
+    let each = rows.rows().min(Frame::CENTRE_ROWS) / parts;
     let mut sums = vec![vec![0.0; rows.dim()]; parts];
     for at in 0..parts * each {
         let row = rows.row(at * (rows.rows() / (parts * each)));

@@ -17,6 +17,24 @@ pub(crate) const PANEL: usize = 16;
 /// Values that one task codes, at least.
 const TASK_VALUES: usize = 1 << 16;
 
+/// Rows that are coded in ascending order, and need not be stored as f32.
+pub(crate) trait RowSource: Copy + Sync {
+    fn count(&self) -> usize;
+
+    /// A row, which is written to `scratch` if it has to be converted.
+    fn values<'s>(&'s self, row: usize, scratch: &'s mut Vec<f32>) -> &'s [f32];
+}
+
+impl RowSource for DenseView<'_> {
+    fn count(&self) -> usize {
+        self.rows()
+    }
+
+    fn values<'s>(&'s self, row: usize, _: &'s mut Vec<f32>) -> &'s [f32] {
+        self.row(row)
+    }
+}
+
 /// Coded vectors, one after the other.
 pub(crate) struct CodedRows {
     /// Segments of each row.
@@ -37,10 +55,15 @@ impl CodedRows {
     }
 
     /// Codes all rows, in parallel.
-    pub(crate) fn new(level: Level, frame: &Frame, rows: DenseView<'_>, cancellation: &Cancellation) -> Self {
-        let mut coded = Self::zeroed(rows.rows(), rows.dim());
+    pub(crate) fn new(
+        level: Level,
+        frame: &Frame,
+        rows: impl RowSource,
+        cancellation: &Cancellation,
+    ) -> Self {
+        let mut coded = Self::zeroed(rows.count(), frame.dim());
         let stride = coded.stride;
-        let len = TASK_VALUES.div_ceil(rows.dim());
+        let len = TASK_VALUES.div_ceil(frame.dim());
 
         let tasks = coded.segments.par_chunks_mut(len * stride).zip(coded.terms.par_chunks_mut(len));
         tasks.enumerate().for_each(|(task, (segments, terms))| {
@@ -48,8 +71,9 @@ impl CodedRows {
                 return;
             }
             let mut coder = Coder::new(level, frame);
+            let mut scratch = Vec::new();
             for ((row, out), terms) in (task * len..).zip(segments.chunks_exact_mut(stride)).zip(terms) {
-                *terms = coder.encode(rows.row(row), out);
+                *terms = coder.encode(rows.values(row, &mut scratch), out);
             }
         });
         coded
@@ -88,6 +112,24 @@ impl Panels {
         Self { len, dim, depth, quads, terms, tiles: None }
     }
 
+    /// Codes all rows, in parallel.
+    pub(crate) fn new(
+        level: Level,
+        frame: &Frame,
+        rows: impl RowSource,
+        cancellation: &Cancellation,
+    ) -> Self {
+        let mut panels = Self::zeroed(rows.count(), frame.dim());
+        panels.encode_each(level, frame, |row, coder, scratch, out| {
+            if cancellation.is_cancelled() {
+                None
+            } else {
+                Some(coder.encode(rows.values(row, scratch), out))
+            }
+        });
+        panels
+    }
+
     /// Codes the vectors for which `changed` gives values, in parallel.
     pub(crate) fn update<'a>(
         &mut self,
@@ -95,13 +137,25 @@ impl Panels {
         frame: &Frame,
         changed: &(dyn Fn(usize) -> Option<&'a [f32]> + Sync),
     ) {
+        self.encode_each(level, frame, |vector, coder, _, out| Some(coder.encode(changed(vector)?, out)));
+    }
+
+    /// Stores the codes that `encode` writes for each vector, unless it gives no terms.
+    fn encode_each(
+        &mut self,
+        level: Level,
+        frame: &Frame,
+        encode: impl Fn(usize, &mut Coder<'_>, &mut Vec<f32>, &mut [Segment]) -> Option<Terms> + Sync,
+    ) {
         let panels = self.quads.par_chunks_exact_mut(self.depth).zip(&mut self.terms).enumerate();
         panels.with_min_len(TASK_VALUES.div_ceil(4 * PANEL * self.dim)).for_each_init(
-            || (Coder::new(level, frame), vec![Segment::zeroed(); self.dim.div_ceil(SEGMENT)]),
-            |(coder, segments), (panel, (quads, terms))| {
+            || (Coder::new(level, frame), Vec::new(), vec![Segment::zeroed(); self.dim.div_ceil(SEGMENT)]),
+            |(coder, scratch, segments), (panel, (quads, terms))| {
                 for lane in 0..PANEL.min(self.len - panel * PANEL) {
-                    let Some(values) = changed(panel * PANEL + lane) else { continue };
-                    terms.set(lane, coder.encode(values, segments));
+                    let Some(coded) = encode(panel * PANEL + lane, coder, scratch, segments) else {
+                        continue;
+                    };
+                    terms.set(lane, coded);
                     set_lane(quads, lane, segments);
                 }
             },

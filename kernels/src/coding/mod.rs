@@ -33,7 +33,7 @@ pub(crate) mod wide;
 
 pub(crate) use coder::{Coder, PanelTerms, Terms};
 pub(crate) use frame::{FAR, Frame, MAX_DIM, MAX_NORM, Rounding, TINY};
-pub(crate) use layout::{CodedRows, PANEL, Panels};
+pub(crate) use layout::{CodedRows, PANEL, Panels, RowSource};
 pub(crate) use products::{BATCH, Dots, Multiplier, Product};
 pub(crate) use quantizer::{Quantized, Quantizer, SEGMENT, Segment};
 pub(crate) use rounder::Rounder;

@@ -1,14 +1,18 @@
-//! Dense f32 rows as all backends see them: their scale, their weights, and the definition of a mean.
+//! Dense rows as all backends see them: their scale, their weights, and the definition of a mean.
+
+use std::borrow::Cow;
 
 use rayon::prelude::*;
 
 use super::fit::weight_of;
-use super::normalize::{normalize, normalize_in_place, normalized_rows};
+use super::normalize::{InverseNorm, normalize, normalize_in_place};
+use super::rows::PointRows;
+use crate::coding::MAX_DIM;
 use crate::exact::nearest::squared_distance;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::memory::is_available;
 use crate::simd::vectors::greatest_magnitude;
-use crate::types::{DenseView, KernelError, Metric, SearchRows};
+use crate::types::{DenseView, KernelError, Metric};
 
 /// Where scaling takes the greatest component.
 const SCALED_EXPONENT: i32 = 40;
@@ -18,11 +22,18 @@ const MAX_FIRST_EXPONENT: i32 = 100;
 const MIN_PARALLEL_VALUES: usize = 1 << 18;
 /// Values of one task in the search for the greatest magnitude.
 const VALUES_PER_TASK: usize = 1 << 16;
+/// Rows that need a conversion are copied if they have at most this many values: 4 MiB.
+const MAX_COPIED_VALUES: usize = if cfg!(test) { 0 } else { 1 << 20 };
+/// So are rows of fewer columns than this. They are read in every round, and training keeps as much for each anyway.
+const MIN_UNCOPIED_COLUMNS: usize = 32;
 
 /// The rows of one training run: as given for `L2`, normalised for `Cosine`.
 pub(crate) struct DensePoints<'a> {
-    view: DenseView<'a>,
-    normalized: Option<AlignedBuf<f32>>,
+    source: PointRows<'a>,
+    /// The values of `source`, if they are converted once and not whenever they are read.
+    copy: Option<AlignedBuf<f32>>,
+    /// For `Cosine` without a copy.
+    inverse_norms: Vec<InverseNorm>,
     metric: Metric,
     weights: Option<&'a [f32]>,
     /// The product is a power of two: see [`DensePoints::scaled`].
@@ -30,20 +41,35 @@ pub(crate) struct DensePoints<'a> {
 }
 
 impl<'a> DensePoints<'a> {
-    /// Prepares `view` for a metric.
+    /// Prepares rows for a metric. Without a SIMD level, those that need a conversion are always copied.
     ///
     /// # Errors
     /// [`KernelError::UnsupportedMetric`] for `Dot`, under which a longer centroid is always nearer;
     /// [`KernelError::OutOfMemory`].
-    pub(crate) fn new(view: DenseView<'a>, metric: Metric) -> Result<Self, KernelError> {
-        let normalized = match metric {
-            Metric::L2 => None,
-            Metric::Cosine => Some(normalized_rows(view)?),
-            Metric::Dot => return Err(KernelError::UnsupportedMetric { operation: "kmeans", got: metric }),
+    pub(crate) fn new(rows: impl Into<PointRows<'a>>, metric: Metric) -> Result<Self, KernelError> {
+        if metric == Metric::Dot {
+            return Err(KernelError::UnsupportedMetric { operation: "kmeans", got: metric });
+        }
+        let rows = rows.into();
+        let source = rows.for_metric(metric);
+        let is_copied = rows.level().is_none()
+            || rows.rows() * rows.dim() <= MAX_COPIED_VALUES
+            || !(MIN_UNCOPIED_COLUMNS..=MAX_DIM).contains(&rows.dim());
+
+        let mut copy = None;
+        let mut inverse_norms = Vec::new();
+        let factors = if let Some(view) = source.direct() {
+            factors_of(view)
+        } else if is_copied {
+            factors_of(DenseView::from_checked(copy.insert(source.copy()?), rows.rows(), rows.dim()))
+        } else if metric == Metric::Cosine {
+            require_memory("the norms of the rows", rows.rows() * size_of::<InverseNorm>())?;
+            inverse_norms.resize(rows.rows(), InverseNorm::UNUSABLE);
+            factors_of_directions(rows, &mut inverse_norms)
+        } else {
+            factors_of_blocks(rows)
         };
-        let mut points = Self { view, normalized, metric, weights: None, factors: [1.0; 2] };
-        points.factors = factors_of(points.view());
-        Ok(points)
+        Ok(Self { source, copy, inverse_norms, metric, weights: None, factors })
     }
 
     /// As [`new`](Self::new) for `Cosine` or `L2`, but normalises finite `values` in place instead of copying them.
@@ -53,7 +79,7 @@ impl<'a> DensePoints<'a> {
         }
         let view = DenseView::from_checked(values, values.len() / dim, dim);
         let factors = factors_of(view);
-        Self { view, normalized: None, metric, weights: None, factors }
+        Self { source: view.into(), copy: None, inverse_norms: Vec::new(), metric, weights: None, factors }
     }
 
     /// Gives each row a positive weight in means.
@@ -64,7 +90,7 @@ impl<'a> DensePoints<'a> {
     /// Lowers the scale where centroids that are not means of these rows would overflow it.
     pub(crate) fn covering(mut self, centroids: &[f32]) -> Self {
         let factors = factors_for(centroids.iter());
-        let are_all_zero = || (0..self.rows()).flat_map(|row| self.row(row)).all(|&x| x == 0.0);
+        let are_all_zero = || (0..self.rows()).all(|row| self.row(row).iter().all(|&x| x == 0.0));
         if centroids.iter().any(|&c| c != 0.0) && (factors < self.factors || are_all_zero()) {
             self.factors = factors;
         }
@@ -72,25 +98,26 @@ impl<'a> DensePoints<'a> {
     }
 
     pub(crate) fn rows(&self) -> usize {
-        self.view.rows()
+        self.source.rows()
     }
 
     pub(crate) fn dim(&self) -> usize {
-        self.view.dim()
+        self.source.dim()
     }
 
     /// All rows, as [`row`](Self::row) gives them.
-    pub(crate) fn view(&self) -> DenseView<'_> {
-        match &self.normalized {
-            Some(rows) => DenseView::from_checked(rows, self.rows(), self.dim()),
-            None => self.view,
+    pub(crate) fn view(&self) -> PointRows<'_> {
+        match &self.copy {
+            Some(rows) => DenseView::from_checked(rows, self.rows(), self.dim()).into(),
+            None => self.source.with_inverse_norms(&self.inverse_norms),
         }
     }
 
-    pub(crate) fn row(&self, row: usize) -> &[f32] {
-        match &self.normalized {
-            Some(rows) => &rows[row * self.dim()..(row + 1) * self.dim()],
-            None => self.view.row(row),
+    #[inline(always)]
+    pub(crate) fn row(&self, row: usize) -> Cow<'_, [f32]> {
+        match &self.copy {
+            Some(rows) => Cow::Borrowed(&rows[row * self.dim()..(row + 1) * self.dim()]),
+            None => self.source.row(row),
         }
     }
 
@@ -157,7 +184,7 @@ impl<'a> DensePoints<'a> {
         sums.fill(0.0);
         for &row in members {
             let weight = self.weight(row as usize);
-            for (sum, &x) in sums.iter_mut().zip(self.row(row as usize)) {
+            for (sum, &x) in sums.iter_mut().zip(&*self.row(row as usize)) {
                 *sum += weight * f64::from(x);
             }
         }
@@ -173,7 +200,7 @@ impl<'a> DensePoints<'a> {
     #[inline(always)]
     pub(crate) fn deviation(&self, row: usize, id: u32, centroids: &[f32]) -> f64 {
         let start = id as usize * self.dim();
-        squared_distance(self.row(row), &centroids[start..start + self.dim()])
+        squared_distance(&self.row(row), &centroids[start..start + self.dim()])
     }
 }
 
@@ -204,12 +231,6 @@ pub(crate) fn require_memory(what: &'static str, bytes: usize) -> Result<(), Ker
     if is_available(bytes) { Ok(()) } else { Err(KernelError::OutOfMemory { what, bytes }) }
 }
 
-/// Some rows as f32, if there is memory for them.
-pub(crate) fn copy_rows(rows: SearchRows<'_>, kept: &[usize]) -> Result<Vec<f32>, KernelError> {
-    require_memory("a copy of the rows", kept.len().saturating_mul(rows.dim() * size_of::<f32>()))?;
-    Ok(rows.gather(kept.iter().copied()))
-}
-
 /// Whether a pass over this many values is shared out. Outside a pool that would start rayon's global one.
 pub(super) fn is_worth_threads(values: usize) -> bool {
     values >= MIN_PARALLEL_VALUES && rayon::current_thread_index().is_some()
@@ -225,6 +246,31 @@ fn factors_of(rows: DenseView<'_>) -> [f32; 2] {
         None => rows.iter().map(greatest_magnitude).fold(0.0, f32::max),
     };
     factors_for([greatest].iter())
+}
+
+/// The same for rows that are converted a block at a time.
+fn factors_of_blocks(rows: PointRows<'_>) -> [f32; 2] {
+    let len = rows.block_rows();
+    let magnitudes = (0..rows.rows()).into_par_iter().step_by(len).map_init(Vec::new, |values, first| {
+        let block = rows.slice(first, len.min(rows.rows() - first));
+        values.resize(block.rows() * rows.dim(), 0.0);
+        block.write_all(values);
+        greatest_magnitude(values)
+    });
+    factors_for([magnitudes.reduce(|| 0.0, f32::max)].iter())
+}
+
+/// The same for the normalised rows. It also writes their inverse norms.
+fn factors_of_directions(rows: PointRows<'_>, inverse_norms: &mut [InverseNorm]) -> [f32; 2] {
+    let len = rows.block_rows();
+    let magnitudes =
+        inverse_norms.par_chunks_mut(len).enumerate().map_init(Vec::new, |values, (block, out)| {
+            values.resize(out.len() * rows.dim(), 0.0);
+            rows.slice(block * len, out.len()).write_all(values);
+            InverseNorm::record(rows.level(), values, rows.dim(), out);
+            greatest_magnitude(values)
+        });
+    factors_for([magnitudes.reduce(|| 0.0, f32::max)].iter())
 }
 
 /// Two factors of the power of two that takes the greatest magnitude into [2^40, 2^41); of 1 where all are zero.
@@ -258,7 +304,7 @@ mod tests {
         for scale in [2f32.powi(125), 1.0, 2f32.powi(-100), f32::from_bits(1)] {
             let data = [3.0 * scale, 4.0 * scale, 0.0, 0.0];
             let points = DensePoints::new(DenseView::new(&data, 2, 2).unwrap(), Metric::Cosine).unwrap();
-            assert_eq!((points.row(0), points.row(1)), (&[0.6, 0.8][..], &[0.0, 0.0][..]));
+            assert_eq!((&*points.row(0), &*points.row(1)), (&[0.6, 0.8][..], &[0.0, 0.0][..]));
         }
     }
 }

@@ -4,17 +4,17 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
+use super::predict::Predictor;
 use super::sparse::SparsePoints;
 use super::{
-    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, copy_rows,
-    fit, for_metric, nearest, random_rows, require_memory, simd,
+    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
+    KMeansRows, PointRows, fit, for_metric, random_rows, require_memory, simd,
 };
-use crate::exact::nearest::quick_squared_distance;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};
 
-/// Rows that a prediction prepares at a time, which bounds its copies.
+/// Rows that a prediction prepares at a time if they are sparse or there is no SIMD level, which bounds its copies.
 const BATCH: usize = 1 << 16;
 /// The most values of the centroids of sparse rows: 2 GiB. A small sparse matrix can have any dimension.
 const MAX_CENTROID_VALUES: usize = 1 << 29;
@@ -83,7 +83,7 @@ impl<'a> KMeansJob<'a> {
         if kept.len() < all.len() && !trained.codebook.is_empty() {
             trained.inertia += all.filter(|&row| is_zero[row]).map(|row| f64::from(weight(row))).sum::<f64>();
             let centroids = trained.codebook.centroids().to_vec();
-            trained.assignments = Self { centroids, ..self }.labels(&trained.codebook)?;
+            trained.assignments = Self { centroids, ..self }.labels()?;
         }
         Ok(trained)
     }
@@ -146,14 +146,13 @@ impl<'a> KMeansJob<'a> {
         })
     }
 
-    /// The nearest of the job's centroids, which come from `book`.
-    pub(crate) fn labels(&self, book: &Codebook) -> Result<Vec<u32>, KernelError> {
-        let mut labels = Vec::with_capacity(self.rows.rows());
-        for batch in self.batches() {
-            labels.extend(self.label_batch(book, batch.clone())?);
-            self.cancellation.check()?;
-            self.cancellation.advance(batch.len() as u64);
-        }
+    /// The nearest centroid of each row.
+    pub(crate) fn labels(&self) -> Result<Vec<u32>, KernelError> {
+        let mut labels = match (self.rows, Level::open(self.level)) {
+            (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).labels(level),
+            _ => self.label_batches()?,
+        };
+        self.cancellation.check()?;
 
         for row in self.zero_rows() {
             labels[row] = 0;
@@ -161,16 +160,22 @@ impl<'a> KMeansJob<'a> {
         Ok(labels)
     }
 
-    fn label_batch(&self, book: &Codebook, batch: Range<usize>) -> Result<Vec<u32>, KernelError> {
-        // These rows need no preparation, so they are read only once.
-        if let KMeansRows::Dense(SearchRows::F32(rows)) = self.rows
-            && self.metric == Metric::L2
-            && let Some(level) = Level::open(self.level)
-        {
-            let rows = rows.slice(batch.start, batch.len());
-            return Ok(nearest::labels(level, Metric::L2, book.view(), rows, self.cancellation));
+    fn label_batches(&self) -> Result<Vec<u32>, KernelError> {
+        let mut labels = Vec::with_capacity(self.rows.rows());
+        for batch in self.batches().map(Vec::from_iter) {
+            labels.extend(self.with_points(&batch, None, |points| Ok(points.assign(&self.centroids)))?);
+            self.cancellation.check()?;
+            self.cancellation.advance(batch.len() as u64);
         }
-        self.with_points(&Vec::from_iter(batch), None, |points| Ok(points.assign(&self.centroids)))
+        Ok(labels)
+    }
+
+    fn predictor(&self, rows: SearchRows<'a>) -> Predictor<'_> {
+        Predictor {
+            rows: PointRows::new(Level::open(self.level), rows).for_metric(self.metric),
+            centroids: rows.view_of(&self.centroids),
+            cancellation: self.cancellation,
+        }
     }
 
     /// The rows without a direction. They tie with all unit vectors, and the rounding of those must not decide.
@@ -182,6 +187,29 @@ impl<'a> KMeansJob<'a> {
 
     /// The nearest centroid of each row, and their squared distance.
     pub(crate) fn predict(&self) -> Result<KMeansPrediction, KernelError> {
+        self.predict_with(None)
+    }
+
+    /// The bytes of [`predict`](Self::predict), sooner if most `hints` are right. They name a centroid for each row.
+    pub(crate) fn predict_from(&self, hints: &[u32]) -> Result<KMeansPrediction, KernelError> {
+        self.predict_with(Some(hints))
+    }
+
+    fn predict_with(&self, hints: Option<&[u32]>) -> Result<KMeansPrediction, KernelError> {
+        let mut found = match (self.rows, Level::open(self.level)) {
+            (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).predict(level, hints),
+            _ => self.predict_batches()?,
+        };
+        self.cancellation.check()?;
+
+        for row in self.zero_rows() {
+            found.assignments[row] = 0;
+            found.squared_distances[row] = 1.0;
+        }
+        Ok(found)
+    }
+
+    fn predict_batches(&self) -> Result<KMeansPrediction, KernelError> {
         let mut found = KMeansPrediction { assignments: Vec::new(), squared_distances: Vec::new() };
         for batch in self.batches().map(Vec::from_iter) {
             self.with_points(&batch, None, |points| {
@@ -193,42 +221,31 @@ impl<'a> KMeansJob<'a> {
             })?;
             self.cancellation.advance(batch.len() as u64);
         }
-
-        for row in self.zero_rows() {
-            found.assignments[row] = 0;
-            found.squared_distances[row] = 1.0;
-        }
         Ok(found)
     }
 
     /// Writes the distance of each row from each centroid, row-major.
     pub(crate) fn transform(&self, out: &mut [f64]) -> Result<(), KernelError> {
-        let dim = self.rows.dim();
-        let k = self.centroids.len() / dim;
-        for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
-            let mut fill = |square: &(dyn Fn(usize, usize) -> f64 + Sync)| {
-                out.par_chunks_mut(k).enumerate().for_each(|(row, out)| {
-                    if self.cancellation.is_cancelled() {
-                        return;
-                    }
-                    for (id, out) in out.iter_mut().enumerate() {
-                        *out = square(row, id).sqrt();
-                    }
-                });
-            };
-            match self.rows {
-                KMeansRows::Sparse(rows) => {
-                    let points = SparsePoints::new(rows, &batch, self.metric, None, self.cancellation);
-                    fill(&points.squared_distances(&self.centroids));
-                }
-                KMeansRows::Dense(rows) => {
-                    let values = copy_rows(rows, &batch)?;
-                    let points = DensePoints::new(rows.view_of(&values), self.metric)?;
-                    fill(&|row, id| {
-                        quick_squared_distance(points.row(row), &self.centroids[id * dim..][..dim])
-                    });
-                }
+        let rows = match self.rows {
+            KMeansRows::Sparse(rows) => rows,
+            KMeansRows::Dense(rows) => {
+                self.predictor(rows).transform(out);
+                return self.cancellation.check();
             }
+        };
+
+        let k = self.centroids.len() / self.rows.dim();
+        for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
+            let points = SparsePoints::new(rows, &batch, self.metric, None, self.cancellation);
+            let square = points.squared_distances(&self.centroids);
+            out.par_chunks_mut(k).enumerate().for_each(|(row, out)| {
+                if self.cancellation.is_cancelled() {
+                    return;
+                }
+                for (id, out) in out.iter_mut().enumerate() {
+                    *out = square(row, id).sqrt();
+                }
+            });
             self.cancellation.check()?;
             self.cancellation.advance(batch.len() as u64);
         }
@@ -251,59 +268,51 @@ impl<'a> KMeansJob<'a> {
             KMeansRows::Sparse(rows) => {
                 work(&SparsePoints::new(rows, kept, self.metric, weights, self.cancellation))
             }
-            KMeansRows::Dense(rows) => with_view(rows, kept, |view| {
-                let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
+            KMeansRows::Dense(rows) => {
+                let rows = PointRows::listed(Level::open(self.level), rows, kept);
+                let points = DensePoints::new(rows, self.metric)?.weighted(weights).covering(&self.centroids);
                 work(&*simd::points(self.level, points, self.cancellation))
-            }),
+            }
         }
     }
 }
 
-/// Calls `work` with the rows `kept`, which ascend, as f32.
-pub(crate) fn with_view<T, E: From<KernelError>>(
-    rows: SearchRows<'_>,
-    kept: &[usize],
-    work: impl FnOnce(DenseView<'_>) -> Result<T, E>,
-) -> Result<T, E> {
-    // Consecutive f32 rows need no copy.
-    if let SearchRows::F32(view) = rows
-        && let &[first, .., last] = kept
-        && last - first + 1 == kept.len()
-    {
-        return work(view.slice(first, kept.len()));
-    }
-    let values = copy_rows(rows, kept)?;
-    work(rows.view_of(&values))
-}
-
 /// For `Cosine`, trains on the rows that have a direction; the others belong to the first centroid, as ties do.
 pub(crate) fn on_directions<E: From<KernelError>>(
+    level: Option<Level>,
     rows: DenseView<'_>,
     metric: Metric,
-    train: impl FnOnce(DenseView<'_>) -> Result<KMeans, E>,
+    train: impl FnOnce(PointRows<'_>) -> Result<KMeans, E>,
 ) -> Result<KMeans, E> {
-    if metric != Metric::Cosine {
-        return train(rows);
-    }
-    let has_direction = |row: &&[f32]| row.iter().any(|&x| x != 0.0);
-    let count = rows.iter().filter(has_direction).count();
-    if count == rows.rows() || rows.dim() == 0 {
-        return train(rows);
+    let has_direction = |row: usize| rows.row(row).iter().any(|&x| x != 0.0);
+    if metric != Metric::Cosine || rows.dim() == 0 || (0..rows.rows()).all(has_direction) {
+        return train(PointRows::new(level, rows.into()));
     }
 
-    require_memory("a copy of the rows", count * rows.dim() * size_of::<f32>())?;
-    let mut kept = Vec::with_capacity(count * rows.dim());
-    for row in rows.iter().filter(has_direction) {
-        kept.extend_from_slice(row);
-    }
+    require_memory("k-means", rows.rows() * size_of::<usize>())?;
+    let mut kept = Vec::with_capacity(rows.rows());
+    kept.extend((0..rows.rows()).filter(|&row| has_direction(row)));
 
-    let kept = DenseView::new(&kept, count, rows.dim())?;
-    let mut trained = train(kept)?;
+    let mut trained = train(PointRows::listed(level, rows.into(), &kept))?;
     if !trained.codebook.is_empty() {
-        let mut ids = trained.assignments.iter().copied();
-        let id_of = |row: &[f32]| if has_direction(&row) { ids.next() } else { Some(0) };
-        trained.assignments = rows.iter().filter_map(id_of).collect();
-        trained.inertia += (rows.rows() - count) as f64;
+        let labels = std::mem::replace(&mut trained.assignments, vec![0; rows.rows()]);
+        for (&row, label) in kept.iter().zip(labels) {
+            trained.assignments[row] = label;
+        }
+        trained.inertia += (rows.rows() - kept.len()) as f64;
     }
     Ok(trained)
+}
+
+/// One run of k-means++ and Lloyd's iteration on the CPU, without weights.
+pub(crate) fn train_dense(
+    level: CpuLevel,
+    rows: DenseView<'_>,
+    options: &KMeansOptions,
+    cancellation: &Cancellation,
+) -> Result<KMeans, KernelError> {
+    on_directions(Level::open(level), rows, options.metric, |kept| {
+        let points = simd::points(level, DensePoints::new(kept, options.metric)?, cancellation);
+        fit(&*points, rows.dim(), &options.into(), &[])
+    })
 }

@@ -1,15 +1,16 @@
 //! k-means on dense rows, sparse rows and integer codes, and the search for the nearest entry of a codebook.
 //!
 //! # Stages
-//! 1. [`job`] selects the rows that take part. [`dense`] or [`sparse`] prepares them for the metric.
+//! 1. [`job`] selects the rows that take part. [`dense`] or [`sparse`] prepares them for the metric, and
+//!    [`rows`] converts dense ones as they are read.
 //! 2. [`mod@fit`] trains once for each run, and keeps the result with the least inertia. Integer codes have a single
 //!    run, which starts in [`codes`].
 //! 3. [`seeding`] or [`weighted_seeding`] chooses a run's first centroids by greedy k-means++, from the random numbers
 //!    of [`draws`].
 //! 4. [`lloyd`] moves centroids to their means and rows to their nearest centroids, until the run converges.
 //!
-//! With trained centroids, [`nearest`] labels rows and [`quantize`] also scores them. [`residual`] and [`stream`] build
-//! residual quantisation and online k-means on that.
+//! With trained centroids, [`nearest`] labels rows, and [`predict`] and [`quantize`] also score them. [`residual`] and
+//! [`stream`] build residual quantisation and online k-means on that.
 //!
 //! [`local`] is another way to train, for large k. It shares none of these stages.
 //!
@@ -37,9 +38,13 @@ pub(crate) mod nearest;
 mod normalize;
 mod options;
 pub(crate) mod partitioned;
+mod predict;
 pub(crate) mod quantize;
 pub(crate) mod reference;
 pub(crate) mod residual;
+mod rows;
+#[cfg(test)]
+mod rows_tests;
 mod scores;
 mod seeding;
 pub(crate) mod simd;
@@ -52,12 +57,13 @@ mod weighted_seeding;
 pub(crate) use clusters::Clusters;
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
-pub(crate) use dense::{DensePoints, copy_rows, require_memory};
+pub(crate) use dense::{DensePoints, require_memory};
 pub(crate) use fit::{fit, random_rows};
-pub(crate) use job::{KMeansJob, on_directions, with_view};
+pub(crate) use job::{KMeansJob, on_directions, train_dense};
 pub(crate) use lloyd::{ExhaustiveRounds, Move, Rounds};
 pub(crate) use normalize::for_metric;
 pub use options::{KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction, KMeansRows};
+pub(crate) use rows::PointRows;
 pub(crate) use seeding::{
     BLOCK, SeedDistances, Seeds, TASK, Weight, draw_rows, potential, potentials, seed_rows, trials,
 };

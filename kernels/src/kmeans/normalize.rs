@@ -3,7 +3,8 @@
 use rayon::prelude::*;
 
 use super::dense::is_worth_threads;
-use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::{Level, compiled_for};
+use crate::simd::f32x8::Cpu;
 use crate::types::{DenseView, KernelError, Metric};
 
 /// Rows whose norms are summed side by side, since each sum waits for its last addition.
@@ -19,7 +20,7 @@ pub(crate) fn for_metric(centroids: DenseView<'_>, metric: Metric) -> Result<Vec
     if centroids.rows() == 0 {
         return invalid("there are none".into());
     }
-    let mut values: Vec<f32> = centroids.iter().flatten().copied().collect();
+    let mut values = Vec::from_iter(centroids.iter()).concat();
     if metric != Metric::Cosine {
         return Ok(values);
     }
@@ -37,39 +38,105 @@ pub(crate) fn for_metric(centroids: DenseView<'_>, metric: Metric) -> Result<Vec
     Ok(values)
 }
 
-/// Each row divided by its norm, if there is memory for them.
-pub(super) fn normalized_rows(view: DenseView<'_>) -> Result<AlignedBuf<f32>, KernelError> {
-    let len = view.rows() * view.dim();
-    let dim = view.dim().max(1);
-    let refusal = KernelError::OutOfMemory { what: "the normalised rows", bytes: len * size_of::<f32>() };
-    let mut values = AlignedBuf::try_zeroed(len).ok_or(refusal)?;
-
-    for_each_group(&mut values, dim, |first, rows| {
-        for (row, out) in (first..).zip(rows.chunks_exact_mut(dim)) {
-            out.copy_from_slice(view.row(row));
-        }
-        normalize_group(rows, dim);
-    });
-    Ok(values)
-}
-
-/// Divides each row by its norm.
+/// Divides each row by its norm; in parallel if this is a pool's thread.
 pub(super) fn normalize_in_place(values: &mut [f32], dim: usize) {
-    for_each_group(values, dim, |_, rows| normalize_group(rows, dim));
-}
-
-/// Calls `work` for every [`GROUP_ROWS`] rows with the number of the first; in parallel if this is a pool's thread.
-fn for_each_group(values: &mut [f32], dim: usize, work: impl Fn(usize, &mut [f32]) + Sync) {
-    let group = |(group, rows)| work(group * GROUP_ROWS, rows);
     if is_worth_threads(values.len()) {
-        values.par_chunks_mut(GROUP_ROWS * dim).enumerate().for_each(group);
+        values.par_chunks_mut(GROUP_ROWS * dim).for_each(|rows| normalize_block(None, rows, dim));
     } else {
-        values.chunks_mut(GROUP_ROWS * dim).enumerate().for_each(group);
+        normalize_block(None, values, dim);
     }
 }
 
-/// [`normalize`] for up to [`GROUP_ROWS`] rows in place. Zero rows become positive zeros.
-fn normalize_group(values: &mut [f32], dim: usize) {
+/// [`normalize`] for each row in place, on this thread. Zero rows become positive zeros.
+pub(super) fn normalize_block(level: Option<Level>, values: &mut [f32], dim: usize) {
+    compiled_for(
+        level.map(Level::narrowed),
+        #[inline(always)]
+        || {
+            for group in values.chunks_mut(GROUP_ROWS * dim) {
+                let norms = norms(group, dim);
+                for (row, norm) in group.chunks_exact_mut(dim).zip(norms) {
+                    for x in row {
+                        *x = divide(*x, norm);
+                    }
+                }
+            }
+        },
+    );
+}
+
+/// The inverse of a row's norm as the sum of two f32, with which the row is normalised again without a division.
+///
+/// The product has about 47 good bits, so it nearly always rounds as the quotient does. That is checked for each
+/// component when the inverse is made. A row that fails is divided whenever it is read.
+#[derive(Clone, Copy)]
+pub(super) struct InverseNorm {
+    high: f32,
+    low: f32,
+}
+
+impl InverseNorm {
+    pub(super) const UNUSABLE: Self = Self { high: f32::NAN, low: 0.0 };
+
+    /// [`normalize_block`], which also writes the inverse norm of each row.
+    pub(super) fn record(level: Option<Level>, values: &mut [f32], dim: usize, out: &mut [Self]) {
+        compiled_for(
+            level.map(Level::narrowed),
+            #[inline(always)]
+            || {
+                for (group, out) in values.chunks_mut(GROUP_ROWS * dim).zip(out.chunks_mut(GROUP_ROWS)) {
+                    let norms = norms(group, dim);
+                    for ((row, norm), out) in group.chunks_exact_mut(dim).zip(norms).zip(out) {
+                        *out = Self::normalize_row(row, norm);
+                    }
+                }
+            },
+        );
+    }
+
+    #[inline(always)]
+    fn normalize_row(row: &mut [f32], norm: f64) -> Self {
+        // Both parts are positive, so that a zero keeps its sign.
+        let high = (norm.recip() as f32).next_down();
+        let inverse = Self { high, low: (norm.recip() - f64::from(high)) as f32 };
+
+        let mut wrong_bits = 0;
+        for x in row {
+            let quotient = divide(*x, norm);
+            wrong_bits |= quotient.to_bits() ^ inverse.times(*x).to_bits();
+            *x = quotient;
+        }
+        if wrong_bits == 0 { inverse } else { Self::UNUSABLE }
+    }
+
+    #[inline(always)]
+    pub(super) const fn is_usable(self) -> bool {
+        !self.high.is_nan()
+    }
+
+    #[inline(always)]
+    pub(super) fn times(self, x: f32) -> f32 {
+        x.mul_add(self.high, x * self.low)
+    }
+
+    /// [`times`](Self::times) for a row. A plain loop would be unrolled too far for short rows.
+    #[inline(always)]
+    pub(super) fn times_row(self, cpu: Cpu, row: &[f32], out: &mut [f32]) {
+        let (row, row_tail) = row.as_chunks();
+        let (out, out_tail) = out.as_chunks_mut();
+        for (out, x) in out.iter_mut().zip(row) {
+            let x = cpu.load(x);
+            *out = x.mul_add(cpu.splat(self.high), x * cpu.splat(self.low)).to_array();
+        }
+        for (out, &x) in out_tail.iter_mut().zip(row_tail) {
+            *out = self.times(x);
+        }
+    }
+}
+
+/// The norms of up to [`GROUP_ROWS`] rows, each summed in ascending order.
+#[inline(always)]
+fn norms(values: &[f32], dim: usize) -> [f64; GROUP_ROWS] {
     let rows: [&[f32]; GROUP_ROWS] =
         std::array::from_fn(|row| &values[(row * dim).min(values.len() - dim)..][..dim]);
     let mut squares = [0.0; GROUP_ROWS];
@@ -78,12 +145,12 @@ fn normalize_group(values: &mut [f32], dim: usize) {
             *sum += f64::from(row[column]) * f64::from(row[column]);
         }
     }
+    squares.map(f64::sqrt)
+}
 
-    for (row, norm) in values.chunks_exact_mut(dim).zip(squares.map(f64::sqrt)) {
-        for x in row.iter_mut() {
-            *x = if norm > 0.0 { (f64::from(*x) / norm) as f32 } else { 0.0 };
-        }
-    }
+#[inline(always)]
+fn divide(x: f32, norm: f64) -> f32 {
+    if norm > 0.0 { (f64::from(x) / norm) as f32 } else { 0.0 }
 }
 
 /// `values / ‖values‖`, the norm in f64 in ascending order, the quotient rounded once to f32. The zero vector has no

@@ -6,7 +6,7 @@ use crate::types::{Codebook, DenseView, HalfView, KernelError, Metric, SearchRow
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum KMeansRows<'a> {
-    /// Dense rows. Those not stored in f32 are copied to f32, which is exact.
+    /// Dense rows. Those not stored in f32 are widened as they are read, which is exact.
     Dense(SearchRows<'a>),
     /// Sparse rows, which are never expanded. The centroids are dense, and limited to 2²⁹ values in all.
     Sparse(&'a SparseBatch<'a>),
@@ -39,8 +39,7 @@ impl KMeansRows<'_> {
         let all = 0..self.rows();
         match self {
             Self::Dense(rows) => {
-                let mut scratch = rows.scratch();
-                all.map(|row| rows.row(row, &mut scratch).iter().all(|&x| x == 0.0)).collect()
+                all.map(|row| (0..rows.dim()).all(|column| rows.value(row, column) == 0.0)).collect()
             }
             Self::Sparse(rows) => all.map(|row| rows.row(row).0.is_empty()).collect(),
         }

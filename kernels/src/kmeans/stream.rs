@@ -63,7 +63,7 @@ impl KMeansStream {
         let dim = codebook.dim();
         // Each is a row that has been seen, of norm 1 where rows are.
         let points = DensePoints::new(codebook.view(), metric)?;
-        let rows: Vec<f32> = (0..len).flat_map(|id| points.row(id)).copied().collect();
+        let rows = points.view().gather(&Vec::from_iter(0..len));
         let means = rows.iter().map(|&c| f64::from(c)).collect();
         let codebook = Codebook::new(metric, len, dim, rows)?;
         Ok(Self { codebook, rate, means, weights: vec![weight; len], counts: vec![0; len] })

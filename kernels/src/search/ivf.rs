@@ -211,6 +211,7 @@ impl Centroids {
         let mut lists = Vec::with_capacity(count);
         let mut values = Vec::new();
         let batch = ASSIGNED_VALUES.div_ceil(self.book.dim());
+        let prepared = OnceLock::new();
 
         context.cancellation.begin(count as u64);
         for first in (0..count).step_by(batch) {
@@ -223,7 +224,9 @@ impl Centroids {
 
             let on_cpu = || match context.simd {
                 Some(level) => {
-                    nearest::labels(level, self.book.metric(), self.book.view(), view, Cancellation::NONE)
+                    let prepare =
+                        || nearest::PreparedCentroids::new(level, self.book.metric(), self.book.view(), view);
+                    prepared.get_or_init(prepare).labels(view.into(), Cancellation::NONE)
                 }
                 None => self.nearest(context, view.into(), 1).concat(),
             };

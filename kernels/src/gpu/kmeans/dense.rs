@@ -34,7 +34,8 @@ pub(in crate::gpu) fn kmeans(
     };
 
     let dim = points.dim();
-    let source = NearestInput::Dense(points.view());
+    let mut scratch = Vec::new();
+    let source = NearestInput::Dense(points.view().block(&mut scratch));
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
     let filter = NearestFilter::new(gpu, level, Metric::L2, source);
     let k = options.k.min(points.rows()).max(given.len() / dim);
@@ -67,7 +68,8 @@ struct DevicePoints<'a> {
 impl DevicePoints<'_> {
     /// The nearest centroid of each row; `None` once the call is cancelled.
     fn nearest(&self, centroids: &[f32]) -> Result<Option<Vec<u32>>, Fault> {
-        let rows = self.cpu.points().view();
+        let mut scratch = Vec::new();
+        let rows = self.cpu.points().view().block(&mut scratch);
         let book = Codebook::new(Metric::L2, centroids.len() / rows.dim(), rows.dim(), centroids.to_vec());
         // Centroids are finite.
         let book = book.map_err(|error| Fault::Refused(error.to_string()))?;

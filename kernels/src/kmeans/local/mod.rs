@@ -162,7 +162,7 @@ impl LocalJob<'_> {
             book.metric(),
             Some(book.view()),
         )?;
-        let found = job.predict()?;
+        let found = job.predict_from(&trained.assignments)?;
 
         trained.inertia = self.inertia_of(0..self.rows.rows(), &found.squared_distances);
         trained.assignments = found.assignments;

@@ -22,6 +22,11 @@ const ROUNDS: ColumnLimit = ColumnLimit { base: 48, amortized: 512 };
 const ROUNDS_WITH_BYTE_DOTS: ColumnLimit = ColumnLimit { base: 32, ..ROUNDS };
 const SEEDING: ColumnLimit = ColumnLimit { base: 12, amortized: 64 };
 
+/// From this many centroids on, few panels come within a row's reach, and storing all bounds costs more than branching.
+const MIN_BLOCKED_CENTROIDS: usize = 1024;
+/// The same if hints give a short reach from the start.
+const MIN_HINTED_CENTROIDS: usize = 256;
+
 impl ColumnLimit {
     fn columns(&self, k: usize) -> usize {
         MAX_COLUMNS.min(self.base + self.amortized / k)
@@ -32,6 +37,11 @@ impl ColumnLimit {
 pub(crate) fn labels_in_f32(level: Level, dim: usize, k: usize) -> bool {
     let limit = if level.sums_in_16_bits() { LABELS } else { LABELS_WITH_BYTE_DOTS };
     dim <= limit.columns(k)
+}
+
+/// Whether labels in int8 take the [blocked](super::blocked) filter.
+pub(super) fn labels_in_blocks(k: usize, has_hints: bool) -> bool {
+    k >= if has_hints { MIN_HINTED_CENTROIDS } else { MIN_BLOCKED_CENTROIDS }
 }
 
 /// For rounds, in which f32 also gives tighter bounds.

@@ -1,12 +1,13 @@
 //! The nearest centroid of each row, exactly, with ties to the lowest.
 //!
 //! 1. A filter leaves most rows one candidate: f32 products for short rows ([`narrow`]), byte products for longer ones
-//!    ([`wide`]). [`costs`] chooses between them.
+//!    ([`wide`], or [`blocked`] for many centroids). [`costs`] chooses among them.
 //! 2. Bounds in f32 and then exact arithmetic decide among a few candidates.
 //! 3. The rows for which a filter fails go to the [general search](crate::dense::search).
 //!
 //! [`single`] is the filter for a caller that has one row at a time.
 
+mod blocked;
 pub(super) mod costs;
 pub(super) mod narrow;
 pub(crate) mod single;
@@ -19,13 +20,14 @@ use std::borrow::Cow;
 use rayon::prelude::*;
 
 use self::narrow::FloatCentroids;
+use super::rows::PointRows;
 use crate::coding::{Frame, MAX_DIM, Panels};
 use crate::dense::search::DenseSearch;
 use crate::exact::Refiner;
 use crate::exact::nearest::nearest;
 use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
-use crate::types::{Cancellation, DenseView, Metric, SearchRows, SearchSpec, Wanted};
+use crate::types::{Cancellation, DenseView, Metric, SearchSpec, Wanted};
 
 /// With more candidates than this, and than a quarter of the centroids, the general search is faster.
 const MAX_CANDIDATES: usize = 16;
@@ -39,26 +41,19 @@ const MAX_TASK_ROWS: usize = 1024;
 pub(super) const UNDECIDED: u32 = u32::MAX;
 
 /// The nearest of at least one centroid for each row. After a cancellation the remaining labels are 0.
-pub(crate) fn labels(
+pub(crate) fn labels<'r>(
     level: Level,
     metric: Metric,
     centroids: DenseView<'_>,
-    rows: DenseView<'_>,
+    rows: impl Into<PointRows<'r>>,
     cancellation: &Cancellation,
 ) -> Vec<u32> {
-    let nearest = PreparedCentroids::new(level, metric, centroids, rows);
-    let mut labels = vec![0; rows.rows()];
-    let task_rows = nearest.task_rows();
-    labels.par_chunks_mut(task_rows).enumerate().for_each(|(task, out)| {
-        if !cancellation.is_cancelled() {
-            nearest.label(rows.slice(task * task_rows, out.len()), out);
-        }
-    });
-    labels
+    let rows = rows.into();
+    PreparedCentroids::new(level, metric, centroids, rows.sample(&mut Vec::new())).labels(rows, cancellation)
 }
 
 /// Centroids that are prepared for many rows.
-pub(super) struct PreparedCentroids<'a> {
+pub(crate) struct PreparedCentroids<'a> {
     level: Level,
     metric: Metric,
     centroids: DenseView<'a>,
@@ -85,8 +80,7 @@ impl CentroidFilter {
             return Some(Self::Narrow(FloatCentroids::new(frame, centroids.iter())));
         }
 
-        let mut panels = Panels::zeroed(k, dim);
-        panels.update(level, frame, &|id| Some(centroids.row(id)));
+        let mut panels = Panels::new(level, frame, centroids, Cancellation::NONE);
         panels.add_tiles(level);
         Some(Self::Wide(panels))
     }
@@ -94,7 +88,7 @@ impl CentroidFilter {
 
 impl<'a> PreparedCentroids<'a> {
     /// Prepares at least one centroid for rows like these.
-    pub(super) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
+    pub(crate) fn new(level: Level, metric: Metric, centroids: DenseView<'a>, rows: DenseView<'_>) -> Self {
         let targets = if metric == Metric::Cosine {
             Cow::Owned(directions(centroids))
         } else if let Some(values) = centroids.contiguous() {
@@ -114,14 +108,30 @@ impl<'a> PreparedCentroids<'a> {
         (TASK_VALUES / self.frame.dim()).clamp(MIN_TASK_ROWS, MAX_TASK_ROWS).next_multiple_of(32)
     }
 
-    /// Writes the nearest centroid of each row.
-    pub(super) fn label(&self, rows: DenseView<'_>, out: &mut [u32]) {
+    /// The nearest centroid of each row, on all threads. After a cancellation the remaining labels are 0.
+    pub(crate) fn labels(&self, rows: PointRows<'_>, cancellation: &Cancellation) -> Vec<u32> {
+        let mut labels = vec![0; rows.rows()];
+        let task_rows = self.task_rows();
+        labels.par_chunks_mut(task_rows).enumerate().for_each_init(Vec::new, |scratch, (task, out)| {
+            if !cancellation.is_cancelled() {
+                self.label(rows.slice(task * task_rows, out.len()).block(scratch), None, out);
+            }
+        });
+        labels
+    }
+
+    /// Writes the nearest centroid of each row of a task. `hints` has a likely one for each, and affects only speed.
+    pub(super) fn label(&self, rows: DenseView<'_>, hints: Option<&[u32]>, out: &mut [u32]) {
+        let is_blocked = costs::labels_in_blocks(self.centroids.rows(), hints.is_some());
         match &self.filter {
             Some(CentroidFilter::Narrow(centroids)) => narrow::label(self, centroids, rows, out),
+            Some(CentroidFilter::Wide(panels)) if is_blocked => {
+                blocked::label(self, panels, rows, hints, out)
+            }
             Some(CentroidFilter::Wide(panels)) => wide::label(self, panels, rows, out),
             None => out.fill(UNDECIDED),
         }
-        decide_rest(rows, out, |rest| self.label_by_search(rest));
+        decide_rest(rows.into(), out, |rest| self.label_by_search(rest));
     }
 
     /// Labels the rows that the filter has left undecided.
@@ -133,6 +143,15 @@ impl<'a> PreparedCentroids<'a> {
         let found =
             if are_many { search.by_int8(rest.into(), None, None) } else { search.by_floats(rest.into()) };
         found.iter().map(|found| found.first().map_or(0, |nearest| nearest.row)).collect()
+    }
+
+    /// Bounds in f32 on the squared distance of a row from one centroid.
+    fn interval(&self, x: &[f32], id: u32) -> [f32; 2] {
+        let cpu = Cpu::of(self.level);
+        cpu.run(
+            #[inline(always)]
+            || self.frame.interval(cpu, x, &self.targets[id as usize * x.len()..][..x.len()]),
+        )
     }
 
     /// The nearest of some ascending candidates. `lower` is scratch.
@@ -176,7 +195,7 @@ impl<'a> PreparedCentroids<'a> {
 
 /// Replaces the labels that are [`UNDECIDED`] by those that `decide` finds for copies of their rows.
 pub(super) fn decide_rest(
-    rows: DenseView<'_>,
+    rows: PointRows<'_>,
     labels: &mut [u32],
     decide: impl Fn(DenseView<'_>) -> Vec<u32>,
 ) {
@@ -188,9 +207,8 @@ pub(super) fn decide_rest(
     }
 
     let rest: Vec<usize> = (0..labels.len()).filter(|&row| labels[row] == UNDECIDED).collect();
-    let rows = SearchRows::from(rows);
     for part in rest.chunks(BATCH_VALUES.div_ceil(rows.dim())) {
-        let found = decide(rows.view_of(&rows.gather(part.iter().copied())));
+        let found = decide(DenseView::from_checked(&rows.gather(part), part.len(), rows.dim()));
         for (&row, label) in part.iter().zip(found) {
             labels[row] = label;
         }

@@ -1,4 +1,4 @@
-//! Tests that both filters, and the one for single rows, give the labels of the scalar search.
+//! Tests that all filters, and the one for single rows, give the labels of the scalar search.
 
 use super::single::Lookup;
 use super::*;
@@ -17,6 +17,7 @@ fn check(centroids: &[f32], rows: &[f32], dim: usize) -> f64 {
         for level in Level::all() {
             let case = format!("{}, {metric}, {} × {dim}", level.cpu_level(), book.len());
             assert_eq!(labels(level, metric, book.view(), rows, Cancellation::NONE), expected, "{case}");
+            check_blocked(&PreparedCentroids::new(level, metric, book.view(), rows), rows, &expected, &case);
             let lookup = Lookup::new(level, &book).unwrap();
             let found =
                 rows.iter().zip(&expected).filter_map(|(x, &expected)| Some((lookup.nearest(x)?, expected)));
@@ -25,6 +26,53 @@ fn check(centroids: &[f32], rows: &[f32], dim: usize) -> f64 {
         }
     }
     decided as f64 / rows.rows() as f64
+}
+
+/// Runs the blocked filter, however few the centroids: without hints, with right ones and with arbitrary ones.
+/// Returns how many labels it left undecided.
+fn check_blocked(
+    nearest: &PreparedCentroids<'_>,
+    rows: DenseView<'_>,
+    expected: &[u32],
+    case: &str,
+) -> usize {
+    let mut panels =
+        Panels::new(nearest.level, &nearest.frame, view(&nearest.targets, rows.dim()), Cancellation::NONE);
+    panels.add_tiles(nearest.level);
+    let arbitrary = Vec::from_iter((0..nearest.centroids.rows() as u32).rev().cycle().take(rows.rows()));
+
+    let mut undecided = 0;
+    for hints in [None, Some(expected), Some(&arbitrary)] {
+        let mut out = vec![0; rows.rows()];
+        blocked::label(nearest, &panels, rows, hints, &mut out);
+        for (row, (&got, &expected)) in out.iter().zip(expected).enumerate() {
+            assert!(got == expected || got == UNDECIDED, "{case}, row {row}: {got} for {expected}");
+            undecided += usize::from(got == UNDECIDED);
+        }
+    }
+    undecided
+}
+
+#[test]
+fn a_full_shortlist_is_refined_unless_most_centroids_enter_it() {
+    const DIM: usize = 70;
+    const K: usize = 1_101;
+
+    let values = sample(Kind::Uniform, K, DIM);
+    for (period, undecided) in [(20, 0), (2, 3)] {
+        // Copies of the first centroid tie for the first row.
+        let mut centroids = values.clone();
+        for id in (0..K).step_by(period) {
+            centroids.copy_within(..DIM, id * DIM);
+        }
+
+        let rows = view(&values[..2 * DIM], DIM);
+        for level in Level::all() {
+            let nearest = PreparedCentroids::new(level, Metric::L2, view(&centroids, DIM), rows);
+            assert_eq!(check_blocked(&nearest, rows, &[0, 1], "copies"), undecided);
+            assert_eq!(nearest.labels(rows.into(), Cancellation::NONE), [0, 1]);
+        }
+    }
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The filter for long rows: a batch of them is coded and multiplied with every panel of centroids.
+//! The filter for long rows and few centroids: a batch of rows is coded and multiplied with every panel, and all its
+//! lower bounds are stored, which needs no branch.
 
 use super::{MAX_CANDIDATES, PreparedCentroids, UNDECIDED};
 use crate::coding::{BATCH, CodedRows, Coder, MAX_NORM, Multiplier, PANEL, PanelTerms, Panels, Terms};

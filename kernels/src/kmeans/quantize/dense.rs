@@ -29,7 +29,7 @@ pub(crate) fn quantize(
         }
         let rows = rows.slice(task * task_rows, out.len());
         let mut labels = vec![0; out.len()];
-        nearest.label(rows, &mut labels);
+        nearest.label(rows, None, &mut labels);
 
         let mut scores = vec![0.0; out.len()];
         let labelled = LabelledRows { rows, centroids: book.view(), labels: &labels };

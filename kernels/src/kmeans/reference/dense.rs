@@ -23,7 +23,7 @@ impl Points for ScalarPoints<'_> {
     }
 
     fn gather(&self, rows: &[usize]) -> Vec<f32> {
-        rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
+        self.points.view().gather(rows)
     }
 
     fn cancellation(&self) -> Cancellation {
@@ -37,7 +37,11 @@ impl Points for ScalarPoints<'_> {
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         let ids = || (0..).take(centroids.len() / self.points.dim());
         let id = |row| {
-            if self.cancellation.is_cancelled() { 0 } else { nearest(self.points.row(row), centroids, ids()) }
+            if self.cancellation.is_cancelled() {
+                0
+            } else {
+                nearest(&self.points.row(row), centroids, ids())
+            }
         };
         (0..self.rows()).map(id).collect()
     }
@@ -85,7 +89,7 @@ impl<'a> ScalarPoints<'a> {
 
     /// D² in f32: one chain of fused multiply-adds of (x − c), in ascending dimension.
     pub(crate) fn fused_squared_distance(&self, row: usize, candidate: usize) -> f32 {
-        self.points.row(row).iter().zip(self.points.row(candidate)).fold(0.0, |sum, (&x, &c)| {
+        self.points.row(row).iter().zip(&*self.points.row(candidate)).fold(0.0, |sum, (&x, &c)| {
             let difference = self.points.scaled(x) - self.points.scaled(c);
             difference.mul_add(difference, sum)
         })

@@ -13,7 +13,7 @@ use rayon::prelude::*;
 
 use super::SimdPoints;
 use crate::kmeans::{Move, TASK};
-use crate::platform::prefetch::prefetch_lines;
+use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::Cpu;
 use crate::types::Metric;
 
@@ -269,15 +269,8 @@ impl RunningSums {
         centroid: &mut [f32],
     ) -> bool {
         let Some(divisors) = self.divisors(rows) else { return false };
-        let view = rows.points.view();
         for &column in columns {
-            let mut total = 0.0;
-            let mut magnitude = 0.0;
-            for &row in members {
-                let term = rows.points.weight(row as usize) * f64::from(view.row(row as usize)[column]);
-                total += term;
-                magnitude += term.abs();
-            }
+            let (total, magnitude) = sum_column(rows, members, column);
             self.totals[column] = total;
             self.magnitudes[column] = magnitude;
 
@@ -288,6 +281,32 @@ impl RunningSums {
         }
         true
     }
+}
+
+/// The fresh sum of one column, and its M.
+fn sum_column(rows: &SimdPoints<'_>, members: &[u32], column: usize) -> (f64, f64) {
+    /// Prefetch distance, in rows.
+    const AHEAD: usize = 16;
+
+    let view = rows.points.view();
+    let offset = column * view.value_bytes();
+    Cpu::of(rows.level).run(
+        #[inline(always)]
+        || {
+            let mut total = 0.0;
+            let mut magnitude = 0.0;
+            for (at, &row) in members.iter().enumerate() {
+                if let Some(&later) = members.get(at + AHEAD) {
+                    prefetch(view.stored(later as usize), offset);
+                    view.prefetch_norm(later as usize);
+                }
+                let term = rows.points.weight(row as usize) * f64::from(view.value(row as usize, column));
+                total += term;
+                magnitude += term.abs();
+            }
+            (total, magnitude)
+        },
+    )
 }
 
 /// The f32 to which every quotient of `total` ± `error` and a divisor in the interval rounds, or NaN if they differ.
@@ -328,15 +347,16 @@ fn accumulate(rows: &SimdPoints<'_>, list: &[u32], sign: f64, sums: &mut [f64]) 
 #[inline(always)]
 fn for_each_row(rows: &SimdPoints<'_>, list: &[u32], mut take: impl FnMut(f64, &[f32])) {
     let view = rows.points.view();
+    let mut scratch = Vec::new();
     let ahead = (PREFETCH_VALUES / view.dim()).clamp(MIN_PREFETCH_ROWS, MAX_PREFETCH_ROWS);
     Cpu::of(rows.level).run(
         #[inline(always)]
         || {
             for (at, &row) in list.iter().enumerate() {
                 if let Some(&later) = list.get(at + ahead) {
-                    prefetch_lines(view.row(later as usize));
+                    view.prefetch(later as usize);
                 }
-                take(rows.points.weight(row as usize), view.row(row as usize));
+                take(rows.points.weight(row as usize), view.read(row as usize, &mut scratch));
             }
         },
     );

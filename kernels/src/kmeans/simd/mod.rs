@@ -59,7 +59,8 @@ pub(crate) struct SimdPoints<'a> {
 
 impl<'a> SimdPoints<'a> {
     pub(crate) fn new(level: Level, points: DensePoints<'a>, cancellation: Cancellation) -> Self {
-        Self { level, frame: Frame::around(points.view(), points.exponent()), points, cancellation }
+        let frame = Frame::around(points.view().sample(&mut Vec::new()), points.exponent());
+        Self { level, points, frame, cancellation }
     }
 
     #[cfg(feature = "gpu")]
@@ -81,7 +82,7 @@ impl Points for SimdPoints<'_> {
     }
 
     fn gather(&self, rows: &[usize]) -> Vec<f32> {
-        rows.iter().map(|&row| self.points.row(row)).collect::<Vec<_>>().concat()
+        self.points.view().gather(rows)
     }
 
     fn cancellation(&self) -> Cancellation {
@@ -99,7 +100,7 @@ impl Points for SimdPoints<'_> {
     }
 
     fn rounds(&self, k: usize) -> Box<dyn Rounds<f32> + '_> {
-        if !self.frame.resolves(self.points.view()) {
+        if !self.frame.resolves(self.points.view().sample(&mut Vec::new())) {
             return Box::new(ExhaustiveRounds::new(self, k));
         }
         Box::new(IncrementalRounds { rows: self, means: Means::new(self, k), yinyang: None })
@@ -120,12 +121,14 @@ impl Points for SimdPoints<'_> {
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
         let centroids = self.view_of(centroids);
         let mut deviations = vec![0.0; assignments.len()];
-        let tasks = deviations.par_chunks_mut(TASK).zip(assignments.par_chunks(TASK)).enumerate();
-        tasks.for_each(|(task, (out, labels))| {
+        let view = self.points.view();
+        let len = if view.direct().is_some() { TASK } else { view.block_rows() };
+        let tasks = deviations.par_chunks_mut(len).zip(assignments.par_chunks(len)).enumerate();
+        tasks.for_each_init(Vec::new, |scratch, (task, (out, labels))| {
             if self.cancellation.is_cancelled() {
                 return;
             }
-            let rows = self.points.view().slice(task * TASK, labels.len());
+            let rows = view.slice(task * len, labels.len()).block(scratch);
             LabelledRows { rows, centroids, labels }.squared_distances(self.level, out);
         });
         deviations

@@ -52,7 +52,7 @@ impl<'a> PortablePoints<'a> {
             if cancellation.is_cancelled() {
                 break;
             }
-            take(first, scratch.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
+            take(first, scratch.group(first..rows.end, |row, out| self.scale(&points.row(row), out)));
         }
     }
 
@@ -110,7 +110,7 @@ impl Points for PortablePoints<'_> {
                     *id = if bound.surely_less(least.as_array()[lane], second.as_array()[lane]) {
                         best.as_array()[lane]
                     } else {
-                        nearest(points.row(first + lane), centroids, (0..).take(scaled.rows()))
+                        nearest(&points.row(first + lane), centroids, (0..).take(scaled.rows()))
                     };
                 }
             });
@@ -123,8 +123,9 @@ impl Points for PortablePoints<'_> {
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        let points = &self.scalar.points;
-        let dim = self.scalar.points.dim();
+        let mut scratch = Vec::new();
+        let points = self.scalar.points.view().block(&mut scratch);
+        let dim = points.dim();
         let mut deviations = vec![0.0; assignments.len()];
         deviations.par_chunks_mut(GROUP).enumerate().for_each(|(group, out)| {
             let pairs = std::array::from_fn(|lane| {

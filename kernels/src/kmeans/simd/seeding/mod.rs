@@ -21,7 +21,7 @@ use crate::kmeans::draws::Draws;
 use crate::kmeans::nearest::{self, UNDECIDED, decide_rest};
 use crate::kmeans::{BLOCK, Points, Seeds, TASK, draw_by_mass, draw_rows, potential, trials};
 use crate::simd::f32x8::Cpu;
-use crate::types::{DenseView, Metric};
+use crate::types::Metric;
 
 /// A shard with fewer values takes less time than waking a thread.
 const MIN_SHARD_VALUES: usize = if cfg!(test) { 1 } else { 1 << 16 };
@@ -102,11 +102,11 @@ impl<'a> FilteredSeeder<'a> {
         let shards = (count * view.dim() / MIN_SHARD_VALUES).clamp(1, rayon::current_num_threads());
         let shard_rows = count.div_ceil(shards).next_multiple_of(TASK);
 
-        let is_narrow = narrow::is_preferred(view, k);
+        let is_narrow = view.direct().is_some_and(|view| narrow::is_preferred(view, k));
         let shard = |first: usize| {
             let view = view.slice(first, shard_rows.min(count - first));
             let weights = rows.points.weights().map(|weights| &weights[first..][..view.rows()]);
-            let filter: Box<dyn GainFilter> = if is_narrow {
+            let filter: Box<dyn GainFilter> = if is_narrow && let Some(view) = view.direct() {
                 Box::new(narrow::BoxFilter::new(rows, view, weights, k))
             } else {
                 Box::new(wide::CodeFilter::new(rows, view, weights))
@@ -145,10 +145,10 @@ impl<'a> FilteredSeeder<'a> {
     /// reference's sums are compared, and none exceeds the present total. A lead of twice those four errors decides.
     fn choose(&mut self, drawn: &[usize], id: u32) -> usize {
         let view = self.rows.points.view();
+        let values = Vec::from_iter(drawn.iter().map(|&row| view.row(row)));
         // A repeated candidate would tie with its first copy.
-        let is_new = |&at: &usize| drawn[..at].iter().all(|&other| view.row(other) != view.row(drawn[at]));
-        let drawn: Vec<usize> = (0..drawn.len()).filter(is_new).map(|at| drawn[at]).collect();
-        let candidates: Vec<&[f32]> = drawn.iter().map(|&row| view.row(row)).collect();
+        let distinct = Vec::from_iter((0..drawn.len()).filter(|&at| !values[..at].contains(&values[at])));
+        let candidates: Vec<&[f32]> = distinct.iter().map(|&at| &*values[at]).collect();
 
         let margin = self.sums.iter().sum::<f64>() * (view.rows() + BLOCK) as f64 * 4.0 * f64::EPSILON;
         let mut winner = 0;
@@ -175,7 +175,7 @@ impl<'a> FilteredSeeder<'a> {
         }
 
         self.accept(winner, candidates[winner], id);
-        drawn[winner]
+        drawn[distinct[winner]]
     }
 
     /// Each trial with a bound on its gain, the greatest first.
@@ -278,15 +278,10 @@ impl GainWeights {
     /// The most additions of one f32 sum of gains.
     const MAX_TERMS: usize = 256;
 
-    /// Lays out the weights of `view` in this `order`, padded to `len`.
-    fn new(
-        view: DenseView<'_>,
-        weights: Option<&[f32]>,
-        order: impl Iterator<Item = usize>,
-        len: usize,
-    ) -> Self {
+    /// Lays out the weights of this many `rows` in this `order`, padded to `len`.
+    fn new(rows: usize, weights: Option<&[f32]>, order: impl Iterator<Item = usize>, len: usize) -> Self {
         let Some(weights) = weights else {
-            return Self { relative: Vec::new(), unit: 1.0, rows: view.rows() };
+            return Self { relative: Vec::new(), unit: 1.0, rows };
         };
 
         let unit = weights.iter().copied().fold(0.0, f32::max);
@@ -294,7 +289,7 @@ impl GainWeights {
         for (out, row) in relative.as_flattened_mut().iter_mut().zip(order) {
             *out = (weights[row] / unit).max(f32::MIN_POSITIVE).next_up();
         }
-        Self { relative, unit: unit.into(), rows: view.rows() }
+        Self { relative, unit: unit.into(), rows }
     }
 
     /// At least the gain whose f32 sums add up to `sum`. No term is negative, so [`Rounding`] applies.

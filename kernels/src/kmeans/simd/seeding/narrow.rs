@@ -105,7 +105,7 @@ impl<'a> BoxFilter<'a> {
         padding.fill(-1.0);
         reaches.as_flattened_mut()[..blocks].fill(f32::INFINITY);
 
-        let weights = GainWeights::new(view, weights, order.iter().map(|&row| row as usize), blocks * BLOCK);
+        let weights = GainWeights::new(count, weights, order.iter().map(|&row| row as usize), blocks * BLOCK);
         Self { rows, order, columns, boxes, squares, reaches, weights, reached: Vec::new() }
     }
 

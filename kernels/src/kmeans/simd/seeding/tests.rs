@@ -12,7 +12,7 @@ fn chain(rows: &SimdPoints<'_>, x: &[f32], c: &[f32]) -> f32 {
 /// Takes the first rows as seeds. Returns the sum of the bounds on their gains over the sum of those gains.
 fn check_steps(rows: &SimdPoints<'_>) -> f64 {
     let mut search = FilteredSeeder::new(rows, 20);
-    let view = rows.points.view();
+    let view = rows.points.view().direct().unwrap();
     let mut bounds = 0.0;
     let mut gains = 0.0;
     search.choose(&[0], 0);

@@ -7,9 +7,10 @@
 
 use super::{GainFilter, GainWeights, NearRow};
 use crate::coding::{BATCH, CodedRows, Coder, Multiplier, PANEL, Panels, Rounding};
+use crate::kmeans::PointRows;
 use crate::kmeans::simd::SimdPoints;
+use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, EightRows, bits};
-use crate::types::DenseView;
 
 /// Panels whose gains are summed in f32.
 const RUN: usize = GainWeights::MAX_TERMS / 4;
@@ -17,7 +18,7 @@ const RUN: usize = GainWeights::MAX_TERMS / 4;
 /// The byte codes of a shard's rows.
 pub(super) struct CodeFilter<'a> {
     rows: &'a SimdPoints<'a>,
-    view: DenseView<'a>,
+    view: PointRows<'a>,
     panels: Panels,
     weights: GainWeights,
     /// `[trial][panel]`: a bit for each row that the candidate may be near.
@@ -27,13 +28,10 @@ pub(super) struct CodeFilter<'a> {
 }
 
 impl<'a> CodeFilter<'a> {
-    pub(super) fn new(rows: &'a SimdPoints<'a>, view: DenseView<'a>, weights: Option<&[f32]>) -> Self {
-        let mut panels = Panels::zeroed(view.rows(), view.dim());
-        let unless_cancelled =
-            |row| if rows.cancellation.is_cancelled() { None } else { Some(view.row(row)) };
-        panels.update(rows.level, &rows.frame, &unless_cancelled);
-
-        let weights = GainWeights::new(view, weights, 0..view.rows(), view.rows().next_multiple_of(PANEL));
+    pub(super) fn new(rows: &'a SimdPoints<'a>, view: PointRows<'a>, weights: Option<&[f32]>) -> Self {
+        let panels = Panels::new(rows.level, &rows.frame, view, &rows.cancellation);
+        let weights =
+            GainWeights::new(view.rows(), weights, 0..view.rows(), view.rows().next_multiple_of(PANEL));
         Self { rows, view, panels, weights, reached: Vec::new(), is_backwards: false }
     }
 }
@@ -122,6 +120,9 @@ impl GainFilter for CodeFilter<'_> {
         // Compute the chains of the listed rows, eight at a time.
         let cpu = Cpu::of(self.rows.level);
         let factors = points.factors();
+        let dim = view.dim();
+        let value_bytes = view.value_bytes();
+        let mut scratch = Vec::new();
         cpu.run(
             #[inline(always)]
             || {
@@ -129,13 +130,29 @@ impl GainFilter for CodeFilter<'_> {
                     if self.rows.cancellation.is_cancelled() {
                         break;
                     }
-                    let row = |at: usize| view.row(out[(first + at).min(out.len() - 1)].row as usize);
-                    let rows = EightRows::new(view.dim(), row);
-                    let next = EightRows::new(view.dim(), |at| row(at + 8));
+                    let row = |at: usize| out[(first + at).min(out.len() - 1)].row as usize;
+                    let rows = if let Some(view) = view.direct() {
+                        EightRows::new(dim, |at| view.row(row(at)))
+                    } else {
+                        scratch.resize(8 * dim, 0.0);
+                        for (at, values) in scratch.chunks_exact_mut(dim).enumerate() {
+                            view.prefetch_norm(row(at + 8));
+                            view.write_with(cpu, row(at), values);
+                        }
+                        EightRows::new(dim, |at| &scratch[at * dim..])
+                    };
+                    let mut next: [[&[u8]; 2]; 4] = Default::default();
+                    for (at, next) in next.as_flattened_mut().iter_mut().enumerate() {
+                        *next = view.stored(row(at + 8));
+                        prefetch(*next, next.len() - 1);
+                    }
 
                     let mut sum = cpu.zero();
                     for (quad, scaled) in scaled.iter().enumerate() {
-                        next.prefetch(quad);
+                        // Four quads ask for sixteen columns of all the next rows.
+                        for row in next[quad % 4] {
+                            prefetch(row, quad / 4 * 16 * value_bytes);
+                        }
                         for (&x, &c) in cpu.columns(&rows, quad).iter().zip(scaled) {
                             // The second factor is at least 1, so its product is exact and can be fused.
                             let difference =

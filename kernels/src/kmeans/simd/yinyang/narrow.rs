@@ -6,12 +6,16 @@ use super::task::{
     GroupScan, MAX_TASK_ROWS, RoundTask, lesser, root_above, root_below, roots_above, roots_below,
 };
 use crate::coding::{FAR, PANEL, Rounding};
+use crate::kmeans::PointRows;
 use crate::kmeans::nearest::narrow::{FloatCentroids, LaneRows, MAX_VECTORS, TILE, row_vectors};
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, bits};
 use crate::simd::{F32x16, FloatSimd, with_floats};
+use crate::types::DenseView;
 
 /// With fewer columns, gathering the rows takes most of the time, and the widest vectors only lower the clock.
 const MIN_WIDE_COLUMNS: usize = 16;
+/// Prefetch distance, in open rows.
+const PREFETCH_ROWS: usize = 8;
 
 pub(super) struct FloatScan<'a> {
     centroids: &'a FloatCentroids,
@@ -20,12 +24,27 @@ pub(super) struct FloatScan<'a> {
     close: [u16; MAX_TASK_ROWS],
     /// One row's squared distances from a group.
     squares: Vec<[F32x8; 2]>,
+    /// Space for all rows of a task that have to be converted. Only the open ones are written, and only they are read.
+    converted: Vec<f32>,
 }
 
 impl<'a> FloatScan<'a> {
     pub(super) fn new(cpu: Cpu, centroids: &'a FloatCentroids, groups: &Groups) -> Self {
         let squares = vec![[cpu.zero(); 2]; groups.width / PANEL];
-        Self { centroids, lanes: LaneRows::ZERO, close: [0; MAX_TASK_ROWS], squares }
+        Self { centroids, lanes: LaneRows::ZERO, close: [0; MAX_TASK_ROWS], squares, converted: Vec::new() }
+    }
+
+    /// Converts the open rows of a task, once for all their groups.
+    #[inline(always)]
+    fn convert(&mut self, cpu: Cpu, view: &PointRows<'_>, rows: &[u32]) {
+        let dim = view.dim();
+        self.converted.resize(view.rows() * dim, 0.0);
+        for (at, &row) in rows.iter().enumerate() {
+            if let Some(&later) = rows.get(at + PREFETCH_ROWS) {
+                view.prefetch(later as usize);
+            }
+            view.write_with(cpu, row as usize, &mut self.converted[row as usize * dim..][..dim]);
+        }
     }
 
     /// Lower bounds on the distances of some rows from a group's centroids, except their own.
@@ -38,7 +57,7 @@ impl<'a> FloatScan<'a> {
         rows: &[u32],
     ) -> [f32; 16 * MAX_VECTORS] {
         let cpu = task.cpu;
-        let view = task.view;
+        let view = as_floats(&task.view, &self.converted);
         let frame = &task.round.rows.frame;
         let groups = task.round.groups;
 
@@ -74,7 +93,7 @@ impl<'a> FloatScan<'a> {
     #[inline(always)]
     fn find_rivals(&mut self, task: &mut RoundTask<'_>, group: usize, row: usize) {
         let cpu = task.cpu;
-        let x = task.view.row(row);
+        let x = as_floats(&task.view, &self.converted).row(row);
         let panels = task.round.groups.panels_in(group);
         let rounding = Rounding::of_chain(x.len());
         let squares = &mut self.squares[..panels.len()];
@@ -101,11 +120,18 @@ impl<'a> FloatScan<'a> {
 impl GroupScan for FloatScan<'_> {
     /// Computes the distance of each row from its own centroid.
     fn tighten(&mut self, task: &mut RoundTask<'_>, rows: &[u32]) {
+        if task.view.direct().is_none() {
+            task.cpu.run(
+                #[inline(always)]
+                || self.convert(task.cpu, &task.view, rows),
+            );
+        }
+
         task.cpu.run(
             #[inline(always)]
             || {
                 let cpu = task.cpu;
-                let view = task.view;
+                let view = as_floats(&task.view, &self.converted);
                 let frame = &task.round.rows.frame;
                 let centroids = task.round.rows.view_of(task.round.centroids);
                 let rounding = Rounding::of_chain(view.dim());
@@ -152,6 +178,12 @@ impl GroupScan for FloatScan<'_> {
             }
         });
     }
+}
+
+/// The rows of a task: where they are, or else as they were `converted`.
+#[inline(always)]
+fn as_floats<'a>(view: &PointRows<'a>, converted: &'a [f32]) -> DenseView<'a> {
+    view.direct().unwrap_or_else(|| DenseView::from_checked(converted, view.rows(), view.dim()))
 }
 
 /// From 1 to `N` numbers, with the last one repeated.

@@ -6,11 +6,9 @@
 
 use super::groups::Groups;
 use crate::exact::nearest::nearest;
-use crate::kmeans::Move;
 use crate::kmeans::simd::SimdPoints;
-use crate::platform::prefetch::prefetch_lines;
+use crate::kmeans::{Move, PointRows};
 use crate::simd::f32x8::{Cpu, F32x8, append};
-use crate::types::DenseView;
 
 pub(super) const MAX_TASK_ROWS: usize = 1024;
 /// Rivals that a task collects before it resolves them, which bounds their memory.
@@ -102,6 +100,8 @@ pub(super) struct TaskScratch {
     contests: Vec<Contest>,
     /// The index of each row in `contests`, or [`NO_CONTEST`].
     contest_of_row: Vec<u16>,
+    /// A row that had to be converted.
+    row: Vec<f32>,
 }
 
 /// One round of some consecutive rows.
@@ -109,7 +109,7 @@ pub(super) struct RoundTask<'a> {
     pub(super) cpu: Cpu,
     pub(super) round: &'a Round<'a>,
     pub(super) first: usize,
-    pub(super) view: DenseView<'a>,
+    pub(super) view: PointRows<'a>,
     pub(super) labels: &'a mut [u32],
     pub(super) upper: &'a mut [f32],
     /// `[group][row]`.
@@ -202,7 +202,7 @@ impl<'a> RoundTask<'a> {
     fn resolve(&mut self) {
         for at in 0..self.scratch.rivals.len() {
             if let Some(later) = self.scratch.rivals.get(at + PREFETCH_RIVALS) {
-                prefetch_lines(self.view.row(later.row as usize));
+                self.view.prefetch(later.row as usize);
             }
             let Rival { row, id, lower } = self.scratch.rivals[at];
             let row = row as usize;
@@ -220,7 +220,7 @@ impl<'a> RoundTask<'a> {
     #[inline(always)]
     fn compare(&mut self, row: usize, rival: u32) -> (u32, f32) {
         let round = self.round;
-        let x = self.view.row(row);
+        let x = self.view.read(row, &mut self.scratch.row);
         let own = self.labels[row];
         let frame = &round.rows.frame;
         let rounding = round.rows.frame.rounding();

@@ -12,7 +12,7 @@ impl Yinyang<'_> {
     }
 
     fn check(&self, centroids: &[f32], labels: &[u32]) {
-        for (row, x) in self.rows.points.view().iter().enumerate() {
+        for (row, x) in self.rows.points.view().direct().unwrap().iter().enumerate() {
             assert_eq!(labels[row], nearest(x, centroids, 0..self.groups.ids.len() as u32), "row {row}");
             for (id, c) in (0..).zip(centroids.chunks(x.len())) {
                 let real = real_square(self.rows.frame.scale, x, c).sqrt();

@@ -1,0 +1,82 @@
+//! Compares dense rows with trained centroids. Each task converts its own rows, and reads them while they are cached.
+
+use rayon::prelude::*;
+
+use super::nearest::PreparedCentroids;
+use super::scores::LabelledRows;
+use super::{KMeansPrediction, PointRows};
+use crate::exact::nearest::quick_squared_distance;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, DenseView, Metric};
+
+/// Rows and centroids, both prepared for the metric. Progress counts rows. After a cancellation the remaining results
+/// mean nothing.
+pub(super) struct Predictor<'a> {
+    pub(super) rows: PointRows<'a>,
+    pub(super) centroids: DenseView<'a>,
+    pub(super) cancellation: &'a Cancellation,
+}
+
+impl Predictor<'_> {
+    /// The nearest centroid of each row.
+    pub(super) fn labels(&self, level: Level) -> Vec<u32> {
+        let nearest = self.prepare(level);
+        let len = nearest.task_rows();
+        let mut labels = vec![0; self.rows.rows()];
+        self.for_each_task(len, labels.par_chunks_mut(len), |_, rows, out| nearest.label(rows, None, out));
+        labels
+    }
+
+    /// The same with the squared distances. `hints` has a likely centroid for each row.
+    pub(super) fn predict(&self, level: Level, hints: Option<&[u32]>) -> KMeansPrediction {
+        let nearest = self.prepare(level);
+        let len = nearest.task_rows();
+        let mut assignments = vec![0; self.rows.rows()];
+        let mut squared_distances = vec![0.0; self.rows.rows()];
+
+        let outputs = assignments.par_chunks_mut(len).zip(squared_distances.par_chunks_mut(len));
+        self.for_each_task(len, outputs, |first, rows, (labels, squares)| {
+            nearest.label(rows, hints.map(|hints| &hints[first..][..rows.rows()]), labels);
+            LabelledRows { rows, centroids: self.centroids, labels }.squared_distances(level, squares);
+        });
+        KMeansPrediction { assignments, squared_distances }
+    }
+
+    /// Writes the distance of each row from each centroid, row-major.
+    pub(super) fn transform(&self, out: &mut [f64]) {
+        /// The most distances of a task, unless one row has more.
+        const TASK_DISTANCES: usize = 1 << 12;
+
+        let k = self.centroids.rows();
+        let len = self.rows.block_rows().min(TASK_DISTANCES.div_ceil(k));
+        self.for_each_task(len, out.par_chunks_mut(len * k), |_, rows, out| {
+            for (x, out) in rows.iter().zip(out.chunks_mut(k)) {
+                for (centroid, out) in self.centroids.iter().zip(out) {
+                    *out = quick_squared_distance(x, centroid).sqrt();
+                }
+            }
+        });
+    }
+
+    fn prepare(&self, level: Level) -> PreparedCentroids<'_> {
+        PreparedCentroids::new(level, Metric::L2, self.centroids, self.rows.sample(&mut Vec::new()))
+    }
+
+    /// Calls `work` for every `len` rows with the number of the first, their values and their part of the output.
+    fn for_each_task<T>(
+        &self,
+        len: usize,
+        outputs: impl IndexedParallelIterator<Item = T>,
+        work: impl Fn(usize, DenseView<'_>, T) + Sync,
+    ) {
+        outputs.enumerate().for_each_init(Vec::new, |scratch, (task, out)| {
+            if self.cancellation.is_cancelled() {
+                return;
+            }
+            let first = task * len;
+            let rows = self.rows.slice(first, len.min(self.rows.rows() - first));
+            work(first, rows.block(scratch), out);
+            self.cancellation.advance(rows.rows() as u64);
+        });
+    }
+}
