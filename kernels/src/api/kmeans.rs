@@ -17,7 +17,7 @@ impl Kernels {
     ///
     /// Agreement: exact. Sparse rows are clustered like their dense form, except that distances round differently; that
     /// affects the inertia, and near ties between runs, at the tolerance, and for the row that refills an empty
-    /// cluster. Cost: O(rows · k · dim) an iteration, or O((nnz + dim) · k) for sparse rows. Progress counts towards
+    /// cluster. Cost: O(rows · k · dim) an iteration, or O(nnz · k + dim) for sparse rows. Progress counts towards
     /// `max_iterations`, so it jumps when a run converges.
     ///
     /// ```

@@ -11,13 +11,44 @@ pub(super) const DRIVER_BYTES_PER_ROW: usize = 48;
 /// The same for each component of the centroids, of which there are up to four copies.
 const DRIVER_BYTES_PER_CENTROID_VALUE: usize = 4 * size_of::<f32>();
 
+/// An element of a list of centroids during training. The dense form of the list is row-major.
+pub(crate) trait CentroidStorage: Clone + PartialEq {
+    /// The number of centroids in a list.
+    fn count(centroids: &[Self], dim: usize) -> usize;
+
+    fn from_dense(dense: &[f32], dim: usize) -> Vec<Self>;
+
+    fn into_dense(centroids: Vec<Self>, dim: usize) -> Vec<f32>;
+
+    /// Whether the [`squared_distance`] of the dense forms is at most `limit`.
+    fn moved_at_most(old: &[Self], new: &[Self], limit: f64) -> bool;
+}
+
+impl CentroidStorage for f32 {
+    fn count(centroids: &[Self], dim: usize) -> usize {
+        centroids.len() / dim
+    }
+
+    fn from_dense(dense: &[f32], _dim: usize) -> Vec<Self> {
+        dense.to_vec()
+    }
+
+    fn into_dense(centroids: Vec<Self>, _dim: usize) -> Vec<f32> {
+        centroids
+    }
+
+    fn moved_at_most(old: &[Self], new: &[Self], limit: f64) -> bool {
+        squared_distance(old, new) <= limit
+    }
+}
+
 /// Trains on `points`. The weights in `options` are theirs and positive; `given` holds the centroids of
 /// [`KMeansInit::Given`], prepared for the metric.
 ///
 /// # Errors
 /// [`KernelError::Cancelled`], [`KernelError::OutOfMemory`].
-pub(crate) fn fit(
-    points: &FloatPoints<'_>,
+pub(crate) fn fit<V: CentroidStorage>(
+    points: &FloatPoints<'_, V>,
     dim: usize,
     options: &KMeansFitOptions<'_>,
     given: &[f32],
@@ -47,16 +78,14 @@ pub(crate) fn fit(
     } else {
         None
     };
-    let is_settled =
-        |old: &[f32], new: &[f32]| limit.is_some_and(|limit| squared_distance(old, new) <= limit);
+    let is_settled = |old: &[V], new: &[V]| limit.is_some_and(|limit| V::moved_at_most(old, new, limit));
 
     let mut seeds = Draws::new(options.seed);
     for run in 0..runs {
         let seed = if run == 0 { options.seed } else { seeds.bits() };
-        let (first, assignments) = first_centroids(points, options, given, k, seed);
-        let found = first.len() / dim;
-        let mut trained =
-            lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
+        let (first, assignments) = first_centroids(points, dim, options, given, k, seed);
+        let found = V::count(&first, dim);
+        let trained = lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
         cancellation.check()?;
         let skipped_iterations = options.max_iterations - trained.iterations;
         cancellation.advance((k as u64).saturating_mul(skipped_iterations as u64));
@@ -66,10 +95,11 @@ pub(crate) fn fit(
         drop(deviations);
 
         if run == 0 || inertia < best.inertia {
-            if trained.converged && !is_given && trained.sizes.contains(&0) {
-                drop_empty(&mut trained, dim);
+            let Trained { centroids, mut assignments, sizes, iterations, converged } = trained;
+            let mut centroids = V::into_dense(centroids, dim);
+            if converged && !is_given && sizes.contains(&0) {
+                drop_empty(&mut centroids, &mut assignments, &sizes, dim);
             }
-            let Trained { centroids, assignments, iterations, converged, .. } = trained;
             let codebook = Codebook::new(options.metric, centroids.len() / dim, dim, centroids)?;
             best = KMeans { codebook, assignments, iterations, inertia, converged };
         }
@@ -78,22 +108,23 @@ pub(crate) fn fit(
 }
 
 /// The memory that the driver and the backend need for `k` centroids.
-fn training_bytes(points: &FloatPoints<'_>, dim: usize, k: usize) -> usize {
+fn training_bytes<V: CentroidStorage>(points: &FloatPoints<'_, V>, dim: usize, k: usize) -> usize {
     let row_bytes = points.rows().saturating_mul(DRIVER_BYTES_PER_ROW);
     let centroid_bytes = k.saturating_mul(dim).saturating_mul(DRIVER_BYTES_PER_CENTROID_VALUE);
     row_bytes.saturating_add(centroid_bytes).saturating_add(points.working_bytes(k))
 }
 
 /// The centroids that a run starts from, and the nearest one of each row if seeding has found that too.
-fn first_centroids(
-    points: &FloatPoints<'_>,
+fn first_centroids<V: CentroidStorage>(
+    points: &FloatPoints<'_, V>,
+    dim: usize,
     options: &KMeansFitOptions<'_>,
     given: &[f32],
     k: usize,
     seed: u64,
-) -> (Vec<f32>, Option<Vec<u32>>) {
+) -> (Vec<V>, Option<Vec<u32>>) {
     match options.init {
-        KMeansInit::Given(_) => (given.to_vec(), None),
+        KMeansInit::Given(_) => (V::from_dense(given, dim), None),
         KMeansInit::Random => {
             let rows = random_rows(points.rows(), options.weights, k, seed);
             (points.gather(&rows), None)
@@ -118,9 +149,9 @@ pub(super) fn weight_of(weights: Option<&[f32]>, row: usize) -> f64 {
 }
 
 /// The mean variance of the columns: the inertia of a single cluster, per component and unit of weight.
-fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f64 {
+fn variance<V: CentroidStorage>(points: &FloatPoints<'_, V>, dim: usize, weights: Option<&[f32]>) -> f64 {
     let assignments = vec![0; points.rows()];
-    let mut centre = vec![0.0; dim];
+    let mut centre = V::from_dense(&vec![0.0; dim], dim);
     points.update(&Clusters::single(points.rows()), &[true], &mut centre);
 
     let mass = match weights {
@@ -131,18 +162,18 @@ fn variance(points: &FloatPoints<'_>, dim: usize, weights: Option<&[f32]>) -> f6
 }
 
 /// Removes centroids without rows. After convergence, these are the ones for which no distinct row was left.
-fn drop_empty(trained: &mut Trained<f32>, dim: usize) {
-    let k = trained.centroids.len() / dim;
+fn drop_empty(centroids: &mut Vec<f32>, assignments: &mut [u32], sizes: &[usize], dim: usize) {
+    let k = centroids.len() / dim;
     let mut new_ids = vec![0; k];
     let mut kept = 0;
-    for id in (0..k).filter(|&id| trained.sizes[id] > 0) {
-        trained.centroids.copy_within(id * dim..(id + 1) * dim, kept * dim);
+    for id in (0..k).filter(|&id| sizes[id] > 0) {
+        centroids.copy_within(id * dim..(id + 1) * dim, kept * dim);
         new_ids[id] = kept as u32;
         kept += 1;
     }
-    trained.centroids.truncate(kept * dim);
+    centroids.truncate(kept * dim);
 
-    for id in &mut trained.assignments {
+    for id in assignments {
         *id = new_ids[*id as usize];
     }
 }

@@ -2,19 +2,17 @@
 
 use std::ops::Range;
 
-use rayon::prelude::*;
-
 use super::predict::Predictor;
-use super::sparse::SparsePoints;
+use super::sparse::{SparsePoints, SparsePredictor};
 use super::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows, PointRows, fit, for_metric, random_rows, require_memory, simd,
 };
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows, SparseBatch};
 
-/// Rows that a prediction prepares at a time if they are sparse or there is no SIMD level, which bounds its copies.
+/// Dense rows that a prediction prepares at a time if there is no SIMD level, which bounds its copies.
 const BATCH: usize = 1 << 16;
 /// The most values of the centroids of sparse rows: 2 GiB. A small sparse matrix can have any dimension.
 const MAX_CENTROID_VALUES: usize = 1 << 29;
@@ -141,16 +139,31 @@ impl<'a> KMeansJob<'a> {
         kept: &[usize],
         options: &KMeansFitOptions<'_>,
     ) -> Result<KMeans, KernelError> {
-        self.with_points(kept, options.weights, |points| {
-            fit(points, self.rows.dim(), options, &self.centroids)
-        })
+        let dim = self.rows.dim();
+        match self.rows {
+            KMeansRows::Dense(rows) => self.with_points(rows, kept, options.weights, |points| {
+                fit(points, dim, options, &self.centroids)
+            }),
+            KMeansRows::Sparse(rows) => {
+                let points = SparsePoints::new(
+                    self.level,
+                    rows,
+                    kept,
+                    self.metric,
+                    options.weights,
+                    self.cancellation,
+                );
+                fit(&points, dim, options, &self.centroids)
+            }
+        }
     }
 
     /// The nearest centroid of each row.
     pub(crate) fn labels(&self) -> Result<Vec<u32>, KernelError> {
         let mut labels = match (self.rows, Level::open(self.level)) {
             (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).labels(level),
-            _ => self.label_batches()?,
+            (KMeansRows::Dense(rows), None) => self.label_batches(rows)?,
+            (KMeansRows::Sparse(rows), _) => self.sparse_predictor(rows).labels(),
         };
         self.cancellation.check()?;
 
@@ -160,10 +173,10 @@ impl<'a> KMeansJob<'a> {
         Ok(labels)
     }
 
-    fn label_batches(&self) -> Result<Vec<u32>, KernelError> {
+    fn label_batches(&self, rows: SearchRows<'_>) -> Result<Vec<u32>, KernelError> {
         let mut labels = Vec::with_capacity(self.rows.rows());
         for batch in self.batches().map(Vec::from_iter) {
-            labels.extend(self.with_points(&batch, None, |points| Ok(points.assign(&self.centroids)))?);
+            labels.extend(self.with_points(rows, &batch, None, |points| Ok(points.assign(&self.centroids)))?);
             self.cancellation.check()?;
             self.cancellation.advance(batch.len() as u64);
         }
@@ -176,6 +189,11 @@ impl<'a> KMeansJob<'a> {
             centroids: rows.view_of(&self.centroids),
             cancellation: self.cancellation,
         }
+    }
+
+    fn sparse_predictor(&self, rows: &'a SparseBatch<'a>) -> SparsePredictor<'_> {
+        let Self { level, metric, cancellation, .. } = *self;
+        SparsePredictor { level, rows, metric, centroids: &self.centroids, cancellation }
     }
 
     /// The rows without a direction. They tie with all unit vectors, and the rounding of those must not decide.
@@ -198,7 +216,8 @@ impl<'a> KMeansJob<'a> {
     fn predict_with(&self, hints: Option<&[u32]>) -> Result<KMeansPrediction, KernelError> {
         let mut found = match (self.rows, Level::open(self.level)) {
             (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).predict(level, hints),
-            _ => self.predict_batches()?,
+            (KMeansRows::Dense(rows), None) => self.predict_batches(rows)?,
+            (KMeansRows::Sparse(rows), _) => self.sparse_predictor(rows).predict(),
         };
         self.cancellation.check()?;
 
@@ -209,10 +228,10 @@ impl<'a> KMeansJob<'a> {
         Ok(found)
     }
 
-    fn predict_batches(&self) -> Result<KMeansPrediction, KernelError> {
+    fn predict_batches(&self, rows: SearchRows<'_>) -> Result<KMeansPrediction, KernelError> {
         let mut found = KMeansPrediction { assignments: Vec::new(), squared_distances: Vec::new() };
         for batch in self.batches().map(Vec::from_iter) {
-            self.with_points(&batch, None, |points| {
+            self.with_points(rows, &batch, None, |points| {
                 let assignments = points.assign(&self.centroids);
                 self.cancellation.check()?;
                 found.squared_distances.extend(points.deviations(&self.centroids, &assignments));
@@ -226,30 +245,11 @@ impl<'a> KMeansJob<'a> {
 
     /// Writes the distance of each row from each centroid, row-major.
     pub(crate) fn transform(&self, out: &mut [f64]) -> Result<(), KernelError> {
-        let rows = match self.rows {
-            KMeansRows::Sparse(rows) => rows,
-            KMeansRows::Dense(rows) => {
-                self.predictor(rows).transform(out);
-                return self.cancellation.check();
-            }
-        };
-
-        let k = self.centroids.len() / self.rows.dim();
-        for (batch, out) in self.batches().map(Vec::from_iter).zip(out.chunks_mut(BATCH * k)) {
-            let points = SparsePoints::new(rows, &batch, self.metric, None, self.cancellation);
-            let square = points.squared_distances(&self.centroids);
-            out.par_chunks_mut(k).enumerate().for_each(|(row, out)| {
-                if self.cancellation.is_cancelled() {
-                    return;
-                }
-                for (id, out) in out.iter_mut().enumerate() {
-                    *out = square(row, id).sqrt();
-                }
-            });
-            self.cancellation.check()?;
-            self.cancellation.advance(batch.len() as u64);
+        match self.rows {
+            KMeansRows::Dense(rows) => self.predictor(rows).transform(out),
+            KMeansRows::Sparse(rows) => self.sparse_predictor(rows).transform(out),
         }
-        Ok(())
+        self.cancellation.check()
     }
 
     fn batches(&self) -> impl Iterator<Item = Range<usize>> {
@@ -260,20 +260,14 @@ impl<'a> KMeansJob<'a> {
     /// Calls `work` with the rows `kept`, which ascend, prepared for the engine.
     fn with_points<T>(
         &self,
+        rows: SearchRows<'_>,
         kept: &[usize],
         weights: Option<&[f32]>,
         work: impl FnOnce(&FloatPoints<'_>) -> Result<T, KernelError>,
     ) -> Result<T, KernelError> {
-        match self.rows {
-            KMeansRows::Sparse(rows) => {
-                work(&SparsePoints::new(rows, kept, self.metric, weights, self.cancellation))
-            }
-            KMeansRows::Dense(rows) => {
-                let rows = PointRows::listed(Level::open(self.level), rows, kept);
-                let points = DensePoints::new(rows, self.metric)?.weighted(weights).covering(&self.centroids);
-                work(&*simd::points(self.level, points, self.cancellation))
-            }
-        }
+        let rows = PointRows::listed(Level::open(self.level), rows, kept);
+        let points = DensePoints::new(rows, self.metric)?.weighted(weights).covering(&self.centroids);
+        work(&*simd::points(self.level, points, self.cancellation))
     }
 }
 

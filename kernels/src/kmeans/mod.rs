@@ -58,7 +58,7 @@ pub(crate) use clusters::Clusters;
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
 pub(crate) use dense::{DensePoints, require_memory};
-pub(crate) use fit::{fit, random_rows};
+pub(crate) use fit::{CentroidStorage, fit, random_rows};
 pub(crate) use job::{KMeansJob, on_directions, train_dense};
 pub(crate) use lloyd::{ExhaustiveRounds, Move, Rounds};
 pub(crate) use normalize::for_metric;
@@ -71,13 +71,13 @@ pub(crate) use weighted_seeding::{draw_by_mass, float_seeds};
 
 use crate::types::Cancellation;
 
-/// Rows of f32, dense or sparse, on any backend.
-pub(crate) type FloatPoints<'a> = dyn Points<Value = f32, Deviation = f64> + 'a;
+/// Rows of f32 on any backend. They are dense unless `V` says otherwise.
+pub(crate) type FloatPoints<'a, V = f32> = dyn Points<Value = V, Deviation = f64> + 'a;
 
 /// Rows to be clustered, as the driver sees them. A list of centroids is row-major and not empty.
 pub(crate) trait Points {
-    /// One component of a row or centroid.
-    type Value: Copy + PartialEq;
+    /// An element of a list of centroids: one component, or a whole centroid if the rows are sparse.
+    type Value: Clone + PartialEq;
     /// The squared distance of a row from its own centroid, as reported.
     type Deviation: Copy + PartialOrd + Default;
 
