@@ -103,8 +103,7 @@ impl DiskGuard {
     /// Whether a leader's entries fit. If so, their space counts as taken from now on.
     pub(in crate::raft) fn reserve(&self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|first| first.log_id.index()) else { return true };
-        let may_use_reserve = first < self.reserve_open_below.load(Ordering::Relaxed);
-        let purpose = if may_use_reserve { Purpose::Pruning } else { Purpose::Growth };
+        let purpose = if self.is_reserve_open_for(first) { Purpose::Pruning } else { Purpose::Growth };
 
         // Counted before the check, so that two shards cannot both take the last of the space.
         self.backlog.admit(entries);
@@ -124,6 +123,10 @@ impl DiskGuard {
     /// Lets the entries below an index use the reserve.
     pub(in crate::raft) fn open_reserve_below(&self, index: u64) {
         self.reserve_open_below.store(index, Ordering::Relaxed);
+    }
+
+    pub(in crate::raft) fn is_reserve_open_for(&self, index: u64) -> bool {
+        index < self.reserve_open_below.load(Ordering::Relaxed)
     }
 
     /// The disk's usage, if this node would not take a new write from its leader.

@@ -1,11 +1,11 @@
 //! Decides which requests of leaders and candidates a replica with a damaged or full disk leaves unanswered.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use openraft::Raft;
 use openraft::raft::AppendEntriesRequest;
 use tensor_chain::NodeId;
-use tensor_chain::replicated::{LogEntry, ReplicatedEntry};
+use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
 
 use crate::raft::counters::Counters;
 use crate::raft::log::disk_guard::{DiskGuard, Purpose};
@@ -13,6 +13,7 @@ use crate::raft::log::store::Hold;
 use crate::raft::replica::contradiction::Contradiction;
 use crate::raft::replica::recovery::Recovery;
 use crate::raft::rpc::messages::Request;
+use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::snapshot::files::Part;
 use crate::raft::state_machine::StateMachine;
@@ -21,6 +22,7 @@ use crate::raft::types::{Entry, Payload, TypeConfig};
 /// It does not keep the directory open, since a stream of requests may outlast the replica.
 pub(super) struct Admission {
     pub(super) raft: Raft<TypeConfig, StateMachine>,
+    pub(super) chain: Weak<ReplicatedChain>,
     pub(super) recovery: Arc<Recovery>,
     pub(super) contradiction: Arc<Contradiction>,
     pub(super) counters: Arc<Counters>,
@@ -49,17 +51,49 @@ impl Admission {
     }
 
     /// Whether the disk can take what a request brings in a frame of this length.
-    pub(super) fn can_store(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
+    pub(super) async fn can_store(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
         match request {
             Request::Append(append) => self.can_append(append, false),
-            Request::Chunk { part: Part::Blocks, .. } => {
-                let (received, has_base) = self.snapshots.receiving.blocks_from(from);
-                let purpose = if has_base { Purpose::Pruning } else { Purpose::Growth };
-                self.disk.admits_blocks(received + 2 * frame_len as u64, purpose)
+            Request::Chunk { part: Part::Blocks, offset, .. } => {
+                self.can_store_blocks(from, *offset, frame_len as u64).await
             }
             Request::Chunk { .. } => self.disk.admits(frame_len as u64, Purpose::Pruning),
             _ => true,
         }
+    }
+
+    /// Whether the disk can take a chunk of a snapshot's blocks, and the copy that installing them makes.
+    async fn can_store_blocks(&self, from: NodeId, offset: u64, chunk_len: u64) -> bool {
+        let (received, has_base) = self.snapshots.receiving.blocks_from(from);
+        let space_for = |bytes: u64| received.saturating_add(bytes.saturating_mul(2));
+        if has_base {
+            return self.disk.admits_blocks(space_for(chunk_len), Purpose::Pruning);
+        }
+        if self.disk.admits_blocks(space_for(chunk_len), Purpose::Growth) {
+            return true;
+        }
+
+        // All of the rest must fit. Half a transfer would only take the room of a later pruning's base.
+        let Some(end) = self.end_of_blocks_before_pruning(from).await else { return false };
+        let remaining = end.saturating_sub(offset).max(chunk_len);
+        self.disk.admits_blocks(space_for(remaining), Purpose::Pruning)
+    }
+
+    /// The offset at which an incoming snapshot's blocks end, if a pruning has to wait for them. Either the snapshot
+    /// raises the horizon, which this node can learn in no other way, or the quorum needs the entries that it replaces.
+    async fn end_of_blocks_before_pruning(&self, from: NodeId) -> Option<u64> {
+        let snapshots = Arc::clone(&self.snapshots);
+        let snapshot = match blocking(move || snapshots.receiving.summary(from)).await.ok()? {
+            Ok(summary) => summary,
+            Err(error) => {
+                tracing::warn!(%error, %from, "cannot read the state of an incoming snapshot");
+                return None;
+            }
+        };
+
+        let own_horizon = self.chain.upgrade()?.horizon().map(|(_, horizon)| horizon.height);
+        let is_needed = snapshot.horizon > own_horizon || self.disk.is_reserve_open_for(snapshot.last_index);
+        is_needed.then_some(snapshot.log_len)
     }
 
     /// Whether the disk can take a leader's entries. Those without writes always get in, so that a full node still takes

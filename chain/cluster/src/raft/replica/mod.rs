@@ -137,6 +137,7 @@ impl Replica {
         let Inner { raft, chain, snapshots, monitor, counters, confirmations, config, .. } = &*self.inner;
         let admission = Arc::new(Admission {
             raft: raft.clone(),
+            chain: Arc::downgrade(chain),
             recovery: Arc::clone(&self.inner.recovery),
             contradiction: Arc::clone(&self.inner.contradiction),
             counters: Arc::clone(counters),

@@ -181,7 +181,8 @@ impl PeerService for Service {
             let frame_len = request.len();
             let request = question(&service.raft, from, &request)?;
             let admission = &service.admission;
-            if !admission.may_answer(from, &request) || !admission.can_store(from, &request, frame_len) {
+            if !admission.may_answer(from, &request) || !admission.can_store(from, &request, frame_len).await
+            {
                 sleep(REFUSAL_PAUSE).await;
                 return None;
             }

@@ -9,16 +9,16 @@
 //! `blocks.log` is sparse, so each block has the offset it will have in this node's log.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufReader, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tensor_chain::NodeId;
 use tensor_chain::atomic_io::sync_dir;
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::replicated::{ReplicatedChain, SnapshotHeader};
+use tensor_chain::replicated::{Horizon, ReplicatedChain, SnapshotError, SnapshotHeader};
+use tensor_chain::{Height, NodeId};
 
 use crate::raft::snapshot::files::{
     Part, ReceivedDir, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync,
@@ -38,6 +38,32 @@ pub(in crate::raft) struct Receiving {
     taking: Mutex<()>,
     /// Snapshots that were received whole since the start.
     whole: AtomicU64,
+    /// The last summary, with its snapshot's digest. Making one reads the whole state, and every chunk may need it.
+    summary: Mutex<Option<(Vec<u8>, Summary)>>,
+}
+
+/// Where installing a snapshot takes a node.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::raft) struct Summary {
+    /// The index of the last entry that it covers.
+    pub(in crate::raft) last_index: u64,
+    /// The length of the block log at its tip.
+    pub(in crate::raft) log_len: u64,
+    pub(in crate::raft) horizon: Option<Height>,
+}
+
+impl Summary {
+    fn read(state: &Path) -> Result<Self, SnapshotError> {
+        let mut state = BufReader::new(File::open(state)?);
+        let header = SnapshotHeader::read(&mut state)?;
+        state.rewind()?;
+
+        Ok(Self {
+            last_index: header.position.map_or(0, |position| position.index),
+            log_len: header.tip.map_or(0, |tip| tip.log_len),
+            horizon: Horizon::in_snapshot(state)?.map(|horizon| horizon.height),
+        })
+    }
 }
 
 /// Bytes that need not be sent of a snapshot.
@@ -49,7 +75,7 @@ pub(in crate::raft) struct Held {
 
 impl Receiving {
     pub(in crate::raft) fn new(dir: PathBuf) -> Self {
-        Self { dir, taking: Mutex::default(), whole: AtomicU64::default() }
+        Self { dir, taking: Mutex::default(), whole: AtomicU64::default(), summary: Mutex::default() }
     }
 
     /// Drops everything: no sender will go on with it.
@@ -168,6 +194,24 @@ impl Receiving {
         let has_base =
             fs::read_dir(&dir).into_iter().flatten().flatten().any(|entry| is_of(&entry.path(), "base-"));
         (fs::metadata(dir.join(LOG_FILE_NAME)).map_or(0, |sparse| 512 * sparse.blocks()), has_base)
+    }
+
+    /// Describes the snapshot whose blocks a node is sending. Its state has arrived before them.
+    pub(in crate::raft) fn summary(&self, from: NodeId) -> Result<Summary, SnapshotError> {
+        let _one_at_a_time = self.taking();
+        let dir = self.received_from(from);
+        let digest = fs::read(dir.join(DIGEST))?;
+        let mut cached = self.summary.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((known, summary)) = &*cached
+            && *known == digest
+        {
+            return Ok(*summary);
+        }
+
+        // A damaged state is dropped, so that it is sent again.
+        let summary = Summary::read(&dir.join(STATE)).inspect_err(|_| drop(remove_dir(&dir)))?;
+        *cached = Some((digest, summary));
+        Ok(summary)
     }
 
     pub(in crate::raft) fn received_from(&self, from: NodeId) -> PathBuf {

@@ -4,10 +4,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{assert_history, await_horizon, failed_check, prune, save_into, setup, usage, write};
+use super::{assert_history, await_horizon, failed_check, prune, save_into, setup, snapshot, usage, write};
 use crate::disk::SmallDisk;
 use crate::http::send;
-use crate::process::{Cluster, await_that, client, restore, tensorchain, through_program};
+use crate::operations::get;
+use crate::process::{Cluster, Setup, await_that, client, restore, tensorchain, through_program};
 use crate::strace::{can_trace, delaying};
 
 /// One voter, and a learner on the disk.
@@ -31,9 +32,13 @@ const TIP: u64 = 12;
 
 impl SmallFollowers {
     fn new(parent: &Path, megabytes: u32) -> Option<Self> {
+        Self::with_setup(parent, megabytes, Setup::default())
+    }
+
+    fn with_setup(parent: &Path, megabytes: u32, setup: Setup) -> Option<Self> {
         let mount = |name| SmallDisk::mount(&parent.join(name), megabytes);
         let disks = [mount("first")?, mount("second")?];
-        let mut cluster = Cluster::of_three();
+        let mut cluster = Cluster::of(3, setup);
         let leader = cluster.leader();
         for (step, disk) in (1..).zip(&disks) {
             cluster.move_onto((leader + step) % 3, disk);
@@ -73,6 +78,41 @@ fn pruning_cures_a_majority_of_full_followers() {
         nodes.overwrite_until_refused();
         nodes.assert_cured_by_pruning();
     }
+}
+
+/// The leader purges the entries that this follower lacks. It has the horizon's block, so its snapshot has no base.
+#[test]
+#[ignore = "slow tier"]
+fn pruning_cures_a_full_follower_that_the_quorum_left_behind() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(nodes) = SmallFollowers::new(parent.path(), 200) else { return };
+    nodes.disks[1].fill(5_500);
+    assert_eq!(nodes.overwrite(), 200);
+
+    nodes.assert_cured_by_pruning();
+    nodes.cluster.await_same_state();
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_full_follower_that_the_quorum_needs_takes_a_snapshot_from_its_reserve() {
+    let parent = tempfile::tempdir().unwrap();
+    let setup = Setup { env: vec![("TENSORCHAIN_SNAPSHOT_KEEP_ENTRIES", "0")], ..Setup::default() };
+    let Some(mut nodes) = SmallFollowers::with_setup(parent.path(), 200, setup) else { return };
+    let [full, other] = [1, 2].map(|step| (nodes.leader + step) % 3);
+    nodes.cluster.terminate(full);
+    nodes.disks[0].fill(4_500);
+    assert_eq!(nodes.overwrite(), 200);
+
+    snapshot(&nodes.cluster);
+    let metrics = || get(&nodes.cluster.nodes[nodes.leader].http, "/metrics");
+    await_that("the log is purged", || !metrics().contains("tensorchain_wal_purged_index 0\n"));
+
+    nodes.cluster.start(full);
+    nodes.cluster.kill(other);
+    let committed = nodes.cluster.committed();
+    await_that("the follower has caught up", || nodes.cluster.applied(full) >= Some(committed));
+    nodes.assert_cured_by_pruning();
 }
 
 #[test]
