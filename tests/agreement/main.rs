@@ -21,6 +21,7 @@ mod index_touched;
 mod int8;
 mod kmeans;
 mod kmeans_stream;
+mod local_kmeans;
 mod narrow_rows;
 mod prepared_pair;
 mod quantize;

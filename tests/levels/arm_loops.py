@@ -43,6 +43,7 @@ HOT_LOOPS = [
     HotLoop("bands, a batch", r"::with_segment::", in_loop=(DOT,)),
     HotLoop("tiles", r"::simd::tile::", in_loop=(DOT,), in_function=(PREFETCH,)),
     HotLoop("whole tables", r"::approximate::neighbors::join::", in_loop=(DOT,), in_function=(PREFETCH,)),
+    HotLoop("local k-means", r"::kmeans::local::scan::", in_loop=(DOT,), in_function=(PREFETCH,)),
     HotLoop("reranking in f32", r"::sum_block", in_loop=("fmla", PREFETCH)),
     HotLoop("reranking in f64", r"DenseSearch>::score|::scores::sums", in_loop=("fcvtl", PREFETCH)),
     HotLoop("bit scan", r"::sparse::sets::popcount::", in_function=("cnt", PREFETCH)),

@@ -5,7 +5,7 @@ mod golden;
 mod limits;
 mod neighbors;
 mod pairs;
-mod tables;
+pub mod tables;
 
 use tensor_kernels::{Kernels, RecallTarget};
 

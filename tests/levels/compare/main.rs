@@ -12,6 +12,7 @@ mod convert;
 mod dense;
 mod index;
 mod kmeans;
+mod local_kmeans;
 mod random;
 mod sparse;
 mod values;

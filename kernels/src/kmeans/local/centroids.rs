@@ -2,6 +2,7 @@
 
 use rayon::prelude::*;
 
+use super::hartigan::ClusterSize;
 use super::points::CodedPoints;
 use super::sum::Sum;
 use crate::coding::canonical::{Codes, Encoder};
@@ -9,17 +10,16 @@ use crate::simd::with_integers;
 
 pub(super) struct Centroids {
     pub(super) codes: Codes,
-    /// The weight of each centroid's points.
-    pub(super) masses: Vec<f32>,
+    pub(super) sizes: Vec<ClusterSize>,
 }
 
 impl Centroids {
     pub(super) fn zeroed(len: usize, dim: usize) -> Self {
-        Self { codes: Codes::zeroed(len, dim), masses: vec![0.0; len] }
+        Self { codes: Codes::zeroed(len, dim), sizes: vec![ClusterSize::default(); len] }
     }
 
     pub(super) const fn len(&self) -> usize {
-        self.masses.len()
+        self.sizes.len()
     }
 
     pub(super) fn ids(&self) -> Vec<u32> {
@@ -28,19 +28,19 @@ impl Centroids {
 
     pub(super) fn slot(&mut self, id: usize) -> Slot<'_> {
         let stride = self.codes.stride;
-        Slot { words: &mut self.codes.words[id * stride..][..stride], mass: &mut self.masses[id] }
+        Slot { words: &mut self.codes.words[id * stride..][..stride], size: &mut self.sizes[id] }
     }
 
     pub(super) fn slots(&mut self) -> impl IndexedParallelIterator<Item = Slot<'_>> {
         let vectors = self.codes.words.par_chunks_exact_mut(self.codes.stride);
-        vectors.zip(&mut self.masses).map(|(words, mass)| Slot { words, mass })
+        vectors.zip(&mut self.sizes).map(|(words, size)| Slot { words, size })
     }
 }
 
 /// The room for one centroid.
 pub(super) struct Slot<'a> {
     words: &'a mut [i32],
-    mass: &'a mut f32,
+    size: &'a mut ClusterSize,
 }
 
 /// Lets a centroid go on in the direction of its last step, which saves rounds.
@@ -60,7 +60,7 @@ impl Slot<'_> {
         sum: &Sum,
         momentum: Option<Momentum<'_>>,
     ) {
-        *self.mass = sum.mass() as f32;
+        *self.size = ClusterSize::new(sum.count(), sum.mass());
         with_integers!(points.level, |simd| {
             sum.write_centroid(points, encoder.values());
             if let Some(Momentum { previous, overshoot }) = momentum {

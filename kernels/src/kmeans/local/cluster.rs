@@ -6,8 +6,9 @@
 use rayon::prelude::*;
 
 use super::centroids::{Momentum, Slot};
+use super::hartigan::leaving_factor;
 use super::points::CodedPoints;
-use super::scan::{Choice, leaving_factor};
+use super::scan::Choice;
 use super::sum::Sum;
 use crate::coding::canonical::Encoder;
 use crate::types::groups::Groups;
@@ -37,30 +38,35 @@ pub(super) struct Cluster {
     previous_mean: Vec<f32>,
 }
 
-/// What the last round found for the members that a cluster had then.
+/// The weighted costs of a cluster's members, as the last round found them.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Costs {
     /// Their share of the inertia.
     pub(super) error: f64,
-    /// What it would add to the inertia to move them to their second choices.
-    pub(super) removal: f64,
-    /// The one with the greatest cost, and that cost.
+    at_runners_up: f64,
+    /// The member with the greatest cost, and that cost.
     pub(super) worst_point: u32,
     pub(super) worst_cost: f64,
+}
+
+impl Costs {
+    fn add(&mut self, points: &CodedPoints<'_>, point: u32, choice: Choice) {
+        let weight = f64::from(points.weight(point));
+        let cost = weight * f64::from(choice.best.cost);
+        self.error += cost;
+        self.at_runners_up += weight * f64::from(choice.second.cost);
+        if cost > self.worst_cost {
+            self.worst_cost = cost;
+            self.worst_point = point;
+        }
+    }
 }
 
 /// A point on its way to another cluster.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Move {
     point: u32,
-    to: Destination,
-}
-
-/// Where a point belongs next.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Destination {
-    pub(super) cluster: u32,
-    pub(super) runner_up: u32,
+    choice: Choice,
 }
 
 impl Cluster {
@@ -93,56 +99,37 @@ impl Cluster {
 
     /// Lets each member follow its choice, except that one always stays.
     pub(super) fn follow(&mut self, points: &CodedPoints<'_>, choices: &mut [Choice], moves: &mut Vec<Move>) {
-        self.costs = self.costs_of(points, choices);
         if choices.iter().all(|choice| choice.best.centroid != self.id) {
             choices[0].second = choices[0].best;
             choices[0].best.centroid = self.id;
         }
-
-        let destination = |choice: &Choice| Destination {
-            cluster: choice.best.centroid,
-            runner_up: choice.second.centroid,
-        };
-        self.send_off(points, choices.iter().map(destination), moves);
+        self.send_off(points, choices, moves);
     }
 
-    fn costs_of(&self, points: &CodedPoints<'_>, choices: &[Choice]) -> Costs {
-        let mut costs = Costs::default();
-        for (&point, choice) in self.members.iter().zip(choices) {
-            let weight = f64::from(points.weight(point));
-            let cost = weight * f64::from(choice.best.cost);
-            costs.error += cost;
-            costs.removal += weight * f64::from(choice.second.cost);
-            if cost > costs.worst_cost {
-                costs.worst_cost = cost;
-                costs.worst_point = point;
-            }
-        }
-
+    /// What it would add to the inertia to move all members to their runners-up.
+    pub(super) fn dispersal_cost(&self) -> f64 {
         // Members that leave together save only their squared distances.
-        costs.removal -= costs.error / f64::from(leaving_factor(self.members.len() as f32, 1.0).max(1.0));
-        costs
+        let factor = leaving_factor(self.members.len() as f32, 1.0).max(1.0);
+        self.costs.at_runners_up - self.costs.error / f64::from(factor)
     }
 
-    /// Takes a destination for each member, and adds those that leave to `moves`.
-    pub(super) fn send_off(
-        &mut self,
-        points: &CodedPoints<'_>,
-        destinations: impl Iterator<Item = Destination>,
-        moves: &mut Vec<Move>,
-    ) {
+    /// Takes a choice for each member, and adds those that leave to `moves`.
+    pub(super) fn send_off(&mut self, points: &CodedPoints<'_>, choices: &[Choice], moves: &mut Vec<Move>) {
+        let mut costs = Costs::default();
         let mut kept = 0;
-        for (at, to) in destinations.enumerate() {
+        for (at, &choice) in choices.iter().enumerate() {
             let point = self.members[at];
-            if to.cluster == self.id {
+            if choice.best.centroid == self.id {
+                costs.add(points, point, choice);
                 self.members[kept] = point;
-                self.runners_up[kept] = to.runner_up;
+                self.runners_up[kept] = choice.second.centroid;
                 kept += 1;
             } else {
                 self.sum.subtract(points, &[point]);
-                moves.push(Move { point, to });
+                moves.push(Move { point, choice });
             }
         }
+        self.costs = costs;
         self.members.truncate(kept);
         self.runners_up.truncate(kept);
     }
@@ -150,9 +137,12 @@ impl Cluster {
     fn take_in(&mut self, points: &CodedPoints<'_>, arrivals: &[Move]) {
         let kept = self.members.len();
         self.members.reserve_exact(arrivals.len());
-        self.members.extend(arrivals.iter().map(|arrival| arrival.point));
         self.runners_up.reserve_exact(arrivals.len());
-        self.runners_up.extend(arrivals.iter().map(|arrival| arrival.to.runner_up));
+        for &Move { point, choice } in arrivals {
+            self.members.push(point);
+            self.runners_up.push(choice.second.centroid);
+            self.costs.add(points, point, choice);
+        }
 
         if self.sum.is_accurate() {
             self.sum.add(points, &self.members[kept..]);
@@ -168,7 +158,7 @@ pub(super) fn deliver(points: &CodedPoints<'_>, clusters: &mut [Cluster], moves:
     const AHEAD: usize = 6;
 
     let arrivals =
-        Groups::new(clusters.len(), moves.iter().flatten().map(|&moved| (moved.to.cluster, moved)));
+        Groups::new(clusters.len(), moves.iter().flatten().map(|&moved| (moved.choice.best.centroid, moved)));
     clusters.par_iter_mut().enumerate().for_each(|(id, cluster)| {
         for upcoming in arrivals.members((id + 1) % arrivals.len()).iter().take(AHEAD) {
             points.codes.prefetch(&[upcoming.point]);

@@ -3,6 +3,7 @@
 use rayon::prelude::*;
 
 use super::centroids::Centroids;
+use super::hartigan::ClusterSize;
 use super::points::CodedPoints;
 use super::scan::{Batch, Candidates, NOT_LISTED, Offer, Scanner};
 use super::sum::Sum;
@@ -34,13 +35,10 @@ pub(super) fn divide(points: &CodedPoints<'_>, members: &[u32], parts: usize, se
             .collect();
     }
 
-    // Each sampled point stands for several members.
-    for mass in &mut sample.centroids.masses {
-        *mass *= members.len() as f32 / sample.members.len() as f32;
-    }
+    sample.centroids.sizes.fill(ClusterSize::IMMOVABLE);
     sample.load_candidates();
 
-    let mut offers = vec![Offer { centroid: 0, cost: 0.0 }; members.len()];
+    let mut offers = vec![Offer::default(); members.len()];
     let tasks = members.par_chunks(TASK_POINTS).zip(offers.par_chunks_mut(TASK_POINTS));
     tasks.for_each_init(Scanner::default, |scanner, (members, offers)| {
         if points.cancellation.is_cancelled() {
@@ -120,7 +118,7 @@ impl<'a> Sample<'a> {
                 let positions = (0..self.members.len()).filter(|&at| self.labels[at] as usize == part);
                 *sum = Sum::of(self.points, &Vec::from_iter(positions.map(|at| self.members[at])));
             }
-            if self.has_changed[part] && sum.mass() > 0.0 {
+            if self.has_changed[part] && sum.count() > 0 {
                 self.centroids.slot(part).set(self.points, &mut self.encoder, sum, None);
             }
         }

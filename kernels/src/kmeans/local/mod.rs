@@ -3,7 +3,8 @@
 //! 1. The [`points`] are coded once, in about a byte a value. Training sees only those codes.
 //! 2. A [`tree`] gives the first clusters: each node [`divide`]s its points, and shares out its centroids.
 //! 3. In each round of the [`training`], the members of a [`cluster`] are compared with a [`shortlist`] of centroids,
-//!    most of which come from the [`pools`] of nearest ones. A [`scan`] finds where each member costs least.
+//!    most of which come from the [`pools`] of nearest ones. A [`scan`] finds where each member costs least, by
+//!    the rule of [`hartigan`].
 //! 4. [`swaps`] move centroids from where they are missed least to where they gain most.
 //! 5. If a probe shows that the shortlists miss much, one [`full_round`] compares every point with all centroids.
 //! 6. The [`means`] of the original rows become the codebook. They also show whether the codes were fine enough.
@@ -16,6 +17,7 @@ mod centroids;
 mod cluster;
 mod divide;
 mod full_round;
+mod hartigan;
 mod means;
 mod options;
 mod points;

@@ -15,7 +15,8 @@ const MIN_CENTROIDS: usize = 16;
 #[non_exhaustive]
 pub struct LocalKMeansOptions {
     /// Allows one round that compares every row with all centroids, if a probe shows that this lowers the inertia by
-    /// more than 1 %. It costs about as much as exact labels. True by default.
+    /// more than 1 %. It costs about as much as exact labels. Without it, some rows never find their own among
+    /// thousands of separate clusters. True by default.
     pub full_round: bool,
     /// Ends by giving every row its nearest centroid. Otherwise a row keeps the cluster whose mean it is a part of, and
     /// the inertia is that of those clusters. The centroids are the same either way. True by default.

@@ -16,7 +16,9 @@ use crate::platform::aligned::AlignedBuf;
 use crate::simd::{LaneSimd, with_integers};
 
 const POOL: usize = 256;
-const REGION: usize = 4_096;
+const REGION: usize = 2_048;
+/// Up to this many centroids, regions would save no time.
+const MAX_WITHOUT_REGIONS: usize = 2 * REGION;
 
 pub(super) struct Pools {
     /// The centroids of each pool.
@@ -30,9 +32,9 @@ impl Pools {
         Self { len, ids: AlignedBuf::zeroed(k * len) }
     }
 
-    /// The pairs that an update compares.
+    /// The cost of an update, in compared pairs.
     pub(super) fn comparisons(k: usize) -> usize {
-        k * k.min(REGION)
+        k * k.min(MAX_WITHOUT_REGIONS)
     }
 
     pub(super) fn of(&self, id: u32) -> &[u32] {
@@ -54,8 +56,12 @@ impl Pools {
         let mut pools = Vec::from_iter(
             (0..).zip(self.ids.chunks_exact_mut(self.len)).map(|(owner, ids)| Pool { owner, ids }),
         );
-        if centroids.len() <= REGION {
-            pools.par_chunks_mut(PANEL).for_each(|pools| fill(points, centroids, pools, &all));
+        if centroids.len() <= MAX_WITHOUT_REGIONS {
+            pools.par_chunks_mut(PANEL).for_each(|pools| {
+                if !points.cancellation.is_cancelled() {
+                    fill(points, centroids, pools, &all);
+                }
+            });
             return;
         }
 

@@ -1,15 +1,12 @@
 //! The inner loop: the two centroids of a list at which each point costs least.
 //!
-//! Costs follow Hartigan's rule. A point of weight w that joins a cluster of mass m adds m / (m + w) of its weighted
-//! squared distance to the inertia, and by leaving one it saves m / (m − w) of it. So a point does not hold its own
-//! centroid in place, as it does in Lloyd's method.
-//!
 //! A *key* is a cost whose lowest bits are replaced by a position in the list. The least two keys of a lane take three
 //! instructions for each centroid, and ties go to the first position.
 
 use bytemuck::{cast, cast_mut};
 
 use super::centroids::Centroids;
+use super::hartigan::{ClusterSize, leaving_factor};
 use super::points::CodedPoints;
 use crate::coding::PANEL;
 use crate::coding::canonical::{INFINITE, Lanes, Line, Panels, Tile};
@@ -23,29 +20,16 @@ pub(super) const NOT_LISTED: u32 = u32::MAX;
 const POSITION_BITS: i32 = (MAX_CANDIDATES as u32 - 1).cast_signed();
 /// Without the sign, which only rounding can set.
 const COST_BITS: i32 = i32::MAX - POSITION_BITS;
-/// A point that outweighs the rest of its cluster would otherwise magnify the rounding of the codes.
-const MAX_LEAVING_FACTOR: f32 = 4.0;
-
-/// The share of its squared distance that a point saves by leaving its cluster. A last point has nothing to save.
-#[inline(always)]
-pub(super) fn leaving_factor(mass: f32, weight: f32) -> f32 {
-    if mass > weight { (mass / (mass - weight)).min(MAX_LEAVING_FACTOR) } else { 0.0 }
-}
-
-#[inline(always)]
-fn joining_factor(mass: f32, weight: f32) -> f32 {
-    mass / (mass + weight)
-}
 
 /// A centroid, and what a point costs there for each unit of its weight.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Offer {
     pub(super) centroid: u32,
     pub(super) cost: f32,
 }
 
 /// The two cheapest offers for a point.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Choice {
     pub(super) best: Offer,
     pub(super) second: Offer,
@@ -72,9 +56,7 @@ impl Choice {
 #[derive(Default)]
 pub(super) struct Candidates {
     ids: Vec<u32>,
-    masses: Vec<f32>,
-    /// For points of weight 1.
-    joining_factors: Vec<f32>,
+    sizes: Vec<ClusterSize>,
     panels: Panels,
 }
 
@@ -82,10 +64,8 @@ impl Candidates {
     /// Replaces the list by one of at most [`MAX_CANDIDATES`].
     pub(super) fn load(&mut self, points: &CodedPoints<'_>, centroids: &Centroids, ids: &[u32]) {
         ids.clone_into(&mut self.ids);
-        self.masses.clear();
-        self.masses.extend(ids.iter().map(|&id| centroids.masses[id as usize]));
-        self.joining_factors.clear();
-        self.joining_factors.extend(self.masses.iter().map(|&mass| joining_factor(mass, 1.0)));
+        self.sizes.clear();
+        self.sizes.extend(ids.iter().map(|&id| centroids.sizes[id as usize]));
         self.panels.load_at(points.level, &centroids.codes, ids);
     }
 
@@ -176,20 +156,20 @@ fn weigh<S: LaneSimd>(
     for (lane, &position) in (0..PANEL).zip(own) {
         if let Some(line) = lines.get(position as usize) {
             own_costs[lane] = cast(line.0[lane]);
-            own_masses[lane] = candidates.masses[position as usize];
+            own_masses[lane] = candidates.sizes[position as usize].mass;
         }
     }
 
     if points.weights.is_some() {
-        for (line, &mass) in lines.iter_mut().zip(&candidates.masses) {
+        for (line, size) in lines.iter_mut().zip(&candidates.sizes) {
             for (cost, weight) in cast_mut::<_, [f32; PANEL]>(line).iter_mut().zip(weights) {
-                *cost *= joining_factor(mass, weight);
+                *cost *= size.joining_factor(weight);
             }
         }
     } else {
-        for (line, &factor) in lines.iter_mut().zip(&candidates.joining_factors) {
+        for (line, size) in lines.iter_mut().zip(&candidates.sizes) {
             for v in 0..S::LINE_VECTORS {
-                let costs = simd.mul_f32(simd.load(&line.0, v), simd.splat_f32(factor));
+                let costs = simd.mul_f32(simd.load(&line.0, v), simd.splat_f32(size.usual_joining_factor));
                 simd.store(&mut line.0, v, costs);
             }
         }

@@ -10,6 +10,7 @@ use super::cluster::{Cluster, Move, clusters_per_task};
 use super::points::CodedPoints;
 use super::pools::Pools;
 use super::scan::{Batch, Candidates, Scanner};
+use crate::platform::prefetch::prefetch_lines;
 
 /// The centroids of a list, unless there are fewer in all.
 pub(super) const LEN: usize = 64;
@@ -38,9 +39,14 @@ pub(super) fn reassign(
         while let Some(cluster) = clusters.split_off_first_mut()
             && !points.cancellation.is_cancelled()
         {
-            candidates.load(points, centroids, shortlist.of(cluster, pools.of(cluster.id), round));
+            let list = shortlist.of(cluster, pools.of(cluster.id), round);
+            candidates.load(points, centroids, list);
             own.resize(cluster.members.len(), 0);
 
+            if let Some(next) = clusters.first() {
+                prefetch_lines(pools.of(next.id));
+                prefetch_lines(&next.runners_up);
+            }
             let next = clusters.first().map_or(&[][..], |next| &next.members);
             let batch = Batch { points: &cluster.members, own: &own, next: Some(next) };
             cluster.follow(points, scanner.scan(points, batch, &candidates), &mut moves);
@@ -52,7 +58,8 @@ pub(super) fn reassign(
 
 /// The scratch space of one thread.
 struct Shortlist {
-    ids: Vec<u32>,
+    ids: [u32; LEN],
+    len: usize,
     /// For each centroid, and zero between two lists.
     votes: Vec<u8>,
     /// The centroids that have votes.
@@ -61,7 +68,7 @@ struct Shortlist {
 
 impl Shortlist {
     fn new(k: usize) -> Self {
-        Self { ids: Vec::with_capacity(LEN), votes: vec![0; k], nominees: Vec::new() }
+        Self { ids: [0; LEN], len: 0, votes: vec![0; k], nominees: Vec::new() }
     }
 
     /// The list of a cluster, which starts with its own centroid.
@@ -69,7 +76,7 @@ impl Shortlist {
         self.count_votes(&cluster.runners_up);
         let needed = self.votes_needed();
 
-        self.ids.clear();
+        self.len = 0;
         self.extend(&[cluster.id]);
         for at in 0..self.nominees.len() {
             let id = self.nominees[at];
@@ -86,10 +93,10 @@ impl Shortlist {
             self.extend(part);
         }
 
-        for &id in self.nominees.iter().chain(&self.ids) {
+        for &id in self.nominees.iter().chain(&self.ids[..self.len]) {
             self.votes[id as usize] = 0;
         }
-        &self.ids
+        &self.ids[..self.len]
     }
 
     fn count_votes(&mut self, runners_up: &[u32]) {
@@ -117,12 +124,12 @@ impl Shortlist {
     /// Adds the centroids that are not listed yet, while there is room.
     fn extend(&mut self, ids: &[u32]) {
         for &id in ids {
-            if self.ids.len() == LEN {
+            if self.len >= LEN {
                 break;
             }
             let was_listed = std::mem::replace(&mut self.votes[id as usize], LISTED) == LISTED;
-            self.ids.push(id);
-            self.ids.truncate(self.ids.len() - usize::from(was_listed));
+            self.ids[self.len] = id;
+            self.len += usize::from(!was_listed);
         }
     }
 }

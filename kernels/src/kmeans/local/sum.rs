@@ -12,6 +12,7 @@ const AHEAD: usize = 6;
 
 pub(super) struct Sum {
     values: Vec<f64>,
+    count: usize,
     /// Of the weights.
     mass: Total,
     /// Of the weighted steps, which are proportional to the lengths of the terms.
@@ -41,10 +42,18 @@ impl Total {
 
 impl Sum {
     pub(super) fn of(points: &CodedPoints<'_>, members: &[u32]) -> Self {
-        let mut sum =
-            Self { values: vec![0.0; points.dim()], mass: Total::default(), magnitude: Total::default() };
+        let mut sum = Self {
+            values: vec![0.0; points.dim()],
+            count: 0,
+            mass: Total::default(),
+            magnitude: Total::default(),
+        };
         sum.add(points, members);
         sum
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.count
     }
 
     pub(super) const fn mass(&self) -> f64 {
@@ -57,14 +66,17 @@ impl Sum {
     }
 
     pub(super) fn add(&mut self, points: &CodedPoints<'_>, members: &[u32]) {
+        self.count += members.len();
         self.accumulate(points, members, 1.0);
     }
 
     pub(super) fn subtract(&mut self, points: &CodedPoints<'_>, members: &[u32]) {
+        self.count -= members.len();
         self.accumulate(points, members, -1.0);
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
+        self.count += other.count;
         self.mass.add(other.mass.now);
         self.magnitude.add(other.magnitude.now);
         for (sum, value) in self.values.iter_mut().zip(&other.values) {

@@ -4,10 +4,11 @@
 
 use rayon::prelude::*;
 
-use super::cluster::{Cluster, Destination, deliver};
+use super::cluster::{Cluster, deliver};
 use super::divide::divide;
 use super::points::CodedPoints;
 use super::pools::Pools;
+use super::scan::{Choice, Offer};
 use super::sum::Sum;
 use crate::types::seed::Seed;
 
@@ -45,9 +46,8 @@ enum Role<'a> {
     },
 }
 
-/// Makes the swaps that lower the inertia, and returns the share of it that they save.
+/// Makes the swaps that lower the inertia, and returns what they should save.
 pub(super) fn swap(points: &CodedPoints<'_>, clusters: &mut [Cluster], pools: &mut Pools, seed: Seed) -> f64 {
-    let inertia: f64 = clusters.iter().map(|cluster| cluster.costs.error).sum();
     let splits = best_splits(points, clusters, seed);
     let removals = cheapest_removals(points, clusters, pools);
     let (roles, gain) = pair_up(clusters, &removals, &splits);
@@ -63,12 +63,12 @@ pub(super) fn swap(points: &CodedPoints<'_>, clusters: &mut [Cluster], pools: &m
         let destinations = role.destinations(cluster)?;
         let mut moves = Vec::new();
         cluster.has_jumped = true;
-        cluster.send_off(points, destinations.into_iter(), &mut moves);
+        cluster.send_off(points, &destinations, &mut moves);
         Some(moves)
     };
     let moves: Vec<_> = clusters.par_iter_mut().zip(&roles).filter_map(send_off).collect();
     deliver(points, clusters, &moves);
-    gain / inertia.max(f64::MIN_POSITIVE)
+    gain
 }
 
 /// Pairs cheap removals with good splits, while that pays. Returns each cluster's role, and the gain.
@@ -105,7 +105,7 @@ fn pair_up<'a>(clusters: &[Cluster], removals: &'a [Removal], splits: &'a [Split
 
 impl Role<'_> {
     /// Where each member goes, unless all stay.
-    fn destinations(self, cluster: &Cluster) -> Option<Vec<Destination>> {
+    fn destinations(self, cluster: &Cluster) -> Option<Vec<Choice>> {
         let targets: Vec<u32> = match self {
             Self::None | Self::Heir => return None,
             Self::Removed(removal) => removal.heirs(cluster).collect(),
@@ -113,8 +113,15 @@ impl Role<'_> {
                 split.leaves.iter().map(|&leaves| if leaves { new_centroid } else { cluster.id }).collect()
             }
         };
+
+        // The next round finds the costs.
+        let offer = |centroid| Offer { centroid, cost: 0.0 };
         let pairs = targets.into_iter().zip(&cluster.runners_up);
-        Some(pairs.map(|(cluster, &runner_up)| Destination { cluster, runner_up }).collect())
+        Some(
+            pairs
+                .map(|(target, &runner_up)| Choice { best: offer(target), second: offer(runner_up) })
+                .collect(),
+        )
     }
 }
 
@@ -128,7 +135,7 @@ impl Removal {
 /// The cheapest way to remove each cluster, by ascending cost.
 fn cheapest_removals(points: &CodedPoints<'_>, clusters: &[Cluster], pools: &Pools) -> Vec<Removal> {
     let cheapest = |cluster: &Cluster| {
-        let mut removal = Removal { cluster: cluster.id, cost: cluster.costs.removal, heir: None };
+        let mut removal = Removal { cluster: cluster.id, cost: cluster.dispersal_cost(), heir: None };
         for &other in pools.of(cluster.id)[..MERGE_PARTNERS].iter().filter(|&&other| other != cluster.id) {
             let cost = cluster.sum.merging_cost(&clusters[other as usize].sum, points);
             if cost < removal.cost {

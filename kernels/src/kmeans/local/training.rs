@@ -15,7 +15,7 @@ use crate::types::seed::Seed;
 /// The rounds of an ordinary run.
 pub(super) const ROUNDS: usize = 12;
 /// Swaps that save more than this share of the inertia show a poor start. They are repeated in an extra round.
-const LARGE_GAIN: f64 = 0.01;
+const LARGE_GAIN: f64 = 0.02;
 /// The limit with such extra rounds.
 const MAX_ROUNDS: usize = 64;
 /// The last rounds have no swaps, so that new clusters can settle.
@@ -59,6 +59,7 @@ pub(super) fn train(
         schedule,
         round: 0,
         rounds: ROUNDS.min(schedule.max_rounds),
+        inertia: f64::INFINITY,
         has_gained_much: false,
         converged: false,
     };
@@ -77,6 +78,8 @@ struct Training<'a> {
     /// The rounds that are done, and those that are planned.
     round: usize,
     rounds: usize,
+    /// After the latest round.
+    inertia: f64,
     /// By the swaps of the latest round.
     has_gained_much: bool,
     converged: bool,
@@ -84,8 +87,11 @@ struct Training<'a> {
 
 impl Training<'_> {
     fn run_round(&mut self, seed: Seed) -> Result<(), KernelError> {
-        self.has_gained_much = self.are_swaps_due()
-            && swaps::swap(self.points, &mut self.clusters, &mut self.pools, seed) > LARGE_GAIN;
+        let gain = if self.are_swaps_due() {
+            swaps::swap(self.points, &mut self.clusters, &mut self.pools, seed)
+        } else {
+            0.0
+        };
         self.update_centroids();
         if self.are_pools_due() {
             self.pools.update(self.points, &self.clusters, &self.centroids);
@@ -94,6 +100,11 @@ impl Training<'_> {
         let moves = self.reassign();
         self.points.cancellation.check()?;
         self.converged = deliver(self.points, &mut self.clusters, &moves) == 0;
+
+        // Among tiny clusters, a round can undo what the swaps have gained.
+        let inertia: f64 = self.clusters.iter().map(|cluster| cluster.costs.error).sum();
+        self.has_gained_much = gain.min(self.inertia - inertia) > LARGE_GAIN * inertia;
+        self.inertia = inertia;
 
         self.round += 1;
         if self.has_gained_much && self.rounds < MAX_ROUNDS.min(self.schedule.max_rounds) {
@@ -108,10 +119,10 @@ impl Training<'_> {
         (self.round % 2 == 1 || self.has_gained_much) && self.round + SETTLING_ROUNDS < self.rounds
     }
 
-    /// Unless many centroids have jumped, the pools take at most half as long as the rounds between their updates.
+    /// The pools should take half as long as the rounds between their updates, unless many centroids have jumped.
     fn are_pools_due(&self) -> bool {
         let period = 2 * Pools::comparisons(self.clusters.len()) / (self.points.len() * shortlist::LEN);
-        self.has_gained_much || self.round.is_multiple_of(period.max(2))
+        self.has_gained_much || self.round.is_multiple_of(period.clamp(2, ROUNDS / 2))
     }
 
     const fn is_probe_due(&self) -> bool {

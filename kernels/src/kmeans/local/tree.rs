@@ -13,7 +13,7 @@ const MAX_CHILDREN: usize = 32;
 /// The centroids that a child should get at least, unless it is a leaf.
 const CENTROIDS_PER_CHILD: usize = 16;
 /// A *family* is the leaves of a highest node with at most this many.
-const MAX_FAMILY: usize = 64;
+const MAX_FAMILY: usize = 128;
 /// Below this depth, points are dealt out evenly. That bounds the time for points that divide very unevenly.
 const MAX_DEPTH: usize = 16;
 const MAX_CAP_PASSES: usize = 16;
