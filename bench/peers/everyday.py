@@ -1,4 +1,4 @@
-"""The peers of `scoreboard`, `peers --everyday` and `sweep` on dense rows.
+"""The peers of `scoreboard`, `peers --everyday` and `sweep` on dense rows, and of k-means on sparse ones.
 
 Without queries, the rows are searched among themselves.
 """
@@ -10,6 +10,7 @@ from crew import Crew
 from isa import faiss_isa
 from knn import parameters
 from registry import Inputs, Prepared, peer
+from search import faiss_parts
 from topk import top_k
 
 
@@ -101,6 +102,39 @@ def tree_top(inputs: Inputs, threads: int) -> Prepared:
     )
 
 
+def scan_bytes(inputs: Inputs, threads: int, direct: bool) -> Prepared:
+    """FAISS holds our int8 or uint8 values without loss. Its direct quantisers apply no scale or offset."""
+    problem = Problem(inputs)
+    faiss, metric = faiss_for(problem, threads=1)  # each thread gets a shard instead
+    dim = problem.rows.shape[1]
+    signed = problem.rows.min() < 0
+    lowest = -128 if signed else 0
+
+    kinds = faiss.ScalarQuantizer
+    direct_kind = kinds.QT_8bit_direct_signed if signed else kinds.QT_8bit_direct
+    # SQ8 decodes a code to the middle of its interval.
+    limits = np.full((2, dim), [[lowest - 0.5], [lowest + 254.5]], np.float32)
+
+    def make(rows: np.ndarray) -> Any:
+        index = faiss.IndexScalarQuantizer(dim, direct_kind if direct else kinds.QT_8bit, metric)
+        index.train(limits)
+        index.add_sa_codes((rows - lowest).astype(np.uint8))
+        return index
+
+    index = faiss_parts(problem.passing(), threads, make)
+    return Prepared(lambda: index.search(problem.queries, problem.k)[1], problem.ids, faiss_isa())
+
+
+@peer("everyday/bytes", "faiss:SQ8", "faiss-cpu", crew=True)
+def faiss_sq8(inputs: Inputs, threads: int) -> Prepared:
+    return scan_bytes(inputs, threads, direct=False)
+
+
+@peer("everyday/bytes", "faiss:SQ8 direct", "faiss-cpu", crew=True)
+def faiss_sq8_direct(inputs: Inputs, threads: int) -> Prepared:
+    return scan_bytes(inputs, threads, direct=True)
+
+
 @peer("everyday/within", "faiss:range_search", "faiss-cpu")
 def faiss_within(inputs: Inputs, threads: int) -> Prepared:
     problem = Problem(inputs)
@@ -149,6 +183,18 @@ def faiss_kmeans(inputs: Inputs, threads: int) -> Prepared:
         return np.asarray(model.centroids)
 
     return Prepared(run, np.asarray, faiss_isa())
+
+
+@peer("everyday/sparse-kmeans", "scikit-learn:random start", "scikit-learn")
+def sklearn_sparse_kmeans(inputs: Inputs, threads: int) -> Prepared:
+    """Takes its thread count from the environment."""
+    from sklearn.cluster import KMeans
+
+    rows = inputs.csr()
+    k = int(inputs.array("k")[0])
+    rounds = int(inputs.array("rounds")[0])
+    model = KMeans(k, init="random", n_init=1, max_iter=rounds, tol=0, random_state=0)
+    return Prepared(lambda: model.fit(rows).labels_, np.asarray)
 
 
 @peer("everyday/converged", "scikit-learn-intelex", "scikit-learn-intelex")

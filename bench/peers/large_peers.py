@@ -169,6 +169,22 @@ def faiss_kmeans(job: Job) -> Prepared:
     return Prepared("defaults, no labels", run, job.save_centroids)
 
 
+def faiss_labels(job: Job) -> Prepared:
+    import faiss
+
+    centroids, rows = np.split(job.rows(), [job.task["entries"]])
+
+    def run() -> np.ndarray:
+        index = faiss.IndexFlatL2(rows.shape[1])
+        index.add(centroids)
+        return index.assign(rows, 1)
+
+    def save(labels: np.ndarray) -> None:
+        job.save_lists(labels[row - len(centroids)] for row in job.sampled_rows())
+
+    return Prepared("IndexFlatL2", run, save)
+
+
 def super_kmeans(job: Job) -> Prepared:
     from superkmeans import SuperKMeans
 
@@ -247,6 +263,7 @@ PEERS: dict[tuple[str, str], Callable[[Job], Prepared]] = {
     ("dense_pairs", "faiss-cpu"): faiss_ivf,
     ("codebook", "faiss-cpu"): faiss_kmeans,
     ("codebook", "superkmeans"): super_kmeans,
+    ("labels", "faiss-cpu"): faiss_labels,
     ("text_pairs", "sp-matmul-rs"): sparse_product,
     ("documents", "rensa"): rensa_minhash,
 }

@@ -28,7 +28,7 @@ pub(crate) fn text(job: &JobResult, record: &LargeRecord) -> String {
     let mut out = format!("\n{}: {}\n", job.job, caption(job));
     for [by, time, ratio, growth, cores, peak, added, quality] in table {
         out += &format!(
-            "  {by:<52} {time:>10} {ratio:>7} {growth:>7} {cores:>11} {peak:>9} {added:>10}  {quality}\n"
+            "  {by:<62} {time:>10} {ratio:>7} {growth:>7} {cores:>11} {peak:>9} {added:>10}  {quality}\n"
         );
     }
     for note in notes(job) {
@@ -185,7 +185,9 @@ fn mebibytes(bytes: u64) -> String {
 
 fn describe(quality: &Quality) -> String {
     if let Some(error) = quality.held_out_error {
-        return format!("error {error:.1}");
+        // Methods differ by tenths of a percent, which must show for rows of unit length too.
+        let decimals = if error < 1_000.0 { 4 } else { 1 };
+        return format!("error {error:.decimals$}");
     }
 
     let mut text = match quality.recall {

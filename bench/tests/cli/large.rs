@@ -16,6 +16,10 @@ use super::{bench, stderr};
 const QUICK: [&str; 5] = ["scoreboard", ".", "--large", "--quick", "--json=large.json"];
 /// What `--quick` needs, with the held-out rows.
 const ROWS: usize = 2_100;
+/// The fewest that the local method of k-means takes.
+const CODEBOOK_COLUMNS: usize = 32;
+/// Our contenders in `codebook/1024`.
+const OUR_METHODS: usize = 3;
 const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/large-v1.json");
 
 /// A peer's messages. Each waits for its acknowledgement.
@@ -37,7 +41,7 @@ fn write_rows(path: &Path, rows: usize, dim: usize) {
 /// A folder with the data of the codebook jobs, which are the fastest.
 fn codebook_data() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    write_rows(&folder.path().join("sift.npy"), ROWS, 8);
+    write_rows(&folder.path().join("sift.npy"), ROWS, CODEBOOK_COLUMNS);
     folder
 }
 
@@ -81,12 +85,13 @@ fn our_kernels_finish_every_job_and_what_is_missing_is_skipped() {
     let folder = folder.path();
     write_rows(&folder.join("sift-pca.npy"), ROWS, 50);
     write_rows(&folder.join("lines.npy"), ROWS, 256);
+    write_rows(&folder.join("sentences.npy"), ROWS, 64);
     let lines: String = (0..ROWS).map(|row| format!("{} road {}\n", row / 2 * 7_919, row % 2)).collect();
     fs::write(folder.join("names.txt"), &lines).unwrap();
     fs::write(folder.join("generated-addresses.txt"), &lines).unwrap();
 
     let text = succeeded(&large(folder, &[]));
-    assert_eq!(text.matches("recall 1.0000").count(), 9, "{text}");
+    assert_eq!(text.matches("recall 1.0000").count(), 10, "{text}");
     assert!(text.contains("25 times the") && text.contains("of the first 400 rows"), "{text}");
     assert!(text.contains("SKIPPED: pynndescent: needs --python"), "{text}");
     assert!(text.contains("duplicates/documents: SKIPPED: ./code is missing"), "{text}");
@@ -95,6 +100,7 @@ fn our_kernels_finish_every_job_and_what_is_missing_is_skipped() {
     let ours = |name: &str| &jobs.iter().find(|job| job["job"] == name).unwrap()["contenders"][0];
     let error = |name| ours(name)["quality"]["held_out_error"].as_f64().unwrap();
     assert!(error("codebook/65536") < error("codebook/1024"));
+    assert!(text.contains(&format!("error {:.4}", error("codebook/sentences"))), "{text}");
 
     let bytes = |field: &str| ours("neighbours/256")["usage"][field].as_u64().unwrap();
     assert!(bytes("peak_bytes") - bytes("added_bytes") > 2_000 * 256 * 4, "the input is loaded first");
@@ -104,7 +110,17 @@ fn our_kernels_finish_every_job_and_what_is_missing_is_skipped() {
 fn our_methods_can_run_alone() {
     let folder = codebook_data();
     succeeded(&large(folder.path(), &["--filter=1024", "--peer=none"]));
-    assert_eq!(saved_jobs(folder.path())[0]["contenders"].as_array().unwrap().len(), 1);
+    assert_eq!(saved_jobs(folder.path())[0]["contenders"].as_array().unwrap().len(), OUR_METHODS);
+}
+
+#[test]
+fn lloyds_method_is_never_timed_as_the_local_one() {
+    let folder = tempfile::tempdir().unwrap();
+    write_rows(&folder.path().join("sift.npy"), ROWS, 2);
+
+    let output = large(folder.path(), &["--filter=1024", "--peer=none"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stdout(&output).contains("Lloyd's method ran instead"), "{}", stdout(&output));
 }
 
 #[test]
@@ -136,7 +152,7 @@ fn the_run_goes_on_after_a_crash_and_stops_a_slow_peer() {
 #[test]
 fn a_call_that_compiles_is_measured_again() {
     let folder = codebook_data();
-    write_rows(&folder.path().join("centroids.npy"), 2, 8);
+    write_rows(&folder.path().join("centroids.npy"), 2, CODEBOOK_COLUMNS);
     write_mock(folder.path(), &format!("{READY}; {COMPILING}; {READY}; {DONE}; cp centroids.npy \"$4/out\""));
 
     succeeded(&large(folder.path(), &["--filter=1024", "--python=./mock", "--peer=faiss"]));
@@ -144,8 +160,8 @@ fn a_call_that_compiles_is_measured_again() {
     let contenders = jobs[0]["contenders"].as_array().unwrap();
     let errors: Vec<_> =
         contenders.iter().map(|one| one["quality"]["held_out_error"].as_f64().unwrap()).collect();
-    assert_eq!(errors.len(), 2);
-    assert!(errors[0] < errors[1], "arbitrary centroids are worse than ours: {errors:?}");
+    assert_eq!(errors.len(), OUR_METHODS + 1);
+    assert!(errors[0] < errors[OUR_METHODS], "arbitrary centroids are worse than ours: {errors:?}");
 }
 
 #[test]

@@ -41,7 +41,8 @@ impl Source {
         match task {
             Task::Neighbours { columns, metric, k } => self.neighbours(columns, metric, k),
             Task::DensePairs { threshold } => self.dense_pairs(threshold),
-            Task::Codebook { entries } => self.codebook(entries),
+            Task::Codebook { rows, entries } => self.codebook(rows, entries),
+            Task::Labels { rows, entries } => self.labels(rows, entries),
             Task::TextPairs { threshold } => self.text_pairs(threshold),
             Task::Documents { shingle_words, threshold } => self.documents(shingle_words, threshold),
         }
@@ -80,18 +81,35 @@ impl Source {
         })
     }
 
-    fn codebook(&self, entries: usize) -> Result<Input, BenchError> {
+    fn codebook(&self, count: usize, entries: usize) -> Result<Input, BenchError> {
         let file = protocol::read_rows(&self.data)?;
         let all = protocol::dense(&file)?;
-        self.require("rows", all.rows(), self.scale.rows() + self.scale.held_out_rows())?;
-        let rows = self.first_rows(all, all.dim())?;
-        let held_out = Dense::copy(all.iter().skip(all.rows() - self.scale.held_out_rows()), all.dim());
+        self.require("rows", all.rows(), count + self.scale.held_out_rows())?;
+        let (rows, held_out) = hold_out(all, count, self.scale.held_out_rows());
 
         Ok(Input {
             description: format!("{} x {}, {entries} entries", rows.rows(), rows.dim()),
             sha256: self.write_dense(&rows)?,
             sample: Vec::new(),
             check: Check::Codebook { held_out, entries },
+        })
+    }
+
+    fn labels(&self, count: usize, entries: usize) -> Result<Input, BenchError> {
+        let file = protocol::read_rows(&self.data)?;
+        let all = protocol::dense(&file)?;
+        self.require("rows", all.rows(), entries + count)?;
+        let rows = Dense::first(all, entries + count);
+        let centroids = Dense::first(all, entries);
+
+        let sample = sampled(count, NEIGHBOUR_SAMPLE).map(|row| entries + row).collect();
+        let found = search_among(centroids.view()?, all, sample, &Query::new(Metric::L2).top(1))?;
+
+        Ok(Input {
+            description: format!("{count} x {}, nearest of {entries} centroids", rows.dim()),
+            sha256: self.write_dense(&rows)?,
+            sample: found.iter().map(Found::with_copies_as_partners).collect(),
+            check: Check::Neighbours { rows, distance: Distance::Euclidean },
         })
     }
 
@@ -181,6 +199,16 @@ impl Source {
     }
 }
 
+/// Splits the first rows into two sets. The held-out rows are evenly spaced, because a file may be ordered by topic.
+fn hold_out(all: DenseView<'_>, training: usize, held_out: usize) -> (Dense, Dense) {
+    let total = training + held_out;
+    let spaced: Vec<usize> = (0..held_out).map(|at| at * total / held_out).collect();
+    let others: Vec<usize> = (0..total).filter(|row| spaced.binary_search(row).is_err()).collect();
+
+    let copy = |rows: &[usize]| Dense::copy(rows.iter().map(|&row| all.row(row)), all.dim());
+    (copy(&others), copy(&spaced))
+}
+
 /// What an exact search finds for a sampled row.
 struct Found {
     row: usize,
@@ -205,10 +233,19 @@ impl Found {
 }
 
 fn search_dense(rows: DenseView<'_>, count: usize, query: &Query<'_>) -> Result<Vec<Found>, BenchError> {
-    let sample: Vec<usize> = sampled(rows.rows(), count).collect();
+    search_among(rows, rows, sampled(rows.rows(), count).collect(), query)
+}
+
+/// Searches `corpus` for a sample of `rows`.
+fn search_among(
+    corpus: DenseView<'_>,
+    rows: DenseView<'_>,
+    sample: Vec<usize>,
+    query: &Query<'_>,
+) -> Result<Vec<Found>, BenchError> {
     let queries = Dense::copy(sample.iter().map(|&row| rows.row(row)), rows.dim());
 
-    let lists = Kernels::detect()?.query(&Corpus::unpacked(rows), queries.view()?, query)?.value.nearest;
+    let lists = Kernels::detect()?.query(&Corpus::unpacked(corpus), queries.view()?, query)?.value.nearest;
     Ok(sample.into_iter().zip(lists).map(|(row, neighbours)| Found { row, neighbours }).collect())
 }
 

@@ -12,6 +12,9 @@ use crate::record::large::Scale;
 const ROWS: usize = 1_000_000;
 const NEIGHBOURS: usize = 15;
 
+/// The one file that is shared with the everyday scoreboard.
+pub(super) const SENTENCES: &str = "sentences.npy";
+
 /// The recall that approximate searches are tuned to, ours and the peers'.
 pub(super) const SEARCH_RECALL: f64 = 0.95;
 /// The same for approximate joins.
@@ -35,8 +38,10 @@ pub(super) enum Task {
     Neighbours { columns: usize, metric: Distance, k: usize },
     /// All pairs of rows with at least this cosine.
     DensePairs { threshold: f64 },
-    /// The centroids of k-means.
-    Codebook { entries: usize },
+    /// The centroids of k-means on `rows` rows.
+    Codebook { rows: usize, entries: usize },
+    /// The nearest centroid of each of `rows` rows. The input has `entries` more rows before them: the centroids.
+    Labels { rows: usize, entries: usize },
     /// All pairs of lines whose TF-IDF 3-grams have at least this cosine.
     TextPairs { threshold: f64 },
     /// Drops each document whose shingles have at least this Jaccard index with those of an earlier, kept one.
@@ -90,8 +95,16 @@ const APPROXIMATE_SEARCH: Contender =
 const APPROXIMATE_JOIN: Contender = approximate("approximate join", ours::approximate_join, JOIN_RECALL);
 const SPARSE_JOIN: Contender = exact("exact join", ours::sparse_join);
 const LLOYD: Contender = exact("Lloyd, with labels", ours::lloyd);
+const LOCAL: Contender = exact("local, no labels", ours::local_centroids);
+const LOCAL_WITH_LABELS: Contender = exact("local, with labels", ours::local_with_labels);
+const LOCAL_ROUNDS_ONLY: Contender = exact("local, no labels or full round", ours::local_rounds_only);
+const EXACT_LABELS: Contender = exact("exact labels", ours::exact_labels);
 
 fn all(scale: Scale) -> Vec<Job> {
+    [searches(scale), codebooks(scale), texts()].into_iter().flatten().collect()
+}
+
+fn searches(scale: Scale) -> Vec<Job> {
     // PyNNDescent has no setting for the recall. It needs longer lists for 0.95, the more so the more rows there are.
     let nn_descent = |at_a_tenth, at_full_size| {
         let length = if scale == Scale::Full { at_full_size } else { at_a_tenth };
@@ -133,18 +146,54 @@ fn all(scale: Scale) -> Vec<Job> {
                 tuned_peer("faiss-cpu", "recall", JOIN_RECALL),
             ],
         },
+    ]
+}
+
+fn codebooks(scale: Scale) -> Vec<Job> {
+    /// The local method needs this many, even in a smoke test.
+    const MIN_ENTRIES: usize = 16;
+
+    let codebook =
+        |rows, entries| Task::Codebook { rows: scale.of(rows), entries: scale.of(entries).max(MIN_ENTRIES) };
+    let every_method = || vec![LOCAL, LOCAL_WITH_LABELS, LLOYD, peer("faiss-cpu"), peer("superkmeans")];
+
+    vec![
         Job {
             name: "codebook/1024",
-            task: Task::Codebook { entries: scale.of(1_024) },
+            task: codebook(ROWS, 1_024),
             data: "sift.npy",
-            contenders: vec![LLOYD, peer("faiss-cpu"), peer("superkmeans")],
+            contenders: every_method(),
         },
         Job {
             name: "codebook/65536",
-            task: Task::Codebook { entries: scale.of(65_536) },
+            task: codebook(ROWS, 65_536),
             data: "sift.npy",
-            contenders: vec![LLOYD, peer("faiss-cpu"), peer("superkmeans")],
+            contenders: match scale {
+                // Lloyd's method, ours or FAISS's, would only run into the time limit.
+                Scale::Full => vec![LOCAL_ROUNDS_ONLY, peer("superkmeans")],
+                Scale::Tenth | Scale::Quick => {
+                    vec![LOCAL_ROUNDS_ONLY, LLOYD, peer("faiss-cpu"), peer("superkmeans")]
+                }
+            },
         },
+        Job {
+            name: "codebook/sentences",
+            task: codebook(40_000, 1_024),
+            data: SENTENCES,
+            contenders: every_method(),
+        },
+        Job {
+            name: "labels/65536",
+            // The time is linear in the rows, so a part of them is enough.
+            task: Task::Labels { rows: scale.of(20_000), entries: scale.of(65_536) },
+            data: "sift.npy",
+            contenders: vec![EXACT_LABELS, peer("faiss-cpu")],
+        },
+    ]
+}
+
+fn texts() -> Vec<Job> {
+    vec![
         Job {
             name: "matching/names",
             task: Task::TextPairs { threshold: 0.6 },

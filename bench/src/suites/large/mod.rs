@@ -212,7 +212,8 @@ impl Run<'_> {
     async fn measure_job(&mut self, job: &Job) -> Result<(), BenchError> {
         let data = self.data.join(job.data);
         if !data.exists() {
-            let remedy = format!("python bench/peers/real_data.py {} --large", self.data.display());
+            let wanted = if job.data == jobs::SENTENCES { job.data } else { "--large" };
+            let remedy = format!("python bench/peers/real_data.py {} {wanted}", self.data.display());
             return self.print(&format!(
                 "\n{}: SKIPPED: {} is missing; run: {remedy}\n",
                 job.name,

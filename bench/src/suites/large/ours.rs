@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::Rows;
 use tensor_kernels::{
-    AlignedBuf, Codebook, DensePairs, DenseRows, KMeansFitOptions, Kernels, Metric, Neighbor, Pairs,
-    RecallTarget, ScoredPair, Similarity, SparseJoinOptions, Threads, Wanted,
+    AlignedBuf, Codebook, DensePairs, DenseRows, KMeansFitOptions, Kernels, LocalKMeansOptions, Metric,
+    Neighbor, Pairs, RecallTarget, ScoredPair, Similarity, SparseJoinOptions, Threads, Wanted,
 };
 
 use super::jobs::{self, JOIN_RECALL, SEARCH_RECALL, Task, decimal};
 use super::protocol::{self, ExactAnswer, Message, Request, dense};
 use crate::error::BenchError;
+use crate::harness::inputs::Dense;
 
 /// As many as FAISS runs by default.
 const LLOYD_ITERATIONS: usize = 25;
@@ -27,6 +28,7 @@ pub(super) enum Answer {
     Neighbours(Vec<Vec<Neighbor>>),
     Pairs(Vec<ScoredPair>),
     Centroids(Codebook),
+    Labels { first_row: usize, labels: Vec<u32> },
 }
 
 pub(super) fn exact_neighbours(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
@@ -70,11 +72,55 @@ pub(super) fn sparse_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<
 }
 
 pub(super) fn lloyd(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
-    let Task::Codebook { entries } = task else { return Err(unsupported(task)) };
+    let Task::Codebook { entries, .. } = task else { return Err(unsupported(task)) };
     let mut options = KMeansFitOptions::new(entries);
     options.max_iterations = LLOYD_ITERATIONS;
     let run = kernels.kmeans_fit(dense(rows)?.into(), &options)?;
     Ok(Answer::Centroids(run.value.codebook))
+}
+
+pub(super) fn local_with_labels(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    local(kernels, rows, task, LocalKMeansOptions::default())
+}
+
+pub(super) fn local_centroids(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let mut options = LocalKMeansOptions::default();
+    options.exact_labels = false;
+    local(kernels, rows, task, options)
+}
+
+pub(super) fn local_rounds_only(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let mut options = LocalKMeansOptions::default();
+    options.exact_labels = false;
+    options.full_round = false;
+    local(kernels, rows, task, options)
+}
+
+fn local(
+    kernels: &Kernels,
+    rows: &Rows,
+    task: Task,
+    options: LocalKMeansOptions,
+) -> Result<Answer, BenchError> {
+    let Task::Codebook { entries, .. } = task else { return Err(unsupported(task)) };
+    let run = kernels.kmeans_local(dense(rows)?.into(), &KMeansFitOptions::new(entries), options)?;
+
+    // The time of one method must not be recorded under the name of another.
+    if let Some(reason) = run.value.lloyd {
+        return Err(io::Error::other(format!("Lloyd's method ran instead, because {reason}")).into());
+    }
+    Ok(Answer::Centroids(run.value.kmeans.codebook))
+}
+
+pub(super) fn exact_labels(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::Labels { entries, .. } = task else { return Err(unsupported(task)) };
+    let all = dense(rows)?;
+    let centroids = all.iter().take(entries).collect::<Vec<_>>().concat();
+    let codebook = Codebook::new(Metric::L2, entries, all.dim(), centroids)?;
+    let rows = Dense::copy(all.iter().skip(entries), all.dim());
+
+    let run = kernels.kmeans_labels(&codebook, rows.view()?.into())?;
+    Ok(Answer::Labels { first_row: entries, labels: run.value })
 }
 
 fn unsupported(task: Task) -> BenchError {
@@ -142,6 +188,11 @@ fn save(answer: &Answer, sample: &[ExactAnswer], folder: &Path) -> io::Result<()
         Answer::Neighbours(neighbours) => {
             for (&row, list) in &mut lists {
                 list.extend(neighbours[row].iter().map(|neighbour| neighbour.row));
+            }
+        }
+        Answer::Labels { first_row, labels } => {
+            for (&row, list) in &mut lists {
+                list.push(labels[row - first_row]);
             }
         }
         Answer::Pairs(pairs) => {

@@ -105,6 +105,7 @@ enum Narrow {
     None,
     Half(HalfRows),
     Codes(Vec<i8>),
+    Unsigned(Vec<u8>),
 }
 
 impl From<Dense> for Typed {
@@ -128,6 +129,10 @@ impl Typed {
                 let codes = codes_of(&rows)?;
                 Self { wide: widened(&codes, dim), narrow: Narrow::Codes(codes) }
             }
+            Element::Uint8 => {
+                let codes: Vec<u8> = codes_of(&rows)?.iter().map(|code| code.abs_diff(i8::MIN)).collect();
+                Self { wide: widened(&codes, dim), narrow: Narrow::Unsigned(codes) }
+            }
         })
     }
 
@@ -135,7 +140,7 @@ impl Typed {
     pub fn codes(&self) -> Option<&[i8]> {
         match &self.narrow {
             Narrow::Codes(codes) => Some(codes),
-            Narrow::None | Narrow::Half(_) => None,
+            Narrow::None | Narrow::Half(_) | Narrow::Unsigned(_) => None,
         }
     }
 
@@ -147,7 +152,7 @@ impl Typed {
                 HalfKind::F16 => FloatSlice::F16(bytemuck::cast_slice(half.view().bits())),
                 HalfKind::Bf16 => FloatSlice::Bf16(bytemuck::cast_slice(half.view().bits())),
             }),
-            Narrow::Codes(_) => None,
+            Narrow::Codes(_) | Narrow::Unsigned(_) => None,
         }
     }
 
@@ -161,6 +166,7 @@ impl Typed {
                 HalfView::from_bits(half.view().kind(), half.view().bits(), rows, dim)?.into()
             }
             Narrow::Codes(codes) => ByteView::new(codes, rows, dim)?.into(),
+            Narrow::Unsigned(codes) => ByteView::unsigned(codes, rows, dim)?.into(),
         })
     }
 }

@@ -72,8 +72,8 @@ pub fn codes_of(rows: &Dense) -> Result<Vec<i8>, BenchError> {
 
 /// Codes as f32, exactly.
 #[must_use]
-pub fn widened(codes: &[i8], dim: usize) -> Dense {
-    let values: Vec<f32> = codes.iter().map(|&code| f32::from(code)).collect();
+pub fn widened(codes: &[impl Copy + Into<f32>], dim: usize) -> Dense {
+    let values: Vec<f32> = codes.iter().map(|&code| code.into()).collect();
     Dense::copy(values.chunks_exact(dim), dim)
 }
 

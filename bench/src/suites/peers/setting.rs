@@ -69,6 +69,7 @@ pub enum Element {
     F32,
     Half(HalfKind),
     Int8,
+    Uint8,
 }
 
 /// The order of the rows. Scores and norms ascend, so that each row beats those before it.
@@ -201,6 +202,7 @@ impl Setting {
             Element::F32 => "f32".to_owned(),
             Element::Half(kind) => kind.to_string(),
             Element::Int8 => "int8".to_owned(),
+            Element::Uint8 => "uint8".to_owned(),
         };
         let order = match self.order {
             Order::Given => None,

@@ -20,6 +20,7 @@ use crate::suites::peers::setting::Setting;
 use crate::suites::peers::sparse_inputs::{self as inputs, SparseData};
 use crate::suites::peers::workloads::classes::PairsWork;
 use crate::suites::peers::workloads::joins::{JoinWork, Task};
+use crate::suites::peers::workloads::sparse_kmeans::SparseKMeansWork;
 use crate::suites::peers::workloads::sparse_lists::SparseListsWork;
 use crate::suites::peers::workloads::{self, Workload};
 
@@ -103,8 +104,12 @@ impl Folder {
             Input::SparseJoin(data, threshold) => self.sparse(id, data, Some(threshold.parse()?)),
             Input::Texts(terms) => {
                 let rows = self.tfidf(terms)?;
-                let input = format!("{TEXTS}, {} x {} TF-IDF", rows.rows(), rows.dim());
-                Ok(Box::new(JoinWork::new(id, &input, Task::Top(rows), 1.0)?))
+                Ok(Box::new(JoinWork::new(id, &describe_tfidf(&rows), Task::Top(rows), 1.0)?))
+            }
+            Input::TextClusters { lines, k } => {
+                let texts = &self.short_texts[..lines.min(self.short_texts.len())];
+                let rows = tfidf(&[texts], Terms::Words)?.remove(0);
+                Ok(Box::new(SparseKMeansWork::new(id, &describe_tfidf(&rows), rows, k)))
             }
             Input::Classes(dim) => {
                 let rows = Sizes::with_peers(self.quick_rows.is_some()).classes;
@@ -161,4 +166,8 @@ impl Folder {
     fn tfidf(&self, terms: Terms) -> Result<SparseBatch<'static>, BenchError> {
         Ok(tfidf(&[&self.short_texts], terms)?.remove(0))
     }
+}
+
+fn describe_tfidf(rows: &SparseBatch<'_>) -> String {
+    format!("{TEXTS}, {} x {} TF-IDF", rows.rows(), rows.dim())
 }

@@ -48,6 +48,8 @@ pub enum Input {
     Dense(Data, Setting),
     /// The top 10 by cosine of every line of [`TEXTS`].
     Texts(Terms),
+    /// k-means on the TF-IDF words of the first lines of [`TEXTS`].
+    TextClusters { lines: usize, k: usize },
     /// The top 10 of some queries in sparse rows.
     SparseSearch(SparseData),
     /// The pairs of sparse rows that reach this Jaccard index.
@@ -83,7 +85,7 @@ impl Case {
         match self.input {
             Input::Dense(Data::File(name), _) => Some(name),
             Input::Dense(Data::Gaussian(_), _) | Input::Classes(_) => None,
-            Input::Texts(_) => Some(TEXTS),
+            Input::Texts(_) | Input::TextClusters { .. } => Some(TEXTS),
             Input::SparseSearch(data) | Input::SparseJoin(data, _) => data.file(),
         }
     }

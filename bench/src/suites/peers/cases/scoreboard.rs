@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use tensor_datasets::Terms;
+use tensor_kernels::Metric;
 
 use super::Data::Gaussian;
 use super::everyday::{self, Everyday};
 use super::{COLOURS, Case, IMAGES, Input, SENTENCES, TABLE, TOKENS, case, dense};
 use crate::error::BenchError;
-use crate::suites::peers::setting::{KMEANS, RADIUS, SEARCH, Setting, Task};
+use crate::suites::peers::setting::{Element, KMEANS, RADIUS, SEARCH, Setting, Store, Task};
 use crate::suites::peers::sparse_inputs::SparseData;
 
 /// All rows of [`COLOURS`].
@@ -20,6 +21,7 @@ pub fn all() -> Vec<Case> {
 }
 
 fn search() -> Vec<Case> {
+    let no_index = SEARCH.queries(1).metric(Metric::L2).store(Store::Plain);
     let mut cases = vec![
         dense("search/batch/sentences", SENTENCES, SEARCH),
         dense("search/batch/1000-rows", SENTENCES, SEARCH.rows(1_000)),
@@ -27,6 +29,8 @@ fn search() -> Vec<Case> {
         dense("search/filter/1-percent-images", IMAGES, SEARCH.filter(0.01)),
         dense("search/many-results/top1000-tokens", TOKENS, SEARCH.rows(100_000).k(1_000)),
         dense("search/many-results/top1000-images", IMAGES, SEARCH.k(1_000)),
+        dense("search/no-index/int8", SENTENCES, no_index.element(Element::Int8)),
+        dense("search/no-index/uint8", SENTENCES, no_index.element(Element::Uint8)),
         dense("search/radius/table-2d", TABLE, RADIUS.rows(TABLE_ROWS).dim(2)).against("cKDTree"),
     ];
 
@@ -104,6 +108,8 @@ fn kmeans() -> Vec<Case> {
         dense("kmeans/predict/sentences8-k256", SENTENCES, predict.dim(8).k(256)),
         dense("kmeans/predict/sentences128-k256", SENTENCES, predict.dim(128).k(256)),
         dense("kmeans/predict/sentences-k256", SENTENCES, predict.k(256)),
+        case("kmeans/tfidf/words-k256", Input::TextClusters { lines: 50_000, k: 256 }),
+        case("kmeans/tfidf/words-k1000", Input::TextClusters { lines: 20_000, k: 1_000 }),
     ]
 }
 

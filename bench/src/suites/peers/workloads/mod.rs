@@ -12,6 +12,7 @@ mod linked;
 pub mod lists;
 pub mod nearest;
 pub mod recall;
+pub mod sparse_kmeans;
 pub mod sparse_lists;
 pub mod sparse_pair;
 pub mod sparse_scores;

@@ -119,10 +119,12 @@ impl Workload for ListsWork {
     }
 
     fn family(&self) -> Option<&'static str> {
+        let scans_bytes = self.setting.store == Store::Plain && self.rows.floats().is_none();
         match self.suite {
             Suite::Named => None,
             Suite::Knn { .. } => Some(KNN),
             Suite::Everyday if self.threshold.is_some() => Some("everyday/within"),
+            Suite::Everyday if scans_bytes => Some("everyday/bytes"),
             Suite::Everyday => Some("everyday/top"),
         }
     }
