@@ -35,7 +35,7 @@ pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String>
                     .zip(all.row(row))
                     .for_each(|((low, high), &value)| widen(low, high, value));
             }
-            RowsView::Sparse(_) | RowsView::Bits(_) => {
+            RowsView::Narrow(_) | RowsView::Sparse(_) | RowsView::Bits(_) => {
                 rows.entries(row).for_each(|(at, value)| widen(&mut low[at], &mut high[at], value))
             }
         }

@@ -1,17 +1,58 @@
 //! Quantises rows to int8 and back.
 
+use std::ops::Range;
+
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1, PyReadwriteArray1};
 use pyo3::prelude::*;
-use tensor_kernels::{Int8Mode, Int8Rows, Int8Scale, Run};
+use tensor_kernels::{ByteView, Int8Mode, Int8Rows, Int8Scale, KernelError, Run};
 
 use crate::engine::Engine;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::rows::PyRows;
 
 type PyFloats<'py> = Bound<'py, PyArray1<f32>>;
 
 const fn mode(symmetric: bool) -> Int8Mode {
     if symmetric { Int8Mode::Symmetric } else { Int8Mode::MinMax }
+}
+
+/// A copy of `_inputs.Scales`.
+pub(crate) struct Scales {
+    mode: Int8Mode,
+    rows: Vec<Int8Scale>,
+}
+
+impl Scales {
+    pub(crate) fn extract(given: &Bound<'_, PyAny>) -> PyResult<Option<Self>> {
+        if given.is_none() {
+            return Ok(None);
+        }
+
+        let (scales, offsets, symmetric): (PyReadonlyArray1<'_, f32>, PyReadonlyArray1<'_, f32>, bool) =
+            given.extract()?;
+        let pairs = scales.as_slice()?.iter().zip(offsets.as_slice()?);
+        let rows = pairs.map(|(&scale, &offset)| Int8Scale { scale, offset }).collect();
+        Ok(Some(Self { mode: mode(symmetric), rows }))
+    }
+
+    /// Some rows of the argument `name`, given their codes.
+    pub(crate) fn view<'a>(
+        &'a self,
+        name: &str,
+        codes: &'a [i8],
+        rows: Range<usize>,
+        dim: usize,
+    ) -> Result<ByteView<'a>> {
+        ByteView::quantized(self.mode, dim, codes, &self.rows[rows.clone()]).map_err(|error| match error {
+            KernelError::NonFinite { position } => {
+                let row = rows.start + position;
+                Error::value(format!(
+                    "{name}: row {row}: got NaN or infinity, expected a finite scale and offset"
+                ))
+            }
+            other => Error::value(format!("{name}: {other}")),
+        })
+    }
 }
 
 /// Fills `codes`, and returns the scales and offsets.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use numpy::IntoPyArray;
 use pyo3::prelude::*;
 use tensor_datasets::matching::{
-    self, Frontend, JoinOptions, JoinRows, NeighborOptions, RecallReport, RowMetric, RowsView,
+    self, Frontend, JoinOptions, NeighborOptions, RecallReport, RowMetric, RowsView,
 };
 use tensor_kernels::{Kernels, RunInfo, ScoredPair, SparseBatch};
 
@@ -45,7 +45,7 @@ impl Frontend for PythonFrontend {
 /// Validated rows. Sparse ones may be a sorted copy, which needs an owner.
 enum Table<'a> {
     Sparse(SparseBatch<'a>),
-    Borrowed(JoinRows<'a>),
+    Borrowed(RowsView<'a>),
 }
 
 impl<'a> Table<'a> {
@@ -53,15 +53,15 @@ impl<'a> Table<'a> {
         if rows.is_sparse() {
             Ok(Self::Sparse(rows.sparse()?))
         } else if rows.is_bits() {
-            Ok(Self::Borrowed(RowsView::Bits(rows.bits()?).into()))
+            Ok(Self::Borrowed(RowsView::Bits(rows.bits()?)))
         } else {
             Ok(Self::Borrowed(rows.searchable()?.into()))
         }
     }
 
-    fn rows(&self) -> JoinRows<'_> {
+    fn rows(&self) -> RowsView<'_> {
         match self {
-            Self::Sparse(rows) => RowsView::Sparse(rows).into(),
+            Self::Sparse(rows) => RowsView::Sparse(rows),
             Self::Borrowed(rows) => *rows,
         }
     }

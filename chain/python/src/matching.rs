@@ -183,7 +183,7 @@ pub(crate) fn duplicates<'py>(
         let rows = match &sparse {
             Some(rows) => RowsView::Sparse(rows),
             None if rows.is_bits() => RowsView::Bits(rows.bits()?),
-            None => RowsView::Dense(rows.dense()?),
+            None => rows.searchable()?.into(),
         };
         let whole = || Block::whole(rows.rows(), 0).map(|block| vec![block]);
         let blocks = keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;

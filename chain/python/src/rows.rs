@@ -12,16 +12,23 @@ use tensor_kernels::{
 };
 
 use crate::error::{Error, Result};
+use crate::int8::Scales;
 
-/// Name of the argument, rows, columns and values.
+/// Name of the argument, rows, columns, values, whether bytes are packed bits, and the scales of quantised codes.
 #[derive(FromPyObject)]
-pub(crate) struct PyRows<'py>(String, usize, usize, PyValues<'py>);
+pub(crate) struct PyRows<'py>(
+    String,
+    usize,
+    usize,
+    PyValues<'py>,
+    bool,
+    #[pyo3(from_py_with = Scales::extract)] Option<Scales>,
+);
 
 #[derive(FromPyObject)]
 enum PyValues<'py> {
     F32(PyReadonlyArrayDyn<'py, f32>),
-    /// Packed. Any other uint8 arrives as f32.
-    Bits(PyReadonlyArray2<'py, u8>),
+    U8(PyReadonlyArray2<'py, u8>),
     Csr(PyReadonlyArray1<'py, usize>, PyReadonlyArray1<'py, u32>, PyReadonlyArray1<'py, f32>),
     F16(PyReadonlyArray2<'py, f16>),
     I8(PyReadonlyArray2<'py, i8>),
@@ -31,20 +38,29 @@ impl<'py> PyRows<'py> {
     /// `_inputs.Rows`, or a bare array that is known to have `dim` columns.
     pub(crate) fn of_queries(queries: &Bound<'py, PyAny>, dim: usize) -> PyResult<Self> {
         let Ok(array) = queries.cast::<PyArrayDyn<f32>>() else { return queries.extract() };
-        Ok(Self("queries".to_owned(), array.len() / dim, dim, PyValues::F32(array.try_readonly()?)))
+        Ok(Self(
+            "queries".to_owned(),
+            array.len() / dim,
+            dim,
+            PyValues::F32(array.try_readonly()?),
+            false,
+            None,
+        ))
     }
 
     pub(crate) fn borrow(&self) -> Result<Rows<'_>> {
-        let values = match &self.3 {
+        let Self(name, count, dim, values, is_packed, scales) = self;
+        let values = match values {
             PyValues::F32(array) => Values::F32(array.as_slice()?),
-            PyValues::Bits(array) => Values::Bits(array.as_slice()?),
+            PyValues::U8(array) if *is_packed => Values::Bits(array.as_slice()?),
+            PyValues::U8(array) => Values::U8(array.as_slice()?),
             PyValues::F16(array) => Values::F16(array.as_slice()?),
-            PyValues::I8(array) => Values::I8(array.as_slice()?),
+            PyValues::I8(array) => Values::I8(array.as_slice()?, scales.as_ref()),
             PyValues::Csr(indptr, indices, values) => {
                 Values::Csr(indptr.as_slice()?, indices.as_slice()?, values.as_slice()?)
             }
         };
-        Ok(Rows { name: &self.0, count: self.1, dim: self.2, values })
+        Ok(Rows { name, count: *count, dim: *dim, values })
     }
 }
 
@@ -67,7 +83,8 @@ pub(crate) struct Rows<'a> {
 enum Values<'a> {
     F32(&'a [f32]),
     F16(&'a [f16]),
-    I8(&'a [i8]),
+    I8(&'a [i8], Option<&'a Scales>),
+    U8(&'a [u8]),
     Bits(&'a [u8]),
     Csr(&'a [usize], &'a [u32], &'a [f32]),
 }
@@ -110,7 +127,7 @@ impl<'a> Rows<'a> {
         match self.values {
             Values::F32(values) => Some(FloatSlice::F32(values)),
             Values::F16(values) => Some(FloatSlice::F16(values)),
-            Values::I8(_) | Values::Bits(_) | Values::Csr(..) => None,
+            Values::I8(..) | Values::U8(_) | Values::Bits(_) | Values::Csr(..) => None,
         }
     }
 
@@ -120,11 +137,18 @@ impl<'a> Rows<'a> {
     }
 
     pub(crate) fn searchable_part(&self, rows: Range<usize>) -> Result<SearchRows<'a>> {
-        let (count, dim, span) = (rows.len(), self.dim, rows.start * self.dim..rows.end * self.dim);
+        let count = rows.len();
+        let dim = self.dim;
+        let span = rows.start * dim..rows.end * dim;
+
         let view = match self.values {
             Values::F32(values) => DenseView::new(&values[span], count, dim).map(Into::into),
             Values::F16(values) => HalfView::f16(&values[span], count, dim).map(Into::into),
-            Values::I8(values) => ByteView::new(&values[span], count, dim).map(Into::into),
+            Values::U8(values) => ByteView::unsigned(&values[span], count, dim).map(Into::into),
+            Values::I8(codes, Some(scales)) => {
+                return scales.view(self.name, &codes[span], rows, dim).map(Into::into);
+            }
+            Values::I8(values, None) => ByteView::new(&values[span], count, dim).map(Into::into),
             Values::Bits(_) | Values::Csr(..) => return Err(self.expected("dense")),
         };
         view.map_err(|error| self.locate(error, rows.start * dim))
@@ -152,8 +176,8 @@ impl<'a> Rows<'a> {
         let (row, column, value) = match self.values {
             Values::F32(values) => (at / self.dim, at % self.dim, values[at]),
             Values::F16(values) => (at / self.dim, at % self.dim, values[at].into()),
-            Values::Bits(values) => (at / self.dim, at % self.dim, values[at].into()),
-            Values::I8(values) => (at / self.dim, at % self.dim, values[at].into()),
+            Values::U8(values) | Values::Bits(values) => (at / self.dim, at % self.dim, values[at].into()),
+            Values::I8(values, _) => (at / self.dim, at % self.dim, values[at].into()),
             Values::Csr(indptr, indices, values) => {
                 (indptr.partition_point(|&start| start <= at) - 1, indices[at] as usize, values[at])
             }

@@ -351,13 +351,16 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
             )));
         }
     };
-    // Quantised rows are codes and scales; the codes alone are other vectors.
-    if let Some(scales) = names.iter().find(|name| name.starts_with("scale") && **name != names[chosen]) {
-        context.warnings.push(format!("array `{scales}` is not applied to the rows"));
-    }
     context.source = Some(format!("array `{}`", names[chosen]));
     context.arrays = Arrays::new(Some(names[chosen]), names.iter().copied());
     Ok(chosen)
+}
+
+/// Quantised rows are codes and scales; the codes alone are other vectors.
+pub(super) fn warn_of_unused_scales(context: &mut Context<'_>) {
+    if let Some(scales) = context.arrays.others.iter().find(|name| name.starts_with("scale")) {
+        context.warnings.push(format!("array `{scales}` is not applied to the rows"));
+    }
 }
 
 /// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position, which

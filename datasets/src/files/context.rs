@@ -63,6 +63,14 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Whether an array of a narrow type stays in it.
+    pub(super) const fn keeps_narrow(&self) -> bool {
+        self.options.narrow
+            && !self.options.needs_all_rows()
+            && self.options.bits.is_none()
+            && !self.has_parts
+    }
+
     /// Refuses options that a file without named columns cannot follow.
     pub(super) fn refuse_options(&self, ids_too: bool) -> Result<(), Fault> {
         let given = [

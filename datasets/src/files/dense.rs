@@ -8,6 +8,7 @@ use tensor_kernels::{AlignedBuf, DenseRows, KernelError, MapError, MappedRows};
 use super::elements::Element;
 use super::error::Fault;
 use super::matrix::{Labels, Matrix};
+use super::narrow::Location;
 use super::rounding::{Number, Rounding};
 use super::{BitRows, Context, FileError, Mode, Rows, memory};
 
@@ -17,10 +18,10 @@ const MAP_FROM: u64 = 256 << 20;
 /// Type, shape and order of a matrix.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Array {
-    element: Element,
-    rows: usize,
-    dim: usize,
-    column_major: bool,
+    pub(super) element: Element,
+    pub(super) rows: usize,
+    pub(super) dim: usize,
+    pub(super) column_major: bool,
 }
 
 /// The shape without axes of length 1, as long as more than two axes are left.
@@ -81,6 +82,11 @@ impl Array {
         offset: u64,
         context: &mut Context<'_>,
     ) -> Result<Rows, Fault> {
+        if let Some(stored) = self.kept_type(context) {
+            let location = Location { file, offset };
+            return self.load_narrow(stored, &mut file, Some(location), context).map(Rows::Narrow);
+        }
+
         let native = self.element == Element::F32 && cfg!(target_endian = "little");
         let map = match context.mode {
             Mode::Read => false,
@@ -106,31 +112,38 @@ impl Array {
         context.element_type = self.element.name();
         match MappedRows::new(file, offset, self.rows, self.dim) {
             Ok(rows) => Ok(Rows::Mapped(rows)),
-            Err(error @ MapError::Rows(KernelError::NonFinite { position })) => {
-                let (row, column) = (position / self.dim, position % self.dim);
-                let message = format!(
-                    "row {row}, column {column}: not a finite number; drop the row or fill in the value"
-                );
-                Err(Fault::new(error, message))
-            }
             // Some file systems cannot map.
             Err(MapError::Io(_)) if context.mode == Mode::Load => self.read(&mut file, context),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(self.locate(error)),
         }
+    }
+
+    /// Names the row and the column of a value that is not finite.
+    pub(super) fn locate(&self, error: MapError) -> Fault {
+        let MapError::Rows(KernelError::NonFinite { position }) = error else { return error.into() };
+        let row = position / self.dim;
+        let column = position % self.dim;
+        let message =
+            format!("row {row}, column {column}: not a finite number; drop the row or fill in the value");
+        Fault::new(error, message)
     }
 
     /// Reads the array, whose size the caller has checked against the file.
     pub(super) fn read(&self, reader: &mut dyn Read, context: &mut Context<'_>) -> Result<Rows, Fault> {
+        if let Some(stored) = self.kept_type(context) {
+            return self.load_narrow(stored, reader, None, context).map(Rows::Narrow);
+        }
+
         let Self { element, rows, dim, column_major } = *self;
         context.element_type = element.name();
         if context.options.needs_all_rows() {
             return self.read_wide(reader, context);
         }
         // Bits in any other form are read as f32, and packed afterwards.
-        if let Some(layout) = context.options.bits.filter(|layout| layout.element() == element)
+        if let Some(layout) = context.options.bits.filter(|layout| layout.takes_all_of(element))
             && !(column_major || context.has_parts || dim == 0)
         {
-            return BitRows::read(reader, layout, rows, dim).map(Rows::Bits);
+            return BitRows::read(reader, layout, element, rows, dim).map(Rows::Bits);
         }
         if context.options.spill.is_some() && !column_major && rows * dim > 0 {
             let (mut matrix, mut column) = (Matrix::new(Labels::Positions, context), 0);

@@ -5,6 +5,7 @@
 use std::io::{self, Read};
 
 use half::{bf16, f16};
+use tensor_kernels::{HalfKind, NarrowType};
 
 use super::error::Fault;
 use super::rounding::Number;
@@ -34,6 +35,7 @@ pub(super) struct Element {
 impl Element {
     pub(super) const F32: Self = Self::little(Class::Float, 4);
     pub(super) const I32: Self = Self::little(Class::Int, 4);
+    pub(super) const I8: Self = Self::little(Class::Int, 1);
     pub(super) const U8: Self = Self::little(Class::UInt, 1);
 
     pub(super) const fn little(class: Class, size: usize) -> Self {
@@ -64,6 +66,18 @@ impl Element {
             }
         };
         Ok(Self { class, size, big_endian: size > 1 && descr.starts_with('>') })
+    }
+
+    /// The type, if it is narrower than f32 and the kernels read it as it is stored.
+    pub(super) const fn narrow(self) -> Option<NarrowType> {
+        match (self.class, self.size) {
+            (Class::Int, 1) => Some(NarrowType::Int8),
+            (Class::UInt, 1) => Some(NarrowType::UInt8),
+            _ if self.big_endian || cfg!(target_endian = "big") => None,
+            (Class::Float, 2) => Some(NarrowType::Half(HalfKind::F16)),
+            (Class::BFloat, 2) => Some(NarrowType::Half(HalfKind::Bf16)),
+            _ => None,
+        }
     }
 
     /// NumPy's name of the type.

@@ -35,7 +35,7 @@ impl Format {
             "fbin" => ("fbin", Array(|file, to| bin::read(file, Element::F32, to))),
             "ibin" => ("ibin", Array(|file, to| bin::read(file, Element::I32, to))),
             "u8bin" => ("u8bin", Array(|file, to| bin::read(file, Element::U8, to))),
-            "i8bin" => ("i8bin", Array(|file, to| bin::read(file, Element::little(Class::Int, 1), to))),
+            "i8bin" => ("i8bin", Array(|file, to| bin::read(file, Element::I8, to))),
             "f16bin" => ("f16bin", Array(|file, to| bin::read(file, Element::little(Class::Float, 2), to))),
             "hdf5" | "h5" | "h5ad" => ("hdf5", Array(hdf5::read)),
             "fvecs" => ("fvecs", Array(|file, to| bin::read_vecs(file, Element::F32, to))),

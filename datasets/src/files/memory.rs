@@ -36,6 +36,13 @@ pub(super) fn check(bytes: u64) -> Result<(), Fault> {
     }
 }
 
+/// As [`check`], for rows that can be mapped in their own type.
+pub(super) fn check_narrow(bytes: u64) -> Result<(), Fault> {
+    let remedy =
+        "split the file, or save it uncompressed and in C order with NumPy, so that it is memory-mapped";
+    check(bytes).map_err(|fault| fault.with_message(shortage(bytes, remedy)))
+}
+
 /// Checks that the system grants `bytes` more, which a `ulimit` can prevent. No page is touched.
 pub(super) fn check_address_space(bytes: u64) -> Result<(), Fault> {
     if bytes < SMALL {

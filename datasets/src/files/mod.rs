@@ -25,6 +25,7 @@ mod hdf5;
 mod id_spelling;
 mod matrix;
 mod memory;
+mod narrow;
 mod non_finite;
 mod npy;
 mod npy_header;
@@ -33,6 +34,7 @@ mod origin;
 #[cfg(feature = "parquet")]
 mod parquet_file;
 mod parts;
+mod quantized;
 mod rounding;
 mod safetensors;
 mod scaling;
@@ -49,7 +51,7 @@ mod zip_output;
 
 use std::path::{Path, PathBuf};
 
-use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
+use tensor_kernels::{DenseRows, DenseView, MappedRows, NarrowRows, SparseBatch};
 
 pub use arrays::Arrays;
 pub use bits::{BitLayout, BitRows};
@@ -84,16 +86,18 @@ pub enum Rows {
     Sparse(SparseBatch<'static>),
     /// Rows of bits, only if [`ReadOptions::bits`] asked for them.
     Bits(BitRows),
+    /// Dense rows in their own narrow type, only if [`ReadOptions::narrow`] asked for them.
+    Narrow(NarrowRows),
 }
 
 impl Rows {
-    /// The dense rows; `None` if they are sparse or bits.
+    /// The dense f32 rows; `None` if they are sparse, bits or narrow.
     #[must_use]
     pub fn dense(&self) -> Option<DenseView<'_>> {
         match self {
             Self::Dense(rows) => Some(rows.view()),
             Self::Mapped(rows) => Some(rows.view()),
-            Self::Sparse(_) | Self::Bits(_) => None,
+            Self::Sparse(_) | Self::Bits(_) | Self::Narrow(_) => None,
         }
     }
 
@@ -103,6 +107,7 @@ impl Rows {
         match self {
             Self::Dense(rows) => rows.view().rows(),
             Self::Mapped(rows) => rows.view().rows(),
+            Self::Narrow(rows) => rows.view().rows(),
             Self::Sparse(rows) => rows.rows(),
             Self::Bits(rows) => rows.view().rows(),
         }
@@ -114,6 +119,7 @@ impl Rows {
         match self {
             Self::Dense(rows) => rows.view().dim(),
             Self::Mapped(rows) => rows.view().dim(),
+            Self::Narrow(rows) => rows.view().dim(),
             Self::Sparse(rows) => rows.dim() as usize,
             Self::Bits(rows) => rows.columns,
         }
@@ -147,6 +153,9 @@ pub struct ReadOptions {
     /// Read [`Rows::Bits`] that the file stores in this layout, and refuse other values (`--packed`,
     /// `--metric hamming`).
     pub bits: Option<BitLayout>,
+    /// Keep one file's array of int8, uint8, float16, bfloat16 or quantised codes as [`Rows::Narrow`], unless another
+    /// option needs f32. From 16 MiB on it is memory-mapped, where the format allows that.
+    pub narrow: bool,
 }
 
 impl ReadOptions {

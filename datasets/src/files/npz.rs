@@ -3,18 +3,19 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
 
-use tensor_kernels::SparseBatch;
+use tensor_kernels::{NarrowRows, NarrowType, SparseBatch};
 use zip::result::ZipError;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
-use super::columns::{NamedArray, choose_array, read_row_arrays};
+use super::columns::{NamedArray, choose_array, read_row_arrays, warn_of_unused_scales};
 use super::elements::Element;
 use super::error::{DAMAGED, Fault};
+use super::narrow::Location;
 use super::npy_header::Header;
 use super::sparse::{self, Layout, Member, Members};
 use super::zip_output::write_zip;
-use super::{Arrays, Context, FileError, Rows, memory, npy};
+use super::{Arrays, Context, FileError, Rows, memory, npy, quantized};
 
 /// Deflate packs at most this many bytes into one.
 const MAX_RATIO: u64 = 1_032;
@@ -33,15 +34,36 @@ pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault>
         );
         read_sparse(&mut archive, context)?
     } else {
-        let arrays = archive.arrays()?;
-        let name = &arrays[choose_array(&arrays, context)?].name;
-        archive.array(name, |header, reader| npy::array(header)?.read(reader, context))?
+        read_dense(&mut archive, context)?
     };
     if context.options.id_column.is_some() || context.options.value_column.is_some() {
         let arrays = archive.arrays()?;
         read_row_arrays(&arrays, rows.rows(), context, |position, _| archive.texts(&arrays[position].name))?;
     }
     Ok(rows)
+}
+
+fn read_dense(archive: &mut Archive, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    let arrays = archive.arrays()?;
+    let name = &arrays[choose_array(&arrays, context)?].name;
+
+    // `--column codes` asks for that array itself.
+    let wants_values = context.options.column.is_none() && context.options.bits.is_none();
+    if wants_values
+        && name == quantized::CODES
+        && let Some(rows) = quantized::read(archive, context)?
+    {
+        return Ok(rows);
+    }
+
+    warn_of_unused_scales(context);
+    if let Some(header) = archive.header(name)
+        && let Ok(array) = npy::array(&header)
+        && let Some(stored) = array.kept_type(context)
+    {
+        return archive.narrow_rows(name, stored, context).map(Rows::Narrow);
+    }
+    archive.array(name, |header, reader| npy::array(header)?.read(reader, context))
 }
 
 fn read_sparse(archive: &mut Archive, context: &mut Context<'_>) -> Result<Rows, Fault> {
@@ -59,14 +81,16 @@ fn read_sparse(archive: &mut Archive, context: &mut Context<'_>) -> Result<Rows,
 /// The zip, and its arrays by name.
 pub(super) struct Archive {
     zip: ZipArchive<BufReader<File>>,
+    /// The same file, to be mapped.
+    file: File,
     bytes: u64,
 }
 
 impl Archive {
     pub(super) fn open(file: File) -> Result<Self, Fault> {
         let bytes = file.metadata()?.len();
-        let zip = ZipArchive::new(BufReader::new(file));
-        Ok(Self { zip: zip.map_err(|error| FileError::Zip { what: "the archive", error })?, bytes })
+        let zip = ZipArchive::new(BufReader::new(file.try_clone()?));
+        Ok(Self { zip: zip.map_err(|error| FileError::Zip { what: "the archive", error })?, file, bytes })
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -125,6 +149,32 @@ impl Archive {
             }
         };
         whole().map_err(|fault| fault.at(format_args!("array `{name}`")))
+    }
+
+    /// A matrix in its narrow type, which may be mapped unless it is compressed.
+    pub(super) fn narrow_rows(
+        &mut self,
+        name: &str,
+        stored: NarrowType,
+        context: &mut Context<'_>,
+    ) -> Result<NarrowRows, Fault> {
+        let start = match self.zip.by_name(&format!("{name}.npy")) {
+            Ok(entry) if entry.compression() == CompressionMethod::Stored => entry.data_start(),
+            _ => None,
+        };
+        let file = self.file.try_clone()?;
+
+        self.array(name, |header, reader| {
+            let array = npy::array(header)?;
+            let location = start.map(|start| Location { file: &file, offset: start + header.bytes });
+            let mut numbers = reader.take(array.bytes());
+            let rows = array.load_narrow(stored, &mut numbers, location, context)?;
+
+            // Mapped numbers must pass the zip's checksum too.
+            let unread = numbers.limit() as usize / array.element.size;
+            array.element.pieces(&mut numbers, unread, |_, _| Ok(()))?;
+            Ok(rows)
+        })
     }
 
     /// The elements of an array of strings or numbers, as text.

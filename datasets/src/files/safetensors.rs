@@ -9,7 +9,7 @@ use std::io::{Read, Seek, SeekFrom};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::columns::{NamedArray, choose_array, read_row_arrays};
+use super::columns::{NamedArray, choose_array, read_row_arrays, warn_of_unused_scales};
 use super::dense::Array;
 use super::elements::{Class, Element};
 use super::error::{DAMAGED, Fault};
@@ -80,6 +80,7 @@ pub(super) fn read(mut file: File, context: &mut Context<'_>) -> Result<Rows, Fa
         tensors.push(tensor);
     }
     let chosen = choose_array(&arrays, context)?;
+    warn_of_unused_scales(context);
     let rows = tensors[chosen]
         .seek(&file, 8 + length)
         .and_then(|(array, offset)| array.read_or_map(&file, offset, context))

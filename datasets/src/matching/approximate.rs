@@ -6,9 +6,10 @@
 use tensor_kernels::{DensePairs, Kernels, Metric, Neighbor, RecallTarget, SearchRows};
 
 use super::frontend::Frontend;
-use super::join::{JoinOptions, JoinRows};
+use super::join::JoinOptions;
 use super::metric::RowMetric;
 use super::recall::{RecallReport, WhyExact};
+use super::rows::RowsView;
 use super::search::NeighborOptions;
 use crate::files::available_memory;
 
@@ -17,7 +18,7 @@ use crate::files::available_memory;
 pub fn approximate_neighbors<F: Frontend>(
     kernels: &Kernels,
     frontend: &mut F,
-    table: JoinRows<'_>,
+    table: RowsView<'_>,
     options: &NeighborOptions,
     target: RecallTarget,
 ) -> Result<Option<Vec<Vec<Neighbor>>>, F::Error> {
@@ -42,7 +43,7 @@ pub fn approximate_neighbors<F: Frontend>(
 /// Whether [`approximate_neighbors`] would call its kernel.
 #[must_use]
 pub fn can_approximate_neighbors(
-    table: JoinRows<'_>,
+    table: RowsView<'_>,
     options: &NeighborOptions,
     target: RecallTarget,
 ) -> bool {
@@ -52,8 +53,8 @@ pub fn can_approximate_neighbors(
 /// Whether a [`join`](super::join()) with this target would call the approximate kernel.
 #[must_use]
 pub fn can_approximate_join(
-    left: JoinRows<'_>,
-    right: Option<JoinRows<'_>>,
+    left: RowsView<'_>,
+    right: Option<RowsView<'_>>,
     options: &JoinOptions,
     target: RecallTarget,
 ) -> bool {
@@ -68,7 +69,7 @@ struct SearchPlan<'a> {
 }
 
 impl<'a> SearchPlan<'a> {
-    fn new(table: JoinRows<'a>, options: &NeighborOptions, target: RecallTarget) -> Result<Self, WhyExact> {
+    fn new(table: RowsView<'a>, options: &NeighborOptions, target: RecallTarget) -> Result<Self, WhyExact> {
         let metric = dense_metric(options.metric)?;
         let rows = dense_rows(table)?;
         let k = options.k.ok_or(WhyExact::UnlimitedNeighbors)?;
@@ -88,8 +89,8 @@ pub(super) struct JoinPlan<'a> {
 
 impl<'a> JoinPlan<'a> {
     pub(super) fn new(
-        left: JoinRows<'a>,
-        right: Option<JoinRows<'a>>,
+        left: RowsView<'a>,
+        right: Option<RowsView<'a>>,
         options: &JoinOptions,
         target: RecallTarget,
     ) -> Result<Self, WhyExact> {
@@ -113,7 +114,7 @@ fn dense_metric(metric: RowMetric) -> Result<Metric, WhyExact> {
     metric.dense().ok_or(WhyExact::SetMetric)
 }
 
-fn dense_rows(table: JoinRows<'_>) -> Result<SearchRows<'_>, WhyExact> {
+fn dense_rows(table: RowsView<'_>) -> Result<SearchRows<'_>, WhyExact> {
     table.dense().ok_or(WhyExact::SparseRows)
 }
 

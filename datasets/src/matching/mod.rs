@@ -23,7 +23,7 @@ pub use batches::Batches;
 pub use duplicates::Duplicates;
 pub use frontend::Frontend;
 pub use histogram::Histogram;
-pub use join::{JoinOptions, JoinRows, join};
+pub use join::{JoinOptions, join};
 pub use joiner::{Joiner, Pair};
 pub use links::{Link, Links};
 pub use metric::RowMetric;

@@ -1,17 +1,22 @@
 //! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
 
+use std::borrow::Cow;
 use std::io;
 
 use tensor_kernels::equal_rows::{EqualRows, RowHash};
-use tensor_kernels::{AlignedBuf, BitView, DenseRows, DenseView, SparseBatch};
+use tensor_kernels::{
+    AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch,
+};
 
 use crate::files::{BitLayout, BitRows, Rows, check_memory};
 
 /// Rows of any kind.
 #[derive(Debug, Clone, Copy)]
 pub enum RowsView<'a> {
-    /// Dense rows.
+    /// Dense f32 rows.
     Dense(DenseView<'a>),
+    /// Dense rows of halves, bytes or quantised codes.
+    Narrow(SearchRows<'a>),
     /// Sparse rows.
     Sparse(&'a SparseBatch<'a>),
     /// Rows of packed bits. They have no [`entries`](Self::entries).
@@ -23,18 +28,39 @@ impl<'a> From<&'a Rows> for RowsView<'a> {
         match rows {
             Rows::Dense(rows) => Self::Dense(rows.view()),
             Rows::Mapped(rows) => Self::Dense(rows.view()),
+            Rows::Narrow(rows) => Self::Narrow(rows.view()),
             Rows::Sparse(rows) => Self::Sparse(rows),
             Rows::Bits(rows) => Self::Bits(rows.view()),
         }
     }
 }
 
+impl<'a> From<SearchRows<'a>> for RowsView<'a> {
+    fn from(rows: SearchRows<'a>) -> Self {
+        match rows {
+            SearchRows::F32(rows) => Self::Dense(rows),
+            narrow => Self::Narrow(narrow),
+        }
+    }
+}
+
 impl<'a> RowsView<'a> {
+    /// The rows, if they are dense, in whatever type.
+    #[must_use]
+    pub const fn dense(self) -> Option<SearchRows<'a>> {
+        match self {
+            Self::Dense(rows) => Some(SearchRows::F32(rows)),
+            Self::Narrow(rows) => Some(rows),
+            Self::Sparse(_) | Self::Bits(_) => None,
+        }
+    }
+
     /// Number of rows.
     #[must_use]
     pub fn rows(self) -> usize {
         match self {
             Self::Dense(rows) => rows.rows(),
+            Self::Narrow(rows) => rows.rows(),
             Self::Sparse(rows) => rows.rows(),
             Self::Bits(rows) => rows.rows(),
         }
@@ -45,27 +71,39 @@ impl<'a> RowsView<'a> {
     pub const fn dim(self) -> usize {
         match self {
             Self::Dense(rows) => rows.dim(),
+            Self::Narrow(rows) => rows.dim(),
             Self::Sparse(rows) => rows.dim() as usize,
             Self::Bits(rows) => 8 * rows.width(),
         }
     }
 
     /// The columns, the values and the packed bits of a row, as far as its kind has them.
-    pub(crate) fn stored(self, row: usize) -> (&'a [u32], &'a [f32], &'a [u8]) {
+    pub(crate) fn stored(self, row: usize) -> (&'a [u32], Cow<'a, [f32]>, &'a [u8]) {
         match self {
-            Self::Dense(rows) => (&[], rows.row(row), &[]),
-            Self::Sparse(rows) => (rows.row(row).0, rows.row(row).1, &[]),
-            Self::Bits(rows) => (&[], &[], rows.row(row)),
+            Self::Dense(rows) => (&[], rows.row(row).into(), &[]),
+            Self::Narrow(rows) => {
+                let mut values = vec![0.0; rows.dim()];
+                rows.write_row(row, &mut values);
+                (&[], values.into(), &[])
+            }
+            Self::Sparse(rows) => (rows.row(row).0, rows.row(row).1.into(), &[]),
+            Self::Bits(rows) => (&[], Cow::default(), rows.row(row)),
         }
     }
 
     /// The column and the value of each stored component of a row, ascending.
     pub fn entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> + use<'a> {
         let (columns, values, _) = self.stored(row);
-        values
-            .iter()
-            .enumerate()
-            .map(move |(at, &value)| (columns.get(at).map_or(at, |&column| column as usize), value))
+        (0..values.len()).map(move |at| (columns.get(at).map_or(at, |&column| column as usize), values[at]))
+    }
+
+    /// Whether all [`entries`](Self::entries) of a row are 0. It reads only as far as the first that is not.
+    #[must_use]
+    pub fn is_zero(self, row: usize) -> bool {
+        match self {
+            Self::Narrow(rows) => (0..rows.dim()).all(|column| rows.value(row, column) == 0.0),
+            _ => self.entries(row).all(|(_, value)| value == 0.0),
+        }
     }
 
     /// A copy of some rows, given in ascending order; `None` if they are all.
@@ -74,18 +112,23 @@ impl<'a> RowsView<'a> {
             return Ok(None);
         }
         let stored = || rows.iter().map(|&row| self.stored(row as usize));
-        let count: usize = stored().map(|(_, values, _)| values.len()).sum();
         let selected = match self {
-            Self::Dense(all) => {
+            Self::Dense(all) | Self::Narrow(SearchRows::F32(all)) => {
+                let count = rows.len() * all.dim();
                 check_memory(4 * count as u64)?;
                 let mut values = AlignedBuf::zeroed(count);
                 values
                     .chunks_exact_mut(all.dim())
                     .zip(stored())
-                    .for_each(|(to, (_, row, _))| to.copy_from_slice(row));
+                    .for_each(|(to, (_, row, _))| to.copy_from_slice(&row));
                 DenseRows::new(values, rows.len(), all.dim()).map(Rows::Dense)
             }
+            Self::Narrow(all) => {
+                check_memory((rows.len() * (all.row_bytes() + size_of::<Int8Scale>())) as u64)?;
+                return Ok(NarrowRows::select(all, rows).map(Rows::Narrow));
+            }
             Self::Sparse(all) => {
+                let count: usize = stored().map(|(_, values, _)| values.len()).sum();
                 check_memory(8 * (count + rows.len()) as u64)?;
                 let mut indptr = Vec::with_capacity(rows.len() + 1);
                 let mut indices = Vec::with_capacity(count);
@@ -93,7 +136,7 @@ impl<'a> RowsView<'a> {
                 indptr.push(0);
                 for (columns, row, _) in stored() {
                     indices.extend_from_slice(columns);
-                    values.extend_from_slice(row);
+                    values.extend_from_slice(&row);
                     indptr.push(indices.len());
                 }
                 SparseBatch::new(all.dim(), indptr, indices, values).map(Rows::Sparse)
@@ -118,7 +161,7 @@ impl<'a> RowsView<'a> {
         let stored = |at: usize| self.stored(rows[at] as usize);
         let hash = |at| {
             let (columns, values, packed) = stored(at);
-            RowHash::default().columns(columns).floats(values).bytes(packed)
+            RowHash::default().columns(columns).floats(&values).bytes(packed)
         };
         let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tensor_kernels::{
-    BitView, Corpus, DenseView, KernelError, Kernels, Metric, Neighbor, Run, SearchStats, Threshold,
+    BitView, Corpus, KernelError, Kernels, Metric, Neighbor, Run, SearchRows, SearchStats, Threshold,
 };
 
 use super::batches::{Batches, MAX_BATCH};
@@ -73,12 +73,14 @@ pub fn search<F: Frontend>(
     };
 
     let mut job = SearchJob { frontend, options, batches, progress, visit };
-    let stages = match (corpus, query_rows, options.metric.dense()) {
-        (RowsView::Dense(rows), RowsView::Dense(queries), Some(metric)) => {
-            job.dense(&kernels, rows, queries, metric)?
-        }
-        (RowsView::Bits(rows), RowsView::Bits(queries), _) => job.bits(&kernels, rows, queries)?,
-        _ => job.sparse(&kernels, corpus, queries)?,
+    let stages = if let (Some(rows), Some(queries)) = (corpus.dense(), query_rows.dense())
+        && let Some(metric) = options.metric.dense()
+    {
+        job.dense(&kernels, rows, queries, metric)?
+    } else if let (RowsView::Bits(rows), RowsView::Bits(queries)) = (corpus, query_rows) {
+        job.bits(&kernels, rows, queries)?
+    } else {
+        job.sparse(&kernels, corpus, queries)?
     };
 
     // The progress bar must go before a line is printed.
@@ -102,8 +104,8 @@ impl<F: Frontend> SearchJob<'_, '_, F> {
     fn dense(
         &mut self,
         kernels: &Kernels,
-        rows: DenseView<'_>,
-        queries: DenseView<'_>,
+        rows: SearchRows<'_>,
+        queries: SearchRows<'_>,
         metric: Metric,
     ) -> Result<SearchStages, F::Error> {
         let threshold = self.options.threshold;
@@ -115,13 +117,7 @@ impl<F: Frontend> SearchJob<'_, '_, F> {
 
         let mut total = SearchStats::default();
         self.run(&mut |batch, k| {
-            let mut values = Vec::new();
-            let batch = if batch.len() == queries.rows() {
-                queries
-            } else {
-                batch.clone().for_each(|query| values.extend_from_slice(queries.row(query)));
-                DenseView::new(&values, batch.len(), queries.dim())?
-            };
+            let batch = queries.slice(batch);
             let (run, stats) = kernels.search_with_stats(&corpus, batch, metric, k, threshold)?;
             total += stats;
             Ok(run)
@@ -183,7 +179,7 @@ impl<F: Frontend> SearchJob<'_, '_, F> {
 fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize>) -> usize {
     const MANY: usize = 1 << 16;
     const MANY_PAIRS: usize = 1 << 28;
-    let (RowsView::Dense(rows), Some(k @ ..=128)) = (corpus, k) else { return MAX_BATCH };
+    let (Some(rows), Some(k @ ..=128)) = (corpus.dense(), k) else { return MAX_BATCH };
     let count = queries.map_or(rows.rows(), |queries| queries.min(MANY));
     let dim = rows.dim() as u64;
 

@@ -21,7 +21,7 @@ pub(super) fn to_sparse<'a, F: Frontend>(
     let stored = |row| rows.entries(row).filter(|(_, value)| *value != 0.0);
     let non_zeros = match rows {
         RowsView::Sparse(rows) => rows.nnz(),
-        RowsView::Dense(_) => (0..rows.rows()).flat_map(stored).count(),
+        RowsView::Dense(_) | RowsView::Narrow(_) => (0..rows.rows()).flat_map(stored).count(),
         RowsView::Bits(_) => return Err(frontend.unsuitable_metric(metric)),
     };
     frontend.check_index_memory(rows.rows() as u64 * ROW_BYTES + non_zeros as u64 * VALUE_BYTES)?;

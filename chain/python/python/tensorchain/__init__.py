@@ -14,7 +14,8 @@ from ._crdt import CrdtStore, Pattern
 from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
 from ._index import Index, Training
-from ._int8 import Int8Rows, dequantize_int8, quantize_int8
+from ._inputs import Int8Rows
+from ._int8 import dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
 from ._matching import Deduplicated, Matches, dedupe, match

@@ -18,27 +18,66 @@ from numpy.typing import NDArray
 
 Matrix: TypeAlias = Any
 """Rows of real numbers: an array, nested lists, a pandas, Polars or Arrow table or list column, or a SciPy matrix.
-An array is NumPy's, or any object with DLPack."""
+An array is NumPy's, or any object with DLPack. `Int8Rows` count as the rows that they stand for."""
 Csr: TypeAlias = tuple[NDArray[np.uintp], NDArray[np.uint32], NDArray[np.float32]]
 
 MAX_SIZE = 2**32 - 1
 MAX_ID = 2**63 - 1
 METRICS = ("cosine", "dot", "l2", "jaccard")
 DISTANCES = ("l2", "hamming")
+INT8_MODES = ("symmetric", "minmax")
 _FLOAT32 = np.dtype(np.float32)
-_NARROW = (np.dtype(np.float16), np.dtype(np.int8))
+_NARROW = (np.dtype(np.float16), np.dtype(np.int8), np.dtype(np.uint8))
+_DEQUANTIZED_BLOCK_VALUES = 2**16
 # The DLPack devices whose memory the CPU reads: its own, pinned by CUDA or ROCm, and managed by CUDA.
 _HOST_DEVICES = (1, 3, 11, 13)
 _DEVICE_NAMES = {2: "CUDA", 4: "OpenCL", 7: "Vulkan", 8: "Metal", 10: "ROCm", 14: "oneAPI", 15: "WebGPU"}
 
 
+class Int8Rows(NamedTuple):
+    """Codes, and a scale and offset for each row."""
+
+    codes: NDArray[np.int8]
+    scales: NDArray[np.float32]
+    offsets: NDArray[np.float32]
+    mode: str
+
+
+class Scales(NamedTuple):
+    """What turns the codes of each row into values."""
+
+    scales: NDArray[np.float32]
+    offsets: NDArray[np.float32]
+    symmetric: bool
+
+    def apply(self, name: str, codes: NDArray[np.int8]) -> NDArray[np.float32]:
+        """The values that the kernels see: computed in float64, and then rounded."""
+        if not (np.isfinite(self.scales) & np.isfinite(self.offsets) & (self.scales >= 0)).all():
+            raise ValueError(f"{name}: got a negative scale, NaN or infinity, expected finite scales and offsets")
+        if self.symmetric and self.offsets.any():
+            raise ValueError(f"{name}: got an offset, expected none in the mode 'symmetric'")
+
+        values = np.empty(codes.shape, np.float32)
+        limit = float(np.finfo(np.float32).max)
+        block_rows = _DEQUANTIZED_BLOCK_VALUES // max(codes.shape[1], 1) + 1
+        for first in range(0, len(codes), block_rows):
+            block = slice(first, first + block_rows)
+            steps = codes[block].astype(np.float64) + (0 if self.symmetric else 128)
+            values[block] = (self.offsets[block, None] + steps * self.scales[block, None]).clip(-limit, limit)
+        return values
+
+
 class Rows(NamedTuple):
-    """A matrix for the native module, which checks that its values are finite. It reads uint8 as packed bits."""
+    """A matrix for the native module, which checks that its values are finite."""
 
     name: str
     rows: int
     dim: int
     values: NDArray[Any] | Csr
+    packed: bool = False
+    """Whether each uint8 is eight bits."""
+    scales: Scales | None = None
+    """Set if the values are quantised codes."""
 
     @property
     def is_sparse(self) -> bool:
@@ -47,11 +86,13 @@ class Rows(NamedTuple):
     def to_sparse(self) -> Rows:
         if isinstance(self.values, tuple):
             return self
-        stored = self.values != 0
+
+        dense = self.values if self.scales is None else self.scales.apply(self.name, self.values)
+        stored = dense != 0
         indptr = np.zeros(self.rows + 1, np.uintp)
         indptr[1:] = stored.sum(axis=1).cumsum()
         indices = np.broadcast_to(np.arange(self.dim, dtype=np.uint32), stored.shape)[stored]
-        return self._replace(values=(indptr, indices, self.values[stored].astype(np.float32, copy=False)))
+        return self._replace(values=(indptr, indices, dense[stored].astype(np.float32, copy=False)), scales=None)
 
 
 def integer(name: str, value: Any, least: int, most: int = MAX_SIZE) -> int:
@@ -169,10 +210,32 @@ def is_sparse(data: Matrix) -> bool:
     return sparse is not None and bool(sparse.issparse(data))
 
 
+def codes_and_scales(quantized: Int8Rows) -> tuple[NDArray[np.int8], Scales]:
+    """Contiguous arrays whose types and shapes are checked."""
+    symmetric = choice("mode", quantized.mode, INT8_MODES) == "symmetric"
+    codes = np.ascontiguousarray(from_dlpack("codes", quantized.codes))
+    if codes.dtype != np.int8 or codes.ndim != 2:
+        raise TypeError(f"codes: got {codes.dtype} of shape {codes.shape}, expected a matrix of int8")
+
+    scales = np.require(from_dlpack("scales", quantized.scales), np.float32, ["C", "A"])
+    offsets = np.require(from_dlpack("offsets", quantized.offsets), np.float32, ["C", "A"])
+    if not scales.shape == offsets.shape == (len(codes),):
+        raise ValueError(f"scales and offsets: got shapes {scales.shape} and {offsets.shape}, expected ({len(codes)},)")
+    return codes, Scales(scales, offsets, symmetric)
+
+
 def as_rows(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> Rows:
-    """Dense or sparse rows, as given. `narrow` keeps float16 and int8, and `vector` takes a 1-D input as one row."""
+    """Dense or sparse rows, as given.
+
+    `narrow` keeps float16, int8, uint8 and quantised codes, and `vector` takes a 1-D input as one row.
+    """
     if is_sparse(data):
         return _sparse_rows(name, data, vector)
+    if narrow and isinstance(data, Int8Rows):
+        codes, scales = codes_and_scales(data)
+        _check_shape(name, codes.shape)
+        return Rows(name, len(codes), codes.shape[1], codes, scales=scales)
+
     array = as_array(name, data, narrow=narrow, vector=vector)
     return Rows(name, len(array), array.shape[1], array)
 
@@ -288,6 +351,9 @@ def _out_of_range(name: str, row: int, column: int, value: Any) -> ValueError:
 
 
 def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
+    if isinstance(data, Int8Rows):
+        codes, scales = codes_and_scales(data)
+        return scales.apply(name, codes)
     if type(data).__module__.startswith("polars") and hasattr(data, "columns"):
         # Beside numbers, Polars would convert a date to a count of days.
         for column_name, dtype in data.schema.items():

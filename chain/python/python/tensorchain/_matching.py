@@ -209,9 +209,9 @@ def dedupe(
     elif split_numbers:
         raise ValueError("split_numbers: got True, but data holds no texts")
     elif packed or metric == "hamming":
-        rows, _ = as_bits("data", data, packed)
+        rows, _ = as_bits("data", data, metric, packed)
     else:
-        rows = as_rows("data", data)
+        rows = as_rows("data", data, narrow=True)
         warn_if_packed("data", data, metric)
         rows = rows.to_sparse() if metric == "jaccard" else rows
 

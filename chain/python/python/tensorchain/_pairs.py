@@ -55,7 +55,8 @@ def pairs(
 
     sides = ("X", X), None if Y is None else ("Y", Y)
     # Booleans go to the sparse join by Jaccard, because it need not compare all pairs.
-    left, right = comparable_bits(*sides, packed) if packed or metric == "hamming" else comparable(*sides, metric)
+    are_bits = packed or metric == "hamming"
+    left, right = comparable_bits(*sides, metric, packed) if are_bits else comparable(*sides, metric)
     (offsets, ids, scores), report = _native.join(pool, left, None if Y is None else right, metric, limit, target)
 
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))

@@ -10,7 +10,7 @@ import numpy as np
 
 from . import _native
 from ._cells import Column, columns_of, is_missing, spell, spell_set, values_of
-from ._inputs import Rows, choice, column_names, from_dlpack, integer, warn
+from ._inputs import Int8Rows, Rows, choice, column_names, from_dlpack, integer, warn
 
 TERMS = ("trigrams", "words", "sets")
 _SEPARATOR = " | "
@@ -108,6 +108,8 @@ def _keys(table: Texts, rows: int) -> list[str]:
 
 def holds_texts(data: Any) -> bool:
     """Whether `data` is a column of strings, or a table of strings and codes. One with fractions is a matrix."""
+    if isinstance(data, Int8Rows):
+        return False
     data = from_dlpack("data", data)
     if hasattr(data, "nnz") or (isinstance(data, np.ndarray) and data.dtype.kind not in "OUT"):
         return False

@@ -9,7 +9,7 @@ use hdf5_reader::{Dataset, Datatype, ExternalLinkResolver, FileStorage, Hdf5File
 use super::anndata::{EncodedGroup, text_attribute};
 use super::error::unreadable;
 use super::number_type::is_number;
-use crate::files::columns::{NamedArray, choose_array, list};
+use crate::files::columns::{NamedArray, choose_array, list, warn_of_unused_scales};
 use crate::files::dense::squeeze;
 use crate::files::error::Fault;
 use crate::files::{Context, memory};
@@ -187,6 +187,7 @@ impl Catalog {
             (Err(fault), Some(note)) => return Err(fault.remedy(note)),
             (Err(fault), None) => return Err(fault),
         };
+        warn_of_unused_scales(context);
 
         // The members of an encoded group are no arrays of their own to the user.
         let groups = self.entries.iter().filter(|entry| matches!(entry.object, Object::Encoded(_)));

@@ -60,68 +60,24 @@ impl JoinOptions {
     }
 }
 
-/// One table of a [`join`].
-#[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
-pub enum JoinRows<'a> {
-    /// Dense f32 rows, sparse rows or bits.
-    View(RowsView<'a>),
-    /// Dense rows of f16 or int8. Only the dense kernels take them.
-    Narrow(SearchRows<'a>),
-}
-
-impl<'a> JoinRows<'a> {
-    pub(super) fn rows(self) -> usize {
-        match self {
-            Self::View(rows) => rows.rows(),
-            Self::Narrow(rows) => rows.rows(),
-        }
-    }
-
-    pub(super) const fn dense(self) -> Option<SearchRows<'a>> {
-        match self {
-            Self::View(RowsView::Dense(rows)) => Some(SearchRows::F32(rows)),
-            Self::View(_) => None,
-            Self::Narrow(rows) => Some(rows),
-        }
-    }
-}
-
-impl<'a> From<RowsView<'a>> for JoinRows<'a> {
-    fn from(rows: RowsView<'a>) -> Self {
-        Self::View(rows)
-    }
-}
-
-impl<'a> From<SearchRows<'a>> for JoinRows<'a> {
-    fn from(rows: SearchRows<'a>) -> Self {
-        match rows {
-            SearchRows::F32(rows) => Self::View(RowsView::Dense(rows)),
-            narrow => Self::Narrow(narrow),
-        }
-    }
-}
-
 /// Takes the next pairs. An error stops the join.
 type Sink<'a, E> = dyn FnMut(&[ScoredPair]) -> Result<(), E> + 'a;
 type KernelSink<'a> = dyn FnMut(&[ScoredPair]) -> ControlFlow<()> + 'a;
 
 /// Gives `sink` the pairs within the threshold, in ascending order. Without `right`, the rows of `left` are paired with
 /// each other, the lower one first.
-pub fn join<'r, F: Frontend, R: Into<JoinRows<'r>>>(
+pub fn join<F: Frontend>(
     kernels: &Kernels,
     frontend: &mut F,
-    left: R,
-    right: Option<R>,
+    left: RowsView<'_>,
+    right: Option<RowsView<'_>>,
     options: &JoinOptions,
     sink: &mut Sink<'_, F::Error>,
 ) -> Result<(), F::Error> {
     let mut job = JoinJob { kernels, frontend, options, has_two_tables: right.is_some(), sink };
-    let left = left.into();
-    let right = right.map(Into::into);
 
     if let Some(target) = options.recall {
-        let rows = left.rows() + right.map_or(0, JoinRows::rows);
+        let rows = left.rows() + right.map_or(0, RowsView::rows);
         match JoinPlan::new(left, right, options, target) {
             Ok(plan) => return job.approximate(&plan, target, rows),
             Err(reason) => job.frontend.record_recall(RecallReport::Exact { reason, rows }),
@@ -129,30 +85,26 @@ pub fn join<'r, F: Frontend, R: Into<JoinRows<'r>>>(
     }
 
     let right = right.unwrap_or(left);
-    let views = match (left, right) {
-        (JoinRows::View(left), JoinRows::View(right)) => Some((left, right)),
-        _ => None,
-    };
-
     if let (Some(rows), Some(others)) = (left.dense(), right.dense())
         && let Some(metric) = options.metric.dense()
     {
-        return match views {
-            Some((left, right)) if !job.dense_copies_fit(left, right) => job.by_search(left, right),
-            _ => job.dense(rows, others, metric),
+        return if job.dense_copies_fit(left, right) {
+            job.dense(rows, others, metric)
+        } else {
+            job.by_search(left, right)
         };
     }
-    match views {
-        Some((RowsView::Bits(left), RowsView::Bits(right))) => job.bits(left, right),
-        Some((left, right)) => match options.metric.similarity() {
-            // No pair reaches such a threshold, so no index is built.
-            Some(_) if options.threshold.to_f64() > 1.0 => Ok(()),
-            Some(similarity) if suits_sparse_join(options.threshold) && !options.search_sparse_rows => {
-                job.sparse(left, right, similarity)
-            }
-            _ => job.by_search(left, right),
-        },
-        None => Err(job.frontend.unsuitable_metric(options.metric)),
+    if let (RowsView::Bits(left), RowsView::Bits(right)) = (left, right) {
+        return job.bits(left, right);
+    }
+
+    match options.metric.similarity() {
+        // No pair reaches such a threshold, so no index is built.
+        Some(_) if options.threshold.to_f64() > 1.0 => Ok(()),
+        Some(similarity) if suits_sparse_join(options.threshold) && !options.search_sparse_rows => {
+            job.sparse(left, right, similarity)
+        }
+        _ => job.by_search(left, right),
     }
 }
 
@@ -254,15 +206,14 @@ impl<F: Frontend> JoinJob<'_, '_, F> {
         let mut options = NeighborOptions::new(self.options.metric);
         options.threshold = Some(self.options.threshold);
         let queries = self.has_two_tables.then_some(left);
-        let is_empty = |rows: RowsView<'_>, row| rows.entries(row).all(|(_, value)| value == 0.0);
 
         let mut pairs = Vec::new();
         search(self.kernels, self.frontend, right, queries, &options, &mut |row, mut neighbors| {
             if !self.has_two_tables {
                 neighbors.retain(|neighbor| neighbor.row as usize > row);
             }
-            if self.options.skips_empty_sets() && is_empty(left, row) {
-                neighbors.retain(|neighbor| !is_empty(right, neighbor.row as usize));
+            if self.options.skips_empty_sets() && left.is_zero(row) {
+                neighbors.retain(|neighbor| !right.is_zero(neighbor.row as usize));
             }
             neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
 

@@ -27,7 +27,7 @@ fn options(metric: &str, threshold: &str) -> JoinOptions {
 }
 
 /// Calls `check` with the sets as f32 rows, sparse rows, int8 rows and bits.
-fn with_tables(sets: &[u8], check: impl FnOnce([JoinRows<'_>; 4])) {
+fn with_tables(sets: &[u8], check: impl FnOnce([RowsView<'_>; 4])) {
     let codes: Vec<i8> =
         sets.iter().flat_map(|set| (0..DIM).map(move |bit| i8::from(set >> bit & 1 == 1))).collect();
     let values: Vec<f32> = codes.iter().copied().map(f32::from).collect();
@@ -35,7 +35,7 @@ fn with_tables(sets: &[u8], check: impl FnOnce([JoinRows<'_>; 4])) {
     let sparse = to_sparse(&Silent, dense, "dot".parse().unwrap()).unwrap();
     let narrow = SearchRows::Bytes(ByteView::new(&codes, sets.len(), DIM).unwrap());
     let bits = RowsView::Bits(BitView::new(sets, sets.len(), 1).unwrap());
-    check([dense.into(), RowsView::Sparse(&sparse).into(), narrow.into(), bits.into()]);
+    check([dense, RowsView::Sparse(&sparse), narrow.into(), bits]);
 }
 
 fn is_pair(a: u8, b: u8, options: &JoinOptions) -> bool {
@@ -52,7 +52,7 @@ fn is_pair(a: u8, b: u8, options: &JoinOptions) -> bool {
 }
 
 /// `left` holds all the sets, and `right` the first few.
-fn check(kernels: &Kernels, left: JoinRows<'_>, right: Option<JoinRows<'_>>, options: &JoinOptions) {
+fn check(kernels: &Kernels, left: RowsView<'_>, right: Option<RowsView<'_>>, options: &JoinOptions) {
     let mut expected = Vec::new();
     for (row, &set) in SETS.iter().enumerate() {
         let others = if right.is_some() { 0..RIGHT_ROWS } else { row + 1..SETS.len() };
@@ -68,7 +68,7 @@ fn check(kernels: &Kernels, left: JoinRows<'_>, right: Option<JoinRows<'_>>, opt
     assert_eq!(found, expected, "{options:?} of {left:?} and {right:?}");
 }
 
-fn check_metrics(left: JoinRows<'_>, right: JoinRows<'_>, metrics: &[&str]) {
+fn check_metrics(left: RowsView<'_>, right: RowsView<'_>, metrics: &[&str]) {
     let kernels = kernels();
     for metric in metrics {
         for threshold in ["-1", "0", "0.00005", "0.0001", "0.75", "1", "2"] {
@@ -89,13 +89,10 @@ fn kernels() -> Kernels {
 fn all_kinds_of_rows_give_the_pairs_of_the_definition() {
     with_tables(&SETS, |[dense, sparse, narrow, bits]| {
         with_tables(&SETS[..RIGHT_ROWS], |[right_dense, right_sparse, right_narrow, right_bits]| {
-            for left in [dense, sparse] {
-                for right in [right_dense, right_sparse] {
+            for left in [dense, sparse, narrow] {
+                for right in [right_dense, right_sparse, right_narrow] {
                     check_metrics(left, right, &["cosine", "dot", "l2", "jaccard"]);
                 }
-            }
-            for right in [right_dense, right_narrow] {
-                check_metrics(narrow, right, &["cosine", "dot", "l2"]);
             }
             check_metrics(bits, right_bits, &["hamming", "jaccard"]);
         });
@@ -119,7 +116,7 @@ fn a_metric_of_another_kind_of_rows_is_refused() {
             (dense, dense, "hamming"),
             (bits, bits, "cosine"),
             (bits, sparse, "jaccard"),
-            (narrow, sparse, "dot"),
+            (narrow, narrow, "hamming"),
         ];
         for (left, right, metric) in cases {
             let outcome =

@@ -173,8 +173,10 @@ impl<'a> Comparison<'a> {
         let metric = criteria.metric;
         corpus.warn_of_other_metric(config, RowMetric::from(metric));
         let files = || std::iter::once(corpus).chain(queries);
-        let has_no_zero =
-            |file: &Input| file.dense_rows().is_some_and(|rows| rows.iter().all(|row| !row.contains(&0.0)));
+        let has_no_zero = |file: &Input| {
+            let mut entries = (0..file.rows()).flat_map(|row| file.view().entries(row));
+            file.view().dense().is_some() && entries.all(|(_, value)| value != 0.0)
+        };
         if metric == MetricArg::Cosine || (metric == MetricArg::Jaccard && corpus.has_shingles()) {
             files().for_each(|file| file.warn_of_zero_rows(config));
         } else if metric == MetricArg::Jaccard && corpus.looks_packed() {

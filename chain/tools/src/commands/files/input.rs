@@ -10,7 +10,7 @@ use tensor_datasets::files::{
     Arrays, BitRows, Gaps, LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
 };
 use tensor_datasets::matching::RowsView;
-use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
+use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch};
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -175,10 +175,16 @@ impl Input {
 
     /// Whether these are bytes that use their highest bit, which counts seldom do.
     pub(super) fn looks_packed(&self) -> bool {
+        const SAMPLE_ROWS: usize = 64;
+
+        let mut entries = (0..self.rows().min(SAMPLE_ROWS)).flat_map(|row| self.view().entries(row));
         self.description.element_type == "uint8"
-            && self
-                .dense_rows()
-                .is_some_and(|rows| rows.iter().take(64).flatten().any(|&value| value >= 128.0))
+            && self.view().dense().is_some()
+            && entries.any(|(_, value)| value >= 128.0)
+    }
+
+    pub(super) fn holds_int8(&self) -> bool {
+        self.description.element_type == "int8"
     }
 
     fn announce(self, config: &Config) -> Self {
@@ -220,8 +226,7 @@ impl Input {
 
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
-        let mut zero_rows =
-            (0..self.rows()).filter(|&row| self.view().entries(row).all(|(_, value)| value == 0.0));
+        let mut zero_rows = (0..self.rows()).filter(|&row| self.view().is_zero(row));
         if let Some(first) = zero_rows.next().map(|row| self.number(row)) {
             let (noun, effect) = match self.texts {
                 Some(_) => ("empty text", "a text without letters or digits matches nothing"),
@@ -311,11 +316,6 @@ impl Input {
         self.texts.as_ref().map(|found| &*found.texts)
     }
 
-    /// The rows, if the file is dense.
-    pub(super) fn dense_rows(&self) -> Option<DenseView<'_>> {
-        self.rows.dense()
-    }
-
     /// The rows, if the file is sparse.
     pub(super) const fn sparse_rows(&self) -> Option<&SparseBatch<'static>> {
         match &self.rows {
@@ -336,16 +336,28 @@ impl Input {
         self.description.element_type == SHINGLES
     }
 
-    /// Calls `work` with the rows in dense form. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].
+    /// Calls `work` with the rows as dense f32. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].
     pub fn with_dense<T>(
         &self,
         work: impl FnOnce(DenseView<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        match (self.dense_rows(), self.sparse_rows()) {
-            (Some(rows), _) => work(rows),
-            (None, Some(rows)) => work(self.expand(rows)?.view()),
-            (None, None) => Err(self.failure("the rows are neither dense nor sparse")),
+        match self.view() {
+            RowsView::Dense(rows) => work(rows),
+            RowsView::Narrow(rows) => work(self.widen(rows)?.view()),
+            RowsView::Sparse(rows) => work(self.expand(rows)?.view()),
+            RowsView::Bits(_) => Err(self.failure("the rows are neither dense nor sparse")),
         }
+    }
+
+    fn widen(&self, narrow: SearchRows<'_>) -> Result<DenseRows, Failure> {
+        let len = narrow.rows() * narrow.dim();
+        self.check_memory((len * size_of::<f32>()) as u64, "the rows as float32")?;
+
+        let mut values = AlignedBuf::zeroed(len);
+        for (row, out) in values.chunks_exact_mut(narrow.dim()).enumerate() {
+            narrow.write_row(row, out);
+        }
+        Ok(DenseRows::new(values, narrow.rows(), narrow.dim())?)
     }
 
     fn expand(&self, sparse: &SparseBatch<'_>) -> Result<DenseRows, Failure> {

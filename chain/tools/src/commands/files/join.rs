@@ -34,9 +34,7 @@ impl Comparison<'_> {
         };
 
         let target = RecallTarget::new(RECALL_OF_PAIRS)?;
-        if options.recall.is_some()
-            || !can_approximate_join(left.into(), right.map(Into::into), &options, target)
-        {
+        if options.recall.is_some() || !can_approximate_join(left, right, &options, target) {
             return join(self.kernels, self, left, right, &options, &mut sink);
         }
 

@@ -37,7 +37,7 @@ impl Comparison<'_> {
         let options = self.neighbor_options(k.map(|k| k + 1));
         let target = RecallTarget::new(RECALL_OF_NEIGHBORS)?;
         if self.criteria.recall.is_some()
-            || !can_approximate_neighbors(rows.into(), &self.neighbor_options(k), target)
+            || !can_approximate_neighbors(rows, &self.neighbor_options(k), target)
         {
             return search(self.kernels, self, rows, None, &options, visit);
         }
@@ -68,7 +68,7 @@ impl Comparison<'_> {
     ) -> Result<Option<Vec<Vec<Neighbor>>>, Failure> {
         let Some(target) = self.criteria.recall else { return Ok(None) };
         let options = self.neighbor_options(k);
-        approximate_neighbors(self.kernels, self, rows.into(), &options, target)
+        approximate_neighbors(self.kernels, self, rows, &options, target)
     }
 
     fn neighbor_options(&self, k: Option<usize>) -> NeighborOptions {
