@@ -13,6 +13,7 @@ pub mod fetch;
 pub mod files;
 mod fixed_point;
 pub mod generate;
+mod kmeans_memory;
 // For the program and the Python module only; no part of the stable API.
 #[doc(hidden)]
 pub mod matching;
@@ -32,6 +33,8 @@ pub use date::{BadDate, Date};
 pub use ecb_fx::{ECB_FX_ZIP, EcbFx, EcbFxError, Rate};
 #[doc(hidden)]
 pub use fixed_point::fixed_point_warnings;
+#[doc(hidden)]
+pub use kmeans_memory::kmeans_working_bytes;
 pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
 pub use sha256::{BadSha256, Sha256};
 pub use shingles::{ShingleOptions, shingles};

@@ -28,6 +28,7 @@ use pyo3::prelude::*;
 #[pymodule(gil_used = true)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    kmeans::register(module)?;
     ledger::register(module)?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<index::Index>()?;
@@ -41,8 +42,6 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(join::approximate_neighbors, module)?)?;
     module.add_function(wrap_pyfunction!(join::join, module)?)?;
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
-    module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
-    module.add_function(wrap_pyfunction!(kmeans::kmeans_labels, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
     module.add_function(wrap_pyfunction!(matching::error_cells, module)?)?;
     module.add_function(wrap_pyfunction!(matching::number_punctuation_warning, module)?)?;

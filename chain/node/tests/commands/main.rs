@@ -20,6 +20,7 @@ mod import_columns;
 mod import_values;
 mod index;
 mod inputs;
+mod kmeans;
 mod ledger;
 mod manual;
 mod matching;

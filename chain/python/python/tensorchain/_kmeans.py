@@ -11,6 +11,7 @@ from . import _native
 from ._engine import engine
 from ._inputs import (
     Matrix,
+    Rows,
     as_array,
     as_dense,
     as_rows,
@@ -21,7 +22,13 @@ from ._inputs import (
     in_order_of,
     integer,
     unmasked,
+    warn,
 )
+
+METHODS = ("lloyd", "local")
+METRICS = ("l2", "cosine")
+MAX_SEED = 2**64 - 1
+NO_DIRECTIONS = "X: got only rows of zeros, expected rows with a direction for the metric 'cosine'"
 
 
 class KMeansResult(NamedTuple):
@@ -30,11 +37,12 @@ class KMeansResult(NamedTuple):
     centers: NDArray[np.float32]
     """One row for each cluster. Unless `init` gave them, there are fewer than k if fewer rows are distinct."""
     labels: NDArray[np.int64]
-    """The exact nearest centre of each row, ties to the lowest."""
+    """The exact nearest centre of each row, ties to the lowest. With ``exact_labels=False``, a near one."""
     inertia: float
     """The weighted sum of the squared distances from rows to their centres."""
     iterations: int
     converged: bool
+    """Usually false for the local method, which does not wait for that."""
 
 
 def kmeans(
@@ -43,26 +51,35 @@ def kmeans(
     *,
     metric: str = "l2",
     weights: ArrayLike | None = None,
+    method: str = "lloyd",
     init: str | Matrix = "k-means++",
     n_init: int = 1,
     max_iter: int = 300,
     tol: float = 1e-4,
+    full_round: bool = True,
+    exact_labels: bool = True,
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
 ) -> KMeansResult:
-    """Clusters rows by Lloyd's algorithm. One seed gives the same result on every machine.
+    """Clusters rows by k-means. One seed gives the same result on every machine.
 
     Args:
-        X: Dense or sparse rows.
+        X: Dense or sparse rows, or the result of `quantize_int8`. float16, int8 and uint8 are read as they are.
         k: Clusters, at most as many as rows.
         metric: ``l2``, or ``cosine`` to cluster the rows' directions.
         weights: A weight of at least 0 for each row.
+        method: ``lloyd``, or ``local``, which compares each row only with nearby centres and is much faster for a
+            large `k`. It usually runs 12 iterations, on the CPU, and uses neither `init` nor `tol`. Where it does not
+            suit the rows, Lloyd's algorithm runs instead, with a warning.
         init: ``k-means++``, ``sampled`` (k-means++ on 16 rows for each centre, which is faster), ``random``, or the
             `k` first centres.
         n_init: Runs from different first centres. The one with the least inertia is returned.
         max_iter: The most iterations of each run.
         tol: A run ends once the centres' squared movement is at most this share of the columns' mean variance.
+        full_round: Lets the local method compare all rows with all centres once, if a sample shows the need.
+        exact_labels: If false, the local method returns its own labels and their inertia, which saves most of its time
+            at a large `k`. The centres are the same.
         seed: Seeds every random draw.
 
     >>> import tensorchain as tc
@@ -70,32 +87,58 @@ def kmeans(
     >>> result.centers.tolist(), result.labels.tolist(), result.inertia
     ([[1.0], [50.0]], [0, 0, 1], 2.0)
     """
-    rows, k = as_rows("X", X), integer("k", k, 1)
-    if k > rows.rows:
-        raise ValueError(f"k: got {k}, expected at most the {rows.rows} rows of X")
-    if (tolerance := float(decimal_text("tol", tol))) < 0:
-        raise ValueError(f"tol: got {tol}, expected at least 0")
-    centers = None if isinstance(init, str) else as_dense("init", in_order_of(column_names(X), "init", init))
-    if centers is not None and (centers.rows, centers.dim) != (k, rows.dim):
-        raise ValueError(f"init: got shape {(centers.rows, centers.dim)}, expected {(k, rows.dim)}")
+    rows = as_rows("X", X, narrow=True)
+    k = check_k(k, rows.rows)
+    centers = given_centers(init, X, (k, rows.dim))
     options = {
         "k": k,
-        "metric": check_metric(metric, ("l2", "cosine")),
+        "metric": check_metric(metric, METRICS),
+        "is_local": choice("method", method, METHODS) == "local",
         "init": choice("init", init, ("k-means++", "random", "sampled")) if centers is None else "",
         "centers": centers,
-        "weights": None if weights is None else _weights(weights, rows.rows),
+        "weights": None if weights is None else check_weights(weights, rows.rows),
         "n_init": integer("n_init", n_init, 1),
         "max_iter": integer("max_iter", max_iter, 0),
-        "tol": tolerance,
-        "seed": integer("seed", seed, 0, 2**64 - 1),
+        "tol": check_tolerance(tol),
+        "full_round": _boolean("full_round", full_round),
+        "exact_labels": _boolean("exact_labels", exact_labels),
+        "seed": integer("seed", seed, 0, MAX_SEED),
     }
-    values, labels, inertia, iterations, converged = _native.kmeans(engine(threads, device), rows, options)
+
+    fitted = _native.kmeans(engine(threads, device), rows, options)
+    values, labels, inertia, iterations, converged, lloyd_reason = fitted
     if not len(values):
-        raise ValueError("X: got only rows of zeros, expected rows with a direction for the metric 'cosine'")
+        raise ValueError(NO_DIRECTIONS)
+    if lloyd_reason is not None:
+        warn(f"method: Lloyd's algorithm ran instead of 'local', because {lloyd_reason}")
     return KMeansResult(values.reshape(-1, rows.dim), labels, inertia, iterations, converged)
 
 
-def _weights(weights: ArrayLike, rows: int) -> NDArray[Any]:
+def check_k(k: int, rows: int) -> int:
+    k = integer("k", k, 1)
+    if k > rows:
+        raise ValueError(f"k: got {k}, expected at most the {rows} rows of X")
+    return k
+
+
+def check_tolerance(tol: float) -> float:
+    tolerance = float(decimal_text("tol", tol))
+    if tolerance < 0:
+        raise ValueError(f"tol: got {tol}, expected at least 0")
+    return tolerance
+
+
+def given_centers(init: str | Matrix, X: Matrix, shape: tuple[int, int]) -> Rows | None:
+    """The centres in `init` with the columns of `X`, unless it names a way to choose them."""
+    if isinstance(init, str):
+        return None
+    centers = as_dense("init", in_order_of(column_names(X), "init", init))
+    if (centers.rows, centers.dim) != shape:
+        raise ValueError(f"init: got shape {(centers.rows, centers.dim)}, expected {shape}")
+    return centers
+
+
+def check_weights(weights: ArrayLike, rows: int) -> NDArray[np.float32]:
     given = unmasked("weights", weights)
     if given.shape != (rows,):
         raise ValueError(f"weights: got shape {given.shape}, expected ({rows},), one for each row")
@@ -106,3 +149,9 @@ def _weights(weights: ArrayLike, rows: int) -> NDArray[Any]:
     if not values.any():
         raise ValueError("weights: got only zeros, expected at least one positive weight")
     return values
+
+
+def _boolean(name: str, value: Any) -> bool:
+    if not isinstance(value, (bool, np.bool_)):
+        raise TypeError(f"{name}: got {value!r}, expected True or False")
+    return bool(value)

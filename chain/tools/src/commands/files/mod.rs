@@ -6,8 +6,6 @@
 //! exact unless there is a `recall` target.
 
 mod blocks;
-mod centroids;
-mod cluster_report;
 mod comparison;
 mod convert;
 mod copy;

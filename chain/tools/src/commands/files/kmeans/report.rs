@@ -7,7 +7,7 @@ use tensor_datasets::matching::RowsView;
 use tensor_datasets::matching::page::{bar, escape, facts, page, section};
 use tensor_kernels::Metric;
 
-use super::input::Input;
+use crate::commands::files::input::Input;
 use crate::format::{grouped, significant};
 
 /// The largest clusters are listed, and the first of them numbered in the plot.

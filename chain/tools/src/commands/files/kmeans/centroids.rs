@@ -6,9 +6,9 @@ use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableW
 use tensor_datasets::files::{Heading, Loaded, ReadOptions, load};
 use tensor_kernels::{Codebook, DenseView, Metric};
 
-use super::destination::Destination;
-use super::input::Input;
-use super::loading::read_same_columns;
+use crate::commands::files::destination::Destination;
+use crate::commands::files::input::Input;
+use crate::commands::files::loading::read_same_columns;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;

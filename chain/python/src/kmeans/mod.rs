@@ -1,0 +1,147 @@
+//! k-means on dense or sparse rows.
+
+mod partitioned;
+
+use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
+use pyo3::prelude::*;
+use tensor_datasets::kmeans_working_bytes;
+use tensor_kernels::{Codebook, KMeansFitOptions, KMeansInit, KMeansRows, LocalKMeansOptions};
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::memory::check_bytes;
+use crate::rows::{PyRows, Rows};
+
+/// The centres are dense even for sparse rows, and their sums are f64.
+const BYTES_PER_CENTER_VALUE: usize = 16;
+
+pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add_function(wrap_pyfunction!(kmeans, module)?)?;
+    module.add_function(wrap_pyfunction!(kmeans_labels, module)?)?;
+    module.add_function(wrap_pyfunction!(partitioned::kmeans_add, module)?)?;
+    module.add_function(wrap_pyfunction!(partitioned::kmeans_deviations, module)?)?;
+    module.add_function(wrap_pyfunction!(partitioned::kmeans_run_seeds, module)?)?;
+    module.add_function(wrap_pyfunction!(partitioned::kmeans_sample, module)?)?;
+    module.add_function(wrap_pyfunction!(partitioned::kmeans_squared_norms, module)?)
+}
+
+/// The keyword arguments of `tensorchain.kmeans`.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+struct Options<'py> {
+    k: usize,
+    metric: String,
+    is_local: bool,
+    init: String,
+    centers: Option<PyRows<'py>>,
+    weights: Option<PyReadonlyArray1<'py, f32>>,
+    n_init: usize,
+    max_iter: usize,
+    tol: f64,
+    full_round: bool,
+    exact_labels: bool,
+    seed: u64,
+}
+
+impl Options<'_> {
+    fn fit(&self) -> Result<KMeansFitOptions<'_>> {
+        let mut fit = KMeansFitOptions::new(self.k);
+        fit.metric = self.metric.parse().map_err(Error::value)?;
+        fit.init = match &self.centers {
+            Some(centers) => KMeansInit::Given(centers.borrow()?.dense()?),
+            None if self.init == "random" => KMeansInit::Random,
+            None if self.init == "sampled" => KMeansInit::Sampled,
+            None => KMeansInit::PlusPlus,
+        };
+        fit.weights = self.weights.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;
+        fit.runs = self.n_init;
+        fit.max_iterations = self.max_iter;
+        fit.tolerance = self.tol;
+        fit.seed = self.seed;
+        Ok(fit)
+    }
+
+    fn local(&self) -> Option<LocalKMeansOptions> {
+        let mut local = LocalKMeansOptions::default();
+        local.full_round = self.full_round;
+        local.exact_labels = self.exact_labels;
+        self.is_local.then_some(local)
+    }
+}
+
+/// Centres (row-major), labels, inertia, iterations, whether the run converged, and why Lloyd's method replaced the
+/// local one.
+type Fitted<'py> = (Bound<'py, PyArray1<f32>>, Bound<'py, PyArray1<i64>>, f64, usize, bool, Option<String>);
+
+/// Trains and assigns.
+#[pyfunction]
+fn kmeans<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    rows: PyRows<'py>,
+    options: Options<'py>,
+) -> Result<Fitted<'py>> {
+    let rows = rows.borrow()?;
+    let fit = options.fit()?;
+    let local = options.local();
+
+    let factors = [fit.k, fit.runs, fit.max_iterations + 1];
+    let work = factors.into_iter().fold(rows.work() + rows.dim, usize::saturating_mul);
+    let (fitted, lloyd) = engine.run_any(py, work, |kernels| {
+        with_rows(&rows, |rows| {
+            check_memory(rows, &fit, local.is_some())?;
+            if let Some(local) = local {
+                let run = kernels.kmeans_local(rows, &fit, local)?;
+                Ok(((run.value.kmeans, run.value.lloyd), Some(run.info)))
+            } else {
+                let run = kernels.kmeans_fit(rows, &fit)?;
+                Ok(((run.value, None), Some(run.info)))
+            }
+        })
+    })?;
+
+    let centers = PyArray1::from_slice(py, fitted.codebook.centroids());
+    let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
+    let reason = lloyd.map(|reason| reason.to_string());
+    Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged, reason))
+}
+
+/// The kernel checks its memory too, but it cannot see a container's limit.
+fn check_memory(rows: KMeansRows<'_>, fit: &KMeansFitOptions<'_>, wants_local: bool) -> Result<()> {
+    check_bytes(fit.k.saturating_mul(rows.dim()).saturating_mul(BYTES_PER_CENTER_VALUE), "the centres")?;
+    check_bytes(kmeans_working_bytes(rows, fit, wants_local), "the prepared rows")
+}
+
+/// The nearest centre of each row.
+#[pyfunction]
+fn kmeans_labels<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    rows: PyRows<'py>,
+    centers: PyRows<'py>,
+    metric: &str,
+) -> Result<Bound<'py, PyArray1<u32>>> {
+    let rows = rows.borrow()?;
+    let centers = centers.borrow()?;
+    let book = codebook(&centers, metric)?;
+
+    let labels = engine.run(py, rows.work_with(&centers), |kernels| {
+        with_rows(&rows, |rows| Ok(kernels.kmeans_labels(&book, rows)?))
+    })?;
+    Ok(labels.into_pyarray(py))
+}
+
+fn codebook(centers: &Rows<'_>, metric: &str) -> Result<Codebook> {
+    let metric = metric.parse().map_err(Error::value)?;
+    let values = centers.dense()?.iter().flatten().copied().collect();
+    Ok(Codebook::new(metric, centers.count, centers.dim, values)?)
+}
+
+/// Validates the rows, and calls `work` with them in the type that they are stored in.
+fn with_rows<T>(rows: &Rows<'_>, work: impl FnOnce(KMeansRows<'_>) -> Result<T>) -> Result<T> {
+    if rows.is_sparse() {
+        work(KMeansRows::Sparse(&rows.sparse()?))
+    } else {
+        work(KMeansRows::Dense(rows.searchable()?))
+    }
+}

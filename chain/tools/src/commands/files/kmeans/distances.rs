@@ -1,0 +1,70 @@
+//! The column `distance`: how far each row is from its centroid.
+
+use tensor_kernels::{KMeans, KMeansRows, Kernels, Metric, SearchRows, SparseBatch};
+
+use crate::exit::Failure;
+
+pub(super) fn distances(
+    kernels: &Kernels,
+    rows: KMeansRows<'_>,
+    trained: &KMeans,
+) -> Result<Vec<f64>, Failure> {
+    Ok(match (rows, trained.codebook.metric()) {
+        (KMeansRows::Dense(rows), _) => of_dense_rows(rows, trained),
+        (KMeansRows::Sparse(rows), Metric::Cosine) => of_sparse_rows_by_cosine(rows, trained),
+        _ => {
+            let found = kernels.kmeans_predict(&trained.codebook, rows)?.value;
+            found.squared_distances.into_iter().map(f64::sqrt).collect()
+        }
+    })
+}
+
+fn of_dense_rows(rows: SearchRows<'_>, trained: &KMeans) -> Vec<f64> {
+    let centroids = trained.codebook.view();
+    let squared_norms = squared_norms(trained);
+    let mut values = vec![0.0; rows.dim()];
+
+    let distance = |(row, &cluster): (usize, &u32)| {
+        rows.write_row(row, &mut values);
+        let centroid = centroids.row(cluster as usize);
+        let pairs = values.iter().zip(centroid).map(|(&x, &c)| (f64::from(x), f64::from(c)));
+        if trained.codebook.metric() == Metric::Cosine {
+            cosine_distance(pairs, squared_norms[cluster as usize])
+        } else {
+            pairs.map(|(x, c)| (x - c) * (x - c)).sum::<f64>().sqrt()
+        }
+    };
+    trained.assignments.iter().enumerate().map(distance).collect()
+}
+
+fn of_sparse_rows_by_cosine(rows: &SparseBatch<'_>, trained: &KMeans) -> Vec<f64> {
+    let centroids = trained.codebook.view();
+    let squared_norms = squared_norms(trained);
+
+    let distance = |(row, &cluster): (usize, &u32)| {
+        let (columns, values) = rows.row(row);
+        let centroid = centroids.row(cluster as usize);
+        let pairs =
+            values.iter().zip(columns).map(|(&x, &column)| (x.into(), centroid[column as usize].into()));
+        cosine_distance(pairs, squared_norms[cluster as usize])
+    };
+    trained.assignments.iter().enumerate().map(distance).collect()
+}
+
+fn squared_norms(trained: &KMeans) -> Vec<f64> {
+    let squared_norm = |centroid: &[f32]| centroid.iter().map(|&c| f64::from(c) * f64::from(c)).sum();
+    trained.codebook.view().iter().map(squared_norm).collect()
+}
+
+/// 1 − cosine, from the row's values, each with the centroid's value in that column.
+fn cosine_distance(pairs: impl Iterator<Item = (f64, f64)>, centroid_square: f64) -> f64 {
+    let mut dot = 0.0;
+    let mut row_square = 0.0;
+    for (x, c) in pairs {
+        dot += x * c;
+        row_square += x * x;
+    }
+
+    let norms = (row_square * centroid_square).sqrt();
+    if norms == 0.0 { 1.0 } else { (1.0 - dot / norms).max(0.0) }
+}
