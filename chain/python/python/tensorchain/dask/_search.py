@@ -1,8 +1,4 @@
-"""`search` and `pairs` over Dask arrays, on any Dask scheduler. Needs Dask and SciPy.
-
-The results are identical to those of one process, however the rows are partitioned. Blocks may be NumPy arrays or
-SciPy sparse arrays. Every worker needs this package.
-"""
+"""`search` and `pairs`, from tasks that compare one partition with another."""
 
 from __future__ import annotations
 
@@ -10,33 +6,20 @@ import itertools
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
+import scipy.sparse
+from dask.base import compute
+from dask.delayed import delayed
 
-try:
-    import dask.array
-    import scipy.sparse
-    from dask.base import compute
-    from dask.delayed import delayed
-except ImportError as error:
-    raise ImportError("tensorchain.dask needs Dask and SciPy: `pip install 'dask[array]' scipy`") from error
-
-from . import _inputs, _pairs, _search
+from .. import _inputs, _pairs, _search
+from ._partitions import partitions_of, stack
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
     from scipy.sparse import csr_array
 
-__all__ = ["pairs", "search"]
-
 # A merge searches the shortlists of all queries of a task for each of them, so its cost grows with their square.
 _NEIGHBORS_PER_TASK = 10_000
 _MERGE_WIDTH = 4
-
-
-class _Partition(NamedTuple):
-    start: int
-    rows: int
-    block: Any
-    """A `Delayed` of the rows."""
 
 
 class _Shortlist(NamedTuple):
@@ -71,7 +54,9 @@ def search(
     _inputs.check_metric(metric)
     queries = _inputs.in_order_of(_inputs.column_names(corpus), "queries", queries)
     options = {"k": _inputs.integer("k", k, 1), "metric": metric, "threads": threads, "device": device}
-    partitions, blocks = _partitions("corpus", corpus), _partitions("queries", queries, vector=True)
+    partitions = partitions_of("corpus", corpus)
+    blocks = partitions_of("queries", queries, vector=True)
+
     step = max(1, _NEIGHBORS_PER_TASK // k)
     answers = []
     for block in blocks:
@@ -104,15 +89,18 @@ def pairs(
     >>> pairs(da.from_array([[1, 0], [0, 1], [3, 4]], chunks=(2, 2)), threshold=0.7).toarray().tolist()
     [[0.0, 0.0, 0.0], [0.0, 0.0, 0.8], [0.0, 0.0, 0.0]]
     """
-    left = _partitions("X", X)
-    right = left if Y is None else _partitions("Y", _inputs.in_order_of(_inputs.column_names(X), "Y", Y))
+    left = partitions_of("X", X)
+    right = left if Y is None else partitions_of("Y", _inputs.in_order_of(_inputs.column_names(X), "Y", Y))
     join = delayed(_pairs.pairs)
     options = {"threshold": threshold, "metric": metric, "threads": threads, "device": device}
-    corners, tasks = [], []
+
+    corners = []
+    tasks = []
     for (i, a), (j, b) in itertools.product(enumerate(left), enumerate(right)):
         if Y is not None or i <= j:
             corners.append((a.start, b.start))
             tasks.append(join(a.block, None if Y is None and i == j else b.block, **options))
+
     rows, columns, scores = [], [], []
     for (top, side), found in zip(corners, compute(*tasks, scheduler=scheduler), strict=True):
         entries = found.tocoo()
@@ -121,53 +109,6 @@ def pairs(
         scores.append(entries.data)
     shape = (left[-1].start + left[-1].rows, right[-1].start + right[-1].rows)
     return scipy.sparse.csr_array((np.concatenate(scores), (np.concatenate(rows), np.concatenate(columns))), shape)
-
-
-def _partitions(name: str, data: _inputs.Matrix, *, vector: bool = False) -> list[_Partition]:
-    """The blocks of whole rows of a Dask array or frame. Anything else is one block."""
-    if hasattr(data, "to_dask_array"):
-        data = data.to_dask_array(lengths=True)
-    if not isinstance(data, dask.array.Array):
-        block = _convert(name, data, vector)
-        return [_Partition(0, block.shape[0], delayed(block))]
-    if data.dtype.kind == "O" and data.ndim == 2 and data.shape[1] == 1:
-        data = data[:, 0] if _holds_lists(data[:, 0]) else data
-    is_list_column = data.ndim == 1 and _holds_lists(data)
-    if data.ndim == 1 and vector and not is_list_column:
-        data = data[None]
-    if data.ndim != 2 and not is_list_column:
-        raise ValueError(f"{name}: got shape {data.shape}, expected two dimensions (rows, columns)")
-    if np.isnan(data.shape).any():
-        raise ValueError(f"{name}: got chunks of unknown size; call .compute_chunk_sizes() first")
-    if data.ndim == 2 and len(data.chunks[1]) > 1:
-        data = data.rechunk({1: -1})
-    sizes = data.chunks[0]
-    starts = itertools.accumulate(sizes, initial=0)
-    return [
-        _Partition(start, rows, delayed(_convert)(f"{name}[{start}:{start + rows}]", block, False))
-        for start, rows, block in zip(starts, sizes, data.to_delayed().ravel(), strict=False)
-        # An empty list column has no dimension.
-        if rows or not is_list_column
-    ]
-
-
-def _holds_lists(column: Any) -> bool:
-    """Whether a Dask array of one dimension has a vector in each element, as a list column of Parquet does."""
-    return column.dtype.kind == "O" and column.shape[0] > 0 and np.ndim(column[:1].compute()[0]) == 1
-
-
-def _convert(name: str, block: _inputs.Matrix, vector: bool) -> _inputs.Matrix:
-    """Rows that can be indexed. They are checked here, where an error can still name the partition."""
-    rows = _inputs.as_rows(name, block, narrow=True, vector=vector)
-    if isinstance(rows.values, tuple):
-        offsets, columns, values = rows.values
-        block = scipy.sparse.csr_array((values, columns, offsets), shape=(rows.rows, rows.dim))
-        bad = np.searchsorted(offsets, np.flatnonzero(~np.isfinite(values)), "right") - 1
-    else:
-        block, bad = rows.values, np.flatnonzero(~np.isfinite(rows.values).all(axis=1))
-    if len(bad):
-        raise ValueError(f"{name}: row {bad[0]}: got NaN or infinity, expected finite numbers")
-    return block
 
 
 def _scan(rows: _inputs.Matrix, start: int, queries: _inputs.Matrix, options: dict[str, Any]) -> _Shortlist:
@@ -194,5 +135,4 @@ def _shorten(candidates: _Shortlist, queries: _inputs.Matrix, options: dict[str,
 
 def _join(lists: list[_Shortlist]) -> _Shortlist:
     ids, rows = zip(*lists, strict=True)
-    joined = scipy.sparse.vstack(rows, "csr") if scipy.sparse.issparse(rows[0]) else np.concatenate(rows)
-    return _Shortlist(np.concatenate(ids), joined)
+    return _Shortlist(np.concatenate(ids), stack(rows))
