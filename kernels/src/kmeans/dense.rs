@@ -23,7 +23,7 @@ const MIN_PARALLEL_VALUES: usize = 1 << 18;
 /// Values of one task in the search for the greatest magnitude.
 const VALUES_PER_TASK: usize = 1 << 16;
 /// Rows that need a conversion are copied if they have at most this many values: 4 MiB.
-const MAX_COPIED_VALUES: usize = if cfg!(test) { 0 } else { 1 << 20 };
+const MAX_COPIED_VALUES: usize = if cfg!(test) { 1 } else { 1 << 20 };
 /// So are rows of fewer columns than this. They are read in every round, and training keeps as much for each anyway.
 const MIN_UNCOPIED_COLUMNS: usize = 32;
 
