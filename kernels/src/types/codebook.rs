@@ -64,4 +64,10 @@ impl Codebook {
     pub fn centroids(&self) -> &[f32] {
         &self.centroids
     }
+
+    /// The same without a copy, which matters for the wide centroids of sparse rows.
+    #[must_use]
+    pub fn into_centroids(self) -> Vec<f32> {
+        self.centroids
+    }
 }

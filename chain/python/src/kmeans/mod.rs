@@ -100,7 +100,7 @@ fn kmeans<'py>(
         })
     })?;
 
-    let centers = PyArray1::from_slice(py, fitted.codebook.centroids());
+    let centers = fitted.codebook.into_centroids().into_pyarray(py);
     let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
     let reason = lloyd.map(|reason| reason.to_string());
     Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged, reason))
