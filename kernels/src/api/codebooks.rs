@@ -3,9 +3,13 @@
 use super::kmeans::{Stopped, train_on};
 use super::{Kernels, same_dim};
 use crate::accelerator::{Accelerator, Request, Task};
+use crate::backend::Engine;
 use crate::kmeans::residual::{HierarchicalCodes, hierarchical_codes};
 use crate::kmeans::stream::KMeansStream;
-use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
+use crate::kmeans::{
+    KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, PointRows, on_directions, train_dense,
+};
+use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::types::{
     Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor,
@@ -95,7 +99,16 @@ impl Kernels {
                 let train = |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
                 Stopped::split(on_directions(None, rows, metric, |kept| kept.with_view(train)))
             };
-            let on_cpu = || self.run(|_| self.engine.kmeans(rows, options, cancellation));
+            let on_cpu = || {
+                let level = self.engine.level();
+                let train = |kept: PointRows<'_>| match self.engine {
+                    Engine::Custom(_) => {
+                        kept.with_view(|rows| self.engine.kmeans(rows, options, cancellation))
+                    }
+                    _ => train_dense(level, kept, options, cancellation),
+                };
+                self.run(|_| on_directions(Level::open(level), rows, metric, train))
+            };
             self.run_task(&task, on_device, on_cpu)
         })?;
         run.transpose()

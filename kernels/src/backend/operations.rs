@@ -7,7 +7,7 @@ use super::{Backend, Engine, ScalarBackend, SimdBackend};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 use crate::platform::cpu_level::CpuLevel;
-use crate::platform::isa::Isa;
+use crate::platform::isa::{Isa, Level};
 use crate::run::BackendKind;
 use crate::search::corpus::Corpus;
 use crate::sparse::variant::Explanation;
@@ -208,7 +208,10 @@ operations! {
     }
 
     fn kmeans(rows: DenseView<'_>, options: &KMeansOptions; cancellation) -> Result<KMeans, KernelError> {
-        ref engine => kmeans::train_dense(engine.level(), rows, options, cancellation),
+        ref engine => {
+            let rows = kmeans::PointRows::new(Level::open(engine.level()), rows.into());
+            kmeans::train_dense(engine.level(), rows, options, cancellation)
+        },
     }
 
     fn kmeans_codes(codes: &[i8], dim: u32, options: &KMeansCodesOptions) -> Result<KMeansCodes, KernelError> {

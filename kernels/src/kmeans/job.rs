@@ -298,15 +298,13 @@ pub(crate) fn on_directions<E: From<KernelError>>(
     Ok(trained)
 }
 
-/// One run of k-means++ and Lloyd's iteration on the CPU, without weights.
+/// One run of k-means++ and Lloyd's iteration on the CPU, in which all rows take part without weights.
 pub(crate) fn train_dense(
     level: CpuLevel,
-    rows: DenseView<'_>,
+    rows: PointRows<'_>,
     options: &KMeansOptions,
     cancellation: &Cancellation,
 ) -> Result<KMeans, KernelError> {
-    on_directions(Level::open(level), rows, options.metric, |kept| {
-        let points = simd::points(level, DensePoints::new(kept, options.metric)?, cancellation);
-        fit(&*points, rows.dim(), &options.into(), &[])
-    })
+    let points = simd::points(level, DensePoints::new(rows, options.metric)?, cancellation);
+    fit(&*points, rows.dim(), &options.into(), &[])
 }
