@@ -63,7 +63,6 @@ impl Costs {
 }
 
 /// A point on its way to another cluster.
-#[derive(Clone, Copy, Default)]
 pub(super) struct Move {
     point: u32,
     choice: Choice,
@@ -115,6 +114,8 @@ impl Cluster {
 
     /// Takes a choice for each member, and adds those that leave to `moves`.
     pub(super) fn send_off(&mut self, points: &CodedPoints<'_>, choices: &[Choice], moves: &mut Vec<Move>) {
+        moves.reserve(choices.iter().filter(|choice| choice.best.centroid != self.id).count());
+
         let mut costs = Costs::default();
         let mut kept = 0;
         for (at, &choice) in choices.iter().enumerate() {
@@ -134,11 +135,11 @@ impl Cluster {
         self.runners_up.truncate(kept);
     }
 
-    fn take_in(&mut self, points: &CodedPoints<'_>, arrivals: &[Move]) {
+    fn take_in(&mut self, points: &CodedPoints<'_>, arrivals: &[Option<&Move>]) {
         let kept = self.members.len();
         self.members.reserve_exact(arrivals.len());
         self.runners_up.reserve_exact(arrivals.len());
-        for &Move { point, choice } in arrivals {
+        for &&Move { point, choice } in arrivals.iter().flatten() {
             self.members.push(point);
             self.runners_up.push(choice.second.centroid);
             self.costs.add(points, point, choice);
@@ -157,10 +158,13 @@ pub(super) fn deliver(points: &CodedPoints<'_>, clusters: &mut [Cluster], moves:
     /// Arrivals of the next cluster that are prefetched.
     const AHEAD: usize = 6;
 
-    let arrivals =
-        Groups::new(clusters.len(), moves.iter().flatten().map(|&moved| (moved.choice.best.centroid, moved)));
+    // A third of all points can be on their way, so the moves are not copied.
+    let arrivals = Groups::new(
+        clusters.len(),
+        moves.iter().flatten().map(|moved| (moved.choice.best.centroid, Some(moved))),
+    );
     clusters.par_iter_mut().enumerate().for_each(|(id, cluster)| {
-        for upcoming in arrivals.members((id + 1) % arrivals.len()).iter().take(AHEAD) {
+        for upcoming in arrivals.members((id + 1) % arrivals.len()).iter().take(AHEAD).flatten() {
             points.codes.prefetch(&[upcoming.point]);
         }
         cluster.take_in(points, arrivals.members(id));

@@ -5,9 +5,10 @@ use rayon::prelude::*;
 use super::centroids::Centroids;
 use super::hartigan::ClusterSize;
 use super::points::CodedPoints;
-use super::scan::{Batch, Candidates, NOT_LISTED, Offer, Scanner};
+use super::scan::{Batch, Candidates, Choice, NOT_LISTED, Offer, Scanner};
 use super::sum::Sum;
 use crate::coding::canonical::Encoder;
+use crate::platform::aligned::AlignedBuf;
 use crate::types::seed::Seed;
 
 const SAMPLE_PER_PART: usize = 64;
@@ -15,7 +16,12 @@ const SAMPLE_ROUNDS: usize = 4;
 const TASK_POINTS: usize = 4_096;
 
 /// The part of each member, and its cost there. There are at least as many members as parts, but parts may stay empty.
-pub(super) fn divide(points: &CodedPoints<'_>, members: &[u32], parts: usize, seed: Seed) -> Vec<Offer> {
+pub(super) fn divide(
+    points: &CodedPoints<'_>,
+    members: &[u32],
+    parts: usize,
+    seed: Seed,
+) -> AlignedBuf<Offer> {
     let drawn = seed.part(0).sample(members.len(), SAMPLE_PER_PART * parts);
     let mut sample = Sample::new(points, drawn.map(|at| members[at]).collect(), parts, seed.part(1));
     for _ in 0..SAMPLE_ROUNDS {
@@ -25,31 +31,31 @@ pub(super) fn divide(points: &CodedPoints<'_>, members: &[u32], parts: usize, se
         sample.update_centroids();
     }
 
+    let mut offers = AlignedBuf::zeroed(members.len());
     if sample.members.len() == members.len() {
         let batch = Batch { points: members, own: &sample.labels, next: None };
-        return sample
-            .scanner
-            .scan(points, batch, &sample.candidates)
-            .iter()
-            .map(|choice| choice.best)
-            .collect();
+        write_best(sample.scanner.scan(points, batch, &sample.candidates), &mut offers);
+        return offers;
     }
 
     sample.centroids.sizes.fill(ClusterSize::IMMOVABLE);
     sample.load_candidates();
 
-    let mut offers = vec![Offer::default(); members.len()];
     let tasks = members.par_chunks(TASK_POINTS).zip(offers.par_chunks_mut(TASK_POINTS));
     tasks.for_each_init(Scanner::default, |scanner, (members, offers)| {
         if points.cancellation.is_cancelled() {
             return;
         }
         let batch = Batch { points: members, own: &[], next: Some(&[]) };
-        for (offer, choice) in offers.iter_mut().zip(scanner.scan(points, batch, &sample.candidates)) {
-            *offer = choice.best;
-        }
+        write_best(scanner.scan(points, batch, &sample.candidates), offers);
     });
     offers
+}
+
+fn write_best(choices: &[Choice], offers: &mut [Offer]) {
+    for (offer, choice) in offers.iter_mut().zip(choices) {
+        *offer = choice.best;
+    }
 }
 
 /// A sample and its clusters.

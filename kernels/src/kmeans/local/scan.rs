@@ -3,7 +3,7 @@
 //! A *key* is a cost whose lowest bits are replaced by a position in the list. The least two keys of a lane take three
 //! instructions for each centroid, and ties go to the first position.
 
-use bytemuck::{cast, cast_mut};
+use bytemuck::{Pod, Zeroable, cast, cast_mut};
 
 use super::centroids::Centroids;
 use super::hartigan::{ClusterSize, leaving_factor};
@@ -22,14 +22,15 @@ const POSITION_BITS: i32 = (MAX_CANDIDATES as u32 - 1).cast_signed();
 const COST_BITS: i32 = i32::MAX - POSITION_BITS;
 
 /// A centroid, and what a point costs there for each unit of its weight.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Pod, Zeroable)]
+#[repr(C)]
 pub(super) struct Offer {
     pub(super) centroid: u32,
     pub(super) cost: f32,
 }
 
 /// The two cheapest offers for a point.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(super) struct Choice {
     pub(super) best: Offer,
     pub(super) second: Offer,

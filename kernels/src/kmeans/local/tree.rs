@@ -76,7 +76,7 @@ impl Node<'_> {
 
         let cap = cost_of_one_centroid(&offers, self.quota);
         let mut errors = vec![0.0; count];
-        for offer in &offers {
+        for offer in &*offers {
             errors[offer.centroid as usize] += f64::from(offer.cost.min(cap));
         }
         let entries = offers.iter().zip(self.members).map(|(offer, &point)| (offer.centroid, point));
