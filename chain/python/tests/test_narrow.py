@@ -121,13 +121,6 @@ def test_signed_bytes_are_packed_bits_minus_128(metric: str) -> None:
     expected = tc.search(PACKED, PACKED, 5, metric, packed=True)
     np.testing.assert_equal(tc.search(SIGNED, SIGNED, 5, metric, packed=True), expected)
 
-    np.save("packed.npy", PACKED)
-    np.save("signed.npy", SIGNED)
-    np.save("columns.npy", np.asfortranarray(SIGNED))
-    search = f"search --packed --metric {metric} --out -"
-    assert run(f"{search} signed.npy columns.npy").stdout == run(f"{search} packed.npy packed.npy").stdout
-    assert "int8 in both" in run(f"{search} signed.npy packed.npy", code=2).stderr
-
 
 @pytest.mark.parametrize(
     "command",

@@ -9,25 +9,22 @@ use super::error::Fault;
 use super::npy_header::Header;
 use super::{Context, Rows, check_memory};
 
-/// Signed binary embeddings are packed bytes minus this.
-const SIGNED_BIAS: u8 = 128;
-
 /// How a file stores rows of bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BitLayout {
-    /// Eight bits in each uint8, as `numpy.packbits` gives them. An int8 is such a byte minus 128.
+    /// Eight bits in each uint8, as `numpy.packbits` gives them.
     Packed,
     /// One bit in each column: Booleans, or the numbers 0 and 1.
     Unpacked,
 }
 
 impl BitLayout {
-    /// Whether every value of this type is valid.
-    pub(super) fn takes_all_of(self, element: Element) -> bool {
+    /// The type of an array in which every value is valid.
+    pub(super) const fn element(self) -> Element {
         match self {
-            Self::Packed => element == Element::U8 || element == Element::I8,
-            Self::Unpacked => element.class == Class::Bool,
+            Self::Packed => Element::U8,
+            Self::Unpacked => Element::little(Class::Bool, 1),
         }
     }
 
@@ -70,19 +67,16 @@ impl BitRows {
         }
     }
 
-    /// Reads an array that is stored row by row, in a type that the layout [takes](BitLayout::takes_all_of).
+    /// Reads an array of the layout's [`element`](BitLayout::element) that is stored row by row.
     pub(super) fn read(
         reader: &mut dyn Read,
         layout: BitLayout,
-        element: Element,
         rows: usize,
         columns: usize,
     ) -> Result<Self, Fault> {
-        let bias = if element == Element::I8 { SIGNED_BIAS } else { 0 };
-        let mut bits = Self::with_capacity(layout, rows, columns)?;
-        let mut pending = Vec::new();
-        element.pieces(reader, rows * columns, |_, piece| {
-            pending.extend(piece.iter().map(|byte| byte.wrapping_add(bias)));
+        let (mut bits, mut pending) = (Self::with_capacity(layout, rows, columns)?, Vec::new());
+        layout.element().pieces(reader, rows * columns, |_, piece| {
+            pending.extend_from_slice(piece);
             pending.chunks_exact(columns).for_each(|row| bits.push(row));
             pending.drain(..pending.len() / columns * columns);
             Ok(())
@@ -100,25 +94,19 @@ impl BitRows {
         let rows = rows.dense().ok_or_else(sparse)?;
         let (most, expected) = match (layout, &*context.element_type) {
             (BitLayout::Unpacked, _) => (1, "0 or 1; for bytes of eight bits each, add --packed"),
-            (BitLayout::Packed, "uint8" | "int8" | "text") => (u8::MAX, "a byte from 0 to 255 with --packed"),
+            (BitLayout::Packed, "uint8" | "text") => (u8::MAX, "a byte from 0 to 255 with --packed"),
             (BitLayout::Packed, other) => {
                 return Err(Fault::usage(format!(
                     "--packed needs uint8, as numpy.packbits gives it, but the file holds {other}"
                 )));
             }
         };
-        let is_signed = layout == BitLayout::Packed && context.element_type == "int8";
-        let bias = if is_signed { f32::from(SIGNED_BIAS) } else { 0.0 };
-
-        let mut bits = Self::with_capacity(layout, rows.rows(), rows.dim())?;
-        let mut bytes = Vec::new();
+        let (mut bits, mut bytes) = (Self::with_capacity(layout, rows.rows(), rows.dim())?, Vec::new());
         let numbers = (0..).filter(|row| context.skipped.binary_search(row).is_err());
         for (values, row) in rows.iter().zip(numbers) {
             bytes.clear();
-            bytes.extend(values.iter().map(|&value| ((value + bias) as u8).min(most)));
-            if let Some(at) =
-                values.iter().zip(&bytes).position(|(&value, &byte)| value + bias != f32::from(byte))
-            {
+            bytes.extend(values.iter().map(|&value| (value as u8).min(most)));
+            if let Some(at) = values.iter().zip(&bytes).position(|(&value, &byte)| value != f32::from(byte)) {
                 let column =
                     context.columns.get(at).map_or_else(|| at.to_string(), |name| format!("`{name}`"));
                 return Err(Fault::content(format!(

@@ -140,10 +140,10 @@ impl Array {
             return self.read_wide(reader, context);
         }
         // Bits in any other form are read as f32, and packed afterwards.
-        if let Some(layout) = context.options.bits.filter(|layout| layout.takes_all_of(element))
+        if let Some(layout) = context.options.bits.filter(|layout| layout.element() == element)
             && !(column_major || context.has_parts || dim == 0)
         {
-            return BitRows::read(reader, layout, element, rows, dim).map(Rows::Bits);
+            return BitRows::read(reader, layout, rows, dim).map(Rows::Bits);
         }
         if context.options.spill.is_some() && !column_major && rows * dim > 0 {
             let (mut matrix, mut column) = (Matrix::new(Labels::Positions, context), 0);

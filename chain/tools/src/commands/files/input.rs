@@ -183,10 +183,6 @@ impl Input {
             && entries.any(|(_, value)| value >= 128.0)
     }
 
-    pub(super) fn holds_int8(&self) -> bool {
-        self.description.element_type == "int8"
-    }
-
     fn announce(self, config: &Config) -> Self {
         notice::info(config, format_args!("read {}", self.description));
         self.description.warnings.iter().for_each(|warning| self.warn(config, warning));

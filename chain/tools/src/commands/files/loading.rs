@@ -185,10 +185,6 @@ impl<'a> Loading<'a> {
                 "the packed rows have a width of {own}, but those of {first} have {other}"
             )));
         }
-        // Whether signed bytes were shifted or only reinterpreted cannot be known, and here it would change distances.
-        if self.bits == Some(BitLayout::Packed) && first.holds_int8() != second.holds_int8() {
-            return Err(Failure::new(Exit::Usage, "--packed needs uint8 in both files, or int8 in both"));
-        }
         check_dim((&first.path, first.dim()), &second)?;
         Ok(second)
     }
