@@ -1,15 +1,18 @@
 //! Turns texts into sets of hashed word shingles, whose Jaccard index says how much wording two texts share.
 
+mod shingler;
+mod small_sets;
+
 use std::io;
 use std::num::NonZeroUsize;
 
 use rayon::prelude::*;
 use tensor_kernels::{SparseBatch, Threads};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::files::check_memory;
-use crate::numbers::for_each_number;
-use crate::words::{fold, for_each_word, split_unspaced, without_accents};
+
+pub(crate) use shingler::{ShingleSet, Shingler};
+pub(crate) use small_sets::{SMALL_SET, shared_hashes};
 
 /// The most that a sparse matrix can have.
 const COLUMNS: u32 = u32::MAX;
@@ -77,8 +80,9 @@ fn rows_of(mut texts: &[&str], options: &ShingleOptions) -> io::Result<SparseBat
         }
         // The folded text, and for a word of two bytes its column and its hash, in a list that doubles.
         check_memory(12 * bytes as u64)?;
-        let batch =
-            texts[..count].par_iter().map_init(Vec::new, |hashes, text| columns(text, options, hashes));
+        let batch = texts[..count]
+            .par_iter()
+            .map_init(|| Shingler::new(options), |shingler, text| shingler.set_of(text).columns.to_vec());
         for row in pool.install(|| batch.collect::<Vec<_>>()) {
             if indices.len() + row.len() > indices.capacity() {
                 check_memory(8 * (indices.len() + row.len()) as u64)?;
@@ -91,36 +95,6 @@ fn rows_of(mut texts: &[&str], options: &ShingleOptions) -> io::Result<SparseBat
     check_memory(4 * indices.len() as u64)?;
     let values = vec![1.0; indices.len()];
     SparseBatch::new(COLUMNS, indptr, indices, values).map_err(io::Error::other)
-}
-
-/// The distinct columns of a text, ascending. `hashes` is scratch space.
-fn columns(text: &str, options: &ShingleOptions, hashes: &mut Vec<[u8; 8]>) -> Vec<u32> {
-    let folded = (options.fold_accents && !text.is_ascii()).then(|| without_accents(text));
-    hashes.clear();
-    let text = fold(folded.as_deref().unwrap_or(text));
-    for_each_word(&text, |word| {
-        split_unspaced(word, |part| hashes.push(xxh3_64(part.as_bytes()).to_le_bytes()));
-    });
-    let shingles = hashes.windows(hashes.len().clamp(1, options.words.get()));
-    let mut columns: Vec<u32> =
-        shingles.map(|words| (xxh3_64(words.as_flattened()) % u64::from(COLUMNS)) as u32).collect();
-    // Longer shingles keep the order of a number's parts by themselves.
-    let is_unordered = options.words.get() == 1;
-    if is_unordered
-        || text
-            .split('-')
-            .skip(1)
-            .any(|rest| rest.trim_start_matches(['$', '.']).starts_with(char::is_numeric))
-    {
-        for_each_number(&text, false, |number| {
-            if is_unordered || number.starts_with("=-") {
-                columns.push((xxh3_64(number.as_bytes()) % u64::from(COLUMNS)) as u32);
-            }
-        });
-    }
-    columns.sort_unstable();
-    columns.dedup();
-    columns
 }
 
 #[cfg(test)]
