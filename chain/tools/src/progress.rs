@@ -1,7 +1,7 @@
 //! Progress bars on stderr, shown only on a terminal.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
@@ -41,9 +41,17 @@ impl Progress {
     /// Starts a spinner with the percentage that the kernel call under `control` has done.
     pub fn of_kernel(config: &Config, what: &'static str, control: &Control) -> Self {
         let control = control.clone();
+        Self::of_fraction(config, what, move || control.progress().fraction())
+    }
+
+    fn of_fraction(
+        config: &Config,
+        what: &'static str,
+        fraction: impl Fn() -> f64 + Clone + Send + Sync + 'static,
+    ) -> Self {
         let done = move |_: &ProgressState, out: &mut dyn fmt::Write| {
             // It writes to a string.
-            let _ = write!(out, "{:.0} %", 100.0 * control.progress().fraction());
+            let _ = write!(out, "{:.0} %", 100.0 * fraction());
         };
         let progress = Self::start(config, what, None, "{msg:<9} {spinner} {done}  {elapsed}");
         progress.0.set_style(progress.0.style().with_key("done", done));
@@ -90,4 +98,68 @@ impl Drop for Progress {
     fn drop(&mut self) {
         self.0.finish_and_clear();
     }
+}
+
+/// One percentage for several passes, each of which counts its own progress from zero.
+pub(crate) struct Passes {
+    state: Arc<Mutex<PassState>>,
+    _bar: Progress,
+}
+
+#[derive(Default)]
+struct PassState {
+    /// The shares of the passes that have ended.
+    finished: f64,
+    /// The share of the current pass.
+    share: f64,
+    /// How much of the current pass is done.
+    fraction: Option<Box<dyn Fn() -> f64 + Send>>,
+    /// The most that was shown, since a kernel may count again for its next stage.
+    shown: f64,
+}
+
+impl PassState {
+    fn begin(&mut self, share: f64) {
+        self.finished += self.share;
+        self.share = share;
+        self.fraction = None;
+    }
+
+    fn done(&mut self) -> f64 {
+        let fraction = self.fraction.as_ref().map_or(0.0, |fraction| fraction());
+        self.shown = self.shown.max(self.finished + self.share * fraction);
+        self.shown
+    }
+}
+
+impl Passes {
+    /// Starts the display. The shares of all passes add up to `total`.
+    pub(crate) fn new(config: &Config, what: &'static str, total: f64) -> Self {
+        let state = Arc::default();
+        let shared = Arc::clone(&state);
+        Self { state, _bar: Progress::of_fraction(config, what, move || lock(&shared).done() / total) }
+    }
+
+    /// Ends the current pass, and begins one with this share of the work.
+    pub(crate) fn begin(&self, share: f64) {
+        lock(&self.state).begin(share);
+    }
+
+    /// The current pass is the kernel call under `control`.
+    pub(crate) fn follow_kernel(&self, control: &Control) {
+        let control = control.clone();
+        lock(&self.state).fraction = Some(Box::new(move || control.progress().fraction()));
+    }
+
+    /// The current pass has so many steps, which the caller counts on the returned, hidden bar.
+    pub(crate) fn follow_steps(&self, steps: usize) -> Progress {
+        let counter = Progress::hidden();
+        let bar = counter.0.clone();
+        lock(&self.state).fraction = Some(Box::new(move || bar.position() as f64 / steps.max(1) as f64));
+        counter
+    }
+}
+
+fn lock(state: &Mutex<PassState>) -> MutexGuard<'_, PassState> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -52,13 +52,13 @@ impl Duplicates {
         if chains {
             self.chain(joiner, rows, &compared, &copies)?
         } else {
-            self.thin_out(joiner, rows, &compared)?
+            self.thin_out(joiner, rows, &compared, 1.0)?
         }
         self.follow(&copies);
         self.follow_first_equal(rows, &compared, &copies).map_err(|error| joiner.too_large(error))
     }
 
-    /// Drops the duplicates among rows that no earlier row has dropped.
+    /// Drops the duplicates among rows that no earlier row has dropped, which is a `share` of the work on the block.
     ///
     /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs
     /// abound, the first half is thinned out first, and only what is left of it is compared with the second half.
@@ -67,19 +67,24 @@ impl Duplicates {
         joiner: &mut J,
         rows: RowsView<'_>,
         some: &[u32],
+        share: f64,
     ) -> Result<(), J::Error> {
         if some.len() <= SMALL_BLOCK || !is_crowded(joiner, rows, some)? {
+            joiner.begin_pass(share);
             return joiner.pairs_among(rows, some, None, &mut |left, right, score| {
                 self.drop_later(left, right, score)
             });
         }
+
+        // Each half has a quarter of all pairs of rows, and the rest lie between the halves.
         let (first, second) = some.split_at(some.len() / 2);
-        self.thin_out(joiner, rows, first)?;
+        self.thin_out(joiner, rows, first, share / 4.0)?;
         let kept = self.kept_among(first);
+        joiner.begin_pass(share / 2.0);
         joiner.pairs_among(rows, &kept, Some(second), &mut |left, right, score| {
             self.drop_later(left, right, score)
         })?;
-        self.thin_out(joiner, rows, &self.kept_among(second))
+        self.thin_out(joiner, rows, &self.kept_among(second), share / 4.0)
     }
 
     fn kept_among(&self, some: &[u32]) -> Vec<u32> {
@@ -97,6 +102,7 @@ impl Duplicates {
         // How many rows each stands for, where that is more than itself.
         let mut weights = foldhash::HashMap::<usize, u64>::default();
         copies.iter().for_each(|&(_, second)| *weights.entry(second as usize).or_insert(1) += 1);
+        joiner.begin_pass(1.0);
         joiner.pairs_among(rows, some, None, &mut |left, right, _| {
             let [of_left, of_right] = [left, right].map(|row| weights.get(&row).copied().unwrap_or(1));
             let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
@@ -118,6 +124,7 @@ impl Duplicates {
     ) -> Result<(), J::Error> {
         let (kept, removed): (Vec<u32>, Vec<u32>) =
             block.iter().partition(|&&row| self.is_kept(row as usize));
+        joiner.begin_pass(1.0);
         joiner.pairs_among(rows, &kept, Some(&removed), &mut |kept, row, score| {
             if metric.nearest_first(score, self.scores[row]).is_lt() {
                 (self.kept[row], self.scores[row]) = (kept as u32, score);
@@ -247,6 +254,7 @@ fn is_crowded<J: Joiner>(joiner: &mut J, rows: RowsView<'_>, some: &[u32]) -> Re
     let stretch = some.len().isqrt();
     let pick = |rows: &[u32]| rows[(xxh3_64(&rows[0].to_le_bytes()) % rows.len() as u64) as usize];
     let mut pairs = 0;
+    joiner.begin_pass(0.0);
     joiner.pairs_among(rows, &Vec::from_iter(some.chunks(stretch).map(pick)), None, &mut |_, _, _| {
         pairs += 1
     })?;

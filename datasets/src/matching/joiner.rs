@@ -23,6 +23,9 @@ pub trait Joiner {
     /// The error for a list or a copy that does not fit in memory.
     fn too_large(&self, error: io::Error) -> Self::Error;
 
+    /// For a display of progress: the next join is about this share of the work on its block.
+    fn begin_pass(&mut self, _share: f64) {}
+
     /// Like [`pairs`](Self::pairs), for ascending lists of `rows`. The pairs have their numbers in `rows`.
     fn pairs_among(
         &mut self,

@@ -17,7 +17,7 @@ use crate::config::{Config, Device};
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
 use crate::notice;
-use crate::progress::Progress;
+use crate::progress::{Passes, Progress};
 
 /// How vectors are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -153,6 +153,8 @@ pub(super) struct Comparison<'a> {
     backends: BTreeSet<BackendKind>,
     /// Counts the blocks, if there are several. The calls then show no progress and no details of their own.
     blocks: Option<Progress>,
+    /// One percentage for all calls, which then show none of their own.
+    passes: Option<Passes>,
     /// The pairs of rows in the blocks that have not begun.
     later_pairs: u64,
     recall: RecallReport,
@@ -196,10 +198,22 @@ impl<'a> Comparison<'a> {
             queries,
             backends: BTreeSet::new(),
             blocks: (blocks.len() > 1).then(|| Progress::new(config, "blocks", blocks.len())),
+            passes: None,
             later_pairs: blocks.iter().map(|block| pairs_in_block(block, queries.is_some())).sum(),
             recall: RecallReport::default(),
             hint: Rc::new(RecallHint::new(config)),
             began: Instant::now(),
+        }
+    }
+
+    /// Shows one percentage for the joins that follow, whose shares add up to `total`.
+    pub(super) fn show_passes(&mut self, total: f64) {
+        self.passes = self.blocks.is_none().then(|| Passes::new(self.config, "joining", total));
+    }
+
+    pub(super) fn begin_pass(&self, share: f64) {
+        if let Some(passes) = &self.passes {
+            passes.begin(share);
         }
     }
 
@@ -270,10 +284,17 @@ impl Frontend for Comparison<'_> {
     }
 
     fn watch_kernel(&self, activity: &'static str, control: &Control) -> Option<Progress> {
+        if let Some(passes) = &self.passes {
+            passes.follow_kernel(control);
+            return None;
+        }
         self.blocks.is_none().then(|| Progress::of_kernel(self.config, activity, control))
     }
 
     fn watch_queries(&self, queries: usize) -> Option<Progress> {
+        if let Some(passes) = &self.passes {
+            return Some(passes.follow_steps(queries));
+        }
         self.blocks.is_none().then(|| Progress::new(self.config, "searching", queries))
     }
 

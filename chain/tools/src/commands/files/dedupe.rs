@@ -112,6 +112,7 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
 
     let blocks = args.block.for_pairs(config, &input, None)?;
     let mut comparison = Comparison::new(config, &kernels, criteria, &input, None, &blocks);
+    comparison.show_passes(if args.removed_nearest { 2.0 } else { 1.0 });
     let mut found = comparison.duplicates(&input, &blocks, threshold, args.chains)?;
     let nearest = args
         .removed_nearest

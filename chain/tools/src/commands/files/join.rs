@@ -107,6 +107,10 @@ impl Joiner for Within<'_, '_> {
         })
     }
 
+    fn begin_pass(&mut self, share: f64) {
+        self.comparison.begin_pass(share);
+    }
+
     fn too_large(&self, error: io::Error) -> Failure {
         self.input.failure(error)
     }
