@@ -15,6 +15,7 @@ mod fixed_point;
 pub mod generate;
 mod kmeans_memory;
 // For the program and the Python module only; no part of the stable API.
+mod json_text;
 #[doc(hidden)]
 pub mod matching;
 mod numbers;
@@ -27,6 +28,7 @@ mod stop_words;
 pub mod text_warnings;
 mod tfidf;
 mod words;
+mod workers;
 
 pub use cache::{CACHE_ENV, Cache, CacheError, State};
 pub use date::{BadDate, Date};
@@ -40,4 +42,6 @@ pub use sha256::{BadSha256, Sha256};
 pub use shingles::{ShingleOptions, shingles};
 pub use sources::{Client, Format, Name, Package, PackageFile, Source, SourcesError, UnknownName};
 pub use stop_words::ENGLISH_STOP_WORDS;
+#[doc(hidden)]
+pub use tfidf::Vectorizer;
 pub use tfidf::{TermOptions, Terms, TextRows, tfidf};

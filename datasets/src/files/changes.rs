@@ -27,6 +27,8 @@ pub(super) enum Mark {
     OtherTime,
     Zoned,
     Bytes,
+    /// A JSON string with half of a surrogate pair, which UTF-8 cannot hold. Its text is its JSON.
+    Escaped,
     Uuid,
     Map,
     /// A list or an object.
@@ -145,6 +147,7 @@ fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Ite
         (has(OtherTime) && typed || has(Typed) && json && scalar.is_time(), "dates, times or durations are written as text, in ISO 8601"),
         (has(Zoned), "timestamps with a time zone are written in UTC"),
         (has(Bytes), "bytes are written as text, in hexadecimal unless they are UTF-8"),
+        (has(Escaped), "texts with half of a surrogate pair are written as JSON, with their quotes and escapes"),
         (has(Uuid) && parquet, "UUIDs are written as text"),
         (has(Stored), "values of a special type are written as they are stored, without that type"),
         (has(FormulaResult), "formulas are replaced by their saved results"),

@@ -225,6 +225,18 @@ impl Fault {
         fault
     }
 
+    pub(super) fn column_missing_in_part(name: &str) -> Self {
+        Self::content(format!("column `{name}` is missing; all parts must have the same columns"))
+    }
+
+    pub(super) fn column_only_in_part(name: &str) -> Self {
+        Self::content(format!("the first part has no column `{name}`; all parts must have the same columns"))
+    }
+
+    pub(super) fn column_differs_in_part(name: &str) -> Self {
+        Self::content(format!("column `{name}` has another type in the parts before; write another format"))
+    }
+
     /// Rows that were read could not be written to their temporary file.
     pub(super) fn spill(error: io::Error) -> Self {
         let mut fault = Self::from(error);
@@ -250,6 +262,10 @@ impl Fault {
 
     pub(super) fn is(&self, message: &str) -> bool {
         self.0.message == message
+    }
+
+    pub(super) fn is_usage(&self) -> bool {
+        self.0.usage
     }
 
     pub(super) fn is_shortage(&self) -> bool {

@@ -151,9 +151,10 @@ impl Field {
         match json.as_bytes() {
             b"" | b"null" => Self::default(),
             b"true" | b"false" => Self::new(Scalar::Boolean, json),
-            [b'"', ..] => {
-                Self::new(Scalar::Text, serde_json::from_str(json).unwrap_or_else(|_| json.to_owned()))
-            }
+            [b'"', ..] => match serde_json::from_str::<String>(json) {
+                Ok(text) => Self::new(Scalar::Text, text),
+                Err(_) => Self::new(Scalar::Text, json).marked(Mark::Escaped),
+            },
             b"NaN" | b"Infinity" | b"-Infinity" => Self::new(Scalar::Double, json).marked(Mark::NotFinite),
             [b'[' | b'{', ..] if let Some(valid) = replace_non_finite(json, |_| "null") => {
                 Self::of_json(&valid).marked(Mark::NotFinite)

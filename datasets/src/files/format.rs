@@ -7,6 +7,7 @@ use std::path::Path;
 use super::elements::{Class, Element};
 use super::error::Fault;
 use super::matrix::Labels;
+use super::parts::Listing;
 use super::source::{Dialect, Source, extension};
 use super::spool::Spool;
 use super::{
@@ -65,7 +66,7 @@ pub(super) fn for_each_part(
     warnings: &mut Vec<String>,
     take: &mut dyn FnMut(Source, bool) -> Result<usize, Fault>,
 ) -> Result<(), Fault> {
-    let Some(parts) = parts::list(path, dialect.part_order, warnings)? else {
+    let Some(Listing { parts, left_out }) = parts::list(path, dialect, warnings)? else {
         let source = Source::new(path, dialect, warnings)?;
         // A cover sheet is a common reason for a missing column.
         let other_sheets = source.sheet.as_ref().and_then(|sheet| sheet.note_on_others.clone());
@@ -101,7 +102,14 @@ pub(super) fn for_each_part(
         match read() {
             Ok(total) => rows = total,
             Err(fault) if fault.is(NO_ROWS) || fault.is(EMPTY) => {}
-            Err(fault) => return Err(fault.in_part(&part, path, Some(rows))),
+            Err(fault) => {
+                let fault = fault.in_part(&part, path, Some(rows));
+                // A column may be missing because the folder's metadata was taken for its table.
+                return Err(match left_out.first() {
+                    Some(note) if rows == 0 && fault.is_usage() => fault.remedy(note),
+                    _ => fault,
+                });
+            }
         }
     }
 

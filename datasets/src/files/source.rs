@@ -13,7 +13,7 @@ use encoding_rs::Encoding;
 use super::error::Fault;
 use super::spool::{self, Segment, Spool};
 use super::workbook::{self, Sheet};
-use super::{IdSpelling, PartOrder, text};
+use super::{Compression, IdSpelling, PartOrder, text};
 
 /// What a file does not say about itself. By default the readers find it out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,6 +33,10 @@ pub struct Dialect {
     /// The spelling of ids and values from Arrow and Excel (`--id-spelling`). By default it is the newest, with a
     /// warning where the spellings differ.
     pub id_spelling: Option<IdSpelling>,
+    /// Further files, folders or patterns of the same table, as a shell makes them of `part-*`. They are read in this
+    /// order, unless `part_order` is given.
+    #[doc(hidden)]
+    pub more_paths: Vec<PathBuf>,
 }
 
 /// One file.
@@ -104,7 +108,7 @@ impl Source {
     /// A file that is read as it is.
     pub(super) fn named(path: &Path) -> Self {
         let outer = extension(path);
-        let is_compressed = matches!(&*outer, "gz" | "zst" | "zstd");
+        let is_compressed = Compression::of_path(path) != Compression::None;
         Self {
             path: path.to_owned(),
             piped: None,
@@ -130,7 +134,7 @@ impl Source {
     }
 
     /// The content of any file, after its conversion.
-    pub(super) fn reader(&self) -> io::Result<Box<dyn Read>> {
+    pub(super) fn reader(&self) -> io::Result<Box<dyn Read + Send>> {
         match &self.converted {
             Some(segment) => Ok(Box::new(segment.clone())),
             None => Ok(Box::new(self.open()?)),

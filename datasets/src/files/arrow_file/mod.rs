@@ -1,23 +1,22 @@
 //! Arrow IPC: streams, as Hugging Face writes them, and files, which are also called Feather.
 
+mod copy;
 mod messages;
 
-use std::fs::File;
-use std::io::{BufReader, BufWriter, Write};
+use std::io::BufReader;
 use std::iter::Peekable;
 
-use arrow_array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchReader};
+use arrow_array::{ArrayRef, RecordBatch, RecordBatchReader};
 use arrow_ipc::reader::{FileReader, StreamReader};
-use arrow_ipc::writer::{FileWriter, StreamWriter};
 use arrow_schema::{ArrowError, SchemaRef};
-use arrow_select::filter::filter_record_batch;
 
+pub(super) use self::copy::{check_copy, copy};
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::columns::choose;
-use super::encoding::{Encoding, Keep};
+use super::encoding::Encoding;
 use super::error::{DAMAGED, Fault, without_panic};
 use super::source::Source;
-use super::{Context, NO_ROWS, memory};
+use super::{Context, NO_ROWS};
 
 type Batches = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>>>;
 
@@ -87,50 +86,5 @@ pub(super) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Faul
     let choice = choose(&columns, context)?;
     let matrix = columnar::read(file, &columns, &choice, context)?;
     context.add_part(source, Encoding::Arrow, matrix);
-    Ok(())
-}
-
-/// A stream stays a stream, because only it lets a dictionary change between batches.
-pub(super) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Result<(), Fault> {
-    let (schema, mut file) = (ArrowFile::open(sources[0])?.schema, BufWriter::new(file));
-    let unwritable = |error| match error {
-        ArrowError::IoError(_, error) => error.into(),
-        other => Fault::content(format!("{other}; write another format")),
-    };
-    if messages::check(sources[0])? {
-        let mut writer = FileWriter::try_new(&mut file, &schema).map_err(damaged)?;
-        for_each_kept(sources, &schema, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
-        writer.finish().map_err(damaged)?;
-    } else {
-        let mut writer = StreamWriter::try_new(&mut file, &schema).map_err(damaged)?;
-        for_each_kept(sources, &schema, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
-        writer.finish().map_err(damaged)?;
-    }
-    Ok(file.flush()?)
-}
-
-fn for_each_kept(
-    sources: &[&Source],
-    schema: &SchemaRef,
-    keep: &mut Keep<'_>,
-    take: &mut TakeBatch<'_>,
-) -> Result<(), Fault> {
-    let roots: Vec<usize> = (0..schema.fields().len()).collect();
-    for source in sources {
-        let part = ArrowFile::open(source)?;
-        if part.schema.fields() != schema.fields() {
-            return Err(Fault::content("the parts have different columns; write another format"));
-        }
-        part.for_each_batch(&roots, &mut |batch| {
-            // The kept rows are copied once to be filtered, and once to be encoded.
-            let sizes =
-                batch.columns().iter().map(|column| column.to_data().get_slice_memory_size().unwrap_or(0));
-            memory::check(2 * sizes.sum::<usize>() as u64)?;
-            let mask = BooleanArray::from((0..batch.num_rows()).map(|_| keep()).collect::<Vec<_>>());
-            let kept = filter_record_batch(batch, &mask).map_err(damaged)?;
-            // An empty batch has an empty dictionary, which would count as a change.
-            if kept.num_rows() > 0 { take(&kept) } else { Ok(()) }
-        })?;
-    }
     Ok(())
 }

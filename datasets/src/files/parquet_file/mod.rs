@@ -3,7 +3,9 @@
 //! The library decodes the chosen columns into Arrow batches, and verifies page checksums. It trusts the lengths that a
 //! file declares, and some damaged files make it panic; a panic becomes an error.
 
+mod common_schema;
 mod copy;
+mod copy_column;
 mod schema;
 
 use std::fs::File;
@@ -19,7 +21,7 @@ use ::parquet::file::reader::{FileReader, SerializedFileReader};
 use arrow_array::ArrayRef;
 use arrow_schema::{ArrowError, SchemaRef};
 
-pub(super) use self::copy::copy;
+pub(super) use self::copy::{check_copy, copy};
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::columns::{Choice, Column, Kind, choose, list};
 use super::encoding::Encoding;

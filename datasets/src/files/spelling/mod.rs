@@ -6,8 +6,11 @@
 mod number;
 mod time;
 
+use std::borrow::Cow;
+
 use super::changes::Mark;
 use super::field::{Field, Scalar, items};
+use crate::json_text;
 
 /// The type of a cell or a column, as far as its spelling depends on it.
 #[doc(hidden)]
@@ -25,6 +28,8 @@ pub enum CellType {
     },
     /// A date, a timestamp, a time of day or a duration.
     Time,
+    /// A list or an object, as JSON.
+    Nested,
 }
 
 impl CellType {
@@ -58,7 +63,8 @@ impl CellType {
             Self::Boolean if matches!(&**text, "True" | "TRUE" | "False" | "FALSE") => {
                 text.make_ascii_lowercase()
             }
-            Self::Boolean | Self::Text | Self::Missing => {}
+            Self::Nested if text.contains('\\') && json_text::is_nested(text) => unescape_nested(text),
+            Self::Boolean | Self::Nested | Self::Text | Self::Missing => {}
         }
     }
 
@@ -68,7 +74,7 @@ impl CellType {
     #[must_use]
     pub fn beside(self, other: Self) -> Option<Self> {
         match (self, other) {
-            (Self::Text, Self::Boolean | Self::Number { .. } | Self::Time) => Some(other),
+            (Self::Text, Self::Boolean | Self::Number { .. } | Self::Time | Self::Nested) => Some(other),
             (Self::Number { scale: scale @ 1.. }, Self::Number { scale: other }) => {
                 Some(Self::Number { scale: scale.min(other) })
             }
@@ -94,7 +100,13 @@ impl Field {
 
         if self.kind.is_list {
             spell_list(text, self.kind.scalar, is_other_time);
-            return CellType::Text;
+        }
+        if self.kind.is_list || (self.kind.scalar == Scalar::Json && text.starts_with(['[', '{'])) {
+            unescape_nested(text);
+            return CellType::Nested;
+        }
+        if self.marks.has(Mark::Escaped) {
+            *text = json_text::unescape(text).into_owned();
         }
         spell_scalar(text, self.kind.scalar, is_other_time)
     }
@@ -106,6 +118,23 @@ impl Field {
             text if trims && text.trim().len() < text.len() => text.trim().to_owned(),
             text => text,
         }
+    }
+}
+
+/// Appends the text that is compared for a valid JSON value. That of a null, of `NaN` and of no value is empty.
+pub(crate) fn push_compared_text(json: &str, text: &mut String) {
+    if let Some(content) = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        json_text::push_unescaped(content, text);
+    } else if json != "NaN" {
+        let mut field = Field::of_json(json);
+        field.spell();
+        text.push_str(&field.take_text(false));
+    }
+}
+
+fn unescape_nested(json: &mut String) {
+    if let Cow::Owned(unescaped) = json_text::unescape_nested(json) {
+        *json = unescaped;
     }
 }
 

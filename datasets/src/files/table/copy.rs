@@ -9,7 +9,7 @@ use crate::files::encoding::{Encoding, Keep, Purpose};
 use crate::files::error::Fault;
 use crate::files::source::Source;
 use crate::files::write::{FileFormat, TableWriter};
-use crate::files::{Heading, arrow_file, changes, text};
+use crate::files::{Heading, LoadError, arrow_file, changes, text};
 
 const UNREAD_IN_XLS: &str = "links and comments of an .xls file are not copied, and its hidden rows and columns \
                              become visible; save it as .xlsx to learn whether it has any";
@@ -45,6 +45,46 @@ impl Table {
         copied.map(|()| warnings).map_err(|fault| fault.into_io_error(&self.path))
     }
 
+    /// Refuses parts that cannot be copied into one file of this format, so that no work is done in vain.
+    #[doc(hidden)]
+    pub fn check_copy(&self, format: FileFormat) -> Result<(), LoadError> {
+        let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
+        let checked = match format {
+            _ if self.parts.len() == 1 => Ok(()),
+            #[cfg(feature = "parquet")]
+            FileFormat::Parquet if self.all_are(|part| matches!(part, Encoding::Parquet)) => {
+                crate::files::parquet_file::check_copy(&sources)
+            }
+            FileFormat::Arrow if self.all_are(|part| matches!(part, Encoding::Arrow)) => {
+                arrow_file::check_copy(&sources)
+            }
+            FileFormat::Arrow => Err(Fault::content("only some parts are Arrow; write another format")),
+            FileFormat::Lines => Ok(()),
+            _ => self.check_columns(),
+        };
+        checked.map_err(|fault| self.error(fault))
+    }
+
+    /// Each part with a header or a schema must have every column.
+    fn check_columns(&self) -> Result<(), Fault> {
+        let has_no_header = |encoding: &Encoding| matches!(encoding, Encoding::JsonLines | Encoding::Lines);
+        if self.all_are(has_no_header) {
+            return Ok(());
+        }
+
+        let names = self.all_names()?;
+        let all: Vec<usize> = (0..names.len()).collect();
+        for part in self.parts.iter().filter(|part| !has_no_header(&part.encoding)) {
+            part.positions(&names, &all)
+                .map_err(|fault| fault.in_part(&part.source.path, &self.path, None))?;
+        }
+        Ok(())
+    }
+
+    fn all_are(&self, is: fn(&Encoding) -> bool) -> bool {
+        self.parts.iter().all(|part| is(&part.encoding))
+    }
+
     fn copy_rows(
         &self,
         keep: &mut Keep<'_>,
@@ -60,18 +100,17 @@ impl Table {
         }
 
         let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
-        let all_are = |is: fn(&Encoding) -> bool| self.parts.iter().all(|part| is(&part.encoding));
         let is_delimited =
             |part: &Part| part.source.converted_from.is_none() && matches!(part.encoding, Encoding::Csv(_));
         match (format, &self.parts[0].encoding) {
             #[cfg(feature = "parquet")]
-            (FileFormat::Parquet, _) if all_are(|part| matches!(part, Encoding::Parquet)) => {
+            (FileFormat::Parquet, _) if self.all_are(|part| matches!(part, Encoding::Parquet)) => {
                 crate::files::parquet_file::copy(&sources, keep, file)
             }
-            (FileFormat::Arrow, _) if all_are(|part| matches!(part, Encoding::Arrow)) => {
-                arrow_file::copy(&sources, keep, file)
+            (FileFormat::Arrow, _) if self.all_are(|part| matches!(part, Encoding::Arrow)) => {
+                arrow_file::copy(&sources, keep, file).map(|changes| warnings.extend(changes))
             }
-            (FileFormat::JsonLines, _) if all_are(|part| matches!(part, Encoding::JsonLines)) => {
+            (FileFormat::JsonLines, _) if self.all_are(|part| matches!(part, Encoding::JsonLines)) => {
                 text::copy_lines(&sources, true, keep, file)
             }
             (FileFormat::Lines, Encoding::Lines) => text::copy_lines(&sources, false, keep, file),

@@ -43,6 +43,22 @@ impl Part {
         }
     }
 
+    /// Where it has the `wanted` ones of `names`. Parts may order their columns differently, and CSV may repeat a name.
+    fn positions(&self, names: &[String], wanted: &[usize]) -> Result<Vec<usize>, Fault> {
+        let own = self.names(false)?;
+        let position = |&at: &usize| {
+            let name = &names[at];
+            if own.get(at) == Some(name) {
+                return Ok(at);
+            }
+
+            let earlier = names[..at].iter().filter(|other| *other == name).count();
+            let mut namesakes = (0..own.len()).filter(|&own_at| own[own_at] == *name);
+            namesakes.nth(earlier).ok_or_else(|| Fault::column_missing_in_part(name))
+        };
+        wanted.iter().map(position).collect()
+    }
+
     /// Reads the `wanted` ones of `names`.
     pub(super) fn scan(
         &self,
@@ -52,21 +68,7 @@ impl Part {
         warnings: &mut Vec<String>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
-        // Parts may order their columns differently, and CSV may repeat a name.
-        let positions = || {
-            let own = self.names(false)?;
-            let position = |&at: &usize| {
-                let earlier = || names[..at].iter().filter(|name| **name == names[at]).count();
-                let find = || (0..own.len()).filter(|&own_at| own[own_at] == names[at]).nth(earlier());
-                (own.get(at) == Some(&names[at])).then_some(at).or_else(find).ok_or_else(|| {
-                    Fault::content(format!(
-                        "column `{}` is missing; all parts must have the same columns",
-                        names[at]
-                    ))
-                })
-            };
-            wanted.iter().map(position).collect::<Result<Vec<_>, _>>()
-        };
+        let positions = || self.positions(names, wanted);
         match &self.encoding {
             Encoding::Csv(shape) => shape.scan(&self.source, &positions()?, purpose, warnings, visit),
             Encoding::Lines => text::scan_lines(&self.source, wanted.len(), warnings, visit),

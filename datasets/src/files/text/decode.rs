@@ -4,15 +4,16 @@ use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
-use flate2::bufread::MultiGzDecoder;
 
+use crate::files::Compression;
 use crate::files::error::Fault;
-use crate::files::memory;
 use crate::files::source::Source;
 
 const BUFFER: usize = 1 << 16;
 /// These first bytes decide whether a file is text.
 const SNIFFED_BYTES: usize = 512;
+
+type Reader = Box<dyn BufRead + Send>;
 
 /// The encoding of a label as browsers or Python spell it.
 pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault> {
@@ -36,21 +37,9 @@ pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault
     )
 }
 
-fn decompressed(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+fn decompressed(source: &Source) -> Result<Reader, Fault> {
     let mut reader = buffered(source.reader()?);
-    match *reader.fill_buf()? {
-        [0x1f, 0x8b, ..] => reader = buffered(MultiGzDecoder::new(reader)),
-        // A frame, or one to skip, which `pzstd` writes first.
-        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            let mut decoder = zstd::Decoder::with_buffer(reader)?;
-            // The library's own limit is 2^27 bytes, and `zstd --long=31` needs more.
-            let window_log = (28..=31).rev().find(|log| memory::fits_in_memory(1 << log));
-            window_log.map_or(Ok(()), |log| decoder.window_log_max(log))?;
-            reader = buffered(decoder);
-        }
-        _ => {}
-    }
-    Ok(reader)
+    Ok(Compression::of_content(reader.fill_buf()?).reader(reader)?)
 }
 
 /// Begins a copy with the byte order mark of UTF-8 if the file has one of any encoding. Excel recognises UTF-8 by it.
@@ -62,14 +51,14 @@ pub(in crate::files) fn copy_byte_order_mark(source: &Source, to: &mut impl Writ
 }
 
 /// The text, and the byte that ends its lines.
-pub(super) fn open_lines(source: &Source) -> Result<(Box<dyn BufRead>, u8), Fault> {
+pub(super) fn open_lines(source: &Source) -> Result<(Reader, u8), Fault> {
     let mut inner = open(source)?;
     let start = inner.fill_buf()?;
     let line_end = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
     Ok((inner, line_end))
 }
 
-pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+pub(super) fn open(source: &Source) -> Result<Reader, Fault> {
     if source.converted_from.is_some() {
         // It is UTF-8, whatever its first cell looks like.
         return Ok(buffered(source.reader()?));
@@ -111,12 +100,12 @@ fn is_binary(start: &[u8]) -> bool {
     !is_in_later_line || is_invalid || start.iter().any(is_control)
 }
 
-fn buffered(reader: impl Read + 'static) -> Box<dyn BufRead> {
+fn buffered(reader: impl Read + Send + 'static) -> Reader {
     Box::new(BufReader::with_capacity(BUFFER, reader))
 }
 
 struct Recoded {
-    inner: Box<dyn BufRead>,
+    inner: Reader,
     /// `None` after the end of the file.
     decoder: Option<encoding_rs::Decoder>,
     decoded: io::Cursor<Vec<u8>>,

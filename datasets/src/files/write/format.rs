@@ -15,7 +15,7 @@ pub enum FileFormat {
     Tsv,
     /// One JSON object per line.
     JsonLines,
-    /// Parquet, compressed with Snappy. Writing it needs the feature `parquet`.
+    /// Parquet, compressed with Snappy unless it is a copy of Parquet. Writing it needs the feature `parquet`.
     Parquet,
     /// One NumPy array. For matrices only.
     Npy,

@@ -18,9 +18,26 @@ pub(super) fn formats() -> Vec<FileFormat> {
 
 /// Refuses a format that this input cannot be copied to.
 pub(super) fn check_format(input: &Input, out: &Destination) -> Result<(), Failure> {
+    if let Some(table) = input.table_to_copy() {
+        out.check_format(&table.formats())?;
+        return Ok(table.check_copy(out.format())?);
+    }
+
     // The other formats of arrays are written as float32, which --packed would refuse.
     let of_arrays = if input.bit_rows().is_some() { &[FileFormat::Npy] } else { FileFormat::MATRICES };
-    out.check_format(&input.table.as_ref().map_or(of_arrays.to_vec(), |table| table.formats()))
+    out.check_format(of_arrays)?;
+    let is_npy_to_npy = out.format() == FileFormat::Npy && input.describe().format == "npy";
+    if is_npy_to_npy { Ok(()) } else { check_rows_unchanged(input) }
+}
+
+/// Arrays are written from the rows in memory, which must then be those of the file.
+fn check_rows_unchanged(input: &Input) -> Result<(), Failure> {
+    if input.rows() < input.rows_in_file() || input.scaling.is_some() {
+        let reason =
+            "with --skip-missing or --standardize, an array can only be copied from one .npy to another";
+        return Err(input.failure(reason));
+    }
+    Ok(())
 }
 
 /// Copies from the file, so that values keep their type and precision. Incomplete rows were not compared, and stay.
@@ -53,16 +70,14 @@ fn write_arrays(
     stays: &[bool],
     out: &Destination,
 ) -> Result<Vec<String>, Failure> {
-    let (keep, mut warnings, read) =
-        (|row: usize| stays.get(row) == Some(&true), Vec::new(), input.describe());
+    let keep = |row: usize| stays.get(row) == Some(&true);
     if out.format() == FileFormat::Npy && out.write(|file| copy_npy(&input.path, &keep, file))? {
-        return Ok(warnings);
+        return Ok(Vec::new());
     }
-    if input.rows() < input.rows_in_file() || input.scaling.is_some() {
-        let reason =
-            "with --skip-missing or --standardize, an array can only be copied from one .npy to another";
-        return Err(input.failure(reason));
-    }
+    check_rows_unchanged(input)?;
+
+    let read = input.describe();
+    let mut warnings = Vec::new();
     if let Some(rows) = input.bit_rows() {
         let no_ids = "the output format has no place for ids; --removed lists those that were dropped";
         warnings.extend(input.ids().map(|_| no_ids.to_owned()));

@@ -4,14 +4,19 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::FileFormat;
+use tensor_datasets::files::{Compression, files_of};
 
+use super::compressing::Compressing;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure, OutputError};
 use crate::platform::identity;
 use crate::staged::Staged;
 use crate::{home, output};
+
+/// The formats that are read and written with `.gz` or `.zst` after their extension.
+const TEXT_FORMATS: [FileFormat; 4] =
+    [FileFormat::Csv, FileFormat::Tsv, FileFormat::JsonLines, FileFormat::Lines];
 
 /// Where a result goes.
 pub struct Destination {
@@ -21,6 +26,7 @@ pub struct Destination {
     format: FileFormat,
     /// `None` for stdout.
     file: Option<Staged>,
+    compressing: Compressing,
 }
 
 impl Destination {
@@ -31,12 +37,23 @@ impl Destination {
         formats: &[FileFormat],
         inputs: &[&Path],
     ) -> Result<Self, Failure> {
-        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        let is_compressed = Compression::of_path(path) != Compression::None;
+        let plain = if is_compressed { &path.with_extension("") } else { path };
+        let extension = plain.extension().unwrap_or_default().to_ascii_lowercase();
         let is_named = |format: &FileFormat| {
             extension == format.extension() || (*format == FileFormat::Arrow && extension == "feather")
         };
         let format =
             formats.iter().copied().find(is_named).ok_or_else(|| wrong_format(flag, path, formats))?;
+        if is_compressed && !TEXT_FORMATS.contains(&format) {
+            let message = format!(
+                "{flag} {}: only text formats are written compressed; use {}",
+                path.display(),
+                plain.display()
+            );
+            return Err(Failure::new(Exit::Usage, message));
+        }
+
         Self::create(flag, path, format, inputs)
     }
 
@@ -51,7 +68,13 @@ impl Destination {
             return Self::open("--out", path, formats, inputs);
         }
         let format = if config.output == Format::Json { FileFormat::JsonLines } else { FileFormat::Csv };
-        Ok(Self { flag: "--out", path: "standard output".into(), format, file: None })
+        Ok(Self {
+            flag: "--out",
+            path: "standard output".into(),
+            format,
+            file: None,
+            compressing: Compressing::default(),
+        })
     }
 
     /// `--report`.
@@ -70,7 +93,13 @@ impl Destination {
     ) -> Result<Self, Failure> {
         let target = checked_target(flag, path, inputs)?;
         let file = Staged::new(target).map_err(|error| Failure::of_file(path, &error.into()))?;
-        Ok(Self { flag, path: path.to_owned(), format, file: Some(file) })
+        Ok(Self {
+            flag,
+            path: path.to_owned(),
+            format,
+            file: Some(file),
+            compressing: Compressing::default(),
+        })
     }
 
     pub const fn format(&self) -> FileFormat {
@@ -102,7 +131,21 @@ impl Destination {
     }
 
     /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
+    ///
+    /// For a name that ends in `.gz` or `.zst` the handle is a pipe, which must be closed before the commit.
     pub fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
+        self.write_raw(|file| match self.compression() {
+            Compression::None => write(file),
+            compression => write(self.compressing.start(compression, file)?),
+        })
+    }
+
+    pub(super) fn compression(&self) -> Compression {
+        Compression::of_path(&self.path)
+    }
+
+    /// Like [`write`](Self::write), but leaves the [compression](Self::compression) to the caller.
+    pub(super) fn write_raw<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
         self.file
             .as_ref()
             .map_or_else(output::file, Staged::reopen)
@@ -118,6 +161,7 @@ impl Destination {
     pub fn failure(&self, error: io::Error) -> Failure {
         match error.kind() {
             io::ErrorKind::BrokenPipe if self.is_piped() => OutputError::ReaderGone.into(),
+            io::ErrorKind::BrokenPipe if let Err(cause) = self.finish() => cause,
             _ => Failure::of_file(&self.path, &error.into()),
         }
     }
@@ -126,8 +170,14 @@ impl Destination {
         self.path.display().to_string()
     }
 
+    /// Waits for the end of the compression, if there is one. The handle of [`write`](Self::write) must be closed.
+    pub(super) fn finish(&self) -> Result<(), Failure> {
+        self.compressing.finish().map_err(|error| Failure::of_file(&self.path, &error.into()))
+    }
+
     /// Syncs the file and renames it to its final name, which is returned.
     pub fn commit(self) -> Result<String, Failure> {
+        self.finish()?;
         let name = self.name();
         if let Some(file) = self.file {
             file.commit().map_err(|error| Failure::of_file(&self.path, &error))?;

@@ -7,6 +7,7 @@
 
 mod blocks;
 mod comparison;
+mod compressing;
 mod convert;
 mod copy;
 mod dedupe;

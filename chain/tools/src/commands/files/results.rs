@@ -187,6 +187,7 @@ impl<'a> Results<'a> {
     ///
     /// If the rows go to stdout it is committed at once: a reader that closes stdout ends the command with success.
     pub(super) fn commit_last(&mut self, file: Destination) -> Result<(), Failure> {
+        file.finish()?;
         match &self.sink {
             Sink::File(out, _) if !out.is_piped() => self.companions.push(file),
             _ => drop(file.commit()?),
