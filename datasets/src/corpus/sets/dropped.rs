@@ -1,0 +1,146 @@
+//! The answer: a bit in memory for each row, and the kept row and score of each dropped row on disk.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use bytemuck::{Pod, Zeroable};
+
+use super::disk::{Outbox, Partitions, Record, ScratchFile, Segment};
+use super::job::{Job, share};
+use super::observer::SetError;
+use super::sort::for_each_run;
+
+/// Dropped rows that are read back at once.
+const SEGMENT_ROWS: usize = 1 << 13;
+
+/// A row, and an earlier one that it reaches the threshold with.
+#[derive(Debug, Clone, Copy, Pod, Zeroable)]
+#[repr(C)]
+pub(super) struct Match {
+    pub row: u32,
+    pub earlier: u32,
+    pub score: f64,
+}
+
+impl Record for Match {
+    fn key(&self) -> u32 {
+        self.row
+    }
+}
+
+#[derive(Debug)]
+struct RowBits(Vec<AtomicU64>);
+
+impl RowBits {
+    fn insert(&self, row: usize) {
+        self.0[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
+    }
+
+    #[inline]
+    fn contains(&self, row: usize) -> bool {
+        self.0[row / 64].load(Ordering::Relaxed) >> (row % 64) & 1 == 1
+    }
+}
+
+/// The rows that have been dropped so far, in any order and by any thread.
+pub(super) struct DropLog {
+    dropped: RowBits,
+    matches: Partitions<Match>,
+    outbox: Mutex<Outbox<Match>>,
+}
+
+impl DropLog {
+    pub(super) fn new(job: &Job<'_>) -> io::Result<Self> {
+        let dropped = RowBits((0..job.sets.rows.div_ceil(64)).map(|_| AtomicU64::new(0)).collect());
+        // The fewest partitions leave the most memory to the index.
+        let matches = Partitions::new(job.sets.folder(), &job.limits, 0..=job.sets.rows, 0)?;
+        Ok(Self { dropped, outbox: Mutex::new(matches.outbox()), matches })
+    }
+
+    #[inline]
+    pub(super) fn is_kept(&self, row: u32) -> bool {
+        !self.dropped.contains(row as usize)
+    }
+
+    pub(super) fn drop_rows(&self, matches: &[Match]) -> io::Result<()> {
+        let mut outbox = self.outbox.lock().unwrap_or_else(PoisonError::into_inner);
+        for &found in matches {
+            self.dropped.insert(found.row as usize);
+            self.matches.push(&mut outbox, found)?;
+        }
+        Ok(())
+    }
+
+    /// Sorts the log by row.
+    pub(super) fn finish(self, job: &Job<'_>) -> Result<DroppedRows, SetError> {
+        self.matches.flush(self.outbox.into_inner().unwrap_or_else(PoisonError::into_inner))?;
+
+        let file = ScratchFile::new(job.sets.folder())?;
+        let mut written = job.workers(Vec::new);
+        for_each_run(job, self.matches, share::RESULT, &mut written, &|segments, run| {
+            for matches in run.records.chunks(SEGMENT_ROWS) {
+                segments.push(file.append_segment(matches[0].row, matches)?);
+            }
+            Ok(())
+        })?;
+
+        let mut segments = written.concat();
+        segments.sort_unstable_by_key(|segment| segment.first_row);
+        job.observer.progress(1.0);
+        Ok(DroppedRows { rows: job.sets.rows as usize, dropped: self.dropped, file, segments })
+    }
+}
+
+/// A near-duplicate.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct DroppedRow {
+    /// Its number in the whole corpus.
+    pub row: usize,
+    /// The first kept row that it reaches the threshold with.
+    pub kept: usize,
+    /// The Jaccard index of the two.
+    pub score: f64,
+}
+
+/// Which rows of a corpus are near-duplicates, and of which.
+#[derive(Debug)]
+pub struct DroppedRows {
+    rows: usize,
+    dropped: RowBits,
+    file: ScratchFile,
+    segments: Vec<Segment>,
+}
+
+impl DroppedRows {
+    /// The number of all rows, kept or not.
+    #[must_use]
+    pub const fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// The number of dropped rows.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.segments.iter().map(|segment| segment.len).sum()
+    }
+
+    /// Whether a row stays. One beyond the last was not dropped either.
+    #[must_use]
+    pub fn is_kept(&self, row: usize) -> bool {
+        row >= self.rows || !self.dropped.contains(row)
+    }
+
+    /// Reads the dropped rows from their scratch file, in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = io::Result<DroppedRow>> {
+        let dropped_row = |found: Match| DroppedRow {
+            row: found.row as usize,
+            kept: found.earlier as usize,
+            score: found.score,
+        };
+        self.segments.iter().flat_map(move |segment| match self.file.read_segment(segment) {
+            Ok(matches) => matches.into_iter().map(dropped_row).map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        })
+    }
+}

@@ -1,0 +1,50 @@
+//! What the search tells its caller: progress, a warning and errors.
+
+use std::{fmt, io};
+
+/// Follows a search. Any thread of the pool may call it.
+pub(crate) trait SetObserver: Sync {
+    /// Is asked often, so it must be cheap.
+    fn is_cancelled(&self) -> bool;
+    /// The part that is done, which rises from 0 to 1.
+    fn progress(&self, fraction: f64);
+    /// Is called at most once.
+    fn warn(&self, warning: BudgetWarning);
+}
+
+/// The index of kept rows is far larger than the budget, so the time grows with the square of the corpus.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BudgetWarning {
+    /// The budget, in bytes.
+    pub budget: u64,
+    /// An estimate of how often the index fills.
+    pub rounds: u64,
+    /// A budget that needs only a few rounds, in bytes.
+    pub suggested_budget: u64,
+}
+
+impl fmt::Display for BudgetWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "with a memory budget of {} MiB the comparison takes about {} rounds, and its time grows with the \
+             square of the input; {} MiB would avoid that",
+            self.budget.div_ceil(1 << 20),
+            self.rounds,
+            self.suggested_budget.div_ceil(1 << 20),
+        )
+    }
+}
+
+/// Why a search ended without an answer.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SetError {
+    #[error("cancelled")]
+    Cancelled,
+    #[error("the input has {rows} rows, but at most {} can be compared", u32::MAX)]
+    TooManyRows { rows: u64 },
+    /// A scratch file failed. The message names its folder.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}

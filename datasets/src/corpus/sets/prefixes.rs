@@ -1,0 +1,164 @@
+//! The first pass: selects the prefix of each row, and sends its entries to partitions by column.
+
+use std::io;
+
+use bytemuck::{Pod, Zeroable};
+
+use super::disk::{Outbox, Partitions, Record, SetReader};
+use super::frequencies::Frequencies;
+use super::job::{Job, share};
+use super::observer::SetError;
+
+/// No set has this column, so it can bring the empty sets together.
+const EMPTY_SET_COLUMN: u32 = u32::MAX;
+/// The guess of where a prefix ends leaves room for this many times its length, and for some columns more.
+const GUESS_FACTOR: f64 = 1.25;
+const GUESS_MARGIN: f64 = 20.0;
+
+/// Maps columns one to one, such that the high bits are even. Those of a prefix are mostly low.
+#[inline]
+pub(super) const fn scrambled(column: u32) -> u32 {
+    column.wrapping_mul(0x9E37_79B1)
+}
+
+/// A column in the prefix of a row.
+#[derive(Debug, Clone, Copy, Pod, Zeroable)]
+#[repr(C)]
+pub(super) struct Entry {
+    /// Is [`scrambled`], here and in all later passes.
+    pub column: u32,
+    pub row: u32,
+    size_and_core: u32,
+}
+
+impl Entry {
+    fn new(column: u32, row: u32, size: u32, is_core: bool) -> Self {
+        Self { column: scrambled(column), row, size_and_core: size << 1 | u32::from(is_core) }
+    }
+
+    /// The size of the row's set.
+    pub(super) const fn size(&self) -> u32 {
+        self.size_and_core >> 1
+    }
+
+    pub(super) const fn is_core(&self) -> bool {
+        self.size_and_core & 1 == 1
+    }
+}
+
+impl Record for Entry {
+    const ALLOWS_PIECES: bool = true;
+
+    fn key(&self) -> u32 {
+        self.column
+    }
+}
+
+pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
+    let frequencies = Frequencies::estimate(job)?;
+    let expected = job.jaccard.prefix_entries(job.sets.rows, job.sets.columns);
+    let entries = Partitions::new(job.sets.folder(), &job.limits, 0..=u32::MAX, expected)?;
+    let mut workers = job.workers(|| Worker {
+        job,
+        frequencies: &frequencies,
+        entries: &entries,
+        outbox: entries.outbox(),
+        reader: SetReader::new(&job.sets),
+        columns: Vec::new(),
+        ranks: Vec::new(),
+    });
+
+    let progress = job.progress(share::PREFIXES, job.sets.batch_count() as u64);
+    job.run(&mut workers, job.sets.batch_count(), |worker, batch| {
+        for row in job.sets.rows_of(batch) {
+            job.check_cancelled()?;
+            worker.send_prefix(row)?;
+        }
+        progress.advance(1);
+        Ok(())
+    })?;
+
+    workers.into_iter().try_for_each(|worker| entries.flush(worker.outbox))?;
+    Ok(entries)
+}
+
+struct Worker<'a> {
+    job: &'a Job<'a>,
+    frequencies: &'a Frequencies,
+    entries: &'a Partitions<Entry>,
+    outbox: Outbox<Entry>,
+    reader: SetReader<'a>,
+    columns: Vec<u32>,
+    ranks: Vec<u64>,
+}
+
+impl Worker<'_> {
+    fn send_prefix(&mut self, row: u32) -> io::Result<()> {
+        let location = self.reader.locate(row)?;
+        if location.size == 0 {
+            if self.job.jaccard.pairs_empty_sets {
+                self.entries.push(&mut self.outbox, Entry::new(EMPTY_SET_COLUMN, row, 1, true))?;
+            }
+            return Ok(());
+        }
+
+        let permit = self.job.long_rows.admit(location.size);
+        self.reader.read_columns(location, &mut self.columns)?;
+        if self.ranks.len() < self.columns.len() {
+            self.ranks.resize(self.columns.len(), 0);
+        }
+
+        let shape = self.job.jaccard.shape(location.size);
+        let prefix_len = (shape.size - shape.after_prefix) as usize;
+        let core_len = (shape.size - shape.after_core) as usize;
+        let ranks = lowest_ranks(self.frequencies, &self.columns, prefix_len, &mut self.ranks);
+        ranks.select_nth_unstable(prefix_len - 1);
+        let prefix = &mut ranks[..prefix_len];
+        prefix.select_nth_unstable(core_len - 1);
+
+        for (place, &rank) in prefix.iter().enumerate() {
+            self.entries
+                .push(&mut self.outbox, Entry::new(rank as u32, row, shape.size, place < core_len))?;
+        }
+
+        if permit.is_some() {
+            self.columns = Vec::new();
+            self.ranks = Vec::new();
+        }
+        Ok(())
+    }
+}
+
+/// At least `wanted` of the lowest ranks of the columns, in any order.
+///
+/// Columns are hashes, so the end of the prefix can be guessed, and most frequencies need not be looked up. The
+/// filters have no branches, because these could not be predicted.
+fn lowest_ranks<'a>(
+    frequencies: &Frequencies,
+    columns: &[u32],
+    wanted: usize,
+    ranks: &'a mut [u64],
+) -> &'a mut [u64] {
+    let fraction = (GUESS_FACTOR * wanted as f64 + GUESS_MARGIN) / columns.len() as f64;
+    let guess = (fraction * f64::from(u32::MAX)) as u32;
+    let mut low = 0;
+    for &column in columns {
+        ranks[low] = u64::from(column);
+        low += usize::from(column < guess);
+    }
+
+    let mut rare = 0;
+    for place in 0..low {
+        let column = ranks[place];
+        ranks[rare] = column;
+        rare += usize::from(!frequencies.is_frequent(column as u32));
+    }
+    if rare >= wanted {
+        return &mut ranks[..rare];
+    }
+
+    for (rank, &column) in ranks.iter_mut().zip(columns) {
+        *rank = frequencies.rank(column);
+    }
+    &mut ranks[..columns.len()]
+}
