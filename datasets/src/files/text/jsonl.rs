@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 
 use super::cell::{Cell, Notation, kind, push_number, push_vector, usable_kind};
 use super::decode::open_lines;
+use super::json_row::RowParser;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
 use crate::files::encoding::{Encoding, Visit};
@@ -24,7 +25,7 @@ use crate::files::{Context, NO_ROWS, ReadOptions, memory};
 /// The name of the only column of a file of arrays.
 const ARRAYS: &str = "values";
 /// Objects within objects are searched for columns to this depth.
-const MAX_DEPTH: usize = 8;
+pub(super) const MAX_DEPTH: usize = 8;
 
 pub(in crate::files) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {
     "text".clone_into(&mut context.element_type);
@@ -35,7 +36,8 @@ pub(in crate::files) fn read(source: Source, context: &mut Context<'_>) -> Resul
     }
 }
 
-fn holds_arrays(source: &Source) -> Result<Option<bool>, Fault> {
+/// `None` for a file without rows.
+pub(in crate::files) fn holds_arrays(source: &Source) -> Result<Option<bool>, Fault> {
     let mut arrays = None;
     each_line(source, |line| {
         arrays = Some(line.starts_with('['));
@@ -65,9 +67,11 @@ fn read_objects(source: Source, context: &mut Context<'_>) -> Result<(), Fault> 
     let mut matrix = context.take_matrix(choice.labels(&columns));
     let wanted = choice.components.iter().chain(&choice.id).chain(&choice.value);
     let wanted: Vec<&str> = wanted.map(|&at| &*columns[at].name).collect();
-    each_row(&source, &wanted, |values| {
-        let (components, mut others) =
-            (&values[..choice.components.len()], values[choice.components.len()..].iter());
+    let parser = RowParser::new(&wanted);
+    each_line(&source, |line| {
+        let values = parser.values(line)?;
+        let (components, others) = values.split_at(choice.components.len());
+        let mut others = others.iter();
         for cell in components.iter().map(|value| unquoted(value).trim()) {
             let pushed = if choice.is_vector {
                 push_vector(&mut matrix, cell)
@@ -82,7 +86,7 @@ fn read_objects(source: Source, context: &mut Context<'_>) -> Result<(), Fault> 
         let mut next = || others.next().and_then(|value| Field::of_json(value).text).unwrap_or_default();
         choice.id.map_or(Ok(()), |_| context.push_id(next()))?;
         choice.value.map_or(Ok(()), |_| context.push_value(next().into_bytes()))?;
-        matrix.end_row()
+        matrix.end_row().map(|()| true)
     })?;
     context.add_part(source, Encoding::JsonLines, matrix);
     Ok(())
@@ -96,7 +100,10 @@ pub(in crate::files) fn names(source: &Source, all: bool) -> Result<Vec<String>,
     if !all {
         return Ok(sample(source, &ReadOptions::default())?.into_iter().map(|column| column.name).collect());
     }
-    let (mut seen, mut names, mut meter) = (HashSet::new(), Vec::new(), memory::Meter::default());
+
+    let mut seen = HashSet::new();
+    let mut names = Vec::new();
+    let mut meter = memory::Meter::default();
     each_line(source, |line| {
         for (Key(key), _) in fields(line)?.into_iter().filter(|(Key(key), _)| seen.insert(key.to_string())) {
             meter.push(&mut names, 2 * key.len() + 128, key.into_owned())?;
@@ -110,34 +117,34 @@ pub(in crate::files) fn scan(source: &Source, wanted: &[&str], visit: &mut Visit
     if holds_arrays(source)? == Some(true) {
         return each_line(source, |line| visit(&mut vec![Field::of_json(line); wanted.len()]).map(|()| true));
     }
-    each_row(source, wanted, |values| {
-        visit(&mut values.iter().map(|value| Field::of_json(value)).collect::<Vec<_>>())
-    })
+    let mut parser = RowParser::new(wanted);
+    each_line(source, |line| visit(&mut parser.fields(line)?).map(|()| true))
 }
 
-/// Calls `take` with the JSON of each row's `wanted` values; one that is missing is empty.
-fn each_row(
-    source: &Source,
-    wanted: &[&str],
-    mut take: impl FnMut(&[&str]) -> Result<(), Fault>,
-) -> Result<(), Fault> {
-    let positions: foldhash::HashMap<&str, usize> = wanted.iter().copied().zip(0..).collect();
-    let slots: Vec<usize> = wanted.iter().map(|name| positions[name]).collect();
-    let depth = if wanted.iter().any(|name| name.contains('.')) { MAX_DEPTH } else { 0 };
+/// The keys of the first row, and those of the objects within it.
+pub(in crate::files) fn names_in_first_line(source: &Source) -> Result<Vec<String>, Fault> {
+    let mut names = Vec::new();
+    let mut meter = memory::Meter::default();
     each_line(source, |line| {
-        let mut values = vec![""; wanted.len()];
-        each_member(line, "", depth, &mut |key, value, _| match positions.get(key) {
-            Some(&at) if !std::mem::replace(&mut values[at], value).is_empty() => {
-                Err(Fault::content(format!("the key `{key}` appears twice; remove one")))
-            }
-            _ => Ok(()),
-        })?;
-        take(&slots.iter().map(|&at| values[at]).collect::<Vec<_>>()).map(|()| true)
-    })
+        each_member(line, "", MAX_DEPTH, &mut |key, _, _| meter.push(&mut names, key.len(), key.to_owned()))?;
+        Ok(false)
+    })?;
+    Ok(names)
+}
+
+/// Whether each of the first two lines is an object. One object alone may hold a whole table.
+pub(in crate::files) fn begins_as_json_lines(source: &Source) -> bool {
+    let mut objects = 0;
+    let read = each_line(source, |line| {
+        fields(line)?;
+        objects += 1;
+        Ok(objects < 2)
+    });
+    read.is_ok() && objects == 2
 }
 
 /// Calls `take` with the key and the value of each member, and whether it is nested: then the key is `parent.field`.
-fn each_member<'a>(
+pub(super) fn each_member<'a>(
     object: &'a str,
     parent: &str,
     depth: usize,
@@ -155,8 +162,11 @@ fn each_member<'a>(
 
 /// The keys of the first lines, in the order in which they appear.
 fn sample(source: &Source, options: &ReadOptions) -> Result<Vec<Column>, Fault> {
-    let (mut positions, mut columns) = (HashMap::new(), Vec::<(Column, Vec<Cell>)>::new());
-    let (mut rows, mut bytes, mut meter) = (0, 0, memory::Meter::default());
+    let mut positions = HashMap::new();
+    let mut columns = Vec::<(Column, Vec<Cell>)>::new();
+    let mut rows = 0;
+    let mut bytes = 0;
+    let mut meter = memory::Meter::default();
     each_line(source, |line| {
         each_member(line, "", MAX_DEPTH, &mut |key, value, is_nested| {
             let cell = match Cell::of(unquoted(value)) {
@@ -180,7 +190,8 @@ fn sample(source: &Source, options: &ReadOptions) -> Result<Vec<Column>, Fault> 
             columns[at].1.push(cell);
             Ok(())
         })?;
-        (rows, bytes) = (rows + 1, bytes + line.len());
+        rows += 1;
+        bytes += line.len();
         Ok(rows < SAMPLE_ROWS && bytes < SAMPLE_BYTES)
     })?;
     Ok(columns
@@ -189,7 +200,8 @@ fn sample(source: &Source, options: &ReadOptions) -> Result<Vec<Column>, Fault> 
         .collect())
 }
 
-const ONE_A_LINE: &str = "JSON Lines has one row on each line, as `jq -c '.[]'` writes an array";
+pub(in crate::files) const ONE_A_LINE: &str =
+    "JSON Lines has one row on each line, as `jq -c '.[]'` writes an array";
 
 /// Calls `take` with each line that is not blank, until it returns `false`.
 fn each_line(source: &Source, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> Result<(), Fault> {
@@ -205,31 +217,53 @@ pub(super) fn each_raw_line(
     remedy: &str,
     mut take: impl FnMut(&[u8]) -> Result<bool, Fault>,
 ) -> Result<(), Fault> {
-    let ((mut reader, line_end), mut bytes) = (open_lines(source)?, Vec::new());
-    for number in 1_u64.. {
-        let mut next = || -> Result<bool, Fault> {
-            bytes.clear();
-            // In pieces, to check that memory holds the line and the lists that it is parsed into.
-            while reader.by_ref().take(1 << 20).read_until(line_end, &mut bytes)? == 1 << 20
-                && bytes.len() <= MAX_ROW_BYTES
-                && !bytes.ends_with(&[line_end])
-            {
-                memory::check(bytes.len() as u64 * 16)?;
-            }
-            match bytes.len() {
-                0 => return Ok(false),
-                1..=MAX_ROW_BYTES => {}
-                _ => {
-                    return Err(Fault::content(format!("longer than {} MiB; {remedy}", MAX_ROW_BYTES >> 20)));
+    let (mut reader, line_end) = open_lines(source)?;
+    let mut number = 1_u64;
+    let mut straddling = Vec::new();
+    let mut take_all = || -> Result<(), Fault> {
+        loop {
+            // Lines that end within the buffer need no copy.
+            let buffer = reader.fill_buf()?;
+            let mut start = 0;
+            for end in memchr::memchr_iter(line_end, buffer) {
+                if !take(&buffer[start..=end])? {
+                    return Ok(());
                 }
+                start = end + 1;
+                number += 1;
             }
-            take(&bytes)
-        };
-        if !next().map_err(|fault| fault.at(format_args!("line {number}")))? {
-            break;
+            reader.consume(start);
+
+            read_line(&mut reader, line_end, &mut straddling)?;
+            if straddling.len() > MAX_ROW_BYTES {
+                return Err(line_too_long(remedy));
+            }
+            if straddling.is_empty() || !take(&straddling)? {
+                return Ok(());
+            }
+            number += 1;
         }
+    };
+    take_all().map_err(|fault| fault.at(format_args!("line {number}")))
+}
+
+/// Reads in pieces, to check that memory holds the line and the lists that it is parsed into. It stops early in a line
+/// that is too long.
+fn read_line(reader: &mut impl BufRead, line_end: u8, line: &mut Vec<u8>) -> Result<(), Fault> {
+    const PIECE_BYTES: usize = 1 << 20;
+
+    line.clear();
+    while reader.by_ref().take(PIECE_BYTES as u64).read_until(line_end, line)? == PIECE_BYTES
+        && line.len() <= MAX_ROW_BYTES
+        && !line.ends_with(&[line_end])
+    {
+        memory::check(line.len() as u64 * 16)?;
     }
     Ok(())
+}
+
+pub(in crate::files) fn line_too_long(remedy: &str) -> Fault {
+    Fault::content(format!("longer than {} MiB; {remedy}", MAX_ROW_BYTES >> 20))
 }
 
 fn unquoted(value: &str) -> &str {

@@ -21,6 +21,8 @@ const ONE_A_LINE: &str = "put one text on each line";
 /// The header is among the records of these first bytes, and among this many.
 const HEADER_BYTES: usize = 64 << 10;
 const HEADER_RECORDS: usize = 50;
+/// Copied lines are written in pieces of this size.
+const WRITE_BYTES: usize = 256 << 10;
 
 /// Blank lines are rows too, so that row numbers follow line numbers. Each row has the text `copies` times.
 pub(in crate::files) fn scan_lines(
@@ -30,10 +32,12 @@ pub(in crate::files) fn scan_lines(
     visit: &mut Visit<'_>,
 ) -> Result<(), Fault> {
     let mut is_recoded = false;
+    let mut fields = vec![Field::default(); copies];
     each_raw_line(source, ONE_A_LINE, |line| {
         let line = text(line);
         is_recoded |= matches!(line, Cow::Owned(_));
-        visit(&mut vec![Field::new(Scalar::Text, line.trim_end_matches(['\r', '\n'])); copies]).map(|()| true)
+        fields.fill_with(|| Field::new(Scalar::Text, without_line_end(&line)));
+        visit(&mut fields).map(|()| true)
     })?;
     warnings.extend(is_recoded.then(|| recoded("the file", "is")));
     Ok(())
@@ -46,7 +50,7 @@ pub(in crate::files) fn copy_lines(
     keep: &mut Keep<'_>,
     file: File,
 ) -> Result<(), Fault> {
-    let mut file = BufWriter::new(file);
+    let mut file = BufWriter::with_capacity(WRITE_BYTES, file);
     if !is_json {
         copy_byte_order_mark(sources[0], &mut file)?;
     }
@@ -54,12 +58,19 @@ pub(in crate::files) fn copy_lines(
         each_raw_line(source, ONE_A_LINE, |line| {
             let line = text(line);
             if !(is_json && line.trim().is_empty()) && keep() {
-                writeln!(file, "{}", line.trim_end_matches(['\r', '\n']))?;
+                file.write_all(without_line_end(&line).as_bytes())?;
+                file.write_all(b"\n")?;
             }
             Ok(true)
         })?;
     }
     Ok(file.flush()?)
+}
+
+#[inline]
+fn without_line_end(line: &str) -> &str {
+    let ending = line.bytes().rev().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
+    &line[..line.len() - ending]
 }
 
 /// The header is the first record that has the columns of `options`, or else the first record. Of `delimiters`, takes
