@@ -7,6 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod cache;
+#[doc(hidden)]
+pub mod corpus;
 mod date;
 mod ecb_fx;
 pub mod fetch;

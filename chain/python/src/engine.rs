@@ -45,6 +45,11 @@ impl Engine {
 }
 
 impl Engine {
+    /// For work outside the kernels.
+    pub(crate) fn threads(&self) -> Threads {
+        Threads::from_count(self.kernels.threads())
+    }
+
     /// Runs `call` without the GIL. `work` is an upper estimate of its multiply-adds.
     pub(crate) fn run<T: Send>(
         &self,

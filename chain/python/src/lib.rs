@@ -21,6 +21,7 @@ mod recall;
 mod rows;
 mod search;
 mod spelling;
+mod text_index;
 
 use pyo3::prelude::*;
 
@@ -33,6 +34,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<engine::Engine>()?;
     module.add_class::<index::Index>()?;
     module.add_class::<spelling::ColumnType>()?;
+    module.add_class::<text_index::TextIndex>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
     module.add_function(wrap_pyfunction!(command::run_command, module)?)?;

@@ -25,48 +25,70 @@ use crate::rows::PyRows;
 const LABEL_CHARS: usize = 300;
 
 type Array<'py, T> = Bound<'py, PyArray1<T>>;
-type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
+pub(crate) type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
 /// The removed rows, the rows that are kept in their place, their scores, the page, the warnings and the recall.
 type Removed<'py> =
     (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Vec<String>, Option<PyReport>);
 /// Left rows, right rows and scores.
 type Linked<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
 
+/// `_texts.TermOptions`.
+#[derive(FromPyObject)]
+pub(crate) struct PyTermOptions {
+    terms: String,
+    fold_accents: bool,
+    weights: Option<Vec<f32>>,
+    split_numbers: bool,
+}
+
+impl PyTermOptions {
+    /// With the threads of an engine.
+    pub(crate) fn on(self, engine: &Engine) -> TermOptions {
+        let mut options = TermOptions::new(match &*self.terms {
+            "sets" => Terms::Items,
+            "words" => Terms::Words,
+            _ => Terms::Trigrams,
+        });
+        options.fold_accents = self.fold_accents;
+        options.weights = self.weights.unwrap_or(options.weights);
+        options.whole_numbers = !self.split_numbers;
+        options.threads = engine.threads();
+        options
+    }
+}
+
+/// Why texts could not be turned into rows.
+pub(crate) fn terms_error(error: io::Error) -> Error {
+    match error.kind() {
+        io::ErrorKind::InvalidInput => Error::value(format!("weights: {error}")),
+        _ => too_large(error),
+    }
+}
+
 /// The number of columns, and a matrix for each list of texts, which has one text for each weight in each row.
 #[pyfunction]
 pub(crate) fn tfidf<'py>(
     py: Python<'py>,
+    engine: &Engine,
     lists: Vec<Vec<PyBackedStr>>,
-    terms: &str,
-    fold_accents: bool,
-    weights: Vec<f32>,
-    split_numbers: bool,
+    options: PyTermOptions,
 ) -> Result<(usize, Vec<Csr<'py>>)> {
-    let terms = match terms {
-        "sets" => Terms::Items,
-        "words" => Terms::Words,
-        _ => Terms::Trigrams,
-    };
     let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
-    let mut options = TermOptions::new(terms);
-    options.fold_accents = fold_accents;
-    options.weights = weights;
-    options.whole_numbers = !split_numbers;
-
-    let found =
-        py.detach(|| TextRows::with_options(&lists, &options)).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidInput => Error::value(format!("weights: {error}")),
-            _ => too_large(error),
-        })?;
+    let options = options.on(engine);
+    let found = py.detach(|| TextRows::with_options(&lists, &options)).map_err(terms_error)?;
     Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
 }
 
 /// A warning if `split_numbers` would make some texts of the one or two lists equal.
 #[pyfunction]
-pub(crate) fn number_punctuation_warning(py: Python<'_>, lists: Vec<Vec<PyBackedStr>>) -> Option<String> {
+pub(crate) fn number_punctuation_warning(
+    py: Python<'_>,
+    engine: &Engine,
+    lists: Vec<Vec<PyBackedStr>>,
+) -> Option<String> {
     let left = lists.first()?;
     let right = lists.get(1).map(Vec::as_slice);
-    py.detach(|| text_warnings::of_number_punctuation(left, right, "split_numbers=True"))
+    py.detach(|| text_warnings::of_number_punctuation(left, right, "split_numbers=True", engine.threads()))
 }
 
 /// The number of columns, and the set of shingles of each text.
@@ -80,14 +102,14 @@ pub(crate) fn shingles<'py>(
 ) -> Result<(u32, Csr<'py>)> {
     let mut options = ShingleOptions::new(words);
     options.fold_accents = fold_accents;
-    options.threads = Threads::from_count(engine.kernels.threads());
+    options.threads = engine.threads();
 
     let rows = py.detach(|| tensor_datasets::shingles(&texts, &options)).map_err(too_large)?;
     check_bytes(8 * (rows.nnz() + rows.rows()), "the shingles")?;
     Ok((rows.dim(), arrays(py, &rows)))
 }
 
-fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
+pub(crate) fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
     (
         PyArray1::from_slice(py, rows.indptr()),
         PyArray1::from_slice(py, rows.indices()),
@@ -200,7 +222,7 @@ pub(crate) fn duplicates<'py>(
         found.recall = options.target.map(|_| joiner.frontend.recall);
 
         let cells = |row: usize| text_columns.iter().map(|column| &*column[row]).collect();
-        let warnings = text_warnings::of_dropped_rows(found.removed(), cells);
+        let warnings = text_warnings::of_dropped_rows(found.removed(), cells, engine.threads());
 
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
@@ -233,6 +255,10 @@ impl Joiner for Join<'_> {
             }
             Ok(())
         })
+    }
+
+    fn threads(&self) -> Threads {
+        Threads::from_count(self.kernels.threads())
     }
 
     fn too_large(&self, error: io::Error) -> Error {

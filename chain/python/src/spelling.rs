@@ -8,6 +8,21 @@ use tensor_datasets::files::CellType;
 #[pyclass(frozen)]
 pub(crate) struct ColumnType(CellType);
 
+#[pymethods]
+impl ColumnType {
+    /// A cell from which [`spell`] gives this type again. Pickles hold it.
+    fn example(&self) -> (&'static str, String) {
+        match self.0 {
+            CellType::Missing => ("missing", String::new()),
+            CellType::Boolean => ("boolean", "true".to_owned()),
+            CellType::Number { scale: 0 } => ("number", "0".to_owned()),
+            CellType::Number { scale } => ("decimal", format!("0.{}", "0".repeat(scale))),
+            CellType::Time => ("time", "00:00:00".to_owned()),
+            _ => ("text", String::new()),
+        }
+    }
+}
+
 /// Spells a column whose cells come as the name of their type and the text that Python prints.
 #[pyfunction]
 pub(crate) fn spell(cells: Vec<(PyBackedStr, String)>) -> (Vec<String>, ColumnType) {

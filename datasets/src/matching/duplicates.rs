@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tensor_kernels::{SparseMetric, Threshold};
+use tensor_kernels::{SparseMetric, Threads, Threshold};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::histogram::Histogram;
@@ -48,14 +48,17 @@ impl Duplicates {
     ) -> Result<(), J::Error> {
         let mut compared = block.to_vec();
         // Two of each, so that the kernel also decides whether equal rows are a pair: zero rows are none by cosine.
-        let copies = rows.set_copies_aside(&mut compared, 2).map_err(|error| joiner.too_large(error))?;
+        let copies = rows
+            .set_copies_aside(&mut compared, 2, joiner.threads())
+            .map_err(|error| joiner.too_large(error))?;
         if chains {
             self.chain(joiner, rows, &compared, &copies)?
         } else {
             self.thin_out(joiner, rows, &compared, 1.0)?
         }
         self.follow(&copies);
-        self.follow_first_equal(rows, &compared, &copies).map_err(|error| joiner.too_large(error))
+        self.follow_first_equal(rows, &compared, &copies, joiner.threads())
+            .map_err(|error| joiner.too_large(error))
     }
 
     /// Drops the duplicates among rows that no earlier row has dropped, which is a `share` of the work on the block.
@@ -174,6 +177,7 @@ impl Duplicates {
         rows: RowsView<'_>,
         compared: &[u32],
         copies: &[(u32, u32)],
+        threads: Threads,
     ) -> io::Result<()> {
         let mut candidates: Vec<u32> =
             copies.iter().map(|&(copy, _)| copy).filter(|&copy| self.is_kept(copy as usize)).collect();
@@ -183,7 +187,7 @@ impl Duplicates {
 
         candidates.extend(compared.iter().filter(|&&row| !self.is_kept(row as usize)));
         candidates.sort_unstable();
-        let mut copies = rows.set_copies_aside(&mut candidates, 1)?;
+        let mut copies = rows.set_copies_aside(&mut candidates, 1, threads)?;
         copies.retain(|&(copy, _)| self.is_kept(copy as usize));
         self.follow(&copies);
         Ok(())

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use tensor_kernels::Threads;
+
 use super::rows::RowsView;
 
 /// Takes a pair of rows and its score.
@@ -23,6 +25,11 @@ pub trait Joiner {
     /// The error for a list or a copy that does not fit in memory.
     fn too_large(&self, error: io::Error) -> Self::Error;
 
+    /// The most threads that may hash and copy rows.
+    fn threads(&self) -> Threads {
+        Threads::from_count(1)
+    }
+
     /// For a display of progress: the next join is about this share of the work on its block.
     fn begin_pass(&mut self, _share: f64) {}
 
@@ -37,7 +44,7 @@ pub trait Joiner {
         if left.is_empty() || right.map_or(left.len() == 1, <[u32]>::is_empty) {
             return Ok(());
         }
-        let select = |some| rows.select(some).map_err(|error| self.too_large(error));
+        let select = |some| rows.select_on(some, self.threads()).map_err(|error| self.too_large(error));
         let (own, other) = (select(left)?, right.map(select).transpose()?);
         let other = other.as_ref().map(|copy| copy.as_ref().map_or(rows, Into::into));
         self.pairs(own.as_ref().map_or(rows, Into::into), other, &mut |a, b, score| {

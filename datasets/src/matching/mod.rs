@@ -28,6 +28,6 @@ pub use joiner::{Joiner, Pair};
 pub use links::{Link, Links};
 pub use metric::RowMetric;
 pub use recall::{RecallReport, WhyExact};
-pub use rows::{Block, RowsView, blocks};
+pub use rows::{Block, RowsView, blocks, select_sparse};
 pub use search::{NeighborOptions, SearchStages, search};
 pub use unmatched::UnmatchedKeys;

@@ -5,10 +5,14 @@ use std::io;
 
 use tensor_kernels::equal_rows::{EqualRows, RowHash};
 use tensor_kernels::{
-    AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch,
+    AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
 };
 
 use crate::files::{BitLayout, BitRows, Rows, check_memory};
+use crate::workers::{Workers, take_front};
+
+/// Rows that one task hashes or copies.
+const TASK_ROWS: usize = if cfg!(test) { 4 } else { 1 << 12 };
 
 /// Rows of any kind.
 #[derive(Debug, Clone, Copy)]
@@ -102,12 +106,18 @@ impl<'a> RowsView<'a> {
     pub fn is_zero(self, row: usize) -> bool {
         match self {
             Self::Narrow(rows) => (0..rows.dim()).all(|column| rows.value(row, column) == 0.0),
+            Self::Sparse(rows) => rows.indptr()[row] == rows.indptr()[row + 1],
             _ => self.entries(row).all(|(_, value)| value == 0.0),
         }
     }
 
     /// A copy of some rows, given in ascending order; `None` if they are all.
     pub fn select(self, rows: &[u32]) -> io::Result<Option<Rows>> {
+        self.select_on(rows, Threads::from_count(1))
+    }
+
+    /// As [`select`](Self::select). Up to so many `threads` copy sparse rows.
+    pub(super) fn select_on(self, rows: &[u32], threads: Threads) -> io::Result<Option<Rows>> {
         if rows.len() == self.rows() {
             return Ok(None);
         }
@@ -127,20 +137,7 @@ impl<'a> RowsView<'a> {
                 check_memory((rows.len() * (all.row_bytes() + size_of::<Int8Scale>())) as u64)?;
                 return Ok(NarrowRows::select(all, rows).map(Rows::Narrow));
             }
-            Self::Sparse(all) => {
-                let count: usize = stored().map(|(_, values, _)| values.len()).sum();
-                check_memory(8 * (count + rows.len()) as u64)?;
-                let mut indptr = Vec::with_capacity(rows.len() + 1);
-                let mut indices = Vec::with_capacity(count);
-                let mut values = Vec::with_capacity(count);
-                indptr.push(0);
-                for (columns, row, _) in stored() {
-                    indices.extend_from_slice(columns);
-                    values.extend_from_slice(&row);
-                    indptr.push(indices.len());
-                }
-                SparseBatch::new(all.dim(), indptr, indices, values).map(Rows::Sparse)
-            }
+            Self::Sparse(all) => Ok(Rows::Sparse(select_sparse(all, rows, threads)?)),
             Self::Bits(all) => {
                 let mut bits = BitRows::with_capacity(BitLayout::Packed, rows.len(), all.width())?;
                 stored().for_each(|(.., row)| bits.push(row));
@@ -152,17 +149,25 @@ impl<'a> RowsView<'a> {
 
     /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
     /// each other takes quadratic time. Returns each removed row with the last equal row that stays.
-    pub fn set_copies_aside(self, rows: &mut Vec<u32>, keep: usize) -> io::Result<Vec<(u32, u32)>> {
+    pub fn set_copies_aside(
+        self,
+        rows: &mut Vec<u32>,
+        keep: usize,
+        threads: Threads,
+    ) -> io::Result<Vec<(u32, u32)>> {
         if rows.len() <= keep {
             return Ok(Vec::new());
         }
-        check_memory(40 * rows.len() as u64)?;
+        check_memory(48 * rows.len() as u64)?;
 
         let stored = |at: usize| self.stored(rows[at] as usize);
-        let hash = |at| {
-            let (columns, values, packed) = stored(at);
+        let hash = |&row: &u32| {
+            let (columns, values, packed) = self.stored(row as usize);
             RowHash::default().columns(columns).floats(&values).bytes(packed)
         };
+        let workers = Workers::new(threads, rows.len() / TASK_ROWS);
+        let hashes = workers.map(rows.chunks(TASK_ROWS), |rows| Vec::from_iter(rows.iter().map(hash)));
+        let hash = move |at: usize| hashes[at / TASK_ROWS][at % TASK_ROWS];
         let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
 
         let mut copies = Vec::new();
@@ -177,6 +182,60 @@ impl<'a> RowsView<'a> {
         let mut removed = copies.iter().peekable();
         rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
         Ok(copies)
+    }
+}
+
+/// A copy of some sparse rows.
+pub fn select_sparse(
+    all: &SparseBatch<'_>,
+    rows: &[u32],
+    threads: Threads,
+) -> io::Result<SparseBatch<'static>> {
+    let pointers = all.indptr();
+    let span = |row: u32| pointers[row as usize]..pointers[row as usize + 1];
+    let count = |rows: &[u32]| rows.iter().map(|&row| span(row).len()).sum::<usize>();
+    let entries = count(rows);
+    check_memory(8 * (entries + rows.len()) as u64)?;
+
+    let workers = Workers::new(threads, rows.len() / TASK_ROWS);
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut values = Vec::new();
+    let ends = workers.grow(&mut indptr, rows.len());
+    let mut free_indices = workers.grow(&mut indices, entries);
+    let mut free_values = workers.grow(&mut values, entries);
+    let tasks = rows.chunks(TASK_ROWS).zip(ends.chunks_mut(TASK_ROWS)).map(|(rows, ends)| CopyTask {
+        rows,
+        start: entries - free_indices.len(),
+        ends,
+        indices: take_front(&mut free_indices, count(rows)),
+        values: take_front(&mut free_values, count(rows)),
+    });
+
+    workers.map(tasks, |task| task.copy_from(all));
+    SparseBatch::new(all.dim(), indptr, indices, values).map_err(io::Error::other)
+}
+
+/// Some rows, and their part of a copy's CSR arrays.
+struct CopyTask<'a> {
+    rows: &'a [u32],
+    /// The entries before this part.
+    start: usize,
+    ends: &'a mut [usize],
+    indices: &'a mut [u32],
+    values: &'a mut [f32],
+}
+
+impl CopyTask<'_> {
+    fn copy_from(self, all: &SparseBatch<'_>) {
+        let mut filled = 0;
+        for (&row, end) in self.rows.iter().zip(self.ends) {
+            let (indices, values) = all.row(row as usize);
+            self.indices[filled..][..indices.len()].copy_from_slice(indices);
+            self.values[filled..][..values.len()].copy_from_slice(values);
+            filled += indices.len();
+            *end = self.start + filled;
+        }
     }
 }
 
@@ -236,7 +295,23 @@ mod tests {
         let table = RowsView::Dense(DenseView::new(&values, values.len(), 1).unwrap());
         let mut rows: Vec<u32> = (1..9).collect();
 
-        assert_eq!(table.set_copies_aside(&mut rows, 2).unwrap(), [(6, 4), (7, 3), (8, 4)]);
+        assert_eq!(table.set_copies_aside(&mut rows, 2, Threads::Auto).unwrap(), [(6, 4), (7, 3), (8, 4)]);
         assert_eq!(rows, [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn threads_copy_sparse_rows_in_order() {
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        for row in 0..300 {
+            indices.extend(row..row + row % 5);
+            indptr.push(indices.len());
+        }
+        let values = (1..=indices.len()).map(|at| at as f32).collect();
+        let all = SparseBatch::new(400, indptr, indices, values).unwrap();
+        let rows: Vec<u32> = (0..300).filter(|row| row % 7 != 0).collect();
+
+        let copy = select_sparse(&all, &rows, Threads::from_count(3)).unwrap();
+        assert!((0..copy.rows()).map(|at| copy.row(at)).eq(rows.iter().map(|&row| all.row(row as usize))));
     }
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use foldhash::HashSet;
+use tensor_kernels::Threads;
 
-use super::quoted;
 use super::symbols::symbols;
+use super::{TASK_TEXTS, quoted};
 use crate::numbers::have_other_numbers;
 use crate::words::{fold, for_each_word};
+use crate::workers::Workers;
 
 /// Joins the cells of a row. It is no part of a word or a number.
 const SEPARATOR: &str = " | ";
@@ -64,11 +66,18 @@ struct Finding {
 /// `dropped` gives each dropped row with its kept row, and `cells` the compared cells of a row.
 pub fn of_dropped_rows<'a>(
     dropped: impl Iterator<Item = (usize, usize)>,
-    cells: impl Fn(usize) -> Vec<&'a str>,
+    cells: impl Fn(usize) -> Vec<&'a str> + Sync,
+    threads: Threads,
 ) -> Vec<String> {
+    let dropped = Vec::from_iter(dropped);
+    let workers = Workers::new(threads, dropped.len() / TASK_TEXTS);
+    let differences = workers.map(dropped.chunks(TASK_TEXTS), |pairs| {
+        Vec::from_iter(pairs.iter().map(|&(row, kept)| Difference::between(&cells(row), &cells(kept))))
+    });
+
     let mut findings = BTreeMap::new();
-    for (row, kept) in dropped {
-        if let Some(difference) = Difference::between(&cells(row), &cells(kept)) {
+    for ((row, kept), difference) in dropped.into_iter().zip(differences.into_iter().flatten()) {
+        if let Some(difference) = difference {
             findings.entry(difference).or_insert(Finding { row, kept, count: 0 }).count += 1;
         }
     }

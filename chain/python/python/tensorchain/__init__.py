@@ -24,6 +24,7 @@ from ._pairs import distances, pairs
 from ._read import read
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation
 from ._search import ApproximateNeighbors, range_search, search, top_n
+from ._text_index import TextIndex
 from ._transaction import Receipt, Transaction
 
 __all__ = [
@@ -51,6 +52,7 @@ __all__ = [
     "RuleCheck",
     "RunInfo",
     "SimilarTransaction",
+    "TextIndex",
     "Training",
     "Transaction",
     "UnknownOutcomeError",

@@ -73,6 +73,8 @@ def match(
 ) -> Matches:
     """The pairs of texts whose TF-IDF rows have a cosine of at least `threshold`. Case and punctuation are ignored.
 
+    For repeated lookups in one list, use a `TextIndex`.
+
     Args:
         left: Texts, or a table whose cells are joined row by row. A missing or empty text matches nothing. Nor does
             a row with an error such as ``#REF!``, or one without its first cell and half of its cells or more.
@@ -105,9 +107,7 @@ def match(
     ([0], [2], ['ACME INC'])
     """
     metric = _default_metric(terms, shingles)
-    limit = threshold_text(threshold, metric)
-    if Decimal(limit) < _LEAST_THRESHOLD:
-        raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
+    limit = match_threshold(threshold, metric)
     pool = engine(threads, "cpu")
     if (right_block is not None) != (right is not None and block is not None):
         raise ValueError("right_block: is needed with both right and block, and only then")
@@ -242,6 +242,13 @@ def dedupe(
     result = Deduplicated(keep, removed, kept, scores)
     attach_report(result, reached)
     return result
+
+
+def match_threshold(threshold: float, metric: str) -> str:
+    limit = threshold_text(threshold, metric)
+    if Decimal(limit) < _LEAST_THRESHOLD:
+        raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
+    return limit
 
 
 def _default_metric(terms: str | None, shingles: int | None) -> str:

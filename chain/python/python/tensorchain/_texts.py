@@ -27,6 +27,12 @@ class Texts(NamedTuple):
     joined: list[str]
     """One text for each row."""
 
+    @classmethod
+    def of_columns(
+        cls, name: str, labels: list[str], columns: list[list[str]], types: list[_native.ColumnType | None]
+    ) -> Texts:
+        return cls(name, labels, columns, types, _joined(columns, _SEPARATOR))
+
     def cells(self) -> list[str]:
         """Row by row."""
         return self.joined if len(self.columns) == 1 else list(chain.from_iterable(zip(*self.columns, strict=True)))
@@ -47,6 +53,37 @@ class Texts(NamedTuple):
         return self._replace(columns=columns, joined=_joined(columns, _SEPARATOR))
 
 
+class TermOptions(NamedTuple):
+    """How the terms of texts are counted. The pickle of a `TextIndex` holds these fields by name."""
+
+    terms: str
+    fold_accents: bool
+    weights: list[float] | None
+    split_numbers: bool
+
+    def cells_of(self, texts: Texts) -> list[str]:
+        """Row by row, one text for each weight."""
+        if self.weights is None:
+            return texts.joined
+        if len(self.weights) != len(texts.columns):
+            raise ValueError(
+                f"weights: got {len(self.weights)}, expected {len(texts.columns)}, one for each column of {texts.name}"
+            )
+        return texts.cells()
+
+
+def term_options(
+    terms: str, shingles: int | None, fold_accents: bool, weights: Sequence[float] | None, split_numbers: bool
+) -> TermOptions:
+    if isinstance(weights, (dict, str, int, float)):
+        raise TypeError(f"weights: got {weights!r:.60}, expected a list with a number for each column")
+    if weights is not None and (shingles is not None or terms == "sets"):
+        raise ValueError("weights: cannot be combined with shingles or terms='sets'")
+    if split_numbers and (shingles is not None or terms == "sets"):
+        raise ValueError("split_numbers: cannot be combined with shingles or terms='sets'")
+    return TermOptions(terms, bool(fold_accents), None if weights is None else list(weights), bool(split_numbers))
+
+
 def as_texts(name: str, data: Column, terms: str) -> Texts:
     are_sets = choice("terms", terms, TERMS) == "sets"
     columns = []
@@ -55,7 +92,7 @@ def as_texts(name: str, data: Column, terms: str) -> Texts:
         cells, column_type = spell(name, [spell_set(name, value) for value in values] if are_sets else values)
         columns.append(cells)
         types.append(column_type)
-    return Texts(name, column_names(data), columns, types, _joined(columns, _SEPARATOR))
+    return Texts.of_columns(name, column_names(data), columns, types)
 
 
 def aligned(lists: list[Texts]) -> list[Texts]:
@@ -131,28 +168,17 @@ def text_rows(
     split_numbers: bool,
 ) -> list[Rows]:
     """The rows of each list of texts, with the same columns: sets of shingles, or weighted terms."""
-    if isinstance(weights, (dict, str, int, float)):
-        raise TypeError(f"weights: got {weights!r:.60}, expected a list with a number for each column")
-    if weights is not None and (shingles is not None or terms == "sets"):
-        raise ValueError("weights: cannot be combined with shingles or terms='sets'")
-    if split_numbers and (shingles is not None or terms == "sets"):
-        raise ValueError("split_numbers: cannot be combined with shingles or terms='sets'")
-
+    options = term_options(terms, shingles, fold_accents, weights, split_numbers)
     if shingles is not None:
         if terms == "sets":
             raise ValueError("shingles: are made of the words of texts; leave out terms='sets'")
         words = integer("shingles", shingles, 1)
         found = [_native.shingles(pool, texts.joined, words, bool(fold_accents)) for texts in lists]
     else:
-        for name, _, columns, *_ in lists:
-            if weights is not None and len(weights) != len(columns):
-                raise ValueError(f"weights: got {len(weights)}, expected {len(columns)}, one for each column of {name}")
-        cells = [texts.joined if weights is None else texts.cells() for texts in lists]
-        factors = [1.0] if weights is None else list(weights)
-        dim, matrices = _native.tfidf(cells, terms, bool(fold_accents), factors, bool(split_numbers))
+        dim, matrices = _native.tfidf(pool, [options.cells_of(texts) for texts in lists], options)
         found = [(dim, matrix) for matrix in matrices]
         if terms != "sets" and not split_numbers:
-            note = _native.number_punctuation_warning([texts.joined for texts in lists])
+            note = _native.number_punctuation_warning(pool, [texts.joined for texts in lists])
             if note is not None:
                 warn(f"{lists[0].name}: {note}")
 
@@ -160,11 +186,17 @@ def text_rows(
     return list(map(_without_gaps, lists, sides))
 
 
-def _without_gaps(texts: Texts, rows: Rows) -> Rows:
-    """Empties the rows whose texts are too incomplete to be in a pair."""
+def unmatchable_rows(texts: Texts) -> list[int]:
+    """The rows whose texts are too incomplete to be in a pair. Warns of all incomplete ones."""
     unmatchable, notes = _native.text_gaps(texts.cells(), max(len(texts.columns), 1))
     for note in notes:
         warn(f"{texts.name}: {note}")
+    return unmatchable
+
+
+def _without_gaps(texts: Texts, rows: Rows) -> Rows:
+    """Empties the rows whose texts are too incomplete to be in a pair."""
+    unmatchable = unmatchable_rows(texts)
     if not unmatchable:
         return rows
     indptr, indices, values = rows.values

@@ -125,7 +125,7 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
         && !input.has_shingles()
     {
         let cells = |row| texts.cells_of(row).collect();
-        input.add_warnings(config, text_warnings::of_dropped_rows(found.removed(), cells));
+        input.add_warnings(config, text_warnings::of_dropped_rows(found.removed(), cells, config.threads));
     }
 
     let sides = [

@@ -5,7 +5,7 @@ use std::io;
 use tensor_datasets::matching::{
     Block, Duplicates, JoinOptions, Joiner, Pair, RowsView, can_approximate_join, join,
 };
-use tensor_kernels::{RecallTarget, ScoredPair, Threshold};
+use tensor_kernels::{RecallTarget, ScoredPair, Threads, Threshold};
 
 use super::comparison::Comparison;
 use super::input::Input;
@@ -109,6 +109,10 @@ impl Joiner for Within<'_, '_> {
 
     fn begin_pass(&mut self, share: f64) {
         self.comparison.begin_pass(share);
+    }
+
+    fn threads(&self) -> Threads {
+        Threads::from_count(self.comparison.kernels.threads())
     }
 
     fn too_large(&self, error: io::Error) -> Failure {

@@ -230,9 +230,9 @@ impl<'a> Loading<'a> {
             (rows.map_err(|error| self.failure(&error))?, Vec::new(), SHINGLES)
         } else {
             if self.whole_numbers && terms != Terms::Items {
-                warn_of_number_punctuation(&mut files);
+                warn_of_number_punctuation(config, &mut files);
             }
-            let found = self.weigh_terms(&files, terms)?;
+            let found = self.weigh_terms(config, &files, terms)?;
             let element_type = match terms {
                 Terms::Items => "sets",
                 Terms::Words => "TF-IDF of words",
@@ -248,10 +248,16 @@ impl<'a> Loading<'a> {
         Ok((inputs.remove(0), inputs.pop()))
     }
 
-    fn weigh_terms(&self, files: &[(&Path, Texts)], terms: Terms) -> Result<TextRows, Failure> {
+    fn weigh_terms(
+        &self,
+        config: &Config,
+        files: &[(&Path, Texts)],
+        terms: Terms,
+    ) -> Result<TextRows, Failure> {
         let mut options = TermOptions::new(terms);
         options.fold_accents = self.args.fold_accents;
         options.whole_numbers = self.whole_numbers;
+        options.threads = config.threads;
         options.stop_words = match &self.args.stop_words {
             None => String::new(),
             Some(None) => ENGLISH_STOP_WORDS.to_owned(),
@@ -324,10 +330,15 @@ impl<'a> Loading<'a> {
 }
 
 /// Adds a warning to the first file if `--split-numbers` would make some texts equal.
-fn warn_of_number_punctuation(files: &mut [(&Path, Texts)]) {
+fn warn_of_number_punctuation(config: &Config, files: &mut [(&Path, Texts)]) {
     let [(_, first), others @ ..] = files else { return };
     let second = others.first().map(|(_, found)| &*found.texts);
-    first.warnings.extend(text_warnings::of_number_punctuation(&first.texts, second, "--split-numbers"));
+    first.warnings.extend(text_warnings::of_number_punctuation(
+        &first.texts,
+        second,
+        "--split-numbers",
+        config.threads,
+    ));
 }
 
 /// Refuses a second file whose vectors are not as long as those of the first.

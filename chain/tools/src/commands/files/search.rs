@@ -140,7 +140,7 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
         if let Some(k) = k_with_self
             .filter(|_| corpus.sparse_rows().is_some() && asked.rows.len() >= FIND_COPIES_FROM_QUERIES)
         {
-            corpus.view().set_copies_aside(&mut rows, k).map_err(corpus.too_large())?;
+            corpus.view().set_copies_aside(&mut rows, k, config.threads).map_err(corpus.too_large())?;
         }
         let other = (!excludes_self || rows.len() < block.first.len())
             .then(|| Subset::new(&corpus, &rows))
