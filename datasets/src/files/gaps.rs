@@ -28,7 +28,7 @@ pub struct Gaps {
     /// The rows that must be in no pair, ascending.
     pub unmatchable: Vec<usize>,
     /// The names of the columns, if `--text` chose them.
-    pub(super) columns: Vec<String>,
+    pub(crate) columns: Vec<String>,
     unknown: Tally,
     unidentified: Tally,
     incomplete: Tally,
@@ -38,19 +38,55 @@ pub struct Gaps {
 
 /// The rows of one kind.
 #[derive(Debug, Default)]
-struct Tally {
-    first: Option<usize>,
-    count: usize,
+pub(crate) struct Tally {
+    pub(crate) first: Option<usize>,
+    pub(crate) count: usize,
 }
 
 impl Tally {
-    fn add(&mut self, row: usize) {
+    pub(crate) fn add(&mut self, row: usize) {
         self.first.get_or_insert(row);
         self.count += 1;
     }
 
+    /// Adds later rows, whose numbers count from `offset`.
+    pub(crate) fn append(&mut self, later: &Self, offset: usize) {
+        self.first = self.first.or(later.first.map(|row| offset + row));
+        self.count += later.count;
+    }
+
     fn warning(&self, what: &str) -> Option<String> {
         self.first.map(|first| format!("{what} ({} in all, first: row {first})", self.count))
+    }
+}
+
+/// The texts that programs write for a missing value, but that can also be names.
+#[derive(Debug, Default)]
+pub(crate) struct Placeholders {
+    first: Option<&'static str>,
+    count: usize,
+}
+
+impl Placeholders {
+    const TEXTS: [&str; 2] = ["NA", "None"];
+
+    pub(crate) fn add(&mut self, text: &str) {
+        if let Some(placeholder) = Self::TEXTS.into_iter().find(|&placeholder| placeholder == text) {
+            self.first.get_or_insert(placeholder);
+            self.count += 1;
+        }
+    }
+
+    pub(crate) fn append(&mut self, later: &Self) {
+        self.first = self.first.or(later.first);
+        self.count += later.count;
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let Self { first: Some(first), count: count @ 2.. } = self else { return None };
+        Some(format!(
+            "{count} cells such as `{first}` are compared as texts; empty them if they mean a missing value"
+        ))
     }
 }
 
@@ -88,6 +124,18 @@ impl Gaps {
             *count += usize::from(!is_missing(&text));
         }
         self.exclude(row)
+    }
+
+    /// Adds what the warnings say of later rows, whose numbers count from `offset`.
+    pub(crate) fn append_counts(&mut self, later: &Self, offset: usize) {
+        self.unknown.append(&later.unknown, offset);
+        self.unidentified.append(&later.unidentified, offset);
+        self.incomplete.append(&later.incomplete, offset);
+
+        self.alternatives.resize(self.alternatives.len().max(later.alternatives.len()), 0);
+        for (count, more) in self.alternatives.iter_mut().zip(&later.alternatives) {
+            *count += more;
+        }
     }
 
     fn exclude(&mut self, row: usize) -> io::Result<()> {

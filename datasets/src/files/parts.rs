@@ -42,7 +42,7 @@ pub fn files_of(path: &Path) -> Vec<PathBuf> {
 }
 
 /// The files of a table in order, or the one file that the path names.
-pub(crate) fn list_parts(
+fn list_parts(
     path: &Path,
     dialect: &Dialect,
     warnings: &mut Vec<String>,

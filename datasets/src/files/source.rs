@@ -43,8 +43,8 @@ pub struct Dialect {
 #[derive(Debug, Clone)]
 pub(super) struct Source {
     pub(super) path: PathBuf,
-    /// The copy of standard input, which is read in place of the path.
-    piped: Option<Arc<File>>,
+    /// An open file that is read in place of the path, such as the copy of standard input.
+    handle: Option<Arc<File>>,
     /// A workbook as CSV, or JSON as JSON Lines.
     converted: Option<Segment>,
     /// The extension of the format that [`reader`](Self::reader) gives, in lower case and without that of a compression.
@@ -74,34 +74,47 @@ impl Source {
         spool: &mut Spool,
         warnings: &mut Vec<String>,
     ) -> Result<Self, Fault> {
+        Self::unconverted(path, dialect)?.convert(dialect, spool, warnings)
+    }
+
+    /// A file as it is, even if it is a workbook or JSON.
+    pub(super) fn unconverted(path: &Path, dialect: &Dialect) -> Result<Self, Fault> {
         let mut source = Self { no_quotes: dialect.no_quotes, ..Self::named(path) };
         if let Some(label) = &dialect.encoding {
             source.encoding = Some(text::encoding(label)?);
         }
         source.given_delimiter = dialect.delimiter.as_deref().map(delimiter).transpose()?;
         if source.is_standard_input() {
-            source.piped = Some(spool::standard_input()?);
+            source.handle = Some(spool::standard_input()?);
             source.sniff()?.clone_into(&mut source.extension);
         } else if !path.metadata()?.is_file() {
             return Err(Fault::content(
                 "not a regular file; save the data to a file first, or pipe it to `-`",
             ));
         }
+        Ok(source)
+    }
 
-        match &*source.extension {
-            "xlsx" | "xlsm" | "xls" if !source.is_compressed => {
-                let from = if source.extension == "xls" { "xls" } else { "xlsx" };
-                let sheet =
-                    workbook::read(&source.open()?, from == "xls", dialect.sheet.as_deref(), warnings)?;
+    /// Copies a workbook as CSV, and JSON as JSON Lines. Any other file stays as it is.
+    pub(super) fn convert(
+        self,
+        dialect: &Dialect,
+        spool: &mut Spool,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Fault> {
+        match &*self.extension {
+            "xlsx" | "xlsm" | "xls" if !self.is_compressed => {
+                let from = if self.extension == "xls" { "xls" } else { "xlsx" };
+                let sheet = workbook::read(&self.open()?, from == "xls", dialect.sheet.as_deref(), warnings)?;
                 let copy = spool.append(|out| sheet.write_csv(out))?;
-                Ok(Self { sheet: Some(Arc::new(sheet)), ..source.converted(from, "csv", copy) })
+                Ok(Self { sheet: Some(Arc::new(sheet)), ..self.converted(from, "csv", copy) })
             }
             _ if dialect.sheet.is_some() => Err(Fault::usage("the file is no workbook; leave out --sheet")),
             "json" => {
-                let copy = spool.append(|out| text::write_json_lines(&source, out))?;
-                Ok(source.converted("json", "jsonl", copy))
+                let copy = spool.append(|out| text::write_json_lines(&self, out))?;
+                Ok(self.converted("json", "jsonl", copy))
             }
-            _ => Ok(source),
+            _ => Ok(self),
         }
     }
 
@@ -111,7 +124,7 @@ impl Source {
         let is_compressed = Compression::of_path(path) != Compression::None;
         Self {
             path: path.to_owned(),
-            piped: None,
+            handle: None,
             converted: None,
             extension: if is_compressed { extension(&path.with_extension("")) } else { outer },
             is_compressed,
@@ -127,10 +140,16 @@ impl Source {
     /// A file that was not converted, at its start. The handles of standard input share their position, so use one
     /// at a time.
     pub(super) fn open(&self) -> io::Result<File> {
-        let Some(copy) = &self.piped else { return File::open(&self.path) };
+        let Some(copy) = &self.handle else { return File::open(&self.path) };
         let mut file = copy.try_clone()?;
         file.rewind()?;
         Ok(file)
+    }
+
+    /// The same source for one reader, and a handle whose position shows how far that has come.
+    pub(super) fn held_open(&self) -> io::Result<(Self, Arc<File>)> {
+        let file = Arc::new(self.open()?);
+        Ok((Self { handle: Some(Arc::clone(&file)), ..self.clone() }, file))
     }
 
     /// The content of any file, after its conversion.

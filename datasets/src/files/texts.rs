@@ -8,7 +8,7 @@ use super::encoding::{Encoding, Purpose};
 use super::error::Fault;
 use super::field::Field;
 use super::format::for_each_part;
-use super::gaps::Gaps;
+use super::gaps::{Gaps, Placeholders};
 use super::id_spelling::Respelling;
 use super::memory::{self, Meter};
 use super::source::{Dialect, Source};
@@ -18,9 +18,6 @@ use super::{LoadError, NO_ROWS, text};
 
 /// Stands between the cells of a text that has several columns. It is no part of a word.
 const SEPARATOR: &str = " | ";
-
-/// What programs write for a missing value, but what can also be a name. [`Gaps`] knows the others.
-const PLACEHOLDERS: [&str; 2] = ["NA", "None"];
 
 /// Which columns [`load_texts`] reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -145,8 +142,22 @@ impl Texts {
     }
 }
 
+/// Whether one of the cells of a text stands for a value that is not known.
+pub(super) fn has_unknown(fields: &[Field]) -> bool {
+    // The first text identifies a row, which a formula that gives 0 in every row cannot do.
+    fields.first().is_some_and(|first| first.marks.has(Mark::Doubtful))
+        || fields.iter().any(Field::is_unknown)
+}
+
+/// Makes a null of an error, and of the NaN as which pandas keeps a missing text.
+pub(super) fn clear_if_missing(field: &mut Field) {
+    field
+        .text
+        .take_if(|text| field.marks.has(Mark::Error) || (text == "NaN" && field.marks.has(Mark::NotFinite)));
+}
+
 /// Takes the cells of a row, and makes one text of them.
-fn join(cells: &mut Vec<String>) -> String {
+pub(super) fn join(cells: &mut Vec<String>) -> String {
     let filled = cells.drain(..).filter(|cell| !cell.is_empty());
     filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default()
 }
@@ -196,13 +207,9 @@ fn read(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
     warnings.append(&mut found.warnings);
     warnings.extend(respelling.warning());
     warnings.dedup();
-    let mut placeholders = found.texts.iter().filter(|text| PLACEHOLDERS.contains(&text.as_str()));
-    if let (Some(first), more @ 1..) = (placeholders.next(), placeholders.count()) {
-        let count = more + 1;
-        warnings.push(format!(
-            "{count} cells such as `{first}` are compared as texts; empty them if they mean a missing value"
-        ));
-    }
+    let mut placeholders = Placeholders::default();
+    found.texts.iter().for_each(|text| placeholders.add(text));
+    warnings.extend(placeholders.warning());
     Ok(Texts {
         table: Table::new(path, parts, found.texts.len()),
         warnings,
@@ -265,13 +272,9 @@ fn append(
     let mut cells = Vec::new();
     part.scan(&names, &wanted, purpose, warnings, &mut |fields| {
         let (fields, id_fields) = fields.split_at_mut(columns.len());
-        // The first text identifies a row, which a formula that gives 0 in every row cannot do.
-        let is_unknown = fields[0].marks.has(Mark::Doubtful) || fields.iter().any(Field::is_unknown);
+        let is_unknown = has_unknown(fields);
         for ((field, column_type), &at) in fields.iter_mut().zip(&mut *types).zip(&columns) {
-            // pandas keeps a missing text as NaN.
-            field.text.take_if(|text| {
-                field.marks.has(Mark::Error) || (text == "NaN" && field.marks.has(Mark::NotFinite))
-            });
+            clear_if_missing(field);
             if !options.as_stored {
                 *column_type = column_type.join(field.spell());
             } else if has_two_spellings && let Some(text) = field.text.clone() {

@@ -31,6 +31,7 @@ mod tests;
 
 use tensor_kernels::Threshold;
 
+pub(crate) use self::disk::ScratchFile;
 pub(crate) use self::disk::{BatchPosition, SetBatch, SetStore};
 pub use self::dropped::{DroppedRow, DroppedRows};
 use self::job::Job;

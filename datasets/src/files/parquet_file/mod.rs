@@ -6,6 +6,7 @@
 mod common_schema;
 mod copy;
 mod copy_column;
+mod footprint;
 mod schema;
 
 use std::fs::File;
@@ -22,6 +23,7 @@ use arrow_array::ArrayRef;
 use arrow_schema::{ArrowError, SchemaRef};
 
 pub(super) use self::copy::{check_copy, copy};
+pub(super) use self::footprint::Footprint;
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::columns::{Choice, Column, Kind, choose, list};
 use super::encoding::Encoding;

@@ -121,17 +121,6 @@ impl Field {
     }
 }
 
-/// Appends the text that is compared for a valid JSON value. That of a null, of `NaN` and of no value is empty.
-pub(crate) fn push_compared_text(json: &str, text: &mut String) {
-    if let Some(content) = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        json_text::push_unescaped(content, text);
-    } else if json != "NaN" {
-        let mut field = Field::of_json(json);
-        field.spell();
-        text.push_str(&field.take_text(false));
-    }
-}
-
 fn unescape_nested(json: &mut String) {
     if let Cow::Owned(unescaped) = json_text::unescape_nested(json) {
         *json = unescaped;

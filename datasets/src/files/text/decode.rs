@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use encoding_rs::{DecoderResult, Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::files::Compression;
 use crate::files::error::Fault;
@@ -51,7 +51,7 @@ pub(in crate::files) fn copy_byte_order_mark(source: &Source, to: &mut impl Writ
 }
 
 /// The text, and the byte that ends its lines.
-pub(super) fn open_lines(source: &Source) -> Result<(Reader, u8), Fault> {
+pub(in crate::files) fn open_lines(source: &Source) -> Result<(Reader, u8), Fault> {
     let mut inner = open(source)?;
     let start = inner.fill_buf()?;
     let line_end = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
@@ -65,18 +65,7 @@ pub(super) fn open(source: &Source) -> Result<Reader, Fault> {
     }
 
     let mut reader = decompressed(source)?;
-    // The length of the mark, and the encoding unless it is UTF-8.
-    let (mark, encoding) = match *reader.fill_buf()? {
-        [0xef, 0xbb, 0xbf, ..] => (3, None),
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(Fault::content("the file is UTF-32; save it as UTF-8"));
-        }
-        [0xff, 0xfe, ..] => (2, Some(UTF_16LE)),
-        [0xfe, 0xff, ..] => (2, Some(UTF_16BE)),
-        [1..=255, 0, 1..=255, 0, ..] => (0, Some(UTF_16LE)),
-        [0, 1..=255, 0, 1..=255, ..] => (0, Some(UTF_16BE)),
-        _ => (0, source.encoding),
-    };
+    let (mark, encoding) = detect_encoding(reader.fill_buf()?, source)?;
     reader.consume(mark);
     if let Some(encoding) = encoding {
         let decoder = Some(encoding.new_decoder_without_bom_handling());
@@ -86,6 +75,27 @@ pub(super) fn open(source: &Source) -> Result<Reader, Fault> {
         return Err(Fault::content("the file is not text; check its extension"));
     }
     Ok(reader)
+}
+
+/// The length of the byte order mark, and the encoding unless it is UTF-8.
+fn detect_encoding(start: &[u8], source: &Source) -> Result<(usize, Option<&'static Encoding>), Fault> {
+    Ok(match start {
+        [0xef, 0xbb, 0xbf, ..] => (3, None),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            return Err(Fault::content("the file is UTF-32; save it as UTF-8"));
+        }
+        [0xff, 0xfe, ..] => (2, Some(UTF_16LE)),
+        [0xfe, 0xff, ..] => (2, Some(UTF_16BE)),
+        [1..=255, 0, 1..=255, 0, ..] => (0, Some(UTF_16LE)),
+        [0, 1..=255, 0, 1..=255, ..] => (0, Some(UTF_16BE)),
+        _ => (0, source.encoding),
+    })
+}
+
+/// Whether the file has another encoding than UTF-8.
+pub(in crate::files) fn is_recoded(source: &Source) -> Result<bool, Fault> {
+    let (_, encoding) = detect_encoding(decompressed(source)?.fill_buf()?, source)?;
+    Ok(encoding.is_some_and(|encoding| encoding != UTF_8))
 }
 
 /// A NUL shows binary data, unless it lies within a later line of what is otherwise plain UTF-8.

@@ -8,16 +8,22 @@ mod csv_file;
 mod csv_layout;
 mod decode;
 mod json;
+mod json_row;
 mod jsonl;
+mod long_strings;
 mod records;
 mod shape;
 mod texts;
 
 pub(super) use cell::{push_vector, with_vectors};
 pub(super) use csv_file::{read as read_csv, read_tsv};
-pub(super) use decode::{copy_byte_order_mark, encoding};
+pub(super) use decode::{copy_byte_order_mark, encoding, is_recoded, open_lines};
 pub(super) use json::{is_json, write_lines as write_json_lines};
-pub(super) use jsonl::{names as jsonl_names, read as read_jsonl, scan as scan_jsonl};
+pub(super) use json_row::RowParser;
+pub(super) use jsonl::{
+    ONE_A_LINE, begins_as_json_lines, holds_arrays, line_too_long, names as jsonl_names, names_in_first_line,
+    read as read_jsonl, scan as scan_jsonl,
+};
 pub(super) use shape::Shape;
 pub(super) use texts::{copy_lines, find_header, scan_lines};
 
@@ -25,6 +31,7 @@ pub(super) use texts::{copy_lines, find_header, scan_lines};
 const SAMPLE_ROWS: usize = 1_000;
 const SAMPLE_BYTES: usize = 2 << 20;
 /// The longest row. It bounds the memory that a file without line breaks can take.
-const MAX_ROW_BYTES: usize = 64 << 20;
+pub(super) const MAX_ROW_BYTES: usize = 64 << 20;
 
-const NOT_UTF_8: &str = "invalid UTF-8; save the file as UTF-8, or name its encoding with --encoding";
+pub(super) const NOT_UTF_8: &str =
+    "invalid UTF-8; save the file as UTF-8, or name its encoding with --encoding";

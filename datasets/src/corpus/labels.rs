@@ -1,0 +1,126 @@
+//! The ids and texts of dropped rows and of their kept rows, in a scratch file.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use super::sets::ScratchFile;
+use super::{DedupeOptions, DroppedRows, Labels, Row};
+use crate::files::shards::TextRow;
+
+/// The offset of a label that has not been collected.
+const LACKING: u64 = u64::MAX;
+const WORD_BITS: usize = u64::BITS as usize;
+
+/// Takes two bits of memory for each row, and eight bytes for each label.
+#[derive(Debug)]
+pub(super) struct LabelStore {
+    /// Each label is the lengths of its id and its text as two `u32`, then the text, and then the id.
+    file: ScratchFile,
+    has_ids: bool,
+    has_texts: bool,
+    /// A bit for each row that gets a label.
+    wanted: Vec<u64>,
+    /// For each word of `wanted`, the number of ones before it.
+    ranks: Vec<usize>,
+    offsets: Vec<AtomicU64>,
+}
+
+impl LabelStore {
+    pub(super) fn new(scratch: &Path, options: &DedupeOptions, dropped: &DroppedRows) -> io::Result<Self> {
+        let has_ids = options.labels != Labels::None && options.id_column.is_some();
+        let has_texts = options.labels == Labels::IdsAndTexts;
+        let labeled_rows = if has_ids || has_texts { options.labeled_rows } else { 0 };
+
+        let mut wanted = vec![0_u64; dropped.rows().div_ceil(WORD_BITS)];
+        for pair in dropped.iter().take(labeled_rows) {
+            let pair = pair?;
+            for row in [pair.row, pair.kept] {
+                wanted[row / WORD_BITS] |= 1 << (row % WORD_BITS);
+            }
+        }
+
+        let mut ranks = Vec::with_capacity(wanted.len());
+        let mut count = 0;
+        for word in &wanted {
+            ranks.push(count);
+            count += word.count_ones() as usize;
+        }
+        let offsets = (0..count).map(|_| AtomicU64::new(LACKING)).collect();
+        Ok(Self { file: ScratchFile::new(scratch)?, has_ids, has_texts, wanted, ranks, offsets })
+    }
+
+    /// `None` for a row that gets no label.
+    fn offset_of(&self, row: usize) -> Option<&AtomicU64> {
+        let word = self.wanted.get(row / WORD_BITS)?;
+        let bit = 1 << (row % WORD_BITS);
+        if word & bit == 0 {
+            return None;
+        }
+        Some(&self.offsets[self.ranks[row / WORD_BITS] + (word & (bit - 1)).count_ones() as usize])
+    }
+
+    /// Whether a row's label is wanted, and not collected yet.
+    pub(super) fn lacks(&self, row: usize) -> bool {
+        self.offset_of(row).is_some_and(|offset| offset.load(Relaxed) == LACKING)
+    }
+
+    pub(super) fn lacks_any(&self, mut rows: Range<usize>) -> bool {
+        rows.any(|row| self.lacks(row))
+    }
+
+    pub(super) const fn writer(&self) -> LabelWriter<'_> {
+        LabelWriter { store: self, bytes: Vec::new(), starts: Vec::new() }
+    }
+
+    /// Gives a row its id and text, and returns whether it has a label.
+    pub(super) fn label(&self, row: &mut Row<'_>) -> io::Result<bool> {
+        let Some(offset) = self.offset_of(row.number) else { return Ok(false) };
+        let offset = offset.load(Relaxed);
+        let mut lengths = [[0; 4]; 2];
+        self.file.read(offset, lengths.as_flattened_mut())?;
+        let [id_bytes, text_bytes] = lengths.map(|length| u32::from_le_bytes(length) as usize);
+
+        let mut text = vec![0; text_bytes + id_bytes];
+        self.file.read(offset + size_of_val(&lengths) as u64, &mut text)?;
+        let id = text.split_off(text_bytes);
+        if self.has_ids {
+            row.id = Some(String::from_utf8(id).map_err(io::Error::other)?);
+        }
+        if self.has_texts {
+            row.text = Some(String::from_utf8(text).map_err(io::Error::other)?);
+        }
+        Ok(true)
+    }
+}
+
+/// Stores the labels of one batch with one write.
+pub(super) struct LabelWriter<'a> {
+    store: &'a LabelStore,
+    bytes: Vec<u8>,
+    /// Each label's entry in the store, and its start in `bytes`.
+    starts: Vec<(&'a AtomicU64, u64)>,
+}
+
+impl LabelWriter<'_> {
+    pub(super) fn add(&mut self, number: usize, row: &mut TextRow) {
+        let Some(offset) = self.store.offset_of(number) else { return };
+        self.starts.push((offset, self.bytes.len() as u64));
+
+        let id = row.id.take().unwrap_or_default();
+        let text = if self.store.has_texts { row.take_text() } else { String::new() };
+        self.bytes.extend((id.len() as u32).to_le_bytes());
+        self.bytes.extend((text.len() as u32).to_le_bytes());
+        self.bytes.extend_from_slice(text.as_bytes());
+        self.bytes.extend_from_slice(id.as_bytes());
+    }
+
+    pub(super) fn finish(self) -> io::Result<()> {
+        let base = self.store.file.append(&self.bytes)?;
+        for (offset, start) in self.starts {
+            offset.store(base + start, Relaxed);
+        }
+        Ok(())
+    }
+}
