@@ -25,5 +25,6 @@ pub mod output;
 mod platform;
 pub mod program;
 pub mod progress;
+pub mod resources;
 mod staged;
 pub mod stderr;

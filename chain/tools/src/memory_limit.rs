@@ -59,10 +59,7 @@ fn end(cause: Arguments<'_>) -> ! {
         // Other threads that fail wait for this lock until the process has ended.
         let mut stderr = io::stderr().lock();
         let program = PROGRAM.get().copied().unwrap_or_default();
-        let _ = writeln!(
-            stderr,
-            "{program}: out of memory: {cause}; raise the limit of `ulimit`, or split the file"
-        );
+        let _ = writeln!(stderr, "{program}: out of memory: {cause}; raise the limit of `ulimit`");
         interrupt::clean_up_without_memory();
         std::mem::forget(stderr);
     }

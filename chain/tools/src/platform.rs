@@ -1,4 +1,4 @@
-//! What the commands do differently on Unix and Windows: standard streams, the identity of files, and write access.
+//! What differs between Unix and Windows: standard streams, the identity of files, write access and volumes.
 
 #[cfg(unix)]
 pub(crate) use unix::*;
@@ -32,6 +32,21 @@ mod unix {
         path.metadata()
             .is_ok_and(|found| found.permissions().readonly() || access(path, Access::WRITE_OK).is_err())
     }
+
+    /// Whether the files of a folder take memory instead of disk space.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn is_in_memory(folder: &Path) -> bool {
+        const TMPFS_MAGIC: u32 = 0x0102_1994;
+        const RAMFS_MAGIC: u32 = 0x8584_58f6;
+
+        rustix::fs::statfs(folder)
+            .is_ok_and(|volume| matches!(volume.f_type as u32, TMPFS_MAGIC | RAMFS_MAGIC))
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) const fn is_in_memory(_folder: &Path) -> bool {
+        false
+    }
 }
 
 #[cfg(windows)]
@@ -50,6 +65,10 @@ mod windows {
 
     pub(crate) fn identity(path: &Path) -> Option<Handle> {
         if path == Path::new("-") { Handle::stdin() } else { Handle::from_path(path) }.ok()
+    }
+
+    pub(crate) const fn is_in_memory(_folder: &Path) -> bool {
+        false
     }
 
     /// Only opening shows what the access control list allows, and a directory's read-only attribute bars nothing.

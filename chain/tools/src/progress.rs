@@ -33,6 +33,16 @@ impl Progress {
         Self::start(config, what, Some(total as u64), "{msg:<9} {bar:40} {pos}/{len}  {elapsed}, {eta} left")
     }
 
+    /// Starts a bar for work on `total` bytes.
+    pub(crate) fn of_bytes(config: &Config, what: &'static str, total: u64) -> Self {
+        Self::start(
+            config,
+            what,
+            Some(total),
+            "{msg:<9} {bar:24} {bytes}/{total_bytes}  {elapsed}, {eta} left",
+        )
+    }
+
     /// Starts a spinner, for work whose length is not known.
     pub fn spinner(config: &Config, what: &'static str) -> Self {
         Self::start(config, what, None, "{msg:<9} {spinner} {elapsed}")
@@ -85,6 +95,11 @@ impl Progress {
     /// One step is done.
     pub fn step(&self) {
         self.0.inc(1);
+    }
+
+    /// So many steps or bytes are done in all.
+    pub(crate) fn set_position(&self, position: u64) {
+        self.0.set_position(position);
     }
 
     /// Several steps are done.
@@ -162,4 +177,28 @@ impl Passes {
 
 fn lock(state: &Mutex<PassState>) -> MutexGuard<'_, PassState> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_add_up_and_never_go_back() {
+        let passes = Passes { state: Arc::default(), _bar: Progress::hidden() };
+        let percent = || (100.0 * lock(&passes.state).done()) as u32;
+
+        passes.begin(0.25);
+        passes.begin(0.5);
+        assert_eq!(percent(), 25);
+
+        let steps = passes.follow_steps(10);
+        steps.advance(5);
+        assert_eq!(percent(), 50);
+        steps.set_position(0);
+        assert_eq!(percent(), 50);
+
+        passes.begin(0.25);
+        assert_eq!(percent(), 75);
+    }
 }

@@ -40,7 +40,20 @@ fn check_rows_unchanged(input: &Input) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Copies from the file, so that values keep their type and precision. Incomplete rows were not compared, and stay.
+/// For each row of the file, whether it stays. Incomplete rows were not compared, and do.
+pub(super) fn staying_rows(
+    input: &Input,
+    dropped: impl Iterator<Item = usize>,
+) -> Result<Vec<bool>, Failure> {
+    input.check_memory(5 * input.rows_in_file() as u64, "the list of rows")?;
+    let mut stays = vec![true; input.rows_in_file()];
+    for row in dropped {
+        stays[input.number(row)] = false;
+    }
+    Ok(stays)
+}
+
+/// Copies from the file, so that values keep their type and precision.
 pub(super) fn write_without(
     config: &Config,
     input: &Input,
@@ -48,9 +61,7 @@ pub(super) fn write_without(
     out: &Destination,
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(config, "writing");
-    input.check_memory(5 * input.rows_in_file() as u64, "the list of rows")?;
-    let mut stays = vec![true; input.rows_in_file()];
-    dropped.for_each(|row| stays[input.number(row)] = false);
+    let stays = staying_rows(input, dropped)?;
     let warnings = match input.table_to_copy() {
         Some(table) => [
             table.omissions(),

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use tensor_datasets::corpus::OutputFile;
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, files_of};
 
@@ -151,6 +152,12 @@ impl Destination {
             .map_or_else(output::file, Staged::reopen)
             .and_then(write)
             .map_err(|error| self.failure(error))
+    }
+
+    /// A handle through which a corpus writes its rows.
+    pub fn for_corpus(&self, keeps_nesting: bool) -> Result<OutputFile, Failure> {
+        let is_new = !self.is_piped() && self.compression() == Compression::None;
+        self.write(|file| Ok(OutputFile { file, format: self.format, keeps_nesting, is_new }))
     }
 
     pub(super) fn write_text(&self, text: &str) -> Result<(), Failure> {

@@ -66,8 +66,8 @@ pub(super) struct Description {
     pub(super) id_column: Option<String>,
     /// Incomplete rows, with `--skip-missing`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    skipped: Option<usize>,
-    warnings: Vec<String>,
+    pub(super) skipped: Option<usize>,
+    pub(super) warnings: Vec<String>,
 }
 
 impl Description {
@@ -224,12 +224,13 @@ impl Input {
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
         let mut zero_rows = (0..self.rows()).filter(|&row| self.view().is_zero(row));
         if let Some(first) = zero_rows.next().map(|row| self.number(row)) {
-            let (noun, effect) = match self.texts {
-                Some(_) => ("empty text", "a text without letters or digits matches nothing"),
-                None => ("zero vector", "a zero vector has cosine 0"),
-            };
-            let count = counted(zero_rows.count() as u64 + 1, noun);
-            self.warn(config, format_args!("{count} (first: row {first}); {effect}"));
+            let count = zero_rows.count() + 1;
+            if self.texts.is_some() {
+                self.warn(config, empty_texts_warning(count, first));
+            } else {
+                let count = counted(count as u64, "zero vector");
+                self.warn(config, format_args!("{count} (first: row {first}); a zero vector has cosine 0"));
+            }
         }
     }
 
@@ -396,6 +397,12 @@ impl Input {
     pub fn failure(&self, reason: impl fmt::Display) -> Failure {
         Failure::new(Exit::Failed, format!("{}: {reason}", self.path.display()))
     }
+}
+
+/// The warning of texts without words.
+pub fn empty_texts_warning(count: usize, first_row: usize) -> String {
+    let count = counted(count as u64, "empty text");
+    format!("{count} (first: row {first_row}); a text without letters or digits matches nothing")
 }
 
 pub(super) fn read(config: &Config, path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::{
     BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, fits_in_memory,
@@ -42,6 +42,8 @@ const ARRAY_FILES: [&str; 14] = [
 pub(super) struct Loading<'a> {
     pub(super) args: &'a InputArgs,
     pub(super) first: &'a Path,
+    /// Further parts of the first table.
+    pub(super) more_paths: &'a [PathBuf],
     pub(super) second: Option<(&'a Path, &'a SecondArgs)>,
     /// The columns of `--block`, which are not vector components.
     pub(super) block: &'a [String],
@@ -58,6 +60,7 @@ impl<'a> Loading<'a> {
         Self {
             args,
             first,
+            more_paths: &[],
             second: None,
             block,
             terms: Terms::Trigrams,
@@ -83,12 +86,22 @@ impl<'a> Loading<'a> {
         let mut options = self.args.vectors.options();
         options.bits = self.bits;
         options.narrow = true;
+        options.dialect.more_paths = self.more_paths.to_vec();
         options
+    }
+
+    /// The name of the first table. For several paths it is, like a pattern, no file that a copy could read again.
+    pub(super) fn name(&self) -> PathBuf {
+        match self.more_paths.len() {
+            0 => self.first.to_owned(),
+            more => format!("{} and {more} more", self.first.display()).into(),
+        }
     }
 
     /// The files that no output may replace.
     pub(super) fn paths(&self) -> Vec<&'a Path> {
-        std::iter::once(self.first).chain(self.second.map(|(path, _)| path)).collect()
+        let more = self.more_paths.iter().map(PathBuf::as_path);
+        std::iter::once(self.first).chain(more).chain(self.second.map(|(path, _)| path)).collect()
     }
 
     pub(super) fn load(&self, config: &Config) -> Result<(Input, Option<Input>), Failure> {
@@ -125,7 +138,7 @@ impl<'a> Loading<'a> {
             drop(loaded);
             loaded = read(config, self.first, &options)?;
         }
-        let first = Input::from_vectors(config, self.first, loaded);
+        let first = Input::from_vectors(config, &self.name(), loaded);
         let second =
             self.second.map(|(path, own)| self.second_vectors(config, &first, path, own)).transpose()?;
         Ok((first, second))
@@ -196,7 +209,7 @@ impl<'a> Loading<'a> {
         terms: Terms,
     ) -> Result<(Input, Option<Input>), Failure> {
         let progress = Progress::spinner(config, "reading");
-        let ReadOptions { id_column, dialect, .. } = self.args.vectors.options();
+        let ReadOptions { id_column, dialect, .. } = self.options();
         let mut options = TextOptions::default();
         options.column = column;
         options.id_column = id_column;
@@ -214,7 +227,8 @@ impl<'a> Loading<'a> {
             ),
             failure => failure,
         };
-        let mut files = vec![(self.first, load_texts(self.first, &options).map_err(named)?)];
+        let name = self.name();
+        let mut files = vec![(name.as_path(), load_texts(self.first, &options).map_err(named)?)];
         if let Some((path, own)) = self.second {
             let mut second = self.second_texts(path, own, options)?;
             second.align_with(&mut files[0].1);
@@ -292,7 +306,7 @@ impl<'a> Loading<'a> {
     }
 
     fn failure(&self, error: &io::Error) -> Failure {
-        Failure::new(Exit::Failed, format!("{}: {error}", self.first.display()))
+        Failure::new(Exit::Failed, format!("{}: {error}", self.name().display()))
     }
 
     /// The `options` of the first file apply to the second, unless it has its own or is a list of lines.

@@ -66,6 +66,7 @@ pub enum FileCommand {
     #[command(after_help = "Examples:
   tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
   tensorchain dedupe articles.jsonl --text body --shingles 5 --threshold 0.8 --out unique.jsonl
+  tensorchain dedupe shards/ --text body --shingles 5 --threshold 0.8 --out clean/ --memory 2GiB
   tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
       --out clean.xlsx --report report.html")]
     Dedupe(dedupe::DedupeArgs),

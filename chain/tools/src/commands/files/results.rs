@@ -16,7 +16,7 @@ use crate::format::{counted, grouped, significant};
 use crate::{notice, output};
 
 /// Rows in the table on stdout.
-const PREVIEW_ROWS: usize = 20;
+pub(super) const PREVIEW_ROWS: usize = 20;
 /// Characters of an id in the table on stdout.
 const PREVIEW_ID_CHARS: usize = 40;
 /// JSON for stdout is flushed at this size.
@@ -45,12 +45,15 @@ pub struct Results<'a> {
     /// The flag that names the file of the sink.
     pub(super) flag: &'static str,
     /// Other output files, which are committed after that of the sink.
-    companions: Vec<Destination>,
+    companions: Vec<Commit>,
     /// With `--out -`, the summary goes to stderr.
     is_stdout_taken: bool,
     preview: Vec<Vec<String>>,
     count: u64,
 }
+
+/// Gives a complete output its name.
+type Commit = Box<dyn FnOnce() -> Result<(), Failure>>;
 
 /// The columns of `--keep`.
 #[derive(Default)]
@@ -64,7 +67,8 @@ struct Kept {
 impl Kept {
     /// Of two files, each gives the columns that it has.
     fn read(keep: &[String], sides: &[Side<'_>], taken: &[Column]) -> Result<Self, Failure> {
-        let (mut kept, mut unknown) = (Self::default(), keep.to_vec());
+        let mut kept = Self::default();
+        let mut unknown = keep.to_vec();
         for (at, side) in sides.iter().enumerate() {
             let Some(table) = side.input.table_to_copy().filter(|_| !keep.is_empty()) else { continue };
             if at == 0 || !std::ptr::eq(side.input, sides[0].input) {
@@ -127,7 +131,8 @@ impl<'a> Results<'a> {
         sides: &[Side<'a>],
         keep: &[String],
     ) -> Result<Self, Failure> {
-        let (mut columns, mut labels) = (columns.to_vec(), Vec::new());
+        let mut columns = columns.to_vec();
+        let mut labels = Vec::new();
         for (kind, of) in [Input::ids, Input::texts].into_iter().enumerate() {
             for (side, values) in sides.iter().filter_map(|side| Some((side, of(side.input)?))) {
                 columns.push(Column::new(side.names[kind], ColumnType::Text));
@@ -152,18 +157,18 @@ impl<'a> Results<'a> {
             (None, Format::Json) => Sink::Json(b"{\n  \"results\": [".to_vec()),
             (None, Format::Table) => Sink::Discard,
         };
-        let (sides, cells, companions, preview) = (sides.to_vec(), Vec::new(), Vec::new(), Vec::new());
+
         Ok(Self {
             columns,
-            sides,
+            sides: sides.to_vec(),
             labels,
             kept,
-            cells,
+            cells: Vec::new(),
             sink,
             flag: "out",
-            companions,
+            companions: Vec::new(),
             is_stdout_taken,
-            preview,
+            preview: Vec::new(),
             count: 0,
         })
     }
@@ -188,9 +193,17 @@ impl<'a> Results<'a> {
     /// If the rows go to stdout it is committed at once: a reader that closes stdout ends the command with success.
     pub(super) fn commit_last(&mut self, file: Destination) -> Result<(), Failure> {
         file.finish()?;
+        self.commit_last_with(|| file.commit().map(drop))
+    }
+
+    /// Like [`commit_last`](Self::commit_last), for any kind of output.
+    pub(super) fn commit_last_with(
+        &mut self,
+        commit: impl FnOnce() -> Result<(), Failure> + 'static,
+    ) -> Result<(), Failure> {
         match &self.sink {
-            Sink::File(out, _) if !out.is_piped() => self.companions.push(file),
-            _ => drop(file.commit()?),
+            Sink::File(out, _) if !out.is_piped() => self.companions.push(Box::new(commit)),
+            _ => commit()?,
         }
         Ok(())
     }
@@ -205,25 +218,32 @@ impl<'a> Results<'a> {
 
     /// Appends a row. Here the rows of the sides get their numbers in the file, and their ids, texts and kept cells.
     pub fn push(&mut self, numbers: &[Cell<'a>]) -> Result<(), Failure> {
-        self.cells.clear();
-        self.cells.extend_from_slice(numbers);
+        let mut cells = std::mem::take(&mut self.cells);
+        cells.clear();
+        cells.extend_from_slice(numbers);
         for side in &self.sides {
-            self.cells[side.column] = integer(side.input.number(row_in(numbers, side.column)));
+            cells[side.column] = integer(side.input.number(row_in(numbers, side.column)));
         }
-        self.cells
+        cells
             .extend(self.labels.iter().map(|&(column, labels)| Cell::Text(&labels[row_in(numbers, column)])));
-        let kept = self.kept.of(&self.cells);
+
+        let pushed = self.push_complete(&cells);
+        self.cells = cells;
+        pushed
+    }
+
+    /// Appends a row that has its ids and texts already.
+    pub(super) fn push_complete(&mut self, cells: &[Cell<'_>]) -> Result<(), Failure> {
+        let kept = self.kept.of(cells);
         if self.preview.len() < PREVIEW_ROWS {
             let kept = kept.iter().map(|text| Cell::Text(text.unwrap_or_default()));
-            self.preview.push(self.cells.iter().copied().chain(kept).map(preview_text).collect());
+            self.preview.push(cells.iter().copied().chain(kept).map(preview_text).collect());
         }
         match &mut self.sink {
-            Sink::File(out, table) => {
-                table.row_with(&self.cells, &kept).map_err(|error| out.failure(error))?
-            }
+            Sink::File(out, table) => table.row_with(cells, &kept).map_err(|error| out.failure(error))?,
             Sink::Json(buffer) => {
                 buffer.extend_from_slice(if self.count == 0 { b"\n    " } else { b",\n    " });
-                let record = Record::new(&self.columns, &self.cells).with(&self.kept.headings, &kept);
+                let record = Record::new(&self.columns, cells).with(&self.kept.headings, &kept);
                 serde_json::to_writer(&mut *buffer, &record).map_err(OutputError::Json)?;
                 if buffer.len() >= JSON_BUFFER_BYTES {
                     output::bytes(buffer)?;
@@ -243,17 +263,27 @@ impl<'a> Results<'a> {
         inputs: &[&Input],
         summary: impl Display + Serialize,
     ) -> Result<(), Failure> {
+        self.finish_described(config, inputs.iter().map(|input| input.describe()).collect(), summary)
+    }
+
+    /// Like [`finish`](Self::finish), for inputs that need not be in memory.
+    pub(super) fn finish_described(
+        self,
+        config: &Config,
+        inputs: Vec<Description>,
+        summary: impl Display + Serialize,
+    ) -> Result<(), Failure> {
         let Self { columns, kept, sink, flag, companions, is_stdout_taken, preview, count, .. } = self;
-        let inputs = inputs.iter().map(|input| input.describe()).collect();
         let own = columns.iter().map(|column| (column.name.to_owned(), column.kind == ColumnType::Text));
         let kept = kept.headings.iter().map(|heading| (preview_text(Cell::Text(&heading.name)), true));
-        let (file, columns) = (BTreeMap::from([(flag, None)]), own.chain(kept).collect());
+        let columns = own.chain(kept).collect();
+        let file = BTreeMap::from([(flag, None)]);
         let mut report = Report { inputs, summary, count, file, columns, preview };
         match sink {
             Sink::File(out, table) => {
                 table.finish().map_err(|error| out.failure(error))?;
                 report.file.insert(flag, Some(out.commit()?));
-                companions.into_iter().try_for_each(|file| file.commit().map(drop))?;
+                companions.into_iter().try_for_each(|commit| commit())?;
             }
             Sink::Json(mut buffer) => {
                 // The fields of the report continue the object that `results` began.

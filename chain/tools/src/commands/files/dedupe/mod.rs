@@ -1,0 +1,140 @@
+//! `dedupe`: the input without its near-duplicates, and the list of those.
+//!
+//! Shingles of JSON Lines and Parquet are compared by `streaming`, and all else `in_memory`. Both write the same
+//! `outputs`, and the same `listing` of the dropped rows.
+
+mod args;
+mod in_memory;
+mod listing;
+mod outputs;
+mod streaming;
+
+use tensor_datasets::corpus::{Corpus, CorpusError};
+use tensor_kernels::Kernels;
+
+pub use self::args::DedupeArgs;
+pub(super) use self::in_memory::write_report;
+use self::outputs::Outputs;
+use self::streaming::Monitor;
+use super::comparison::{Criteria, MetricArg};
+use super::loading::Loading;
+use crate::config::Config;
+use crate::exit::{Exit, Failure, of_io};
+use crate::resources::ResourceRequest;
+use crate::{device, home, notice};
+
+/// A command line whose flags have been checked.
+struct Job<'a> {
+    config: &'a Config,
+    args: &'a DedupeArgs,
+    kernels: Kernels,
+    criteria: Criteria,
+}
+
+pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
+    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    metric.check(args.threshold)?;
+    let criteria = Criteria { metric, threshold: Some(args.threshold), recall: args.recall.target()? };
+    let job = Job { config, args, kernels: device::open(config)?, criteria };
+
+    let options = streaming::options(&job);
+    if let Err(reason) = options
+        && args.flag_for_shards().is_none()
+    {
+        return in_memory::run(&job, None, Outputs::open(&job, None)?, reason);
+    }
+
+    let corpus = match job.open_corpus()? {
+        Ok(corpus) => corpus,
+        Err(reason) => return in_memory::run(&job, None, Outputs::open(&job, None)?, &reason),
+    };
+    let outputs = Outputs::open(&job, Some(&corpus))?;
+    let options = match options {
+        Ok(options) => options,
+        Err(reason) => return in_memory::run(&job, Some(&corpus), outputs, reason),
+    };
+
+    outputs.kept.check_streamable(&job, &corpus)?;
+    let monitor = Monitor::new(&job, "deduplicating", &corpus);
+    let reason = match corpus.find_duplicates(&options, &monitor) {
+        Ok(found) => return streaming::write(&job, &found, outputs, monitor),
+        Err(error) => job.reason_to_use_memory(error)?,
+    };
+    drop(monitor);
+    in_memory::run(&job, Some(&corpus), outputs, &reason)
+}
+
+impl Job<'_> {
+    fn loading(&self) -> Loading<'_> {
+        let args = self.args;
+        let loading = Loading::new(&args.input, &args.files[0], &args.block.block);
+        Loading { more_paths: &args.files[1..], ..loading.with_sets(&args.sets, self.criteria.metric) }
+    }
+
+    /// The input as shards, or the reason why it cannot be streamed.
+    fn open_corpus(&self) -> Result<Result<Corpus, String>, Failure> {
+        let Self { config, args, .. } = self;
+        let out = home::expand(&args.out)?;
+        let scratch = args.scratch_folder()?;
+        let request = ResourceRequest {
+            inputs: &args.files,
+            out: (!args.writes_to_stdout()).then_some(&out),
+            budget: args.memory,
+            scratch: scratch.as_deref(),
+            threads: config.threads,
+        };
+        let (resources, warnings) = request.resolve();
+        let plan = format!(
+            "budget: {} MiB; scratch folder: {}",
+            resources.budget >> 20,
+            resources.scratch.display()
+        );
+
+        let corpus = match Corpus::open(&args.files, &args.input.vectors.options().dialect, resources) {
+            Ok(corpus) => corpus,
+            Err(error) => return self.reason_to_use_memory(error).map(Err),
+        };
+        notice::detail(config, plan);
+        for warning in warnings {
+            notice::warning(config, warning);
+        }
+        Ok(Ok(corpus))
+    }
+
+    /// Decides whether the work can still be done in memory after this error.
+    fn reason_to_use_memory(&self, error: CorpusError) -> Result<String, Failure> {
+        let needs_shards = self.args.flag_for_shards().is_some();
+        match error {
+            CorpusError::CannotStream(reason) if !needs_shards => Ok(reason),
+            // Such a command line needed no scratch space in earlier releases.
+            CorpusError::Scratch { .. } if !needs_shards && self.args.flag_for_streaming().is_none() => {
+                notice::warning(self.config, format_args!("{error}; comparing in memory instead"));
+                Ok("the scratch folder cannot be used; --scratch names another".to_owned())
+            }
+            error => Err(self.failure(error)),
+        }
+    }
+
+    fn failure(&self, error: CorpusError) -> Failure {
+        let out = &self.args.out;
+        match error {
+            CorpusError::CannotStream(reason) => {
+                let flag = self.args.flag_for_shards().unwrap_or("streaming");
+                Failure::new(
+                    Exit::Usage,
+                    format!("{flag} needs an input of JSON Lines or Parquet files: {reason}"),
+                )
+            }
+            CorpusError::Usage(reason) => {
+                Failure::new(Exit::Usage, format!("--out {}: {reason}", out.display()))
+            }
+            CorpusError::Input(error) => error.into(),
+            CorpusError::Scratch { error: ref cause, .. } => {
+                Failure::new(of_io(cause), format!("{error}; --scratch names another folder"))
+            }
+            CorpusError::Output(error) => Failure::of_file(out, &error.into()),
+            CorpusError::Resources(error) => Failure::new(Exit::Failed, error),
+            CorpusError::Cancelled => Failure::silent(Exit::Interrupted),
+        }
+    }
+}
