@@ -91,8 +91,7 @@ class TextIndex:
         # SciPy keeps the type that it is given, and many of scikit-learn's estimators refuse int64.
         index_type = np.int32 if max(dim, len(values)) < 2**31 else np.int64
         unknown = np.flatnonzero(indices >= dim)
-        offsets = indptr.astype(index_type)
-        offsets -= unknown.searchsorted(offsets)
+        offsets = (indptr.astype(np.int64) - unknown.searchsorted(indptr)).astype(index_type)
         columns = np.delete(indices, unknown).astype(index_type)
         return sparse.csr_array((np.delete(values, unknown), columns, offsets), shape=(len(table.joined), dim))
 
