@@ -70,6 +70,12 @@ impl Corpus {
         self.shards().iter().map(Shard::path)
     }
 
+    /// Whether all shards are JSON.
+    #[must_use]
+    pub fn has_only_lines(&self) -> bool {
+        self.shards().iter().all(Shard::has_lines)
+    }
+
     /// Refuses, before any work is done, shards whose columns do not fit into one file of this format.
     pub fn check_copy(&self, format: FileFormat) -> Result<(), CorpusError> {
         Ok(self.listing.table(0..self.shards().len(), 0)?.check_copy(format)?)

@@ -7,10 +7,11 @@ use std::sync::{Mutex, PoisonError};
 use super::observer::{Phase, WRITING};
 use super::pass::{COPYING_GROWTH, Pass};
 use super::sets::SetObserver;
+use super::write_shards::{FRAME_BYTES, compress};
 use super::{CorpusError, Deduplication, Observer};
-use crate::files::Table;
-use crate::files::shards::{Batch, Shard};
+use crate::files::shards::Batch;
 use crate::files::write::FileFormat;
+use crate::files::{Compression, Table};
 
 /// Rows that a table copies between two reports of progress.
 const ROWS_PER_REPORT: usize = 256;
@@ -31,23 +32,49 @@ impl Deduplication<'_> {
     pub fn write_file(&self, out: OutputFile, observer: &dyn Observer) -> Result<Vec<String>, CorpusError> {
         let corpus = self.numbered.corpus;
         corpus.check_unchanged()?;
-        let with_columns = (0..self.shards.len()).filter(|&index| self.shards[index].columns.is_some());
-        let mut table = corpus.listing.table(with_columns, self.summary().rows)?;
+        let mut table = self.table()?;
         if out.keeps_nesting {
             table = table.with_nesting();
         }
 
         let phase = Phase::new(corpus, WRITING, observer);
         let mut warnings = table.omissions();
-        if out.format == FileFormat::JsonLines && corpus.shards().iter().all(Shard::has_lines) {
-            self.copy_lines(out, &phase)?;
+        if out.format == FileFormat::JsonLines && corpus.has_only_lines() {
+            self.copy_lines(out, Compression::None, &phase)?;
         } else {
             warnings.extend(self.copy_table(&table, out, &phase)?);
         }
         Ok(warnings)
     }
 
-    fn copy_lines(&self, out: OutputFile, phase: &Phase<'_>) -> Result<(), CorpusError> {
+    /// Like [`write_file`](Self::write_file), for JSON Lines that all threads compress. The corpus must
+    /// [have only lines](super::Corpus::has_only_lines).
+    pub fn write_compressed_lines(
+        &self,
+        file: File,
+        compression: Compression,
+        observer: &dyn Observer,
+    ) -> Result<Vec<String>, CorpusError> {
+        let corpus = self.numbered.corpus;
+        corpus.check_unchanged()?;
+
+        // The sizes of the frames are not known in advance, so they are written in order.
+        let out = OutputFile { file, format: FileFormat::JsonLines, keeps_nesting: false, is_new: false };
+        self.copy_lines(out, compression, &Phase::new(corpus, WRITING, observer))?;
+        Ok(self.table()?.omissions())
+    }
+
+    fn table(&self) -> Result<Table, CorpusError> {
+        let with_columns = (0..self.shards.len()).filter(|&index| self.shards[index].columns.is_some());
+        Ok(self.numbered.corpus.listing.table(with_columns, self.summary().rows)?)
+    }
+
+    fn copy_lines(
+        &self,
+        out: OutputFile,
+        compression: Compression,
+        phase: &Phase<'_>,
+    ) -> Result<(), CorpusError> {
         let offsets = self.offsets();
         let file = Mutex::new(out.file);
         let write = |offset: u64, bytes: &[u8]| -> io::Result<()> {
@@ -65,9 +92,14 @@ impl Deduplication<'_> {
             if self.shards[index].rows == 0 {
                 return Ok(());
             }
+            if compression != Compression::None {
+                reader.batch_bytes = FRAME_BYTES;
+            }
 
             let mut offset = offsets[index];
-            let select = move |(): &mut (), batch| self.kept_lines(index, batch);
+            let select = move |(): &mut (), batch| {
+                compress(self.kept_lines(index, batch)?, compression).map_err(CorpusError::Output)
+            };
             let rows = reader.read(None, select, |kept| {
                 write(offset, &kept).map_err(CorpusError::Output)?;
                 offset += kept.len() as u64;

@@ -13,7 +13,7 @@ use crate::files::Compression;
 use crate::files::shards::{Batch, Shard};
 
 /// A shard that is a large part of its corpus is compressed by all threads, in independent frames of so much text.
-const FRAME_BYTES: usize = 4 << 20;
+pub(super) const FRAME_BYTES: usize = 4 << 20;
 /// A smaller file is always one frame.
 const MIN_FRAMED_BYTES: u64 = 4 << 20;
 /// Bytes of an unchanged shard that are copied between two reports of progress.
@@ -194,7 +194,8 @@ fn copy_whole(reader: &mut ShardReader<'_, '_, '_>, mut to: &File) -> Result<(),
     }
 }
 
-fn compress(bytes: Vec<u8>, compression: Compression) -> io::Result<Vec<u8>> {
+/// One whole frame of Zstandard, or member of gzip.
+pub(super) fn compress(bytes: Vec<u8>, compression: Compression) -> io::Result<Vec<u8>> {
     if compression == Compression::None {
         return Ok(bytes);
     }

@@ -5,6 +5,7 @@
 mod arrays;
 mod binary;
 mod bits;
+mod corpus;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod released;
