@@ -93,7 +93,7 @@ pub(super) fn from_links(job: &Job<'_>, links: Links) -> Result<Candidates, SetE
     let mut workers = job.workers(|| Worker {
         job,
         file: &file,
-        reader: SetReader::new(&job.sets),
+        reader: SetReader::sequential(&job.sets),
         columns: Vec::new(),
         words: Vec::with_capacity(2 * job.limits.segment_words),
         segments: Vec::new(),

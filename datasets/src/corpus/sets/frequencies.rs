@@ -10,6 +10,7 @@ use rayon::prelude::*;
 
 use super::disk::SetReader;
 use super::job::Job;
+use super::long_rows::LongRows;
 use super::observer::SetError;
 
 const COLUMNS_PER_COUNTER: u64 = 8;
@@ -33,8 +34,10 @@ impl Frequencies {
         let counters = (0..len).map(|_| AtomicU8::new(0)).collect();
         let mut frequencies = Self { counters, is_frequent: Vec::new() };
 
-        let mut readers = job.workers(|| SetReader::new(&job.sets));
+        let long_rows = LongRows::new(&job.limits, size_of::<u32>());
+        let mut readers = job.workers(|| SetReader::sequential(&job.sets));
         job.run(&mut readers, job.sets.batch_count(), |reader, batch| {
+            let mut own_columns = Vec::new();
             for row in job.sets.rows_of(batch) {
                 let random = FixedState::default().hash_one(row);
                 if random > u64::MAX / stride {
@@ -42,10 +45,10 @@ impl Frequencies {
                 }
 
                 let location = reader.locate(row)?;
-                let _permit = job.long_rows.admit(location.size);
-                let mut columns = Vec::new();
-                reader.read_columns(location, &mut columns)?;
-                frequencies.count(&columns, random);
+                let mut borrowed = long_rows.borrow_for(location.size);
+                let columns = borrowed.as_deref_mut().unwrap_or(&mut own_columns);
+                reader.read_columns(location, columns)?;
+                frequencies.count(columns, random);
             }
             Ok(())
         })?;

@@ -10,7 +10,6 @@ use tensor_kernels::Threshold;
 use super::disk::StoredSets;
 use super::jaccard::Jaccard;
 use super::limits::Limits;
-use super::long_rows::LongRows;
 use super::observer::{SetError, SetObserver};
 
 /// The part of the whole progress that each pass gets.
@@ -28,7 +27,6 @@ pub(super) struct Job<'a> {
     pub sets: StoredSets,
     pub jaccard: Jaccard,
     pub limits: Limits,
-    pub long_rows: LongRows,
     pub observer: &'a dyn SetObserver,
     /// Postings counted and pairs compared, so that tests can check growth without a clock.
     #[cfg(test)]
@@ -46,7 +44,6 @@ impl<'a> Job<'a> {
             sets,
             jaccard: Jaccard::new(threshold),
             limits,
-            long_rows: LongRows::new(&limits),
             observer,
             #[cfg(test)]
             steps: AtomicUsize::new(0),

@@ -4,15 +4,16 @@
 //! |---|---|---|---|---|
 //! | prefixes | frequencies | outboxes | long rows | the workers' rows |
 //! | links, candidates | partitions being sorted or split | outboxes | | the workers' segments |
-//! | ordered | the index | segments, dropped rows | long rows | the workers' rows |
+//! | ordered | the index, cached sets | segments, dropped rows | long rows | the workers' rows |
 //!
-//! Outside the budget are one bit for each row, 32 bytes for each batch and each segment, and the buffers of a single
-//! row that is too long for its share.
+//! Outside the budget are one bit for each row, 32 bytes for each batch and each segment, and one set of buffers
+//! for the longest row, with about 32 bytes for each of its columns.
 
 /// A smaller budget counts as this one.
 const MIN_BUDGET: u64 = 1 << 20;
-/// With less for each worker, reads and writes would be too small. Further threads stay idle.
-const BUDGET_PER_WORKER: usize = 4 << 20;
+/// The budget must hold this times the square of the workers, so 128 MiB occupy 16 threads. More workers would get
+/// fewer partitions and could sort only smaller ones, so that more would be split again.
+const BUDGET_PER_SQUARED_WORKER: usize = 512 << 10;
 /// A sort cannot be cancelled, and a larger one would be no faster than splitting its partition.
 const MAX_SORT_BYTES: usize = 16 << 20;
 const MIN_WRITE_BYTES: usize = 4 << 10;
@@ -43,6 +44,8 @@ pub(super) struct Limits {
     pub links_per_entry: usize,
     pub segment_words: usize,
     pub index_bytes: usize,
+    /// One worker's cache of the sets that it compares.
+    pub cache_bytes: usize,
     /// The most indexed rows whose shared columns are counted at once.
     pub window_slots: usize,
     /// What all workers together keep for ordinary rows, and also what they can borrow for long ones.
@@ -53,7 +56,7 @@ impl Limits {
     pub(super) fn new(budget: u64, threads: usize) -> Self {
         let budget = budget.max(MIN_BUDGET);
         let bytes = usize::try_from(budget).unwrap_or(usize::MAX);
-        let workers = (bytes / BUDGET_PER_WORKER).clamp(1, threads);
+        let workers = (bytes / BUDGET_PER_SQUARED_WORKER).isqrt().clamp(1, threads);
         let outbox_bytes = bytes / 8 / workers;
         Self {
             budget,
@@ -64,7 +67,8 @@ impl Limits {
             sort_bytes: (bytes / 4 / workers).min(MAX_SORT_BYTES),
             links_per_entry: LINKS_PER_ENTRY,
             segment_words: (bytes / BUDGET_PER_SEGMENT_WORD).min(MAX_SEGMENT_WORDS),
-            index_bytes: bytes / 8 * 5,
+            index_bytes: bytes / 16 * 9,
+            cache_bytes: bytes / 16 / workers,
             window_slots: WINDOW_SLOTS,
             row_bytes: bytes / 8,
         }

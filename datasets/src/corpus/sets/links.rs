@@ -3,6 +3,7 @@
 use std::io;
 
 use bytemuck::{Pod, Zeroable};
+use rayon::prelude::*;
 
 use super::disk::{Outbox, Partitions, Record};
 use super::jaccard::Jaccard;
@@ -51,7 +52,7 @@ pub(super) fn from_prefixes(job: &Job<'_>, entries: Partitions<Entry>) -> Result
     for_each_run(job, entries, share::LINKS, &mut workers, &Worker::link_run)?;
 
     let indexed_columns = workers.iter().map(|worker| worker.indexed_columns).sum();
-    workers.into_iter().try_for_each(|worker| links.flush(worker.outbox))?;
+    workers.into_par_iter().try_for_each(|worker| links.flush(worker.outbox))?;
     Ok(Links { partitions: links, indexed_columns })
 }
 

@@ -1,56 +1,49 @@
-//! A semaphore that limits the memory of all workers that handle long rows at the same time.
+//! A few buffers that all workers share for long rows, so that no worker's own buffers outgrow its part of the budget.
+//!
+//! Freeing a worker's buffers after a long row would not do, because allocators keep such memory for its thread.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::limits::Limits;
 
-/// The most that a column takes in a worker's buffers: in two sets, and in the hash table of one.
-const BYTES_PER_COLUMN: usize = 32;
+/// So many long rows can be handled at once, and one more of any length.
+const SHARED_BUFFERS: usize = 4;
 
-/// All sizes are in columns.
-pub(super) struct LongRows {
-    ordinary_size: usize,
-    capacity: usize,
-    in_use: Mutex<usize>,
-    released: Condvar,
+pub(super) struct LongRows<B> {
+    /// The most columns for a worker's own buffers.
+    own_size: usize,
+    /// The most columns for one of the `shared` buffers.
+    shared_size: usize,
+    shared: [Mutex<B>; SHARED_BUFFERS],
+    unlimited: Mutex<B>,
 }
 
-/// Its holder frees the row's buffers before dropping it, and waits for no other thread meanwhile.
-pub(super) struct Permit<'a> {
-    rows: &'a LongRows,
-    size: usize,
-}
-
-impl LongRows {
-    pub(super) fn new(limits: &Limits) -> Self {
-        let capacity = limits.row_bytes / BYTES_PER_COLUMN;
+impl<B: Default> LongRows<B> {
+    pub(super) fn new(limits: &Limits, bytes_per_column: usize) -> Self {
+        let columns = limits.row_bytes / bytes_per_column;
         Self {
-            ordinary_size: capacity / limits.workers,
-            capacity,
-            in_use: Mutex::new(0),
-            released: Condvar::new(),
+            own_size: columns / limits.workers,
+            shared_size: columns / SHARED_BUFFERS,
+            shared: Default::default(),
+            unlimited: Mutex::default(),
         }
     }
 
-    /// Waits until a long row fits, or is the only one. An ordinary row needs no permit.
-    pub(super) fn admit(&self, size: u32) -> Option<Permit<'_>> {
+    /// Waits for buffers, unless the row fits the worker's own. Their holder must not wait for another thread.
+    #[inline]
+    pub(super) fn borrow_for(&self, size: u32) -> Option<MutexGuard<'_, B>> {
         let size = size as usize;
-        if size <= self.ordinary_size {
+        if size <= self.own_size {
             return None;
         }
-
-        let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
-        while *in_use > 0 && *in_use + size > self.capacity {
-            in_use = self.released.wait(in_use).unwrap_or_else(PoisonError::into_inner);
+        if size > self.shared_size {
+            return Some(self.unlimited.lock().unwrap_or_else(PoisonError::into_inner));
         }
-        *in_use += size;
-        Some(Permit { rows: self, size })
-    }
-}
 
-impl Drop for Permit<'_> {
-    fn drop(&mut self) {
-        *self.rows.in_use.lock().unwrap_or_else(PoisonError::into_inner) -= self.size;
-        self.rows.released.notify_all();
+        if let Some(free) = self.shared.iter().find_map(|buffers| buffers.try_lock().ok()) {
+            return Some(free);
+        }
+        let queue = rayon::current_thread_index().unwrap_or(0) % SHARED_BUFFERS;
+        Some(self.shared[queue].lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -3,10 +3,12 @@
 use std::io;
 
 use bytemuck::{Pod, Zeroable};
+use rayon::prelude::*;
 
 use super::disk::{Outbox, Partitions, Record, SetReader};
 use super::frequencies::Frequencies;
 use super::job::{Job, share};
+use super::long_rows::LongRows;
 use super::observer::SetError;
 
 /// No set has this column, so it can bring the empty sets together.
@@ -58,14 +60,15 @@ pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
     let frequencies = Frequencies::estimate(job)?;
     let expected = job.jaccard.prefix_entries(job.sets.rows, job.sets.columns);
     let entries = Partitions::new(job.sets.folder(), &job.limits, 0..=u32::MAX, expected)?;
+    let long_rows = LongRows::new(&job.limits, RowBuffers::BYTES_PER_COLUMN);
     let mut workers = job.workers(|| Worker {
         job,
         frequencies: &frequencies,
         entries: &entries,
         outbox: entries.outbox(),
-        reader: SetReader::new(&job.sets),
-        columns: Vec::new(),
-        ranks: Vec::new(),
+        reader: SetReader::sequential(&job.sets),
+        buffers: RowBuffers::default(),
+        long_rows: &long_rows,
     });
 
     let progress = job.progress(share::PREFIXES, job.sets.batch_count() as u64);
@@ -78,7 +81,7 @@ pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
         Ok(())
     })?;
 
-    workers.into_iter().try_for_each(|worker| entries.flush(worker.outbox))?;
+    workers.into_par_iter().try_for_each(|worker| entries.flush(worker.outbox))?;
     Ok(entries)
 }
 
@@ -88,8 +91,8 @@ struct Worker<'a> {
     entries: &'a Partitions<Entry>,
     outbox: Outbox<Entry>,
     reader: SetReader<'a>,
-    columns: Vec<u32>,
-    ranks: Vec<u64>,
+    buffers: RowBuffers,
+    long_rows: &'a LongRows<RowBuffers>,
 }
 
 impl Worker<'_> {
@@ -102,16 +105,14 @@ impl Worker<'_> {
             return Ok(());
         }
 
-        let permit = self.job.long_rows.admit(location.size);
-        self.reader.read_columns(location, &mut self.columns)?;
-        if self.ranks.len() < self.columns.len() {
-            self.ranks.resize(self.columns.len(), 0);
-        }
+        let mut borrowed = self.long_rows.borrow_for(location.size);
+        let buffers = borrowed.as_deref_mut().unwrap_or(&mut self.buffers);
+        self.reader.read_columns(location, &mut buffers.columns)?;
 
         let shape = self.job.jaccard.shape(location.size);
         let prefix_len = (shape.size - shape.after_prefix) as usize;
         let core_len = (shape.size - shape.after_core) as usize;
-        let ranks = lowest_ranks(self.frequencies, &self.columns, prefix_len, &mut self.ranks);
+        let ranks = buffers.lowest_ranks(self.frequencies, prefix_len);
         ranks.select_nth_unstable(prefix_len - 1);
         let prefix = &mut ranks[..prefix_len];
         prefix.select_nth_unstable(core_len - 1);
@@ -120,45 +121,52 @@ impl Worker<'_> {
             self.entries
                 .push(&mut self.outbox, Entry::new(rank as u32, row, shape.size, place < core_len))?;
         }
-
-        if permit.is_some() {
-            self.columns = Vec::new();
-            self.ranks = Vec::new();
-        }
         Ok(())
     }
 }
 
-/// At least `wanted` of the lowest ranks of the columns, in any order.
-///
-/// Columns are hashes, so the end of the prefix can be guessed, and most frequencies need not be looked up. The
-/// filters have no branches, because these could not be predicted.
-fn lowest_ranks<'a>(
-    frequencies: &Frequencies,
-    columns: &[u32],
-    wanted: usize,
-    ranks: &'a mut [u64],
-) -> &'a mut [u64] {
-    let fraction = (GUESS_FACTOR * wanted as f64 + GUESS_MARGIN) / columns.len() as f64;
-    let guess = (fraction * f64::from(u32::MAX)) as u32;
-    let mut low = 0;
-    for &column in columns {
-        ranks[low] = u64::from(column);
-        low += usize::from(column < guess);
-    }
+#[derive(Default)]
+struct RowBuffers {
+    columns: Vec<u32>,
+    ranks: Vec<u64>,
+}
 
-    let mut rare = 0;
-    for place in 0..low {
-        let column = ranks[place];
-        ranks[rare] = column;
-        rare += usize::from(!frequencies.is_frequent(column as u32));
-    }
-    if rare >= wanted {
-        return &mut ranks[..rare];
-    }
+impl RowBuffers {
+    const BYTES_PER_COLUMN: usize = size_of::<u32>() + size_of::<u64>();
 
-    for (rank, &column) in ranks.iter_mut().zip(columns) {
-        *rank = frequencies.rank(column);
+    /// At least `wanted` of the lowest ranks of the columns, in any order.
+    ///
+    /// Columns are hashes, so the end of the prefix can be guessed, and most frequencies need not be looked up. The
+    /// filters have no branches, because these could not be predicted.
+    #[inline(never)]
+    fn lowest_ranks(&mut self, frequencies: &Frequencies, wanted: usize) -> &mut [u64] {
+        let columns = self.columns.as_slice();
+        if self.ranks.len() < columns.len() {
+            self.ranks.resize(columns.len(), 0);
+        }
+        let ranks = &mut self.ranks[..columns.len()];
+
+        let fraction = (GUESS_FACTOR * wanted as f64 + GUESS_MARGIN) / columns.len() as f64;
+        let guess = (fraction * f64::from(u32::MAX)) as u32;
+        let mut low = 0;
+        for &column in columns {
+            ranks[low] = u64::from(column);
+            low += usize::from(column < guess);
+        }
+
+        let mut rare = 0;
+        for place in 0..low {
+            let column = ranks[place];
+            ranks[rare] = column;
+            rare += usize::from(!frequencies.is_frequent(column as u32));
+        }
+        if rare >= wanted {
+            return &mut ranks[..rare];
+        }
+
+        for (rank, &column) in ranks.iter_mut().zip(columns) {
+            *rank = frequencies.rank(column);
+        }
+        ranks
     }
-    &mut ranks[..columns.len()]
 }

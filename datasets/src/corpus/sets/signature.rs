@@ -25,6 +25,6 @@ impl Signature {
         if self == Self::default() || other == Self::default() {
             return 0;
         }
-        self.0.iter().zip(other.0).map(|(a, b)| (a ^ b).count_ones()).sum()
+        (bytemuck::cast::<_, u128>(self) ^ bytemuck::cast::<_, u128>(other)).count_ones()
     }
 }

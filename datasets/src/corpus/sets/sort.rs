@@ -4,6 +4,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Mutex;
 
+use rayon::prelude::*;
+
 use super::disk::{Partition, Partitions, Record};
 use super::job::{Job, Progress};
 use super::observer::SetError;
@@ -103,7 +105,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
             Ok(())
         })?;
 
-        outboxes.into_iter().try_for_each(|outbox| parts.flush(outbox))?;
+        outboxes.into_par_iter().try_for_each(|outbox| parts.flush(outbox))?;
         Ok(parts)
     }
 }

@@ -14,7 +14,7 @@ use super::scratch::ScratchFile;
 use crate::corpus::sets::limits::Limits;
 
 /// A partition of this size is sorted within a core's cache.
-const IDEAL_PARTITION_BYTES: u64 = 512 << 10;
+const IDEAL_PARTITION_BYTES: u64 = 1 << 20;
 /// Enough to occupy the workers, and to isolate a frequent key in a few splits.
 const MIN_PARTITIONS: u64 = 32;
 const MAX_CHUNK_BYTES: usize = 32 << 10;

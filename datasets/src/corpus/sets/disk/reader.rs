@@ -1,4 +1,4 @@
-//! Reads stored sets by their row, through a small cache so that short rows do not cost a system call each.
+//! Reads stored sets by their row, through a cache so that short rows do not cost a system call each.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use bytemuck::Zeroable;
 use super::store::{RowHeader, StoredSets};
 
 const PAGE_BYTES: usize = 2048;
-const PAGES: usize = 32;
+const MIN_PAGES: usize = 16;
 
 #[derive(Debug, Clone, Copy)]
 pub struct SetLocation {
@@ -27,14 +27,21 @@ pub struct OwnedSet {
 pub struct SetReader<'a> {
     sets: &'a StoredSets,
     last_batch: usize,
-    /// The page of the file that each place of the direct-mapped cache holds.
-    cached: [Option<u64>; PAGES],
-    pages: Vec<[u8; PAGE_BYTES]>,
+    /// The page of the file that each place of the direct-mapped cache holds. Their number is a power of two.
+    cached: Vec<Option<u64>>,
+    pages: Vec<u8>,
 }
 
 impl<'a> SetReader<'a> {
-    pub fn new(sets: &'a StoredSets) -> Self {
-        Self { sets, last_batch: 0, cached: [None; PAGES], pages: vec![[0; PAGE_BYTES]; PAGES] }
+    pub fn new(sets: &'a StoredSets, cache_bytes: usize) -> Self {
+        let useful_bytes = (2 * sets.file.bytes()).min(cache_bytes as u64) as usize;
+        let pages = 1 << (useful_bytes / PAGE_BYTES).max(MIN_PAGES).ilog2();
+        Self { sets, last_batch: 0, cached: vec![None; pages], pages: vec![0; pages * PAGE_BYTES] }
+    }
+
+    /// For ascending rows, which need only the smallest cache.
+    pub fn sequential(sets: &'a StoredSets) -> Self {
+        Self::new(sets, 0)
     }
 
     pub fn locate(&mut self, row: u32) -> io::Result<SetLocation> {
@@ -81,14 +88,15 @@ impl<'a> SetReader<'a> {
         Ok(())
     }
 
-    fn page(&mut self, number: u64) -> io::Result<&[u8; PAGE_BYTES]> {
-        let place = (number % PAGES as u64) as usize;
+    fn page(&mut self, number: u64) -> io::Result<&[u8]> {
+        let place = number as usize & (self.cached.len() - 1);
+        let page = &mut self.pages[place * PAGE_BYTES..][..PAGE_BYTES];
         if self.cached[place] != Some(number) {
             let offset = number * PAGE_BYTES as u64;
             let len = (self.sets.file.bytes() - offset).min(PAGE_BYTES as u64) as usize;
-            self.sets.file.read(offset, &mut self.pages[place][..len])?;
+            self.sets.file.read(offset, &mut page[..len])?;
             self.cached[place] = Some(number);
         }
-        Ok(&self.pages[place])
+        Ok(page)
     }
 }

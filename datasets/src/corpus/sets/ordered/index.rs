@@ -12,11 +12,11 @@ use crate::corpus::sets::signature::Signature;
 const MAX_STRIPES: usize = 8;
 /// Room in a stripe beyond its even share of the columns.
 const SPARE_COLUMNS: u64 = 64;
+const SLOT_BYTES: usize = size_of::<IndexedRow>() + size_of::<u32>();
 
 /// What the filters know of a row. Its place among the indexed rows is its *slot*.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IndexedRow {
-    pub row: u32,
     pub shape: Shape,
     pub signature: Signature,
 }
@@ -24,6 +24,8 @@ pub(super) struct IndexedRow {
 pub(super) struct Index {
     jaccard: Jaccard,
     rows: Vec<IndexedRow>,
+    /// The number of each row, apart so that a binary search stays in the cache.
+    numbers: Vec<u32>,
     stripes: Vec<Postings>,
 }
 
@@ -31,22 +33,24 @@ impl Index {
     /// Allocates for the demand, as far as the budget allows.
     pub(super) fn new(job: &Job<'_>, demand: IndexDemand) -> Self {
         let bytes = job.limits.index_bytes;
-        let rows = demand.rows.min((bytes / 3 / size_of::<IndexedRow>()) as u64) as usize;
+        let rows = demand.rows.min((bytes / 3 / SLOT_BYTES) as u64) as usize;
 
         let stripes = job.limits.workers.min(MAX_STRIPES);
-        let stripe_bytes = (bytes - rows * size_of::<IndexedRow>()) / stripes;
+        let stripe_bytes = (bytes - rows * SLOT_BYTES) / stripes;
         let columns = (demand.columns + demand.columns / 8) / stripes as u64 + SPARE_COLUMNS;
         // One column can have a posting for every row.
         let postings = demand.postings / stripes as u64 + demand.rows;
         Self {
             jaccard: job.jaccard,
             rows: Vec::with_capacity(rows),
+            numbers: Vec::with_capacity(rows),
             stripes: (0..stripes).map(|_| Postings::new(columns, postings, stripe_bytes)).collect(),
         }
     }
 
     pub(super) fn clear(&mut self) {
         self.rows.clear();
+        self.numbers.clear();
         self.stripes.iter_mut().for_each(Postings::clear);
     }
 
@@ -81,8 +85,8 @@ impl Index {
         });
 
         if fits {
+            self.numbers.extend(new.iter().map(|candidate| candidate.row));
             self.rows.extend(new.iter().map(|candidate| IndexedRow {
-                row: candidate.row,
                 shape: self.jaccard.shape(candidate.size),
                 signature: candidate.signature,
             }));
@@ -100,16 +104,20 @@ impl Index {
         &self.rows[slot as usize]
     }
 
+    pub(super) fn row_at(&self, slot: u32) -> u32 {
+        self.numbers[slot as usize]
+    }
+
     pub(super) fn slot_of(&self, row: u32) -> Option<u32> {
-        self.rows.binary_search_by_key(&row, |indexed| indexed.row).ok().map(|slot| slot as u32)
+        self.numbers.binary_search(&row).ok().map(|slot| slot as u32)
     }
 
     /// How many indexed rows come before this one.
     pub(super) fn slots_before(&self, row: u32) -> u32 {
-        if self.rows.last().is_some_and(|last| last.row < row) {
+        if self.numbers.last().is_some_and(|&last| last < row) {
             return self.rows.len() as u32;
         }
-        self.rows.partition_point(|indexed| indexed.row < row) as u32
+        self.numbers.partition_point(|&number| number < row) as u32
     }
 }
 

@@ -14,11 +14,12 @@ use std::sync::OnceLock;
 
 use self::index::Index;
 use self::probe::Prober;
-use self::verify::Verifier;
+use self::verify::{SetPair, Verifier};
 use super::candidates::{Candidate, Candidates, IndexDemand};
 use super::disk::{ScratchFile, Segment};
 use super::dropped::{DropLog, Match};
 use super::job::{Job, Progress, share};
+use super::long_rows::LongRows;
 use super::observer::{BudgetWarning, SetError};
 
 /// So many rounds get a warning.
@@ -30,12 +31,13 @@ const TASKS_PER_WORKER: usize = 8;
 
 pub(super) fn decide(job: &Job<'_>, candidates: Candidates) -> Result<DropLog, SetError> {
     let log = DropLog::new(job)?;
+    let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
     let mut pass = Pass {
         job,
         log: &log,
         file: &candidates.file,
         progress: job.progress(share::ORDERED, words_in(&candidates.segments)),
-        probers: job.workers(|| Prober::new(job, &log)),
+        probers: job.workers(|| Prober::new(job, &log, Verifier::new(job, &long_rows))),
         index: Index::new(job, candidates.demand),
         segment_index: Index::new(job, IndexDemand::default()),
     };
@@ -46,8 +48,11 @@ pub(super) fn decide(job: &Job<'_>, candidates: Candidates) -> Result<DropLog, S
 /// The answer at the threshold 0, which any two sets reach.
 pub(super) fn keep_only_first(job: &Job<'_>) -> Result<DropLog, SetError> {
     let log = DropLog::new(job)?;
+    let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
+    let mut verifiers = job.workers(|| Verifier::new(job, &long_rows));
+
     let progress = job.progress(0.0..share::ORDERED.end, job.sets.batch_count() as u64);
-    job.run(&mut job.workers(|| Verifier::new(job)), job.sets.batch_count(), |verifier, batch| {
+    job.run(&mut verifiers, job.sets.batch_count(), |verifier, batch| {
         for row in job.sets.rows_of(batch).filter(|&row| row > 0) {
             log.drop_rows(verifier.compare(row, 0)?.as_slice())?;
         }

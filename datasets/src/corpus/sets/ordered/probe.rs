@@ -56,8 +56,8 @@ impl<'a> Lists<'a> {
 }
 
 impl<'a> Prober<'a> {
-    pub(super) fn new(job: &'a Job<'a>, log: &'a DropLog) -> Self {
-        Self { job, log, verifier: Verifier::new(job), window: Window::new(job.limits.window_slots) }
+    pub(super) fn new(job: &'a Job<'a>, log: &'a DropLog, verifier: Verifier<'a>) -> Self {
+        Self { job, log, verifier, window: Window::new(job.limits.window_slots) }
     }
 
     /// Searches the kept rows of a range. The index must hold all of them that have indexed columns.
@@ -68,6 +68,7 @@ impl<'a> Prober<'a> {
         mut rows: Range<u32>,
     ) -> Result<Option<Match>, SetError> {
         let jaccard = self.job.jaccard;
+        let shape = jaccard.shape(candidate.size);
         let mut direct_match = None;
         // The slot of each indexed partner, once for each link, to be counted like a posting list.
         let mut linked_slots = Vec::new();
@@ -80,11 +81,8 @@ impl<'a> Prober<'a> {
                 && let Some(slot) = index.slot_of(partner.row)
             {
                 linked_slots.extend(std::iter::repeat_n(slot, partner.links as usize));
-            } else if jaccard.prefixes_allow(
-                partner.links,
-                jaccard.shape(candidate.size),
-                jaccard.shape(partner.size),
-            ) && let Some(found) = self.verifier.compare(candidate.row, partner.row)?
+            } else if jaccard.prefixes_allow(partner.links, shape, jaccard.shape(partner.size))
+                && let Some(found) = self.verifier.compare(candidate.row, partner.row)?
             {
                 direct_match = Some(found);
                 rows.end = partner.row;
@@ -118,7 +116,7 @@ impl<'a> Prober<'a> {
             self.filter_window(candidate, index, &mut lists);
 
             for &slot in self.window.sorted_open_slots() {
-                let earlier = index.at(slot).row;
+                let earlier = index.row_at(slot);
                 if earlier >= rows.start
                     && self.log.is_kept(earlier)
                     && let Some(found) = self.verifier.compare(candidate.row, earlier)?
@@ -145,10 +143,11 @@ impl<'a> Prober<'a> {
         self.window.retain(|slot, count| {
             let other = index.at(slot);
             let sizes = shape.size + other.shape.size;
-            jaccard.prefixes_allow(count + uncounted, shape, other.shape)
+            let difference = candidate.signature.least_difference(other.signature);
+            // The signature rules out nearly all short sets. Its branch is predictable, so the cache misses overlap.
+            jaccard.is_reached((sizes - difference) / 2, sizes)
+                && jaccard.prefixes_allow(count + uncounted, shape, other.shape)
                 && jaccard.cores_allow(count, shape, other.shape)
-                && jaccard
-                    .is_reached((sizes - candidate.signature.least_difference(other.signature)) / 2, sizes)
         });
         if self.window.is_empty() {
             return;

@@ -1,11 +1,10 @@
 //! Reads two sets back, and decides exactly whether they are a pair.
 
-use std::io;
-
-use crate::corpus::sets::disk::{OwnedSet, SetLocation, SetReader};
+use crate::corpus::sets::disk::{OwnedSet, SetReader};
 use crate::corpus::sets::dropped::Match;
 use crate::corpus::sets::jaccard::Jaccard;
 use crate::corpus::sets::job::Job;
+use crate::corpus::sets::long_rows::LongRows;
 use crate::corpus::sets::observer::SetError;
 use crate::corpus::sets::prefixes::scrambled;
 use crate::shingles::shared_hashes;
@@ -19,11 +18,13 @@ pub(super) struct Verifier<'a> {
     job: &'a Job<'a>,
     reader: SetReader<'a>,
     pair: SetPair,
+    long_rows: &'a LongRows<SetPair>,
 }
 
 impl<'a> Verifier<'a> {
-    pub(super) fn new(job: &'a Job<'a>) -> Self {
-        Self { job, reader: SetReader::new(&job.sets), pair: SetPair::default() }
+    pub(super) fn new(job: &'a Job<'a>, long_rows: &'a LongRows<SetPair>) -> Self {
+        let reader = SetReader::new(&job.sets, job.limits.cache_bytes);
+        Self { job, reader, pair: SetPair::default(), long_rows }
     }
 
     pub(super) fn compare(&mut self, row: u32, earlier: u32) -> Result<Option<Match>, SetError> {
@@ -31,31 +32,22 @@ impl<'a> Verifier<'a> {
         self.job.count_steps(1);
         let location = self.reader.locate(row)?;
         let earlier_location = self.reader.locate(earlier)?;
-        let permit = self.job.long_rows.admit(location.size.max(earlier_location.size));
+        let mut borrowed = self.long_rows.borrow_for(location.size.max(earlier_location.size));
+        let pair = borrowed.as_deref_mut().unwrap_or(&mut self.pair);
         self.job.check_cancelled()?;
 
-        self.read_later(row, location)?;
-        self.reader.read_set(earlier_location, &mut self.pair.earlier)?;
-        let score = self.pair.score(self.job.jaccard);
-
-        if permit.is_some() {
-            self.pair = SetPair::default();
+        if pair.later_row != Some(row) {
+            self.reader.read_set(location, &mut pair.later)?;
+            pair.later_row = Some(row);
+            pair.table.clear();
         }
-        Ok(score.map(|score| Match { row, earlier, score }))
-    }
-
-    fn read_later(&mut self, row: u32, location: SetLocation) -> io::Result<()> {
-        if self.pair.later_row != Some(row) {
-            self.reader.read_set(location, &mut self.pair.later)?;
-            self.pair.later_row = Some(row);
-            self.pair.table.clear();
-        }
-        Ok(())
+        self.reader.read_set(earlier_location, &mut pair.earlier)?;
+        Ok(pair.score(self.job.jaccard).map(|score| Match { row, earlier, score }))
     }
 }
 
 #[derive(Default)]
-struct SetPair {
+pub(super) struct SetPair {
     earlier: OwnedSet,
     later: OwnedSet,
     later_row: Option<u32>,
@@ -64,6 +56,8 @@ struct SetPair {
 }
 
 impl SetPair {
+    pub(super) const BYTES_PER_COLUMN: usize = (2 + BUCKETS_PER_COLUMN) * size_of::<u32>();
+
     /// The score, if the sets are a pair. Two small sets must also be one by their whole hashes, which give the score.
     fn score(&mut self, jaccard: Jaccard) -> Option<f64> {
         let mut sizes = (self.earlier.columns.len() + self.later.columns.len()) as u32;

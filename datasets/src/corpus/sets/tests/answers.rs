@@ -70,6 +70,7 @@ fn tiny_limits(random: &mut Random) -> Limits {
         links_per_entry: random.pick(&[0, 1, 3]),
         segment_words: random.pick(&[1, 100, 10_000]),
         index_bytes: random.pick(&[0, 3000, 1 << 20]),
+        cache_bytes: 0,
         window_slots: random.pick(&[3, 100]),
         row_bytes: random.pick(&[1000, 1 << 20]),
     }
