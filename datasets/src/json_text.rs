@@ -9,39 +9,17 @@ use serde_json::value::RawValue;
 /// The length of `\uXXXX`.
 const UNIT_BYTES: usize = 6;
 
-/// Appends the text of a JSON string, given without its quotes.
-pub(crate) fn push_unescaped(content: &str, text: &mut String) {
-    replace_escapes(content, text, String::push);
-}
-
 /// The text of a JSON value: a string without its quotes and escapes, and anything else as by [`unescape_nested`].
 pub(crate) fn unescape(json: &str) -> Cow<'_, str> {
-    let Some(content) = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
-        return unescape_nested(json);
-    };
-    if !content.contains('\\') {
-        return content.into();
+    match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(content) => replace_escapes(content, &[]),
+        None => unescape_nested(json),
     }
-
-    let mut text = String::new();
-    push_unescaped(content, &mut text);
-    text.into()
 }
 
 /// A list or an object with no escapes but `\"` and `\\`. Those have no letters, and show where its strings end.
 pub(crate) fn unescape_nested(json: &str) -> Cow<'_, str> {
-    if !json.contains('\\') {
-        return json.into();
-    }
-
-    let mut text = String::new();
-    replace_escapes(json, &mut text, |text, character| {
-        if matches!(character, '"' | '\\') {
-            text.push('\\');
-        }
-        text.push(character);
-    });
-    text.into()
+    replace_escapes(json, &['"', '\\'])
 }
 
 /// Whether a text is a JSON list or object.
@@ -62,32 +40,23 @@ pub(crate) fn list_items(list: &str) -> Option<Vec<Cow<'_, str>>> {
     Some(items.map(original).map(unescape).collect())
 }
 
-/// Appends `json` to `text`, and lets `push` append the character of each escape.
-fn replace_escapes(mut json: &str, text: &mut String, push: impl Fn(&mut String, char)) {
-    text.reserve(json.len());
-    while let Some(start) = find_backslash(json.as_bytes()) {
-        text.push_str(&json[..start]);
+/// Replaces each escape by its character. The characters in `escaped` keep a backslash.
+fn replace_escapes<'a>(mut json: &'a str, escaped: &[char]) -> Cow<'a, str> {
+    if !json.contains('\\') {
+        return json.into();
+    }
+
+    let mut text = String::with_capacity(json.len());
+    while let Some(start) = memchr::memchr(b'\\', json.as_bytes()) {
         let (character, length) = decode_escape(&json.as_bytes()[start..]).unwrap_or(('\\', 1));
-        push(text, character);
+        text.push_str(&json[..start]);
+        if escaped.contains(&character) {
+            text.push('\\');
+        }
+        text.push(character);
         json = &json[start + length..];
     }
-    text.push_str(json);
-}
-
-/// Tests eight bytes at a time. Escapes are too close together for `str::find`, which is slow to start.
-#[inline]
-fn find_backslash(bytes: &[u8]) -> Option<usize> {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-
-    let (words, rest) = bytes.as_chunks::<8>();
-    for (at, word) in words.iter().enumerate() {
-        let differences = u64::from_le_bytes(*word) ^ (ONES * u64::from(b'\\'));
-        let zero_bytes = differences.wrapping_sub(ONES) & !differences & (ONES << 7);
-        if zero_bytes != 0 {
-            return Some(8 * at + zero_bytes.trailing_zeros() as usize / 8);
-        }
-    }
-    rest.iter().position(|&byte| byte == b'\\').map(|at| 8 * words.len() + at)
+    (text + json).into()
 }
 
 /// The character of the escape that `json` starts with, and the escape's length.
@@ -124,13 +93,7 @@ fn decode_utf16(json: &[u8]) -> Option<(char, usize)> {
 #[inline]
 fn code_unit(json: &[u8]) -> Option<u16> {
     let [b'\\', b'u', digits @ ..] = json.first_chunk::<UNIT_BYTES>()? else { return None };
-    if !digits.iter().fold(true, |all, digit| all & digit.is_ascii_hexdigit()) {
-        return None;
-    }
-
-    // Only letters have bit 6. A branch between them and digits could not be predicted.
-    let value = |digit: u8| u16::from((digit & 15) + 9 * (digit >> 6));
-    Some(digits.iter().fold(0, |unit, &digit| unit << 4 | value(digit)))
+    digits.iter().try_fold(0, |unit, &digit| Some(unit << 4 | char::from(digit).to_digit(16)? as u16))
 }
 
 #[cfg(test)]

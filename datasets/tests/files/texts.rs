@@ -85,3 +85,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_compared_texts_are_unescaped() {
+    let values = [r#""a\nb\ud83d""#, r#"["\u00e9\n\u0022"]"#];
+    let lines = values.map(|value| format!(r#"{{"id": {value}, "text": {value}}}"#));
+    let folder = Folder::new();
+    let path = folder.write("a.jsonl", lines.join("\n").as_bytes());
+    let mut options = TextOptions::default();
+    options.id_column = Some("id".to_owned());
+
+    let compared = load_texts(&path, &options).unwrap();
+    assert_eq!(compared.texts, ["a\nb\u{fffd}", "[\"é\n\\\"\"]"]);
+    assert_eq!(compared.ids.unwrap(), values);
+
+    options.as_stored = true;
+    assert_eq!(load_texts(&path, &options).unwrap().texts, values);
+}

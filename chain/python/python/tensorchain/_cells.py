@@ -55,7 +55,7 @@ def spell(name: str, values: list[Any]) -> tuple[list[str], _native.ColumnType |
     """The text of each value, and the type of the column unless it holds strings."""
     texts = [value if isinstance(value, str) else "" for value in values if isinstance(value, str) or is_missing(value)]
     if len(texts) == len(values):
-        return texts, None
+        return [text if text.isascii() else _well_formed(text) for text in texts], None
     return _native.spell([_typed_text(name, value) for value in values])
 
 
@@ -65,6 +65,15 @@ def spell_set(name: str, value: Any) -> Any:
         return value
     items, _ = spell(name, [item for item in value if isinstance(item, str) or not is_missing(item)])
     return json.dumps(sorted(items), ensure_ascii=False)
+
+
+def _well_formed(text: str) -> str:
+    """Half of a surrogate pair, which `json.loads` leaves of a cut emoji, becomes U+FFFD, as it does in a file."""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        return text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    return text
 
 
 def _to_list(column: Column) -> list[Any]:
@@ -90,7 +99,7 @@ def _narrowed(value: Any) -> Any:
 def _typed_text(name: str, value: Any) -> tuple[str, str]:
     """The type of a value, and a text that has all its digits."""
     if isinstance(value, str):
-        return "text", value
+        return "text", _well_formed(value)
     if is_missing(value):
         return "missing", ""
     if isinstance(value, (bool, np.bool_)):
