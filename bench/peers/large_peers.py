@@ -33,6 +33,8 @@ class Job:
     threads: int
     tuning: dict[str, float]
     sample: list[dict[str, Any]]
+    first_rows: int | None = None
+    """Only so many rows are looked up. Their time is scaled, so it must not include building an index."""
 
     def rows(self) -> np.ndarray:
         return np.load(self.folder / "rows.npy")
@@ -209,11 +211,28 @@ def sparse_product(job: Job) -> Prepared:
     top_n = max(lengths)
     density = min(1.0, 2 * float(np.mean(lengths)) / top_n)
 
+    asked = rows[: job.first_rows]
+    columns = rows.T.tocsr()
+
     def run() -> Any:
-        columns = rows.T.tocsr()
-        return sp_matmul_topn(rows, columns, top_n, job.task["threshold"], density=density, n_threads=job.threads)
+        return sp_matmul_topn(asked, columns, top_n, job.task["threshold"], density=density, n_threads=job.threads)
 
     return Prepared(f"top_n={top_n}", run, lambda product: job.save_pairs(*product.nonzero()))
+
+
+def best_of_product(job: Job) -> Prepared:
+    import scipy.sparse as sp
+    from sp_matmul_rs import sp_matmul_topn
+
+    rows = sp.csr_matrix(sp.load_npz(job.folder / "rows.npz"))
+    queries = job.task["queries"]
+    asked = rows[: job.first_rows or queries]
+    columns = rows[queries:].T.tocsr()
+
+    def save(product: Any) -> None:
+        job.save_lists(product[[row]].indices for row in job.sampled_rows())
+
+    return Prepared("top_n=1", lambda: sp_matmul_topn(asked, columns, 1, n_threads=job.threads), save)
 
 
 def shingles(text: str, length: int) -> list[bytes]:
@@ -265,6 +284,7 @@ PEERS: dict[tuple[str, str], Callable[[Job], Prepared]] = {
     ("codebook", "superkmeans"): super_kmeans,
     ("labels", "faiss-cpu"): faiss_labels,
     ("text_pairs", "sp-matmul-rs"): sparse_product,
+    ("best_match", "sp-matmul-rs"): best_of_product,
     ("documents", "rensa"): rensa_minhash,
 }
 """By the kind of task and the package."""

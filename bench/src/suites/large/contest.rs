@@ -73,14 +73,14 @@ impl Contest<'_> {
         match contender {
             Contender::Kernel(_) | Contender::ScaledJoin { .. } => KERNELS,
             Contender::DedupeCommand => self.programs.tools.as_ref().map_or(TOOLS[0], |tools| &tools.name),
-            Contender::Peer { package, .. } => package,
+            Contender::Peer { package, .. } | Contender::SampledPeer { package, .. } => package,
         }
     }
 
     /// A contender's failure is part of its result. Errors are those of the harness, such as a full disk.
     pub async fn run(&self, contender: &Contender) -> Result<ContenderResult, BenchError> {
         let name = self.name_of(contender).to_owned();
-        let ours = !matches!(contender, Contender::Peer { .. });
+        let ours = contender.package().is_none();
         let command = match self.command(contender) {
             Ok(command) => launcher::wrap(&self.programs.bench, &command),
             Err(reason) => {
@@ -115,11 +115,16 @@ impl Contest<'_> {
     }
 
     fn finished(&self, contender: &Contender, usage: Usage, quality: Quality) -> Outcome {
-        let Contender::ScaledJoin { rows, .. } = *contender else {
-            return Outcome::Finished { usage, quality };
-        };
-        let factor = (self.scale.rows() as f64 / rows as f64).powi(2);
-        Outcome::Scaled { usage, quality, rows, factor }
+        match *contender {
+            Contender::ScaledJoin { rows, .. } => {
+                let factor = (self.scale.rows() as f64 / rows as f64).powi(2);
+                Outcome::Scaled { usage, quality, rows, factor }
+            }
+            Contender::SampledPeer { rows, total, .. } if rows < total => {
+                Outcome::Scaled { usage, quality, rows, factor: total as f64 / rows as f64 }
+            }
+            _ => Outcome::Finished { usage, quality },
+        }
     }
 
     /// The contender's command line, or why it is skipped.
@@ -131,7 +136,7 @@ impl Contest<'_> {
                 Ok(command)
             }
             Contender::DedupeCommand => self.dedupe_command(),
-            Contender::Peer { package, .. } => {
+            Contender::Peer { package, .. } | Contender::SampledPeer { package, .. } => {
                 let Some(python) = &self.programs.python else { return Err("needs --python") };
                 let mut command = python.command("large_child.py", self.threads);
                 command.arg(package).arg(self.folder);
@@ -178,6 +183,10 @@ impl Contest<'_> {
                 request.first_rows = Some(*rows);
                 request.sample = request.sample.iter().filter_map(|exact| exact.among_first(*rows)).collect();
             }
+            Contender::SampledPeer { rows, .. } => {
+                request.first_rows = Some(*rows);
+                request.sample.retain(|exact| exact.row < *rows);
+            }
             Contender::Kernel(_) | Contender::DedupeCommand => {}
         }
         request
@@ -189,7 +198,7 @@ impl Contest<'_> {
         let min_recall = match contender {
             Contender::Kernel(method) | Contender::ScaledJoin { method, .. } => method.min_recall,
             Contender::DedupeCommand => 1.0,
-            Contender::Peer { .. } => return Ok(quality),
+            Contender::Peer { .. } | Contender::SampledPeer { .. } => return Ok(quality),
         };
 
         if let Some(recall) = quality.recall

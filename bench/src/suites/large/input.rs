@@ -10,7 +10,7 @@ use tensor_kernels::{Corpus, DenseView, Kernels, Metric, Neighbor, Query, Sparse
 
 use super::jobs::{Distance, Task, decimal};
 use super::protocol::{self, ExactAnswer};
-use super::quality::Check;
+use super::quality::{Check, TIE};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 use crate::record::large::Scale;
@@ -19,6 +19,8 @@ use crate::suites::peers::oracle::sampled;
 const NEIGHBOUR_SAMPLE: usize = 1_000;
 /// Larger, because most rows have no near duplicate.
 const PAIR_SAMPLE: usize = 5_000;
+/// Ties for the best match are looked for among this many rows.
+const MAX_TIES: usize = 32;
 
 pub(super) struct Input {
     /// The sizes and the settings.
@@ -44,6 +46,7 @@ impl Source {
             Task::Codebook { rows, entries } => self.codebook(rows, entries),
             Task::Labels { rows, entries } => self.labels(rows, entries),
             Task::TextPairs { threshold } => self.text_pairs(threshold),
+            Task::BestMatch { queries } => self.best_match(queries),
             Task::Documents { shingle_words, threshold } => self.documents(shingle_words, threshold),
         }
     }
@@ -114,22 +117,48 @@ impl Source {
     }
 
     fn text_pairs(&self, threshold: f64) -> Result<Input, BenchError> {
-        let texts = load_texts(&self.data, &TextOptions::default()).map_err(io::Error::other)?.texts;
-        self.require("lines", texts.len(), self.scale.rows())?;
-        let rows = tfidf(&[&texts[..self.scale.rows()]], Terms::Trigrams)?.remove(0);
+        let rows = self.trigram_rows()?;
         let found = search_sparse(&rows, SparseMetric::Cosine, threshold)?;
-
-        let path = self.folder.join(protocol::SPARSE_ROWS);
-        let mut file = BufWriter::new(File::create(&path)?);
-        files::write_npz(&mut file, &rows).map_err(io::Error::other)?;
-        file.flush()?;
 
         Ok(Input {
             description: format!("{} lines, pairs at cosine {threshold}", rows.rows()),
-            sha256: Sha256::of_file(&path)?,
+            sha256: self.write_sparse(&rows)?,
             sample: found.iter().map(Found::with_copies_apart).collect(),
             check: Check::Pairs,
         })
+    }
+
+    /// Partners are numbered from the first row after the queries.
+    fn best_match(&self, queries: usize) -> Result<Input, BenchError> {
+        let rows = self.trigram_rows()?;
+        let mut offsets = Vec::new();
+        let [_, known] = protocol::split_sparse(&rows, queries, &mut offsets)?;
+        let (sample, asked) = with_words(&rows, sampled(queries, NEIGHBOUR_SAMPLE))?;
+
+        let kernels = Kernels::detect()?;
+        let corpus = kernels.sparse_corpus(&known)?.value;
+        let run = kernels.search_sparse(
+            &corpus,
+            &asked,
+            0..sample.len(),
+            SparseMetric::Cosine,
+            Some(MAX_TIES),
+            None,
+        )?;
+        let found = sample.into_iter().zip(run.value).map(|(row, neighbours)| Found { row, neighbours });
+
+        Ok(Input {
+            description: format!("the best of {} lines for each of {queries}", known.rows()),
+            sha256: self.write_sparse(&rows)?,
+            sample: found.map(|found| found.with_the_best_as_partners()).collect(),
+            check: Check::BestMatch,
+        })
+    }
+
+    fn trigram_rows(&self) -> Result<SparseBatch<'static>, BenchError> {
+        let texts = load_texts(&self.data, &TextOptions::default()).map_err(io::Error::other)?.texts;
+        self.require("lines", texts.len(), self.scale.rows())?;
+        Ok(tfidf(&[&texts[..self.scale.rows()]], Terms::Trigrams)?.remove(0))
     }
 
     fn documents(&self, shingle_words: usize, threshold: f64) -> Result<Input, BenchError> {
@@ -190,6 +219,14 @@ impl Source {
         Ok(Sha256::of_file(&path)?)
     }
 
+    fn write_sparse(&self, rows: &SparseBatch<'_>) -> io::Result<Sha256> {
+        let path = self.folder.join(protocol::SPARSE_ROWS);
+        let mut file = BufWriter::new(File::create(&path)?);
+        files::write_npz(&mut file, rows).map_err(io::Error::other)?;
+        file.flush()?;
+        Sha256::of_file(&path)
+    }
+
     fn require(&self, what: &str, present: usize, needed: usize) -> io::Result<()> {
         if present < needed {
             let path = self.data.display();
@@ -226,6 +263,12 @@ impl Found {
         ExactAnswer { row: self.row, partners, copies }
     }
 
+    fn with_the_best_as_partners(&self) -> ExactAnswer {
+        let is_best = |other: &&Neighbor| other.score > self.neighbours[0].score * (1.0 - TIE);
+        let partners = self.neighbours.iter().filter(is_best).map(|best| best.row as usize).collect();
+        ExactAnswer { row: self.row, partners, copies: Vec::new() }
+    }
+
     fn others(&self, has_score: fn(f64) -> bool) -> Vec<usize> {
         let matching = self.neighbours.iter().filter(|neighbour| has_score(neighbour.score));
         matching.map(|neighbour| neighbour.row as usize).filter(|&row| row != self.row).collect()
@@ -254,13 +297,26 @@ fn search_sparse(
     metric: SparseMetric,
     threshold: f64,
 ) -> Result<Vec<Found>, BenchError> {
+    let (sample, queries) = with_words(rows, sampled(rows.rows(), PAIR_SAMPLE))?;
+
+    let kernels = Kernels::detect()?;
+    let corpus = kernels.sparse_corpus(rows)?.value;
+    let threshold = Some(decimal(threshold)?);
+    let lists = kernels.search_sparse(&corpus, &queries, 0..sample.len(), metric, None, threshold)?.value;
+    Ok(sample.into_iter().zip(lists).map(|(row, neighbours)| Found { row, neighbours }).collect())
+}
+
+/// The numbers and a copy of the `wanted` rows that are not empty. A text without words matches nothing.
+fn with_words(
+    rows: &SparseBatch<'_>,
+    wanted: impl Iterator<Item = usize>,
+) -> Result<(Vec<usize>, SparseBatch<'static>), BenchError> {
     let mut sample = Vec::new();
     let mut offsets = vec![0];
     let mut columns = Vec::new();
     let mut values = Vec::new();
-    for row in sampled(rows.rows(), PAIR_SAMPLE) {
+    for row in wanted {
         let (row_columns, row_values) = rows.row(row);
-        // A text without words matches nothing.
         if !row_columns.is_empty() {
             sample.push(row);
             columns.extend_from_slice(row_columns);
@@ -269,10 +325,5 @@ fn search_sparse(
         }
     }
     let queries = SparseBatch::new(rows.dim(), offsets, columns, values)?;
-
-    let kernels = Kernels::detect()?;
-    let corpus = kernels.sparse_corpus(rows)?.value;
-    let threshold = Some(decimal(threshold)?);
-    let lists = kernels.search_sparse(&corpus, &queries, 0..sample.len(), metric, None, threshold)?.value;
-    Ok(sample.into_iter().zip(lists).map(|(row, neighbours)| Found { row, neighbours }).collect())
+    Ok((sample, queries))
 }

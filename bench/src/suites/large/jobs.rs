@@ -44,6 +44,8 @@ pub(super) enum Task {
     Labels { rows: usize, entries: usize },
     /// All pairs of lines whose TF-IDF 3-grams have at least this cosine.
     TextPairs { threshold: f64 },
+    /// For each of the first `queries` lines, the one after those whose TF-IDF 3-grams have the highest cosine.
+    BestMatch { queries: usize },
     /// Drops each document whose shingles have at least this Jaccard index with those of an earlier, kept one.
     Documents { shingle_words: usize, threshold: f64 },
 }
@@ -79,6 +81,19 @@ pub(super) enum Contender {
     DedupeCommand,
     /// The adapter for this package in `bench/peers/large_peers.py`, and the numbers that it is tuned by.
     Peer { package: &'static str, tuning: Vec<(&'static str, f64)> },
+    /// A peer that would take minutes or hours to look up `total` rows one by one. It looks up only the first `rows`,
+    /// among as many as ever, and its time is scaled by their number.
+    SampledPeer { package: &'static str, rows: usize, total: usize },
+}
+
+impl Contender {
+    /// The package of a peer. `None` for our own methods.
+    pub const fn package(&self) -> Option<&'static str> {
+        match self {
+            Self::Peer { package, .. } | Self::SampledPeer { package, .. } => Some(package),
+            Self::Kernel(_) | Self::ScaledJoin { .. } | Self::DedupeCommand => None,
+        }
+    }
 }
 
 /// One of our ways to do a task. A job may list several.
@@ -94,6 +109,7 @@ const APPROXIMATE_SEARCH: Contender =
     approximate("approximate search", ours::approximate_neighbours, SEARCH_RECALL);
 const APPROXIMATE_JOIN: Contender = approximate("approximate join", ours::approximate_join, JOIN_RECALL);
 const SPARSE_JOIN: Contender = exact("exact join", ours::sparse_join);
+const BEST_MATCH: Contender = exact("exact search", ours::best_match);
 const LLOYD: Contender = exact("Lloyd, with labels", ours::lloyd);
 const LOCAL: Contender = exact("local, no labels", ours::local_centroids);
 const LOCAL_WITH_LABELS: Contender = exact("local, with labels", ours::local_with_labels);
@@ -101,7 +117,7 @@ const LOCAL_ROUNDS_ONLY: Contender = exact("local, no labels or full round", our
 const EXACT_LABELS: Contender = exact("exact labels", ours::exact_labels);
 
 fn all(scale: Scale) -> Vec<Job> {
-    [searches(scale), codebooks(scale), texts()].into_iter().flatten().collect()
+    [searches(scale), codebooks(scale), texts(scale)].into_iter().flatten().collect()
 }
 
 fn searches(scale: Scale) -> Vec<Job> {
@@ -192,19 +208,35 @@ fn codebooks(scale: Scale) -> Vec<Job> {
     ]
 }
 
-fn texts() -> Vec<Job> {
+fn texts(scale: Scale) -> Vec<Job> {
+    const QUERIES: usize = 100_000;
+    /// Enough lookups to outweigh the cost of a call, which scaling overstates.
+    const TIMED_NAMES: usize = 20_000;
+    const TIMED_ADDRESSES: usize = 2_000;
+
+    let sparse_product = |timed: usize, total| {
+        let total = scale.of(total);
+        Contender::SampledPeer { package: "sp-matmul-rs", rows: timed.min(total), total }
+    };
+
     vec![
         Job {
             name: "matching/names",
             task: Task::TextPairs { threshold: 0.6 },
             data: "names.txt",
-            contenders: vec![SPARSE_JOIN, peer("sp-matmul-rs")],
+            contenders: vec![SPARSE_JOIN, sparse_product(TIMED_NAMES, ROWS)],
         },
         Job {
             name: "matching/addresses",
             task: Task::TextPairs { threshold: 0.5 },
             data: "generated-addresses.txt",
-            contenders: vec![SPARSE_JOIN, peer("sp-matmul-rs")],
+            contenders: vec![SPARSE_JOIN, sparse_product(TIMED_ADDRESSES, ROWS)],
+        },
+        Job {
+            name: "matching/best",
+            task: Task::BestMatch { queries: scale.of(QUERIES) },
+            data: "generated-addresses.txt",
+            contenders: vec![BEST_MATCH, sparse_product(TIMED_ADDRESSES, QUERIES)],
         },
         Job {
             name: "duplicates/documents",

@@ -32,7 +32,7 @@ use crate::record::large::{JobResult, LargeRecord, Outcome, Scale};
 use crate::report::{self, text};
 use contest::{Contest, Programs};
 use input::Source;
-use jobs::{Contender, Job};
+use jobs::Job;
 pub(crate) use launcher::{LaunchOptions, launch};
 pub(crate) use ours::{ChildOptions, run_child};
 
@@ -134,14 +134,11 @@ pub(crate) fn run(
 /// Applies `--peer`.
 fn keep_peers(jobs: &mut [Job], wanted: &str) -> io::Result<()> {
     for job in jobs.iter_mut() {
-        job.contenders.retain(|contender| match contender {
-            Contender::Peer { package, .. } => package.contains(wanted),
-            Contender::Kernel(_) | Contender::ScaledJoin { .. } | Contender::DedupeCommand => true,
-        });
+        job.contenders.retain(|contender| contender.package().is_none_or(|package| package.contains(wanted)));
     }
 
     let mut remaining = jobs.iter().flat_map(|job| &job.contenders);
-    if wanted != NO_PEER && !remaining.any(|contender| matches!(contender, Contender::Peer { .. })) {
+    if wanted != NO_PEER && !remaining.any(|contender| contender.package().is_some()) {
         return Err(io::Error::other(format!("no peer of these jobs matches --peer {wanted:?}")));
     }
     Ok(())

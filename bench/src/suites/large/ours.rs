@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use tensor_datasets::files::Rows;
 use tensor_kernels::{
     AlignedBuf, Codebook, DensePairs, DenseRows, KMeansFitOptions, Kernels, LocalKMeansOptions, Metric,
-    Neighbor, Pairs, RecallTarget, ScoredPair, Similarity, SparseJoinOptions, Threads, Wanted,
+    Neighbor, Pairs, RecallTarget, ScoredPair, Similarity, SparseJoinOptions, SparseMetric, Threads, Wanted,
 };
 
 use super::jobs::{self, JOIN_RECALL, SEARCH_RECALL, Task, decimal};
@@ -69,6 +69,17 @@ pub(super) fn sparse_join(kernels: &Kernels, rows: &Rows, task: Task) -> Result<
     let Rows::Sparse(rows) = rows else { return Err(unsupported(task)) };
     let options = SparseJoinOptions::new(Similarity::Cosine, decimal(threshold)?).skip_empty_rows(true);
     Ok(Answer::Pairs(kernels.sparse_join(&Pairs::of(rows), &options)?.value))
+}
+
+pub(super) fn best_match(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
+    let Task::BestMatch { queries } = task else { return Err(unsupported(task)) };
+    let Rows::Sparse(rows) = rows else { return Err(unsupported(task)) };
+    let mut offsets = Vec::new();
+    let [asked, known] = protocol::split_sparse(rows, queries, &mut offsets)?;
+
+    let corpus = kernels.sparse_corpus(&known)?.value;
+    let run = kernels.search_sparse(&corpus, &asked, 0..queries, SparseMetric::Cosine, Some(1), None)?;
+    Ok(Answer::Neighbours(run.value))
 }
 
 pub(super) fn lloyd(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
@@ -143,7 +154,7 @@ pub(crate) fn run_child(options: &ChildOptions, out: &mut impl Write) -> Result<
     };
     let request: Request = protocol::read_json(&folder.join(protocol::REQUEST))?;
     let input = match request.task {
-        Task::TextPairs { .. } => protocol::SPARSE_ROWS,
+        Task::TextPairs { .. } | Task::BestMatch { .. } => protocol::SPARSE_ROWS,
         _ => protocol::DENSE_ROWS,
     };
     let mut rows = protocol::read_rows(&folder.join(input))?;

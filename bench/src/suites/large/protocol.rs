@@ -11,7 +11,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tensor_datasets::files::{self, ReadOptions, Rows};
-use tensor_kernels::DenseView;
+use tensor_kernels::{DenseView, KernelError, SparseBatch};
 
 use super::jobs::Task;
 
@@ -37,7 +37,7 @@ pub(super) const REMOVED: &str = "out/removed.jsonl";
 pub(super) struct Request {
     pub task: Task,
     pub threads: usize,
-    /// If set, the job is only that of so many first rows. Peers never get this field.
+    /// If set, a join of ours gets only so many first rows, and a peer looks up only those.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_rows: Option<usize>,
     pub tuning: BTreeMap<String, f64>,
@@ -96,6 +96,26 @@ pub(super) fn read_rows(path: &Path) -> io::Result<Rows> {
 
 pub(super) fn dense(rows: &Rows) -> io::Result<DenseView<'_>> {
     rows.dense().ok_or_else(|| io::Error::other("expected dense rows"))
+}
+
+/// The first `count` rows and the others, without a copy of their values. `offsets` gets the others' row pointers.
+pub(super) fn split_sparse<'a>(
+    all: &'a SparseBatch<'_>,
+    count: usize,
+    offsets: &'a mut Vec<usize>,
+) -> Result<[SparseBatch<'a>; 2], KernelError> {
+    let middle = all.indptr()[count];
+    *offsets = all.indptr()[count..].iter().map(|offset| offset - middle).collect();
+
+    Ok([
+        SparseBatch::view(
+            all.dim(),
+            &all.indptr()[..=count],
+            &all.indices()[..middle],
+            &all.values()[..middle],
+        )?,
+        SparseBatch::view(all.dim(), offsets, &all.indices()[middle..], &all.values()[middle..])?,
+    ])
 }
 
 pub(super) fn write_dense(path: &Path, rows: DenseView<'_>) -> io::Result<()> {

@@ -15,12 +15,13 @@ use crate::record::large::Quality;
 use crate::suites::peers::oracle::{dot, squared_distance};
 
 /// Distances that differ by less than this share are a tie, since f32 cannot tell them apart.
-const TIE: f64 = 1e-6;
+pub(super) const TIE: f64 = 1e-6;
 
 /// How a job's answers are scored, with the rows that this takes.
 pub(super) enum Check {
     Neighbours { rows: Dense, distance: Distance },
     Pairs,
+    BestMatch,
     Codebook { held_out: Dense, entries: usize },
     Documents,
 }
@@ -33,6 +34,7 @@ impl Check {
                 of_neighbours(rows.view()?, *distance, sample, &read_lists(folder, sample.len())?)
             }
             Self::Pairs => of_pairs(sample, &read_lists(folder, sample.len())?),
+            Self::BestMatch => of_best_matches(sample, &read_lists(folder, sample.len())?),
             Self::Codebook { held_out, entries } => {
                 let centroids = protocol::read_rows(&folder.join(protocol::CENTROIDS))?;
                 of_codebook(held_out.view()?, protocol::dense(&centroids)?, *entries)?
@@ -106,6 +108,17 @@ fn of_pairs(sample: &[ExactAnswer], lists: &[Vec<usize>]) -> Quality {
     Quality { recall: mean(&recalls), false_matches: Some(false_matches), ..Quality::default() }
 }
 
+/// The partners of a row are those that tie for its best match.
+fn of_best_matches(sample: &[ExactAnswer], lists: &[Vec<usize>]) -> Quality {
+    let mut recalls = Vec::new();
+    for (exact, list) in sample.iter().zip(lists) {
+        if !exact.partners.is_empty() {
+            recalls.push(f64::from(list.first().is_some_and(|row| exact.partners.contains(row))));
+        }
+    }
+    Quality { recall: mean(&recalls), ..Quality::default() }
+}
+
 /// A document should go if an earlier partner stays, and must stay if it has no earlier partner.
 fn of_documents(sample: &[ExactAnswer], removed: &BTreeSet<usize>) -> Quality {
     let mut recalls = Vec::new();
@@ -173,6 +186,12 @@ mod tests {
 
         assert_eq!(quality.recall, Some(0.75));
         assert_eq!(quality.false_matches, Some(1));
+    }
+
+    #[test]
+    fn any_tie_is_a_best_match_if_it_comes_first() {
+        let sample = [exact(0, &[1, 2]), exact(1, &[5]), exact(2, &[])];
+        assert_eq!(of_best_matches(&sample, &[vec![2], vec![4, 5], vec![7]]).recall, Some(0.5));
     }
 
     #[test]
