@@ -37,16 +37,20 @@ impl Corpus {
     pub(super) fn threads(&self) -> usize {
         self.resources.threads.count().min((self.bytes() / THREAD_BYTES) as usize + 1)
     }
+
+    fn limits(&self, growth: u64) -> Limits {
+        let memory = (self.resources.budget as f64 * BUDGET_SHARE) as u64;
+        let decoder = self.shards().iter().map(|shard| shard.decoder_memory).max().unwrap_or(0);
+        let readers = (memory / decoder.saturating_add(READER_BYTES)).clamp(1, MAX_READERS as u64) as usize;
+        let jobs = (memory / (growth * BATCH_BYTES as u64)) as usize;
+        let threads = self.threads().min(readers + jobs);
+        Limits { threads, readers, memory }
+    }
 }
 
 impl<'a> Pass<'a> {
     pub(super) fn new(corpus: &'a Corpus, phase: &'a Phase<'a>, growth: u64) -> Self {
-        let memory = (corpus.resources.budget as f64 * BUDGET_SHARE) as u64;
-        let decoder = corpus.shards().iter().map(|shard| shard.decoder_memory).max().unwrap_or(0);
-        let readers = (memory / decoder.saturating_add(READER_BYTES)).clamp(1, MAX_READERS as u64) as usize;
-        let jobs = (memory / (growth * BATCH_BYTES as u64)) as usize;
-        let threads = corpus.threads().min(readers + jobs);
-        Self { corpus, phase, growth, limits: Limits { threads, readers, memory } }
+        Self { corpus, phase, growth, limits: corpus.limits(growth) }
     }
 
     /// Makes each shard end before the next one begins.
@@ -149,5 +153,36 @@ impl<'a, B: Default + 'a, T: 'a> BatchSink for Sink<'_, '_, '_, 'a, B, T> {
         };
         self.reader.stream.submit(Box::new(job), memory, self.collect)?;
         self.reader.advance_to(bytes_read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use tensor_kernels::Threads;
+
+    use super::*;
+    use crate::corpus::Resources;
+    use crate::files::Dialect;
+
+    fn readers(window_log: u32, budget: u64) -> usize {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.jsonl.zst");
+        let mut encoder = zstd::Encoder::new(std::fs::File::create(&path).unwrap(), 1).unwrap();
+        encoder.window_log(window_log).unwrap();
+        encoder.write_all(b"{}\n").unwrap();
+        encoder.finish().unwrap();
+
+        let resources = Resources { threads: Threads::Auto, budget, scratch: folder.path().to_owned() };
+        Corpus::open(&[path], &Dialect::default(), resources).unwrap().limits(HASHING_GROWTH).readers
+    }
+
+    #[test]
+    fn the_windows_of_the_decoders_and_the_open_files_limit_the_readers() {
+        assert_eq!(readers(21, 200 << 20), 11);
+        assert_eq!(readers(25, 200 << 20), 2);
+        assert_eq!(readers(25, 1 << 20), 1);
+        assert_eq!(readers(21, 1 << 40), MAX_READERS);
     }
 }

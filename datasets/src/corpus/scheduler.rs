@@ -53,6 +53,22 @@ struct State<'j, B, T> {
     results: HashMap<JobId, Result<T, CorpusError>>,
 }
 
+/// One thread.
+struct Worker<B> {
+    buffers: B,
+    /// An allocator keeps what a thread has freed for that thread. So if only n jobs of some size fit in memory, they
+    /// all go to the first n threads.
+    max_job_memory: u64,
+}
+
+impl<'j, B, T> State<'j, B, T> {
+    /// The oldest job that a worker may do.
+    fn take_job(&mut self, worker: &Worker<B>) -> Option<Queued<'j, B, T>> {
+        let at = self.queue.iter().position(|queued| queued.memory <= worker.max_job_memory)?;
+        self.queue.remove(at)
+    }
+}
+
 struct Scheduler<'j, B, T> {
     limits: Limits,
     state: Mutex<State<'j, B, T>>,
@@ -76,7 +92,7 @@ pub(super) fn run<'j, B: Default, T: Send, R: Send>(
     };
     let scheduler = Scheduler { limits, state: Mutex::new(state), changed: Condvar::new() };
 
-    let by_thread = thread_pool(limits.threads)?.broadcast(|_| scheduler.work(&read));
+    let by_thread = thread_pool(limits.threads)?.broadcast(|thread| scheduler.work(thread.index(), &read));
     let mut results: Vec<_> = by_thread.into_iter().flatten().collect();
     results.sort_by_key(|&(stream, _)| stream);
     results.into_iter().map(|(_, result)| result).collect()
@@ -102,15 +118,17 @@ impl<'j, B: Default, T> Scheduler<'j, B, T> {
     /// One thread's life. Returns the streams that it has read, with their results.
     fn work<R>(
         &self,
+        thread: usize,
         read: impl Fn(&mut Stream<'_, 'j, B, T>) -> Result<R, CorpusError>,
     ) -> Vec<(usize, Result<R, CorpusError>)> {
-        let mut buffers = B::default();
+        let max_job_memory = if thread == 0 { u64::MAX } else { self.limits.memory / (thread as u64 + 1) };
+        let mut worker = Worker { buffers: B::default(), max_job_memory };
         let mut results = Vec::new();
-        while let Some(index) = self.next_stream(&mut buffers) {
+        while let Some(index) = self.next_stream(&mut worker) {
             let mut stream = Stream {
                 index,
                 scheduler: self,
-                buffers: &mut buffers,
+                worker: &mut worker,
                 collected: 0,
                 in_flight: VecDeque::new(),
             };
@@ -122,7 +140,7 @@ impl<'j, B: Default, T> Scheduler<'j, B, T> {
     }
 
     /// Helps the readers until this thread may become one. `None` when all is done.
-    fn next_stream(&self, buffers: &mut B) -> Option<usize> {
+    fn next_stream(&self, worker: &mut Worker<B>) -> Option<usize> {
         let mut state = self.lock();
         loop {
             if state.next_stream < state.end && state.readers < self.limits.readers {
@@ -133,24 +151,28 @@ impl<'j, B: Default, T> Scheduler<'j, B, T> {
             if state.readers == 0 {
                 return None;
             }
-            state = self.help_or_wait(state, buffers);
+            state = self.help_or_wait(state, worker);
         }
     }
 
     fn help_or_wait<'s>(
         &'s self,
         mut state: MutexGuard<'s, State<'j, B, T>>,
-        buffers: &mut B,
+        worker: &mut Worker<B>,
     ) -> MutexGuard<'s, State<'j, B, T>> {
-        let Some(Queued { id, memory, job }) = state.queue.pop_front() else {
+        let Some(queued) = state.take_job(worker) else {
             return self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
         };
         drop(state);
+        self.run_job(queued, worker)
+    }
 
-        let result = without_panic(|| job(buffers));
+    fn run_job(&self, queued: Queued<'j, B, T>, worker: &mut Worker<B>) -> MutexGuard<'_, State<'j, B, T>> {
+        let Queued { id, memory, job } = queued;
+        let result = without_panic(|| job(&mut worker.buffers));
         // Or each thread would in the end keep buffers for the largest job.
         if memory > self.limits.memory / self.limits.threads as u64 {
-            *buffers = B::default();
+            worker.buffers = B::default();
         }
 
         let mut state = self.lock();
@@ -164,7 +186,7 @@ impl<'j, B: Default, T> Scheduler<'j, B, T> {
 pub(super) struct Stream<'s, 'j, B, T> {
     pub(super) index: usize,
     scheduler: &'s Scheduler<'j, B, T>,
-    buffers: &'s mut B,
+    worker: &'s mut Worker<B>,
     collected: usize,
     /// The memory of each job whose result has not been collected.
     in_flight: VecDeque<u64>,
@@ -189,8 +211,11 @@ impl<'s, 'j, B: Default, T> Stream<'s, 'j, B, T> {
         self.scheduler.changed.notify_all();
 
         let helpers = limits.threads - state.readers;
-        if state.queue.len() > helpers * QUEUED_JOBS_PER_HELPER {
-            state = self.scheduler.help_or_wait(state, self.buffers);
+        if state.queue.len() > helpers * QUEUED_JOBS_PER_HELPER
+            && let Some(queued) = state.take_job(self.worker)
+        {
+            drop(state);
+            state = self.scheduler.run_job(queued, self.worker);
         }
         drop(state);
         // Results that are ready should not hold memory during the next read.
@@ -236,7 +261,7 @@ impl<'s, 'j, B: Default, T> Stream<'s, 'j, B, T> {
             } else if is_ready(self, &state) {
                 return Ok(state);
             } else {
-                state = self.scheduler.help_or_wait(state, self.buffers);
+                state = self.scheduler.help_or_wait(state, self.worker);
             }
         }
     }
@@ -318,6 +343,7 @@ mod tests {
                 overdrafts.add(1);
                 overdrafts.subtract(1);
                 let work = move |(): &mut ()| {
+                    assert!(rayon::current_thread_index() < Some(2), "only two such jobs fit");
                     memory.add(size(job));
                     Ok(job)
                 };

@@ -13,7 +13,7 @@ use crate::files::Compression;
 use crate::files::shards::{Batch, Shard};
 
 /// A shard that is a large part of its corpus is compressed by all threads, in independent frames of so much text.
-pub(super) const FRAME_BYTES: usize = 4 << 20;
+pub(super) const FRAME_BYTES: usize = 2 << 20;
 /// A smaller file is always one frame.
 const MIN_FRAMED_BYTES: u64 = 4 << 20;
 /// Bytes of an unchanged shard that are copied between two reports of progress.

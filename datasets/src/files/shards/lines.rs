@@ -1,13 +1,13 @@
 //! Cuts a shard of JSON Lines into batches of whole lines, without parsing them.
 
-use std::io::{BufRead, Read, Seek};
+use std::io::{self, BufRead, Read, Seek};
 use std::ops::Range;
 
 use super::batch::Content;
 use super::{Batch, BatchSink, Shard};
 use crate::files::error::Fault;
 use crate::files::text::{self, MAX_ROW_BYTES};
-use crate::files::{LoadError, check_memory};
+use crate::files::{LoadError, check_memory, fits_in_memory};
 
 /// A line that goes on so far beyond the end of a batch is long, and is read in pieces of this size.
 const LONG_LINE_BYTES: usize = 1 << 20;
@@ -66,6 +66,17 @@ fn is_blank(line: &[u8]) -> bool {
     !line.starts_with(b"{") && str::from_utf8(line).is_ok_and(|line| line.trim().is_empty())
 }
 
+/// Reserves the longest line at once, if it can. Untouched pages cost nothing, and an allocator returns so large a block
+/// to the system, whereas it would keep the steps of a growing one for each thread.
+fn make_room_for_long_line(bytes: &mut Vec<u8>, line_start: usize) -> io::Result<()> {
+    let most = line_start + MAX_ROW_BYTES + LONG_LINE_BYTES;
+    if bytes.capacity() < most && !fits_in_memory(2 * most as u64) {
+        return check_memory(2 * bytes.len() as u64);
+    }
+    bytes.reserve_exact(most - bytes.len());
+    Ok(())
+}
+
 /// Why a batch ends.
 enum End {
     Full,
@@ -90,7 +101,7 @@ impl LineReader {
         while !bytes.ends_with(&[self.line_end]) {
             if bytes.len() - line_start >= LONG_LINE_BYTES {
                 sink.admit_long_line()?;
-                if let Err(error) = check_memory(2 * bytes.len() as u64) {
+                if let Err(error) = make_room_for_long_line(bytes, line_start) {
                     return Ok(End::Fault(error.into()));
                 }
             }
@@ -128,6 +139,7 @@ impl Shard {
             if matches!(end, End::Fault(_)) {
                 bytes.truncate(reader.end_of_whole_lines(&bytes));
             }
+            bytes.shrink_to(sink.batch_bytes() + SPARE_BYTES);
 
             let lines = Lines::split(bytes, line_end, next_line);
             next_line = lines.line_numbers.end;

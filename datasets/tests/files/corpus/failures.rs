@@ -30,6 +30,15 @@ fn the_first_bad_line_is_named_with_any_threads() {
 }
 
 #[test]
+fn a_line_without_end_is_refused() {
+    let job = Job::new();
+    let file = File::options().write(true).open(job.add("a.jsonl", documents(0..2))).unwrap();
+    file.set_len(70 << 20).unwrap();
+    let message = job.error().to_string();
+    assert!(message.contains("a.jsonl: line 3: longer than 64 MiB"), "{message}");
+}
+
+#[test]
 fn a_truncated_shard_is_named() {
     for name in ["a.jsonl.gz", "a.jsonl.zst", "a.json.gz"] {
         let job = Job::new();
