@@ -10,6 +10,11 @@ use super::field::Field;
 /// What programs write for a missing value. `NA` and `None` are also names.
 const MISSING: [&str; 7] = ["N/A", "n/a", "<NA>", "NULL", "null", "NaN", "nan"];
 
+/// Decides most cells by their first character: it rules out blanks, errors and all of [`MISSING`].
+fn is_surely_present(cell: &str) -> bool {
+    cell.starts_with(|c: char| c.is_alphanumeric() && !matches!(c, 'N' | 'n'))
+}
+
 impl Field {
     /// Whether the cell stands for a value that is not known. Our own copies keep some formulas as text.
     pub(super) fn is_unknown(&self) -> bool {
@@ -100,6 +105,10 @@ impl Gaps {
     /// The first column is taken to identify a row, as a name does. A city alone must not make two rows equal, but a
     /// name without a second line of the address can.
     pub fn add_row(&mut self, row: usize, cells: &[impl AsRef<str>], is_unknown: bool) -> io::Result<()> {
+        if !is_unknown && cells.iter().all(|cell| is_surely_present(cell.as_ref())) {
+            return Ok(());
+        }
+
         let texts = || cells.iter().map(|cell| cell.as_ref().trim());
         let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
         let is_missing = |text: &&str| is_blank(text) || MISSING.contains(text);

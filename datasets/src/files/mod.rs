@@ -68,7 +68,7 @@ pub use gaps::Gaps;
 pub(crate) use gaps::{Placeholders, Tally};
 pub use id_spelling::IdSpelling;
 pub use memory::fits_in_memory;
-pub(crate) use memory::{Meter, available_memory, check_io as check_memory};
+pub(crate) use memory::{available_memory, check_io as check_memory};
 pub use npy::{copy_npy, write_npy};
 pub use npz::write_npz;
 pub use origin::Origin;

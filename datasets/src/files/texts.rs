@@ -158,6 +158,10 @@ pub(super) fn clear_if_missing(field: &mut Field) {
 
 /// Takes the cells of a row, and makes one text of them.
 pub(super) fn join(cells: &mut Vec<String>) -> String {
+    if cells.len() == 1 {
+        return cells.swap_remove(0);
+    }
+
     let filled = cells.drain(..).filter(|cell| !cell.is_empty());
     filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default()
 }

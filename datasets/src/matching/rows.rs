@@ -1,8 +1,10 @@
 //! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
 
 use std::borrow::Cow;
+use std::hash::BuildHasher;
 use std::io;
 
+use foldhash::fast::FixedState;
 use tensor_kernels::equal_rows::{EqualRows, RowHash};
 use tensor_kernels::{
     AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
@@ -11,7 +13,7 @@ use tensor_kernels::{
 use crate::files::{BitLayout, BitRows, Rows, check_memory};
 use crate::workers::{Workers, take_front};
 
-/// Rows that one task hashes or copies.
+/// Rows that one task reads.
 const TASK_ROWS: usize = if cfg!(test) { 4 } else { 1 << 12 };
 
 /// Rows of any kind.
@@ -158,16 +160,23 @@ impl<'a> RowsView<'a> {
         if rows.len() <= keep {
             return Ok(Vec::new());
         }
-        check_memory(48 * rows.len() as u64)?;
+        check_memory(40 * rows.len() as u64)?;
 
+        let copies = match self {
+            Self::Sparse(all) => find_sparse_copies(all, rows, keep, threads),
+            _ => self.find_copies(rows, keep),
+        };
+        let mut removed = copies.iter().peekable();
+        rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
+        Ok(copies)
+    }
+
+    fn find_copies(self, rows: &[u32], keep: usize) -> Vec<(u32, u32)> {
         let stored = |at: usize| self.stored(rows[at] as usize);
-        let hash = |&row: &u32| {
-            let (columns, values, packed) = self.stored(row as usize);
+        let hash = |at| {
+            let (columns, values, packed) = stored(at);
             RowHash::default().columns(columns).floats(&values).bytes(packed)
         };
-        let workers = Workers::new(threads, rows.len() / TASK_ROWS);
-        let hashes = workers.map(rows.chunks(TASK_ROWS), |rows| Vec::from_iter(rows.iter().map(hash)));
-        let hash = move |at: usize| hashes[at / TASK_ROWS][at % TASK_ROWS];
         let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
 
         let mut copies = Vec::new();
@@ -178,11 +187,34 @@ impl<'a> RowsView<'a> {
                 copies.push((row, rows[last_kept as usize]));
             }
         }
-
-        let mut removed = copies.iter().peekable();
-        rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
-        Ok(copies)
+        copies
     }
+}
+
+/// Equal rows have equal columns, so a hash of those divides the rows into a partition for each thread.
+fn find_sparse_copies(all: &SparseBatch<'_>, rows: &[u32], keep: usize, threads: Threads) -> Vec<(u32, u32)> {
+    let workers = Workers::new(threads, rows.len() / TASK_ROWS);
+    let partitions = workers.count();
+    if partitions == 1 {
+        return RowsView::Sparse(all).find_copies(rows, keep);
+    }
+
+    let divided = workers.map(rows.chunks(TASK_ROWS), |rows| {
+        let mut lists = vec![Vec::new(); partitions];
+        for &row in rows {
+            let hash = FixedState::default().hash_one(all.row(row as usize).0);
+            lists[hash as u32 as usize % partitions].push(row);
+        }
+        lists
+    });
+    let found = workers.map(0..partitions, |partition| {
+        let rows = Vec::from_iter(divided.iter().map(|lists| &*lists[partition])).concat();
+        RowsView::Sparse(all).find_copies(&rows, keep)
+    });
+
+    let mut copies = found.concat();
+    copies.sort_unstable();
+    copies
 }
 
 /// A copy of some sparse rows.
@@ -297,6 +329,17 @@ mod tests {
 
         assert_eq!(table.set_copies_aside(&mut rows, 2, Threads::Auto).unwrap(), [(6, 4), (7, 3), (8, 4)]);
         assert_eq!(rows, [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn threads_find_the_copies_among_sparse_rows() {
+        let indices = (0..300).map(|row| row % 20).collect();
+        let all = SparseBatch::new(20, (0..=300).collect(), indices, vec![1.0; 300]).unwrap();
+        let mut rows: Vec<u32> = (0..300).collect();
+
+        let copies = RowsView::Sparse(&all).set_copies_aside(&mut rows, 2, Threads::from_count(3)).unwrap();
+        assert_eq!(copies, Vec::from_iter((40..300).map(|row| (row, 20 + row % 20))));
+        assert_eq!(rows, Vec::from_iter(0..40));
     }
 
     #[test]

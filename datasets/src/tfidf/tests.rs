@@ -144,3 +144,12 @@ fn unknown_terms_count_in_the_length_of_a_later_row() {
     let expected = [1.0, unknown].map(|weight| (weight / unknown.hypot(1.0)) as f32);
     assert_eq!(rows.row(0), (&[0, 1][..], &expected[..]));
 }
+
+/// The bytes of `ñ` have the same six bits as `c1`.
+#[test]
+fn the_table_of_ascii_trigrams_serves_no_other_word() {
+    let mut texts = vec!["ac1 c1a"; 500];
+    texts.push("añ ña");
+    let found = TextRows::new(&[&texts], Terms::Trigrams, false).unwrap();
+    assert_eq!(found.rows[0].row(500).0, [6, 7, 8, 9]);
+}

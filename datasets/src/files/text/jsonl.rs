@@ -5,12 +5,13 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::io::{BufRead, Read};
 
+use encoding_rs::UTF_8;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::cell::{Cell, Notation, kind, push_number, push_vector, usable_kind};
-use super::decode::open_lines;
+use super::decode::{open_lines, text};
 use super::json_row::RowParser;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
@@ -205,28 +206,35 @@ pub(in crate::files) const ONE_A_LINE: &str =
 
 /// Calls `take` with each line that is not blank, until it returns `false`.
 fn each_line(source: &Source, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> Result<(), Fault> {
-    each_raw_line(source, ONE_A_LINE, |line| {
-        let line = str::from_utf8(line).map_err(|_| Fault::content(NOT_UTF_8))?;
+    each_decoded_line(source, ONE_A_LINE, |line| {
+        let Cow::Borrowed(line) = line else { return Err(Fault::content(NOT_UTF_8)) };
         if line.trim().is_empty() { Ok(true) } else { take(line.trim()) }
     })
 }
 
-/// Calls `take` with the bytes of each line, until it returns `false`. `remedy` is for a line that is too long.
-pub(super) fn each_raw_line(
+/// Calls `take` with each line, until it returns `false`. A line is owned if it was not UTF-8; see [`text`].
+/// `remedy` is for a line that is too long.
+pub(super) fn each_decoded_line(
     source: &Source,
     remedy: &str,
-    mut take: impl FnMut(&[u8]) -> Result<bool, Fault>,
+    mut take: impl FnMut(Cow<'_, str>) -> Result<bool, Fault>,
 ) -> Result<(), Fault> {
     let (mut reader, line_end) = open_lines(source)?;
     let mut number = 1_u64;
     let mut straddling = Vec::new();
     let mut take_all = || -> Result<(), Fault> {
         loop {
-            // Lines that end within the buffer need no copy.
+            // Lines that end within the buffer need no copy, and are validated together, with SIMD.
             let buffer = reader.fill_buf()?;
+            let lines = &buffer[..memchr::memrchr(line_end, buffer).map_or(0, |last| last + 1)];
+            let valid = UTF_8.decode_without_bom_handling_and_without_replacement(lines);
             let mut start = 0;
-            for end in memchr::memchr_iter(line_end, buffer) {
-                if !take(&buffer[start..=end])? {
+            for end in memchr::memchr_iter(line_end, lines) {
+                let line = match &valid {
+                    Some(lines) => Cow::Borrowed(&lines[start..=end]),
+                    None => text(&lines[start..=end]),
+                };
+                if !take(line)? {
                     return Ok(());
                 }
                 start = end + 1;
@@ -238,7 +246,7 @@ pub(super) fn each_raw_line(
             if straddling.len() > MAX_ROW_BYTES {
                 return Err(line_too_long(remedy));
             }
-            if straddling.is_empty() || !take(&straddling)? {
+            if straddling.is_empty() || !take(text(&straddling))? {
                 return Ok(());
             }
             number += 1;

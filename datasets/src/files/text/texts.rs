@@ -8,8 +8,8 @@ use std::io::{BufWriter, Write};
 use super::cell::excerpt;
 use super::csv_file::sample;
 use super::csv_layout::{Record, has_row_names};
-use super::decode::{copy_byte_order_mark, recoded, text};
-use super::jsonl::each_raw_line;
+use super::decode::{copy_byte_order_mark, recoded};
+use super::jsonl::each_decoded_line;
 use super::shape::{Shape, detect_quoting};
 use crate::files::encoding::{Keep, Visit};
 use crate::files::error::Fault;
@@ -33,8 +33,7 @@ pub(in crate::files) fn scan_lines(
 ) -> Result<(), Fault> {
     let mut is_recoded = false;
     let mut fields = vec![Field::default(); copies];
-    each_raw_line(source, ONE_A_LINE, |line| {
-        let line = text(line);
+    each_decoded_line(source, ONE_A_LINE, |line| {
         is_recoded |= matches!(line, Cow::Owned(_));
         fields.fill_with(|| Field::new(Scalar::Text, without_line_end(&line)));
         visit(&mut fields).map(|()| true)
@@ -55,8 +54,7 @@ pub(in crate::files) fn copy_lines(
         copy_byte_order_mark(sources[0], &mut file)?;
     }
     for source in sources {
-        each_raw_line(source, ONE_A_LINE, |line| {
-            let line = text(line);
+        each_decoded_line(source, ONE_A_LINE, |line| {
             if !(is_json && line.trim().is_empty()) && keep() {
                 file.write_all(without_line_end(&line).as_bytes())?;
                 file.write_all(b"\n")?;
