@@ -4,6 +4,7 @@ use foldhash::HashSet;
 
 use super::counts::Counts;
 use super::occurrences::Occurrences;
+use super::rounds::TASK_BYTES;
 use super::vocabulary::{Term, Trigram, Vocabulary};
 use super::{TermOptions, Terms};
 use crate::numbers::for_each_number;
@@ -37,11 +38,13 @@ pub(super) struct Counter<'a> {
 }
 
 impl<'a> Counter<'a> {
-    pub(super) fn new(analyzer: &'a Analyzer) -> Self {
+    /// With room for the terms of a task's `cells`.
+    pub(super) fn new(analyzer: &'a Analyzer, cells: &[&str]) -> Self {
+        let bytes: usize = cells.iter().map(|cell| cell.len()).sum();
         Self {
             analyzer,
             unknown: Vocabulary::default(),
-            counts: Counts::default(),
+            counts: Counts::with_capacity(bytes.min(TASK_BYTES)),
             folded: String::new(),
             occurrences: Occurrences::new(),
         }

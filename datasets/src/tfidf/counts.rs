@@ -18,11 +18,15 @@ pub(super) struct Counts {
 
 impl Default for Counts {
     fn default() -> Self {
-        Self { indptr: vec![0], indices: Vec::new(), values: Vec::new() }
+        Self::with_capacity(0)
     }
 }
 
 impl Counts {
+    pub(super) fn with_capacity(entries: usize) -> Self {
+        Self { indptr: vec![0], indices: Vec::with_capacity(entries), values: Vec::with_capacity(entries) }
+    }
+
     pub(super) const fn rows(&self) -> usize {
         self.indptr.len() - 1
     }
@@ -83,6 +87,15 @@ impl Counts {
         for part in &parts {
             self.indptr.extend(part.indptr[1..].iter().map(|own| end + own));
             end += part.indices.len();
+        }
+
+        // One thread need not clear what it is about to fill.
+        if workers.count() == 1 {
+            for part in parts {
+                self.indices.extend(part.indices);
+                self.values.extend(part.values);
+            }
+            return;
         }
 
         let added = end - self.indices.len();

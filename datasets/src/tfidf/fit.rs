@@ -70,7 +70,7 @@ impl Fit {
     fn count_round<E>(&mut self, tasks: Vec<Vec<&str>>, check: CheckMemory<E>) -> Result<Vec<Counts>, E> {
         let Self { analyzer, workers, .. } = self;
         let counted = workers.map(tasks, |cells| {
-            let mut counter = Counter::new(analyzer);
+            let mut counter = Counter::new(analyzer, &cells);
             for row in cells.chunks(analyzer.options.weights.len()) {
                 counter.add_row(row);
             }

@@ -3,7 +3,7 @@
 use crate::workers::Workers;
 
 /// A task ends with the row that gives it this many bytes.
-const TASK_BYTES: usize = if cfg!(test) { 1 << 7 } else { 1 << 14 };
+pub(super) const TASK_BYTES: usize = if cfg!(test) { 1 << 7 } else { 1 << 14 };
 /// What a cell costs beside its text, in bytes of text.
 const CELL_BYTES: usize = 4;
 /// Enough that threads seldom wait for the last task of a round.

@@ -61,7 +61,7 @@ impl Vectorizer {
     }
 
     fn count(&self, cells: &[&str]) -> Counts {
-        let mut counter = Counter::new(&self.analyzer);
+        let mut counter = Counter::new(&self.analyzer, cells);
         for row in cells.chunks(self.width()) {
             counter.add_row(row);
             counter.unknown = Vocabulary::default();
