@@ -89,10 +89,10 @@ pub fn looks_like_formula(text: &str) -> bool {
     has_trigger && !text.parse().is_ok_and(f64::is_finite)
 }
 
-/// Keeps the kind of an I/O error, by which callers recognise a full disk.
+/// Keeps the system's error, by which callers recognise a full disk or a closed pipe.
 fn io_error(error: csv::Error) -> io::Error {
-    match error.kind() {
-        csv::ErrorKind::Io(cause) => io::Error::new(cause.kind(), error),
-        _ => io::Error::other(error),
+    match error.into_kind() {
+        csv::ErrorKind::Io(cause) => cause,
+        other => io::Error::other(format!("{other:?}")),
     }
 }

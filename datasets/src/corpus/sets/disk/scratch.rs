@@ -26,7 +26,7 @@ pub struct Segment {
 
 impl ScratchFile {
     pub fn new(folder: &Path) -> io::Result<Self> {
-        let file = tempfile::tempfile_in(folder).map_err(|error| explained("create", folder, &error))?;
+        let file = tempfile::tempfile_in(folder).map_err(|error| explained("create", folder, error))?;
         Ok(Self { file, folder: folder.to_owned(), bytes: AtomicU64::new(0) })
     }
 
@@ -44,7 +44,7 @@ impl ScratchFile {
         let mut cursor = Cursor { file: &self.file, offset };
         cursor
             .write_all(bytemuck::cast_slice(items))
-            .map_err(|error| explained("write", &self.folder, &error))?;
+            .map_err(|error| explained("write", &self.folder, error))?;
         Ok(offset)
     }
 
@@ -52,7 +52,7 @@ impl ScratchFile {
         let mut cursor = Cursor { file: &self.file, offset };
         cursor
             .read_exact(bytemuck::cast_slice_mut(items))
-            .map_err(|error| explained("read", &self.folder, &error))
+            .map_err(|error| explained("read", &self.folder, error))
     }
 
     pub fn append_segment<T: Pod>(&self, first_row: u32, items: &[T]) -> io::Result<Segment> {
@@ -66,8 +66,17 @@ impl ScratchFile {
     }
 }
 
-fn explained(verb: &str, folder: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot {verb} a scratch file in {}: {error}", folder.display()))
+/// Names the folder, and keeps the system's error as its source.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {verb} a scratch file in {folder}: {source}")]
+struct ScratchError {
+    verb: &'static str,
+    folder: String,
+    source: io::Error,
+}
+
+fn explained(verb: &'static str, folder: &Path, source: io::Error) -> io::Error {
+    io::Error::new(source.kind(), ScratchError { verb, folder: folder.display().to_string(), source })
 }
 
 /// A position of its own in a shared file.
