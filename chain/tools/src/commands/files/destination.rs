@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_datasets::corpus::OutputFile;
+use tensor_datasets::corpus::{Corpus, CorpusError, Deduplication, Observer, OutputFile};
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, files_of};
 
@@ -135,29 +135,48 @@ impl Destination {
     ///
     /// For a name that ends in `.gz` or `.zst` the handle is a pipe, which must be closed before the commit.
     pub fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
-        self.write_raw(|file| match self.compression() {
-            Compression::None => write(file),
-            compression => write(self.compressing.start(compression, file)?),
-        })
+        self.handle().and_then(write).map_err(|error| self.failure(error))
     }
 
-    pub(super) fn compression(&self) -> Compression {
+    fn compression(&self) -> Compression {
         Compression::of_path(&self.path)
     }
 
-    /// Like [`write`](Self::write), but leaves the [compression](Self::compression) to the caller.
-    pub(super) fn write_raw<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
-        self.file
-            .as_ref()
-            .map_or_else(output::file, Staged::reopen)
-            .and_then(write)
-            .map_err(|error| self.failure(error))
+    fn handle(&self) -> io::Result<File> {
+        let file = self.raw_handle()?;
+        match self.compression() {
+            Compression::None => Ok(file),
+            compression => self.compressing.start(compression, file),
+        }
     }
 
-    /// A handle through which a corpus writes its rows.
-    pub fn for_corpus(&self, keeps_nesting: bool) -> Result<OutputFile, Failure> {
-        let is_new = !self.is_piped() && self.compression() == Compression::None;
-        self.write(|file| Ok(OutputFile { file, format: self.format, keeps_nesting, is_new }))
+    /// Leaves the compression to the caller.
+    fn raw_handle(&self) -> io::Result<File> {
+        self.file.as_ref().map_or_else(output::file, Staged::reopen)
+    }
+
+    /// Writes the kept rows of a corpus, and returns the warnings.
+    pub fn write_corpus(
+        &self,
+        corpus: &Corpus,
+        found: &Deduplication<'_>,
+        keeps_nesting: bool,
+        observer: &dyn Observer,
+    ) -> Result<Vec<String>, CorpusError> {
+        let is_compressed = self.compression() != Compression::None;
+        if is_compressed && self.format == FileFormat::JsonLines && corpus.has_only_lines() {
+            // This compresses on all threads.
+            let file = self.raw_handle().map_err(CorpusError::Output)?;
+            return found.write_compressed_lines(file, self.compression(), observer);
+        }
+
+        let file = self.handle().map_err(CorpusError::Output)?;
+        let is_new = !self.is_piped() && !is_compressed;
+        let written =
+            found.write_file(OutputFile { file, format: self.format, keeps_nesting, is_new }, observer);
+        // If the compression has failed, the writer has only seen a broken pipe.
+        self.compressing.finish().map_err(CorpusError::Output)?;
+        written
     }
 
     pub(super) fn write_text(&self, text: &str) -> Result<(), Failure> {

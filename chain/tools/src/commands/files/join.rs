@@ -13,7 +13,7 @@ use super::recall_hint::{ExactCall, RECALL_OF_PAIRS};
 use crate::exit::Failure;
 
 /// Up to and including this threshold, the commands pair empty rows too, and print the scores of a search.
-pub(super) const LOW_THRESHOLD: f64 = 1e-4;
+const LOW_THRESHOLD: f64 = 1e-4;
 
 impl Comparison<'_> {
     /// Calls `visit(left, right, score)` for each pair within the threshold, in ascending order. Without `right`, the

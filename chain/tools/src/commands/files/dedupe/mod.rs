@@ -37,18 +37,25 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     let criteria = Criteria { metric, threshold: Some(args.threshold), recall: args.recall.target()? };
     let job = Job { config, args, kernels: device::open(config)?, criteria };
 
+    // Files are checked before the input is touched, but a folder is checked against the list of shards.
+    let files = if args.writes_shards() { None } else { Some(Outputs::open(&job, None)?) };
+    let open_outputs = |corpus: Option<&Corpus>| match files {
+        Some(files) => Ok(files),
+        None => Outputs::open(&job, corpus),
+    };
+
     let options = streaming::options(&job);
     if let Err(reason) = options
         && args.flag_for_shards().is_none()
     {
-        return in_memory::run(&job, None, Outputs::open(&job, None)?, reason);
+        return in_memory::run(&job, None, open_outputs(None)?, reason);
     }
 
     let corpus = match job.open_corpus()? {
         Ok(corpus) => corpus,
-        Err(reason) => return in_memory::run(&job, None, Outputs::open(&job, None)?, &reason),
+        Err(reason) => return in_memory::run(&job, None, open_outputs(None)?, &reason),
     };
-    let outputs = Outputs::open(&job, Some(&corpus))?;
+    let outputs = open_outputs(Some(&corpus))?;
     let options = match options {
         Ok(options) => options,
         Err(reason) => return in_memory::run(&job, Some(&corpus), outputs, reason),
@@ -57,7 +64,7 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     outputs.kept.check_streamable(&job, &corpus)?;
     let monitor = Monitor::new(&job, "deduplicating", &corpus);
     let reason = match corpus.find_duplicates(&options, &monitor) {
-        Ok(found) => return streaming::write(&job, &found, outputs, monitor),
+        Ok(found) => return streaming::write(&job, &corpus, &found, outputs, monitor),
         Err(error) => job.reason_to_use_memory(error)?,
     };
     drop(monitor);
@@ -120,10 +127,7 @@ impl Job<'_> {
         match error {
             CorpusError::CannotStream(reason) => {
                 let flag = self.args.flag_for_shards().unwrap_or("streaming");
-                Failure::new(
-                    Exit::Usage,
-                    format!("{flag} needs an input of JSON Lines or Parquet files: {reason}"),
-                )
+                Failure::new(Exit::Usage, format!("{flag} needs shards as its input, but {reason}"))
             }
             CorpusError::Usage(reason) => {
                 Failure::new(Exit::Usage, format!("--out {}: {reason}", out.display()))

@@ -17,7 +17,6 @@ use super::listing::{ListedRow, Listing};
 use super::outputs::{KeptRows, Outputs, allow_closed_pipe};
 use crate::commands::files::comparison::{self, MetricArg};
 use crate::commands::files::input::{Description, SHINGLES, empty_texts_warning};
-use crate::commands::files::join::LOW_THRESHOLD;
 use crate::commands::files::results::PREVIEW_ROWS;
 use crate::config::{Config, Device, Format};
 use crate::exit::Failure;
@@ -32,7 +31,6 @@ pub(super) fn options(job: &Job<'_>) -> Result<DedupeOptions, &'static str> {
     };
     let obstacles = [
         (criteria.metric != MetricArg::Jaccard, "only --metric jaccard can be streamed"),
-        (args.threshold.to_f64() <= LOW_THRESHOLD, "only a threshold above 0.0001 can be streamed"),
         (args.chains, "--chains cannot be streamed"),
         (args.removed_nearest, "--removed-nearest cannot be streamed"),
         (args.report.is_some(), "--report cannot be streamed"),
@@ -61,6 +59,7 @@ pub(super) fn options(job: &Job<'_>) -> Result<DedupeOptions, &'static str> {
 /// Writes the kept rows and lists the others.
 pub(super) fn write(
     job: &Job<'_>,
+    corpus: &Corpus,
     found: &Deduplication<'_>,
     outputs: Outputs,
     monitor: Monitor<'_>,
@@ -75,22 +74,23 @@ pub(super) fn write(
     let mut input = monitor.announce(summary);
 
     outputs.check_dropped_rows(found.dropped().count())?;
-    monitor.add_warnings(&allow_closed_pipe(write_kept(job, found, &outputs.kept, &monitor))?);
+    monitor.add_warnings(&allow_closed_pipe(write_kept(job, corpus, found, &outputs.kept, &monitor))?);
 
     let duplicates = found.dropped_rows(&monitor).map_err(|error| job.failure(error))?;
+    input.warnings = monitor.finish();
+
     let mut listing = Listing::new(job, outputs, summary.id_column.is_some())?;
     for duplicate in duplicates {
         let Duplicate { dropped, kept, score } = duplicate.map_err(|error| job.failure(error))?;
         listing.push(&[listed(&dropped, None), listed(&kept, Some(score))])?;
     }
-
-    input.warnings = monitor.finish();
     listing.finish(input, comparison)
 }
 
 /// Returns the warnings.
 fn write_kept(
     job: &Job<'_>,
+    corpus: &Corpus,
     found: &Deduplication<'_>,
     kept: &KeptRows,
     monitor: &Monitor<'_>,
@@ -100,8 +100,8 @@ fn write_kept(
             found.write_shards(folder, monitor).map_err(|error| job.failure(error))
         }
         KeptRows::File(out) => {
-            let file = out.for_corpus(job.args.input.keep_nesting)?;
-            found.write_file(file, monitor).map_err(|error| match error {
+            let written = out.write_corpus(corpus, found, job.args.input.keep_nesting, monitor);
+            written.map_err(|error| match error {
                 CorpusError::Output(error) => out.failure(error),
                 error => job.failure(error),
             })
