@@ -6,6 +6,7 @@
 
 mod command;
 mod conflicts;
+mod corpus;
 mod engine;
 mod error;
 mod fork_lock;
@@ -39,6 +40,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
     module.add_function(wrap_pyfunction!(command::run_command, module)?)?;
     module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;
+    module.add_function(wrap_pyfunction!(corpus::dedupe_files, module)?)?;
     module.add_function(wrap_pyfunction!(int8::quantize_int8, module)?)?;
     module.add_function(wrap_pyfunction!(int8::dequantize_int8, module)?)?;
     module.add_function(wrap_pyfunction!(join::approximate_neighbors, module)?)?;

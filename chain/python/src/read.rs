@@ -88,7 +88,7 @@ pub(crate) fn read_texts(
     Ok((found.texts, found.ids, found.warnings.iter().map(|text| as_arguments(text)).collect()))
 }
 
-fn as_dialect(given: PyDialect) -> Dialect {
+pub(crate) fn as_dialect(given: PyDialect) -> Dialect {
     let mut dialect = Dialect::default();
     dialect.encoding = given.encoding;
     dialect.no_quotes = !given.quotes;
@@ -105,7 +105,7 @@ fn as_dialect(given: PyDialect) -> Dialect {
     dialect
 }
 
-fn unreadable(error: LoadError) -> Error {
+pub(crate) fn unreadable(error: LoadError) -> Error {
     match error.kind() {
         FileError::Io(cause) if cause.raw_os_error().is_some() => Error::os(cause, &error),
         _ => Error::value(as_arguments(&error.to_string())),
@@ -113,7 +113,7 @@ fn unreadable(error: LoadError) -> Error {
 }
 
 /// The readers' messages name the command line's flags.
-fn as_arguments(message: &str) -> String {
+pub(crate) fn as_arguments(message: &str) -> String {
     let flags = [
         "id-column",
         "columns",

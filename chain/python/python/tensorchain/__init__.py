@@ -10,6 +10,7 @@ another thread during a call.
 """
 
 from ._conflicts import Conflicts, conflicts
+from ._corpus import DeduplicatedFiles, dedupe_files
 from ._crdt import CrdtStore, Pattern
 from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
@@ -37,6 +38,7 @@ __all__ = [
     "Conflicts",
     "CrdtStore",
     "Deduplicated",
+    "DeduplicatedFiles",
     "Document",
     "Index",
     "Int8Rows",
@@ -61,6 +63,7 @@ __all__ = [
     "conflicts",
     "connect",
     "dedupe",
+    "dedupe_files",
     "dequantize_int8",
     "distances",
     "kmeans",

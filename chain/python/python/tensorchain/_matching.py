@@ -164,7 +164,7 @@ def dedupe(
     """Drops each row that is within `threshold` of an earlier row that is kept.
 
     Args:
-        data: Texts as for `match`, or rows as for `search`.
+        data: Texts as for `match`, or rows as for `search`. For paths, see `dedupe_files`.
         threshold: The least score of duplicates, or their largest distance.
         metric: As for `search`. By default ``cosine``, or ``jaccard`` for sets and shingles.
         packed: As for `search`.

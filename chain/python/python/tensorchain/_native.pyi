@@ -1,4 +1,4 @@
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 from os import PathLike
 from typing import Any, final
@@ -166,6 +166,9 @@ def read(
     list[int],
     list[str],
 ]: ...
+def dedupe_files(
+    engine: Engine, request: dict[str, Any], dialect: dict[str, str | bool | None], warn: Callable[[str], None]
+) -> dict[str, Any]: ...
 def read_texts(
     path: str,
     column: str | None,

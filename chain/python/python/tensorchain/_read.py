@@ -65,14 +65,7 @@ def read(
         raise TypeError(f"columns: got {columns!r}, expected a list of names; for a column of vectors use column=")
 
     path = os.fspath(path)
-    dialect = {
-        "encoding": encoding,
-        "quotes": bool(quotes),
-        "sheet": sheet,
-        "delimiter": delimiter,
-        "part_order": None if part_order is None else choice("part_order", part_order, ("natural", "alphabetical")),
-        "id_spelling": None if id_spelling is None else choice("id_spelling", id_spelling, ("0.1.2", "0.1.3")),
-    }
+    dialect = as_dialect(encoding, quotes, sheet, delimiter, part_order, id_spelling)
 
     rows: Any
     if text is not False:
@@ -94,3 +87,22 @@ def read(
     if skip_missing:
         return (*result, np.delete(np.arange(shape[0] + len(skipped)), skipped))
     return rows if id_column is None else result
+
+
+def as_dialect(
+    encoding: str | None = None,
+    quotes: bool = True,
+    sheet: str | None = None,
+    delimiter: str | None = None,
+    part_order: str | None = None,
+    id_spelling: str | None = None,
+) -> dict[str, str | bool | None]:
+    """What a file does not say about itself, for the native module."""
+    return {
+        "encoding": encoding,
+        "quotes": bool(quotes),
+        "sheet": sheet,
+        "delimiter": delimiter,
+        "part_order": None if part_order is None else choice("part_order", part_order, ("natural", "alphabetical")),
+        "id_spelling": None if id_spelling is None else choice("id_spelling", id_spelling, ("0.1.2", "0.1.3")),
+    }

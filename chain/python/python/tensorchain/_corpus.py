@@ -1,0 +1,176 @@
+"""Deduplication of files that need not fit in memory."""
+
+from __future__ import annotations
+
+import dataclasses
+import errno
+import os
+import sys
+import warnings
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from types import FrameType
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from . import _native
+from ._engine import engine
+from ._inputs import decimal_text, integer
+from ._read import as_dialect
+
+# Up to this threshold the streaming join pairs empty texts, as the command does, and `dedupe` does not.
+_LOW_THRESHOLD = Decimal("0.0001")
+
+
+@dataclasses.dataclass(frozen=True, eq=False)
+class DeduplicatedFiles:
+    """Which rows of some files stay, and why the others do not. Rows count from 0 through all files."""
+
+    keep: NDArray[np.bool_]
+    """For each row, whether it stays."""
+    removed: NDArray[np.int64]
+    """The other rows, ascending."""
+    kept: NDArray[np.int64]
+    """For each removed row, the row that stays in its place."""
+    score: NDArray[np.float64]
+    """For each removed row, its Jaccard index with that row."""
+    table: dict[str, NDArray[Any]] = dataclasses.field(repr=False)
+    """The removed rows as columns, for ``pandas.DataFrame``: ``row``, ``kept``, ``score``, ``shard``, ``shard_row``,
+    ``kept_shard`` and ``kept_shard_row``, and with `id_column` also ``id`` and ``kept_id``."""
+
+
+def dedupe_files(
+    paths: str | os.PathLike[str] | Iterable[str | os.PathLike[str]],
+    threshold: float,
+    *,
+    text: str | Sequence[str] | None = None,
+    shingles: int = 5,
+    out: str | os.PathLike[str] | None = None,
+    id_column: str | None = None,
+    fold_accents: bool = False,
+    memory: int | str | None = None,
+    scratch: str | os.PathLike[str] | None = None,
+    part_order: str | None = None,
+    threads: int | None = None,
+) -> DeduplicatedFiles:
+    """Drops the near-duplicate documents of JSON Lines or Parquet files, which may be larger than memory.
+
+    The answer is that of `dedupe` with `shingles`, whatever the budget and the threads. After an error or Ctrl-C,
+    `out` is as it was.
+
+    Args:
+        paths: A file, a folder or a pattern such as ``part-*.jsonl.zst``, or several of them.
+        threshold: The least Jaccard index of duplicates, above 0.0001 and at most 1.
+        text: The column of texts, or several, whose cells are joined. By default the only one beside the ids.
+        shingles: The number of words in a run, as for `match`.
+        out: Where to write the rows that stay. A new or empty folder gets shards with the names, formats and
+            compression of the input. A name with an extension, such as ``clean.parquet``, is one file, unless it ends
+            with a slash or is a folder already. By default nothing is written.
+        id_column: A column of ids to add to the result's `table`.
+        fold_accents: As for `match`.
+        memory: The budget, in bytes or such as ``"2GiB"``. By default it follows the size of the files and the free
+            memory. The result is outside it.
+        scratch: The folder for temporary files. By default the one that holds `out`, or a temporary folder on a disk.
+        part_order: As for `read`.
+        threads: All cores by default.
+
+    >>> import pathlib, tempfile, tensorchain as tc
+    >>> with tempfile.TemporaryDirectory() as folder:
+    ...     _ = pathlib.Path(folder, "a.jsonl").write_text('{"body": "To be, or not to be"}')
+    ...     _ = pathlib.Path(folder, "b.jsonl").write_text('{"body": "to be or not to be?"}')
+    ...     found = tc.dedupe_files(folder, 0.8, text="body")
+    >>> found.keep.tolist(), found.table["shard"].tolist()
+    ([True, False], ['b.jsonl'])
+    """
+    limit = decimal_text("threshold", threshold)
+    if not _LOW_THRESHOLD < Decimal(limit) <= 1:
+        raise ValueError(f"threshold: got {limit}, expected more than {_LOW_THRESHOLD} and at most 1")
+    if scratch is not None and not os.path.isdir(scratch):
+        raise FileNotFoundError(errno.ENOENT, "scratch: no such folder", os.fspath(scratch))
+
+    request = {
+        "paths": _as_paths(paths),
+        "threshold": limit,
+        "text": _as_columns(text),
+        "id_column": id_column,
+        "shingles": integer("shingles", shingles, 1),
+        "fold_accents": bool(fold_accents),
+        "out": None if out is None else os.path.expanduser(out),
+        "writes_shards": out is not None and _names_a_folder(os.path.expanduser(out)),
+        "memory": None if memory is None else str(memory),
+        "scratch": scratch,
+    }
+    warn = _WarningRelay(sys._getframe(1))
+    try:
+        found = _native.dedupe_files(engine(threads, "cpu"), request, as_dialect(part_order=part_order), warn)
+    except KeyboardInterrupt:
+        if warn.error is None:
+            raise
+        raise warn.error from None
+
+    table = _as_table(found, has_ids=id_column is not None)
+    keep = np.ones(found["rows"], bool)
+    keep[table["row"]] = False
+    return DeduplicatedFiles(keep, table["row"], table["kept"], table["score"], table)
+
+
+class _WarningRelay:
+    """Warns at the caller's line from any thread. A warning that is an error interrupts the job, and is kept here."""
+
+    def __init__(self, caller: FrameType) -> None:
+        self.file = caller.f_code.co_filename
+        self.line = caller.f_lineno
+        self.module = caller.f_globals.get("__name__", "<unknown>")
+        self.error: Exception | None = None
+
+    def __call__(self, message: str) -> None:
+        try:
+            warnings.warn_explicit(message, UserWarning, self.file, self.line, self.module)
+        except Exception as error:
+            self.error = self.error or error
+            raise
+
+
+def _as_paths(paths: Any) -> list[str]:
+    listed = list(paths) if isinstance(paths, Iterable) and not isinstance(paths, (str, bytes)) else [paths]
+    if not listed:
+        raise ValueError("paths: got none, expected at least one")
+    for path in listed:
+        if not isinstance(path, (str, os.PathLike)):
+            raise TypeError(f"paths: got {type(path).__name__}, expected a path or a list of paths")
+    return [os.fsdecode(path) for path in listed]
+
+
+def _as_columns(text: object) -> str | None:
+    if text is None or isinstance(text, str):
+        return text
+    if not isinstance(text, Iterable):
+        raise TypeError(f"text: got {text!r}, expected the name of a column or a list of names")
+    return ",".join(text)
+
+
+def _names_a_folder(path: str) -> bool:
+    """A `pathlib.Path` drops its final slash, so a name without an extension is enough."""
+    _, extension = os.path.splitext(path)
+    return not extension or os.path.isdir(path)
+
+
+def _as_table(found: dict[str, Any], has_ids: bool) -> dict[str, NDArray[Any]]:
+    """The columns of ``--removed --removed-shards --removed-no-texts``."""
+    table = {
+        "row": found["removed"]["row"].astype(np.int64),
+        "kept": found["kept"]["row"].astype(np.int64),
+        "score": found["score"],
+    }
+    sides = {"": found["removed"], "kept_": found["kept"]}
+    if has_ids:
+        for prefix, side in sides.items():
+            table[f"{prefix}id"] = np.array(side["id"], object)
+
+    names = np.array(found["shards"], object)
+    for prefix, side in sides.items():
+        table[f"{prefix}shard"] = names[side["shard"]]
+        table[f"{prefix}shard_row"] = side["shard_row"].astype(np.int64)
+    return table

@@ -1,0 +1,271 @@
+//! Deduplicates files of texts within a memory budget.
+
+use std::collections::HashMap;
+use std::error::Error as _;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+use numpy::IntoPyArray;
+use pyo3::exceptions::{PyKeyboardInterrupt, PyOSError};
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+use tensor_datasets::ShingleOptions;
+use tensor_datasets::corpus::{
+    BudgetWarning, Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, Labels, Observer,
+    OutputFolder, Row,
+};
+use tensor_datasets::files::Dialect;
+use tensor_datasets::files::write::FileFormat;
+use tensor_kernels::{Control, Kernels, Threads};
+use tensor_tools::commands::files::Destination;
+use tensor_tools::commands::files::input::empty_texts_warning;
+use tensor_tools::exit::{Exit, Failure};
+use tensor_tools::resources::{ResourceRequest, parse_budget};
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::memory::check_bytes;
+use crate::read::{PyDialect, as_arguments, as_dialect, unreadable};
+
+/// What the result takes for each dropped row, here and in Python, without and with short ids.
+const BYTES_PER_DUPLICATE: usize = 96;
+const BYTES_PER_DUPLICATE_WITH_IDS: usize = 512;
+
+/// The arguments of [`dedupe_files`], from a dictionary.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+pub(crate) struct Request {
+    paths: Vec<PathBuf>,
+    threshold: String,
+    text: Option<String>,
+    id_column: Option<String>,
+    shingles: NonZeroUsize,
+    fold_accents: bool,
+    out: Option<PathBuf>,
+    writes_shards: bool,
+    memory: Option<String>,
+    scratch: Option<PathBuf>,
+}
+
+/// Returns the number of rows, the names of the shards, the dropped rows, their kept rows and their scores.
+///
+/// `warn` gets each warning as it arises, on any thread, since the job may take hours.
+#[pyfunction]
+pub(crate) fn dedupe_files<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    request: Request,
+    dialect: PyDialect,
+    warn: Py<PyAny>,
+) -> Result<Bound<'py, PyDict>> {
+    let dialect = as_dialect(dialect);
+    let listing = engine.run_any(py, usize::MAX, |kernels| {
+        let monitor = Monitor { control: kernels.control().cloned().unwrap_or_default(), warn: &warn };
+        Ok((request.run(kernels, &dialect, &monitor)?, None))
+    })?;
+
+    let result = PyDict::new(py);
+    result.set_item("rows", listing.rows)?;
+    result.set_item("shards", listing.shards)?;
+    result.set_item("removed", listing.dropped.into_dict(py)?)?;
+    result.set_item("kept", listing.kept.into_dict(py)?)?;
+    result.set_item("score", listing.scores.into_pyarray(py))?;
+    Ok(result)
+}
+
+/// Where the kept rows go.
+enum Output {
+    File(Destination),
+    Shards(OutputFolder),
+}
+
+impl Request {
+    fn run(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Listing> {
+        let failed = |error| self.exception(error);
+        let options = self.options()?;
+        let corpus = self.open_corpus(kernels, dialect, monitor)?;
+        let output = self.out.as_deref().map(|path| self.open_output(path, &corpus)).transpose()?;
+
+        let found = corpus.find_duplicates(&options, monitor).map_err(failed)?;
+        let summary = found.summary();
+        let mut warnings = [&summary.warnings[..], &summary.gap_warnings].concat();
+        warnings.extend(summary.first_empty_row.map(|first| empty_texts_warning(summary.empty_rows, first)));
+        let row_bytes =
+            if self.id_column.is_some() { BYTES_PER_DUPLICATE_WITH_IDS } else { BYTES_PER_DUPLICATE };
+        check_bytes(summary.rows + row_bytes * found.dropped().count(), "the list of dropped rows")?;
+
+        let written = match &output {
+            Some(Output::File(out)) => out.write_corpus(&corpus, &found, false, monitor),
+            Some(Output::Shards(folder)) => found.write_shards(folder, monitor),
+            None => Ok(Vec::new()),
+        };
+        warnings.extend(written.map_err(failed)?);
+        for warning in warnings {
+            monitor.report(format!("{}: {}", corpus.path().display(), as_arguments(&warning)));
+        }
+
+        let listing = Listing::of(&found, monitor).map_err(failed)?;
+        if monitor.is_cancelled() {
+            return Err(failed(CorpusError::Cancelled));
+        }
+        match output {
+            Some(Output::File(out)) => drop(out.commit().map_err(unwritable)?),
+            Some(Output::Shards(folder)) => folder.commit().map_err(failed)?,
+            None => {}
+        }
+        Ok(listing)
+    }
+
+    fn options(&self) -> Result<DedupeOptions> {
+        let mut shingles = ShingleOptions::new(self.shingles);
+        shingles.fold_accents = self.fold_accents;
+
+        let mut options = DedupeOptions::new(shingles, self.threshold.parse()?);
+        options.column.clone_from(&self.text);
+        options.id_column.clone_from(&self.id_column);
+        options.labels = if self.id_column.is_some() { Labels::Ids } else { Labels::None };
+        Ok(options)
+    }
+
+    fn open_corpus(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Corpus> {
+        let parse = |text| {
+            parse_budget(text).map_err(|expected| Error::value(format!("memory: got {text}, {expected}")))
+        };
+        let request = ResourceRequest {
+            inputs: &self.paths,
+            out: self.out.as_deref(),
+            budget: self.memory.as_deref().map(parse).transpose()?,
+            scratch: self.scratch.as_deref(),
+            threads: Threads::from_count(kernels.threads()),
+        };
+
+        let (resources, warnings) = request.resolve();
+        for warning in warnings {
+            monitor.report(warning);
+        }
+        Corpus::open(&self.paths, dialect, resources).map_err(|error| self.exception(error))
+    }
+
+    fn open_output(&self, path: &Path, corpus: &Corpus) -> Result<Output> {
+        if self.writes_shards {
+            return OutputFolder::create(path, corpus)
+                .map(Output::Shards)
+                .map_err(|error| self.exception(error));
+        }
+
+        let inputs: Vec<&Path> = self.paths.iter().map(PathBuf::as_path).collect();
+        let out = Destination::open("out:", path, FileFormat::TABLES, &inputs).map_err(unwritable)?;
+        corpus.check_copy(out.format()).map_err(|error| self.exception(error))?;
+        Ok(Output::File(out))
+    }
+
+    fn exception(&self, error: CorpusError) -> Error {
+        let out = self.out.as_deref().unwrap_or(Path::new("")).display();
+        match error {
+            CorpusError::CannotStream(reason) => Error::value(format!(
+                "paths: cannot be streamed, because {}; read() and dedupe() work in memory",
+                as_arguments(&reason)
+            )),
+            CorpusError::Usage(reason) => Error::value(format!("out: {out}: {reason}")),
+            CorpusError::Input(error) => unreadable(error),
+            CorpusError::Scratch { error: ref explained, .. } => {
+                let cause = explained.source().and_then(|source| source.downcast_ref()).unwrap_or(explained);
+                Error::os(cause, format!("{error}; scratch= names another folder"))
+            }
+            CorpusError::Output(error) => Error::os(&error, format!("{out}: {error}")),
+            CorpusError::Resources(error) => Error::os(&error, &error),
+            CorpusError::Cancelled => PyKeyboardInterrupt::new_err(()).into(),
+        }
+    }
+}
+
+fn unwritable(failure: Failure) -> Error {
+    let message = failure.message().unwrap_or_default().to_owned();
+    match failure.exit() {
+        Exit::Usage => Error::value(message),
+        _ => PyOSError::new_err(message).into(),
+    }
+}
+
+/// Passes Ctrl-C to the job, and its warnings to Python.
+struct Monitor<'a> {
+    control: Control,
+    warn: &'a Py<PyAny>,
+}
+
+impl Monitor<'_> {
+    /// If the callback raises the warning as an error, the job ends. Python has kept that error.
+    fn report(&self, warning: String) {
+        if Python::try_attach(|py| self.warn.call1(py, (warning,)).is_err()) == Some(true) {
+            self.control.cancel();
+        }
+    }
+}
+
+impl Observer for Monitor<'_> {
+    fn is_cancelled(&self) -> bool {
+        self.control.is_cancelled()
+    }
+
+    fn progress(&self, _bytes: u64) {}
+
+    fn warn(&self, warning: BudgetWarning) {
+        self.report(format!("memory: {warning}"));
+    }
+}
+
+/// The dropped rows, as columns.
+#[derive(Default)]
+struct Listing {
+    rows: usize,
+    /// The names that the two sides refer to.
+    shards: Vec<String>,
+    dropped: Side,
+    kept: Side,
+    scores: Vec<f64>,
+}
+
+impl Listing {
+    fn of(found: &Deduplication<'_>, monitor: &Monitor<'_>) -> std::result::Result<Self, CorpusError> {
+        let mut listing = Self { rows: found.summary().rows, ..Self::default() };
+        let mut shard_numbers = HashMap::new();
+        for duplicate in found.dropped_rows(monitor)? {
+            let Duplicate { dropped, kept, score } = duplicate?;
+            for (side, row) in [(&mut listing.dropped, dropped), (&mut listing.kept, kept)] {
+                let shard = *shard_numbers.entry(row.shard).or_insert_with(|| {
+                    listing.shards.push(row.shard.display().to_string());
+                    listing.shards.len() - 1
+                });
+                side.push(row, shard);
+            }
+            listing.scores.push(score);
+        }
+        Ok(listing)
+    }
+}
+
+#[derive(Default)]
+struct Side {
+    numbers: Vec<usize>,
+    shards: Vec<usize>,
+    numbers_in_shard: Vec<usize>,
+    ids: Vec<String>,
+}
+
+impl Side {
+    fn push(&mut self, row: Row<'_>, shard: usize) {
+        self.numbers.push(row.number);
+        self.shards.push(shard);
+        self.numbers_in_shard.push(row.number_in_shard);
+        self.ids.extend(row.id);
+    }
+
+    fn into_dict(self, py: Python<'_>) -> PyResult<Bound<'_, PyDict>> {
+        let columns = PyDict::new(py);
+        columns.set_item("row", self.numbers.into_pyarray(py))?;
+        columns.set_item("shard", self.shards.into_pyarray(py))?;
+        columns.set_item("shard_row", self.numbers_in_shard.into_pyarray(py))?;
+        columns.set_item("id", self.ids)?;
+        Ok(columns)
+    }
+}
