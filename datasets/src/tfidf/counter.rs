@@ -102,7 +102,13 @@ impl Columns<'_> {
 
     #[inline]
     fn of_text(&mut self, text: &str) -> u32 {
-        self.known.find_text(text).unwrap_or_else(|| self.provisional(Term::Text(text.into())))
+        if let Some(column) = self.known.find_text(text) {
+            return column;
+        }
+        match self.unknown.find_text(text) {
+            Some(own) => self.known.next_column().saturating_add(own),
+            None => self.provisional(Term::Text(text.into())),
+        }
     }
 
     #[cold]

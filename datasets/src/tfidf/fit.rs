@@ -53,7 +53,12 @@ impl Fit {
             let mut counts = Counts::default();
             while let Some(round) = cells.next_round(options.weights.len(), &fit.workers) {
                 check(round.memory())?;
-                let parts = fit.count_round(round.tasks, check)?;
+                let parts = if fit.workers.count() == 1 && options.terms != Terms::Trigrams {
+                    check(fit.analyzer.vocabulary.bytes_to_add(round.most_new_terms()))?;
+                    vec![fit.count_alone(&round.tasks.concat())]
+                } else {
+                    fit.count_round(round.tasks, check)?
+                };
                 check(counts.bytes_to_append(&parts))?;
                 counts.append(parts, &fit.workers);
             }
@@ -64,6 +69,21 @@ impl Fit {
             fit.idf = Some(fit.inverse_frequencies(check)?);
         }
         Ok(fit)
+    }
+
+    /// Lends the vocabulary to one counter, whose provisional columns are then final. Words and items are often new,
+    /// and would otherwise be inserted twice.
+    fn count_alone(&mut self, cells: &[&str]) -> Counts {
+        let vocabulary = std::mem::take(&mut self.analyzer.vocabulary);
+        let mut counter = Counter::new(&self.analyzer, cells);
+        counter.unknown = vocabulary;
+        for row in cells.chunks(self.analyzer.options.weights.len()) {
+            counter.add_row(row);
+        }
+
+        let Counter { unknown, counts, .. } = counter;
+        self.analyzer.vocabulary = unknown;
+        counts
     }
 
     /// The counts of each task, in their final columns.

@@ -65,8 +65,13 @@ impl<'a> Cells<'a> {
 }
 
 impl Round<'_> {
-    /// The bytes that counting may allocate. A term that no earlier one equals takes about three bytes of text.
+    /// A term that no earlier one equals takes about three bytes of text.
+    pub(super) fn most_new_terms(&self) -> usize {
+        (self.bytes / 3).min(MAX_EXPECTED_TERMS)
+    }
+
+    /// The bytes that counting may allocate.
     pub(super) fn memory(&self) -> u64 {
-        (MEMORY_PER_BYTE * self.bytes + MEMORY_PER_TERM * (self.bytes / 3).min(MAX_EXPECTED_TERMS)) as u64
+        (MEMORY_PER_BYTE * self.bytes + MEMORY_PER_TERM * self.most_new_terms()) as u64
     }
 }
