@@ -107,7 +107,7 @@ impl Hashing<'_> {
         };
         for (index, shard) in self.corpus.shards().iter().enumerate() {
             let explain = |error| self.explain(index, self.corpus.listing.mention_left_out(error).into());
-            if let Some(columns) = shard.text_columns(&options).map_err(explain)? {
+            if let Some(columns) = shard.text_columns(&options, || Ok(())).map_err(explain)? {
                 return Ok(TextOptions { column: Some(columns.texts().join(",")), ..options });
             }
         }
@@ -134,7 +134,9 @@ impl Hashing<'_> {
         text_options: &TextOptions,
     ) -> Result<(HashedShard, Statistics), CorpusError> {
         let mut statistics = Statistics::default();
-        let Some(columns) = reader.shard.text_columns(text_options)?.map(Arc::new) else {
+        let shard = reader.shard;
+        let Some(columns) = shard.text_columns(text_options, || reader.admit_long_line())?.map(Arc::new)
+        else {
             return Ok((HashedShard::default(), statistics));
         };
 

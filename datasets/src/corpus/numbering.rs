@@ -50,7 +50,7 @@ impl Corpus {
 
 fn count_rows(reader: &mut Reader<'_, '_, '_, (), ()>) -> Result<usize, CorpusError> {
     let shard = reader.shard;
-    if !shard.has_columns()? {
+    if !shard.has_columns(|| reader.admit_long_line())? {
         return Ok(0);
     }
     #[cfg(feature = "parquet")]

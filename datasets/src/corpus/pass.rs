@@ -94,6 +94,11 @@ pub(super) struct Reader<'r, 's, 'a, B, T> {
 type Process<'a, B, T> = dyn Fn(&mut B, Batch) -> Result<T, CorpusError> + Send + Sync + 'a;
 
 impl<'a, B: Default + 'a, T: 'a> Reader<'_, '_, 'a, B, T> {
+    /// Waits for the right to hold a long line before [`read`](Self::read) begins.
+    pub(super) fn admit_long_line(&mut self) -> Result<(), CorpusError> {
+        self.stream.overdraw(&mut |_| Ok(()))
+    }
+
     /// Has any thread `process` each batch, and this one `collect` the results in order. Returns the number of rows.
     ///
     /// Only Parquet needs `columns`.

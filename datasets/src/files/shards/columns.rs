@@ -36,42 +36,41 @@ impl TextColumns {
 
 impl Shard {
     /// `None` if the shard has no columns at all, and so no rows.
-    pub(crate) fn text_columns(&self, options: &TextOptions) -> Result<Option<TextColumns>, LoadError> {
-        self.choose_columns(options).map_err(|fault| self.error(fault))
+    /// For `admit_long_line`, see [`BatchSink`](super::BatchSink::admit_long_line).
+    pub(crate) fn text_columns<E: From<LoadError>>(
+        &self,
+        options: &TextOptions,
+        admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<Option<TextColumns>, E> {
+        // The usual sample can be most of a shard. An exact name wins whatever else that holds.
+        if let Ok(columns) = TextColumns::choose(&self.names_in_first_line(admit_long_line)?, options)
+            && columns.are_spelled_as(options)
+        {
+            return Ok(Some(columns));
+        }
+        Ok(self.choose_from_sample(options).map_err(|fault| self.error(fault))?)
     }
 
     /// Whether [`text_columns`](Self::text_columns) has any to choose from.
-    pub(crate) fn has_columns(&self) -> Result<bool, LoadError> {
+    pub(crate) fn has_columns<E: From<LoadError>>(
+        &self,
+        admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<bool, E> {
         if self.bytes() == 0 {
             return Ok(false);
         }
-        if !self.names_in_first_line().is_empty() {
+        if !self.names_in_first_line(admit_long_line)?.is_empty() {
             return Ok(true);
         }
         Ok(!self.part.names(false).map_err(|fault| self.error(fault))?.is_empty())
     }
 
-    fn choose_columns(&self, options: &TextOptions) -> Result<Option<TextColumns>, Fault> {
-        // The usual sample can be most of a shard. An exact name wins whatever else that holds.
-        if let Ok(columns) = TextColumns::choose(&self.names_in_first_line(), options)
-            && columns.are_spelled_as(options)
-        {
-            return Ok(Some(columns));
-        }
-
+    fn choose_from_sample(&self, options: &TextOptions) -> Result<Option<TextColumns>, Fault> {
         let names = self.part.names(false)?;
         if names.is_empty() {
             return Ok(None);
         }
         let holds_arrays = self.has_lines() && text::holds_arrays(&self.part.source)? == Some(true);
         Ok(Some(TextColumns { holds_arrays, ..TextColumns::choose(&names, options)? }))
-    }
-
-    /// Empty unless that line is an object.
-    fn names_in_first_line(&self) -> Vec<String> {
-        if !self.has_lines() {
-            return Vec::new();
-        }
-        text::names_in_first_line(&self.part.source).unwrap_or_default()
     }
 }

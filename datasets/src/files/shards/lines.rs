@@ -90,9 +90,15 @@ struct LineReader {
 }
 
 impl LineReader {
-    fn fill<S: BatchSink>(&mut self, bytes: &mut Vec<u8>, sink: &mut S) -> Result<End, S::Error> {
-        match self.text.by_ref().take(sink.batch_bytes() as u64).read_to_end(bytes) {
-            Ok(length) if length < sink.batch_bytes() => return Ok(End::LastLine),
+    /// Reads `least` bytes, and on to the end of their last line.
+    fn fill<E>(
+        &mut self,
+        bytes: &mut Vec<u8>,
+        least: usize,
+        mut admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<End, E> {
+        match self.text.by_ref().take(least as u64).read_to_end(bytes) {
+            Ok(length) if length < least => return Ok(End::LastLine),
             Ok(_) => {}
             Err(error) => return Ok(End::Fault(error.into())),
         }
@@ -100,7 +106,7 @@ impl LineReader {
         let line_start = self.end_of_whole_lines(bytes);
         while !bytes.ends_with(&[self.line_end]) {
             if bytes.len() - line_start >= LONG_LINE_BYTES {
-                sink.admit_long_line()?;
+                admit_long_line()?;
                 if let Err(error) = make_room_for_long_line(bytes, line_start) {
                     return Ok(End::Fault(error.into()));
                 }
@@ -134,7 +140,7 @@ impl Shard {
         let mut next_line = 1;
         loop {
             let mut bytes = Vec::with_capacity(sink.batch_bytes() + SPARE_BYTES);
-            let end = reader.fill(&mut bytes, sink)?;
+            let end = reader.fill(&mut bytes, sink.batch_bytes(), || sink.admit_long_line())?;
             // The lines before the damage still count, since one of them may be the first that is bad.
             if matches!(end, End::Fault(_)) {
                 bytes.truncate(reader.end_of_whole_lines(&bytes));
@@ -158,6 +164,21 @@ impl Shard {
                 End::Fault(fault) => return Err(self.error_in_line(next_line, fault).into()),
             }
         }
+    }
+
+    /// Empty unless that line is a valid object. Damage is reported when the shard is read.
+    pub(super) fn names_in_first_line<E>(
+        &self,
+        admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<Vec<String>, E> {
+        if !self.has_lines() {
+            return Ok(Vec::new());
+        }
+        let Ok((text, line_end)) = text::open_lines(&self.part.source) else { return Ok(Vec::new()) };
+
+        let mut line = Vec::new();
+        LineReader { text, line_end }.fill(&mut line, 1, admit_long_line)?;
+        Ok(text::names_in_line(str::from_utf8(&line).unwrap_or_default()).unwrap_or_default())
     }
 
     /// A row's line as [`Table::copy`](crate::files::Table::copy) writes it, without the line feed.

@@ -122,14 +122,11 @@ pub(in crate::files) fn scan(source: &Source, wanted: &[&str], visit: &mut Visit
     each_line(source, |line| visit(&mut parser.fields(line)?).map(|()| true))
 }
 
-/// The keys of the first row, and those of the objects within it.
-pub(in crate::files) fn names_in_first_line(source: &Source) -> Result<Vec<String>, Fault> {
+/// The keys of a row, and those of the objects within it.
+pub(in crate::files) fn names_in_line(line: &str) -> Result<Vec<String>, Fault> {
     let mut names = Vec::new();
     let mut meter = memory::Meter::default();
-    each_line(source, |line| {
-        each_member(line, "", MAX_DEPTH, &mut |key, _, _| meter.push(&mut names, key.len(), key.to_owned()))?;
-        Ok(false)
-    })?;
+    each_member(line, "", MAX_DEPTH, &mut |key, _, _| meter.push(&mut names, key.len(), key.to_owned()))?;
     Ok(names)
 }
 

@@ -21,7 +21,7 @@ pub(super) use decode::{copy_byte_order_mark, encoding, is_recoded, open_lines};
 pub(super) use json::{is_json, write_lines as write_json_lines};
 pub(super) use json_row::RowParser;
 pub(super) use jsonl::{
-    ONE_A_LINE, begins_as_json_lines, holds_arrays, line_too_long, names as jsonl_names, names_in_first_line,
+    ONE_A_LINE, begins_as_json_lines, holds_arrays, line_too_long, names as jsonl_names, names_in_line,
     read as read_jsonl, scan as scan_jsonl,
 };
 pub(super) use shape::Shape;
