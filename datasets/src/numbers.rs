@@ -1,5 +1,7 @@
 //! The numbers in a text that its words alone would confuse: `1.5` with `5.1`, and `-100` with `100`.
 
+use crate::words::is_numeric;
+
 /// The most characters between two parts of one number, as in `(555) 1234` or `2 x 4`.
 const MAX_GAP: usize = 3;
 
@@ -10,32 +12,57 @@ const MAX_GAP: usize = 3;
 /// With `by_trigrams`, it also visits plain numbers that their trigrams do not identify, such as `1000100` and
 /// `1001000`.
 pub(crate) fn for_each_number(text: &str, by_trigrams: bool, mut visit: impl FnMut(&str)) {
-    let (mut end, mut number) = (0, String::new());
-    while let Some(start) = text[end..].find(char::is_numeric).map(|offset| end + offset) {
-        let (prefix, first) = (prefix(&text[..start]), digits(&text[start..]));
+    let mut end = 0;
+    let mut number = String::new();
+    while let Some(start) = text[end..].find(is_numeric).map(|offset| end + offset) {
+        let first = digits(&text[start..]);
         end = start + first.len();
-        if prefix.is_empty() && gap(&text[end..]).is_none() && !(by_trigrams && repeats_a_pair(first)) {
-            continue;
+
+        let is_plain = prefix(&text[..start]).is_empty() && gap(&text[end..]).is_none();
+        if !is_plain || (by_trigrams && repeats_a_pair(first)) {
+            end = spell(text, start, &mut number);
+            visit(&number);
         }
-        // No word or trigram has this character.
-        number.replace_range(.., "=");
-        number.extend([prefix, first]);
-        let mut previous = "";
-        while let Some(between) = gap(&text[end..]) {
-            let part = digits(&text[end + between.len()..]);
-            end += between.len() + part.len();
-            // Dates and phone numbers repeat their separator.
-            let repeats = between == previous || gap(&text[end..]) == Some(between);
-            let separator = match between {
-                "." | "," if !repeats => ".",
-                "/" | "⁄" if !repeats => "/",
-                _ => " ",
-            };
-            number.extend([separator, part]);
-            previous = between;
-        }
-        visit(&number);
     }
+}
+
+/// Visits the negative ones of [`for_each_number`]. A minus sign always begins a number, so the others are not read.
+pub(crate) fn for_each_negative_number(text: &str, mut visit: impl FnMut(&str)) {
+    let mut at = 0;
+    let mut number = String::new();
+    while let Some(offset) = memchr::memchr(b'-', &text.as_bytes()[at..]) {
+        let rest = text[at + offset..].trim_start_matches(['-', '$', '.']);
+        at = text.len() - rest.len();
+        if rest.starts_with(is_numeric) && prefix(&text[..at]).starts_with('-') {
+            at = spell(text, at, &mut number);
+            visit(&number);
+        }
+    }
+}
+
+/// Replaces `number` with the spelling of the one whose first digit is at `start`, and returns where that ends.
+fn spell(text: &str, start: usize, number: &mut String) -> usize {
+    let first = digits(&text[start..]);
+    number.clear();
+    // No word or trigram has an equals sign.
+    number.extend(["=", prefix(&text[..start]), first]);
+
+    let mut end = start + first.len();
+    let mut previous = "";
+    while let Some(between) = gap(&text[end..]) {
+        let part = digits(&text[end + between.len()..]);
+        end += between.len() + part.len();
+        // Dates and phone numbers repeat their separator.
+        let repeats = between == previous || gap(&text[end..]) == Some(between);
+        let separator = match between {
+            "." | "," if !repeats => ".",
+            "/" | "⁄" if !repeats => "/",
+            _ => " ",
+        };
+        number.extend([separator, part]);
+        previous = between;
+    }
+    end
 }
 
 /// Whether both texts have numbers, and not the same ones with the same signs in the same order.
@@ -43,16 +70,16 @@ pub(crate) fn have_other_numbers(a: &str, b: &str) -> bool {
     fn numbers(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let mut end = 0;
         std::iter::from_fn(move || {
-            let start = end + text[end..].find(char::is_numeric)?;
+            let start = end + text[end..].find(is_numeric)?;
             end = start + digits(&text[start..]).len();
             Some((prefix(&text[..start]), &text[start..end]))
         })
     }
-    a != b && [a, b].iter().all(|text| text.contains(char::is_numeric)) && numbers(a).ne(numbers(b))
+    a != b && [a, b].iter().all(|text| text.contains(is_numeric)) && numbers(a).ne(numbers(b))
 }
 
 fn digits(text: &str) -> &str {
-    &text[..text.find(|c: char| !c.is_numeric()).unwrap_or(text.len())]
+    &text[..text.find(|c| !is_numeric(c)).unwrap_or(text.len())]
 }
 
 /// The sign and the bare decimal point that end the text before a number. After a word they are punctuation.
@@ -76,7 +103,7 @@ fn gap(text: &str) -> Option<&str> {
         text.find(|c| !matches!(c, ' ' | '-' | '.' | ',' | '/' | '⁄' | ':' | '(' | ')' | '_' | 'x'))?;
     let (gap, rest) = text.split_at(length);
     let begins_another = gap.starts_with(", ") || (length > 1 && !prefix(gap).is_empty());
-    (length <= MAX_GAP && rest.starts_with(char::is_numeric) && !begins_another).then_some(gap)
+    (length <= MAX_GAP && rest.starts_with(is_numeric) && !begins_another).then_some(gap)
 }
 
 /// Two different numbers can have the same trigrams only if pairs of digits recur in them at least twice.

@@ -43,6 +43,13 @@ impl Workers {
         pool.install(|| tasks.into_par_iter().with_max_len(1).map(&work).collect())
     }
 
+    pub(crate) fn sort<T: Ord + Send>(&self, list: &mut [T]) {
+        match &self.0 {
+            Some(pool) => pool.install(|| list.par_sort_unstable()),
+            None => list.sort_unstable(),
+        }
+    }
+
     /// Appends `count` zeros and returns them. Most of that time goes to page faults, which threads can share.
     pub(crate) fn grow<'a, T: Copy + Default + Send>(
         &self,

@@ -8,7 +8,7 @@ use super::rounds::TASK_BYTES;
 use super::vocabulary::{Term, Trigram, Vocabulary};
 use super::{TermOptions, Terms};
 use crate::numbers::for_each_number;
-use crate::words::{fold, for_each_item, for_each_word};
+use crate::words::{fold, fold_into, for_each_item, for_each_word};
 
 /// All that decides which columns a text has.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl<'a> Counter<'a> {
             return for_each_item(&cell, |item| found.push(columns.of_text(item)));
         }
 
-        self.folded = fold(&cell);
+        fold_into(&cell, &mut self.folded);
         for_each_word(&self.folded, |word| match options.terms {
             _ if stop_words.contains(word) => {}
             Terms::Words => found.push(columns.of_text(word)),

@@ -1,0 +1,106 @@
+//! Finds plain ASCII words with bit masks, 64 bytes at a time, and says where the full rules must take over.
+
+use std::ops::Range;
+
+use wide::u8x16;
+
+const LANES: usize = 16;
+/// A mask has one bit for each byte of a window.
+const WINDOW: usize = 64;
+const LOWERCASE_BIT: u8 = 0x20;
+
+/// The number of bytes before the first that is not ASCII.
+#[inline]
+pub(super) fn ascii_prefix_len(bytes: &[u8]) -> usize {
+    let (chunks, tail) = bytes.as_chunks::<LANES>();
+    for (index, &chunk) in chunks.iter().enumerate() {
+        let high_bits = u8x16::from_array(chunk).to_bitmask();
+        if high_bits != 0 {
+            return index * LANES + high_bits.trailing_zeros() as usize;
+        }
+    }
+    chunks.len() * LANES + tail.iter().take_while(|byte| byte.is_ascii()).count()
+}
+
+/// Visits the words from `at` on, while they are mere runs of ASCII letters and digits. Returns where it stopped.
+/// Neither that position nor `at` lies within a word.
+#[inline]
+pub(super) fn scan_plain_words(text: &[u8], mut at: usize, mut visit: impl FnMut(Range<usize>)) -> usize {
+    while at < text.len() {
+        let masks = Masks::of(&text[at..]);
+        let inside = masks.letters | masks.digits;
+        let obstacles = masks.obstacles();
+        let before_obstacles = obstacles.wrapping_sub(1) & !obstacles;
+
+        let mut starts = inside & !(inside << 1);
+        let mut ends = !inside & (inside << 1) & before_obstacles;
+        while ends != 0 {
+            visit(at + starts.trailing_zeros() as usize..at + ends.trailing_zeros() as usize);
+            starts &= starts.wrapping_sub(1);
+            ends &= ends - 1;
+        }
+
+        // A word that has not ended begins the next window, unless it fills this one.
+        let done = (starts | obstacles).trailing_zeros() as usize;
+        at += done;
+        if obstacles != 0 || done == 0 {
+            return at;
+        }
+    }
+    text.len()
+}
+
+/// The classes of a window's bytes. The lowest bit stands for the first byte.
+#[derive(Default)]
+struct Masks {
+    letters: u64,
+    digits: u64,
+    dots: u64,
+    /// `+` and `#`.
+    signs: u64,
+    non_ascii: u64,
+}
+
+impl Masks {
+    /// The window at the start of a text. Spaces follow a text that is too short.
+    #[inline]
+    fn of(text: &[u8]) -> Self {
+        let mut padded;
+        let window = if let Some(window) = text.first_chunk() {
+            window
+        } else {
+            padded = [b' '; WINDOW];
+            padded[..text.len()].copy_from_slice(text);
+            &padded
+        };
+
+        let mut masks = Self::default();
+        for (index, &chunk) in window.as_chunks::<LANES>().0.iter().enumerate() {
+            let bytes = u8x16::from_array(chunk);
+            let bits = |lanes: u8x16| u64::from(lanes.to_bitmask()) << (index * LANES);
+            let equal = |byte| bytes.simd_eq(u8x16::splat(byte));
+            masks.letters |= bits(within(bytes | u8x16::splat(LOWERCASE_BIT), b'a', b'z'));
+            masks.digits |= bits(within(bytes, b'0', b'9'));
+            masks.dots |= bits(equal(b'.'));
+            masks.signs |= bits(equal(b'+') | equal(b'#'));
+            masks.non_ascii |= bits(bytes);
+        }
+        masks
+    }
+
+    /// The bytes besides ASCII letters and digits that may belong to a word, or join two.
+    #[inline]
+    const fn obstacles(&self) -> u64 {
+        let inside = self.letters | self.digits;
+        let after_letter = self.letters << 1;
+        let after_single_letter = after_letter & !(inside << 2);
+        let before_longer_word = (inside >> 1) & (inside >> 2);
+        self.non_ascii | (self.signs & after_letter) | (self.dots & after_single_letter & !before_longer_word)
+    }
+}
+
+#[inline]
+fn within(bytes: u8x16, first: u8, last: u8) -> u8x16 {
+    let offsets = bytes - u8x16::splat(first);
+    offsets.min(u8x16::splat(last - first)).simd_eq(offsets)
+}
