@@ -91,22 +91,25 @@ pub(crate) fn number_punctuation_warning(
     py.detach(|| text_warnings::of_number_punctuation(left, right, "split_numbers=True", engine.threads()))
 }
 
-/// The number of columns, and the set of shingles of each text.
+/// The number of columns, and for each list the set of shingles of each text.
 #[pyfunction]
 pub(crate) fn shingles<'py>(
     py: Python<'py>,
     engine: &Engine,
-    texts: Vec<PyBackedStr>,
+    lists: Vec<Vec<PyBackedStr>>,
     words: NonZeroUsize,
     fold_accents: bool,
-) -> Result<(u32, Csr<'py>)> {
+) -> Result<(u32, Vec<Csr<'py>>)> {
     let mut options = ShingleOptions::new(words);
     options.fold_accents = fold_accents;
     options.threads = engine.threads();
 
-    let rows = py.detach(|| tensor_datasets::shingles(&texts, &options)).map_err(too_large)?;
-    check_bytes(8 * (rows.nnz() + rows.rows()), "the shingles")?;
-    Ok((rows.dim(), arrays(py, &rows)))
+    let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
+    let found = py.detach(|| tensor_datasets::shingles_to_compare(&lists, &options)).map_err(too_large)?;
+    check_bytes(found.iter().map(|rows| 8 * (rows.nnz() + rows.rows())).sum(), "the shingles")?;
+
+    let dim = found.first().map_or(0, SparseBatch::dim);
+    Ok((dim, found.iter().map(|rows| arrays(py, rows)).collect()))
 }
 
 pub(crate) fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {

@@ -86,6 +86,35 @@ fn shingles_compare_the_order_of_words_and_match_no_empty_text() {
     assert_eq!(fs::read_to_string(dir.join("b.jsonl")).unwrap(), lines[..4].concat());
 }
 
+/// The shingles of the two texts have the same 32-bit column.
+#[test]
+fn short_texts_whose_columns_collide_are_no_pair() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let [header, first, second] = ["body,shop\n", "item 59276,a\n", "item 100373,a\n"];
+    fs::write(dir.join("a.csv"), [header, first, first, second].concat()).unwrap();
+    fs::write(dir.join("b.csv"), [header, second].concat()).unwrap();
+    let flags = "--text body --shingles 5 --threshold 0.8";
+
+    for (command, expected) in [
+        ("pairs a.csv", "0,1,1.0,item 59276,item 59276"),
+        ("pairs a.csv b.csv --metric dot", "2,0,1.0,item 100373,item 100373"),
+        ("search a.csv b.csv -k 1", "0,0,2,1.0,item 100373,item 100373"),
+    ] {
+        assert_eq!(result(dir, &format!("{command} {flags}")), expected, "{command}");
+    }
+
+    for option in ["", " --chains", " --block shop", " --removed gone.csv --removed-nearest"] {
+        let (code, _, stderr) = run(dir, &format!("dedupe a.csv {flags} --out kept.csv{option}"));
+        assert_eq!(code, 0, "{option}: {stderr}");
+        assert_eq!(
+            fs::read_to_string(dir.join("kept.csv")).unwrap(),
+            [header, first, second].concat(),
+            "{option}"
+        );
+    }
+}
+
 #[test]
 fn packed_and_unpacked_bits_give_the_same_results() {
     let folder = tempfile::tempdir().unwrap();

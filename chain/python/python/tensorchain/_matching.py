@@ -89,8 +89,8 @@ def match(
         terms: ``trigrams`` for names, ``words`` for longer texts, or ``sets`` for lists of tags or ids, which are
             compared by their Jaccard index.
         shingles: Instead of `terms`, compares the sets of all runs of so many words by their Jaccard index, such as 5
-            for near-duplicate articles. A shorter text is one run. Runs are hashed to 32 bits, and count as equal if
-            their hashes are.
+            for near-duplicate articles. A shorter text is one run. Runs count as equal if their hashes are, which
+            have 32 bits, or 64 between texts of at most 32 runs.
         fold_accents: Makes ``Müller`` equal to ``Muller``.
         split_numbers: Ignores signs and the punctuation in numbers, which otherwise count. ``555.1234`` then equals
             ``555-1234``, but ``1.5`` also equals ``5.1``.

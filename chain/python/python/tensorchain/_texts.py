@@ -173,16 +173,15 @@ def text_rows(
         if terms == "sets":
             raise ValueError("shingles: are made of the words of texts; leave out terms='sets'")
         words = integer("shingles", shingles, 1)
-        found = [_native.shingles(pool, texts.joined, words, bool(fold_accents)) for texts in lists]
+        dim, matrices = _native.shingles(pool, [texts.joined for texts in lists], words, bool(fold_accents))
     else:
         dim, matrices = _native.tfidf(pool, [options.cells_of(texts) for texts in lists], options)
-        found = [(dim, matrix) for matrix in matrices]
         if terms != "sets" and not split_numbers:
             note = _native.number_punctuation_warning(pool, [texts.joined for texts in lists])
             if note is not None:
                 warn(f"{lists[0].name}: {note}")
 
-    sides = [Rows(texts.name, len(texts.joined), *matrix) for texts, matrix in zip(lists, found, strict=True)]
+    sides = [Rows(texts.name, len(texts.joined), dim, parts) for texts, parts in zip(lists, matrices, strict=True)]
     return list(map(_without_gaps, lists, sides))
 
 

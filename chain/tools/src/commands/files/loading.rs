@@ -9,7 +9,7 @@ use tensor_datasets::files::{
     load_texts,
 };
 use tensor_datasets::{
-    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, text_warnings,
+    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles_to_compare, text_warnings,
 };
 
 use super::comparison::MetricArg;
@@ -239,8 +239,8 @@ impl<'a> Loading<'a> {
             let mut options = ShingleOptions::new(words);
             options.fold_accents = self.args.fold_accents;
             options.threads = config.threads;
-            let rows: io::Result<Vec<_>> =
-                files.iter().map(|(_, found)| shingles(&found.texts, &options)).collect();
+            let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
+            let rows = shingles_to_compare(&lists, &options);
             (rows.map_err(|error| self.failure(&error))?, Vec::new(), SHINGLES)
         } else {
             if self.whole_numbers && terms != Terms::Items {
