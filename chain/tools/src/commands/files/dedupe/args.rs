@@ -66,7 +66,7 @@ pub struct DedupeArgs {
 }
 
 impl DedupeArgs {
-    pub(super) fn writes_to_stdout(&self) -> bool {
+    pub(super) fn prints_kept_rows(&self) -> bool {
         self.out == Path::new("-")
     }
 
@@ -74,7 +74,7 @@ impl DedupeArgs {
     pub(super) fn writes_shards(&self) -> bool {
         let has_slash = self.out.to_string_lossy().ends_with(std::path::is_separator);
         let is_folder = self.out.is_dir() && self.out.extension().is_none();
-        !self.writes_to_stdout() && (has_slash || is_folder)
+        !self.prints_kept_rows() && (has_slash || is_folder)
     }
 
     /// A flag that was given, and that only an input of shards can serve.

@@ -108,7 +108,7 @@ impl<'a> Listing<'a> {
 
         let mut results = Results::new(job.config, removed, &layout.columns(), &[], &[])?;
         results.flag = "removed";
-        if args.writes_to_stdout() {
+        if args.prints_kept_rows() {
             results.leave_the_pipe();
         }
 

@@ -85,7 +85,7 @@ impl Job<'_> {
         let scratch = args.scratch_folder()?;
         let request = ResourceRequest {
             inputs: &args.files,
-            out: (!args.writes_to_stdout()).then_some(&out),
+            out: (!args.prints_kept_rows()).then_some(&out),
             budget: args.memory,
             scratch: scratch.as_deref(),
             threads: config.threads,

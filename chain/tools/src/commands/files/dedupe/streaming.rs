@@ -49,7 +49,7 @@ pub(super) fn options(job: &Job<'_>) -> Result<DedupeOptions, &'static str> {
     options.column = args.input.texts(Terms::Words).and_then(|(column, _)| column);
     options.id_column = args.input.vectors.options().id_column;
     options.labels = if args.removed_no_texts { Labels::Ids } else { Labels::IdsAndTexts };
-    let lists_all = args.removed.is_some() || (config.output == Format::Json && !args.writes_to_stdout());
+    let lists_all = args.removed.is_some() || (config.output == Format::Json && !args.prints_kept_rows());
     if !lists_all {
         options.labeled_rows = PREVIEW_ROWS;
     }
