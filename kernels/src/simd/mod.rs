@@ -14,6 +14,7 @@
 //! |---|---|---|
 //! | [`integers`] | 4, 8 or 16 words, with dot products of bytes and of i16 | [`with_integers!`], [`with_narrow_integers!`] |
 //! | [`lanes`] | the same words: compared, permuted, or as f32 | the same |
+//! | [`bytes`] | the same vectors as unsigned bytes, with masked sums | the same |
 //! | [`floats`] | sixteen f32 | [`with_floats!`] |
 //! | [`f32x8`] | eight f32, with transposing loads | [`f32x8::Cpu::run`] |
 //! | [`i16x16`] | sixteen i16 | [`i16x16::WithI16x16`] |
@@ -39,6 +40,7 @@
 pub(crate) mod arch;
 pub(crate) mod bit_count;
 pub(crate) mod byte_dots;
+pub(crate) mod bytes;
 pub(crate) mod f32x8;
 pub(crate) mod floats;
 pub(crate) mod half;
@@ -58,6 +60,7 @@ pub(crate) mod tile;
 pub(crate) mod vectors;
 
 pub(crate) use arch::{with_bit_counter, with_floats, with_integers, with_narrow_integers};
+pub(crate) use bytes::ByteSimd;
 pub(crate) use floats::{F32x16, FloatSimd, Mask16};
 pub(crate) use integers::IntegerSimd;
 pub(crate) use lanes::LaneSimd;

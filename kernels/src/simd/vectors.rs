@@ -12,7 +12,7 @@ pub(crate) fn at_most(values: [i32; 4], limit: i32) -> u32 {
 
 /// For each of sixteen keys, how many of `all` are lower.
 #[inline(always)]
-pub(super) fn count_lower<S: IntegerSimd>(simd: S, all: &[i32], keys: &[i32; 16]) -> [u32; 16] {
+pub(crate) fn count_lower<S: IntegerSimd>(simd: S, all: &[i32], keys: &[i32; 16]) -> [u32; 16] {
     let negated = &mut [simd.zero(); MAX_LINE_VECTORS][..S::LINE_VECTORS];
     for &other in all {
         for (v, count) in negated.iter_mut().enumerate() {

@@ -1,5 +1,6 @@
 //! Tests each primitive against a plain loop, at every level that this machine has.
 
+mod bytes;
 mod floats;
 mod integers;
 mod lanes;

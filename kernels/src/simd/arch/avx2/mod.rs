@@ -1,6 +1,7 @@
 //! AVX2, which every level of x86-64 has, and AVX-VNNI.
 
 mod bit_count;
+mod bytes;
 pub(in crate::simd) mod f32x8;
 pub(in crate::simd) mod half;
 mod i16x16;

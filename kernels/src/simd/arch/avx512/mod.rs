@@ -1,6 +1,7 @@
 //! AVX-512, with and without VNNI and VPOPCNTDQ.
 
 mod bit_count;
+mod bytes;
 mod floats;
 pub(in crate::simd) mod half;
 mod integers;

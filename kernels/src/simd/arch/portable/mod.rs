@@ -1,5 +1,6 @@
 //! The 128-bit vectors that the compiler's target guarantees: SSE2 on x86-64, and NEON on Arm.
 
+mod bytes;
 #[cfg(not(target_arch = "x86_64"))]
 pub(in crate::simd) mod f32x8;
 mod i16x16;
