@@ -12,11 +12,11 @@ pub(crate) fn check_indices(indices: &[u32], dim: u32, start: usize) -> Result<(
         return Err(KernelError::UnsortedIndices { position, got, previous });
     }
 
-    let within = indices.partition_point(|&index| index < dim);
-    match indices.get(within) {
-        Some(&got) => Err(KernelError::IndexOutOfBounds { position: start + within, got, dim }),
-        None => Ok(()),
+    if indices.last().is_none_or(|&last| last < dim) {
+        return Ok(());
     }
+    let within = indices.partition_point(|&index| index < dim);
+    Err(KernelError::IndexOutOfBounds { position: start + within, got: indices[within], dim })
 }
 
 /// Checks that every value is finite.
