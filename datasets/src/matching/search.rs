@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use tensor_kernels::{
-    BitView, Corpus, KernelError, Kernels, Metric, Neighbor, Run, SearchRows, SearchStats, Threshold,
+    BitView, Corpus, KernelError, Kernels, Metric, Neighbor, Run, SearchRows, SearchStats, Similarity,
+    Threshold,
 };
 
 use super::batches::{Batches, MAX_BATCH};
@@ -15,6 +16,8 @@ use crate::files::fits_in_memory;
 
 /// So few queries take one or two calls of the kernel, which codes the rows itself if that pays.
 const FEW_QUERIES: usize = 64;
+/// From this many pairs of a query and a row on, a kernel can gain from seeing many queries at once.
+const MANY_PAIRS: usize = 1 << 28;
 
 /// Which neighbours a [`search`] finds for each query.
 #[derive(Debug, Clone, Copy)]
@@ -60,7 +63,10 @@ pub fn search<F: Frontend>(
 ) -> Result<(), F::Error> {
     let query_rows = queries.unwrap_or(corpus);
     let mut batches = Batches::new(query_rows.rows(), corpus.rows(), options.k);
-    batches.max_size = queries_at_once(corpus, queries.map(RowsView::rows), options.k);
+    batches.max_size = match corpus {
+        RowsView::Sparse(_) => sparse_queries_at_once(corpus.rows(), query_rows.rows(), options),
+        _ => queries_at_once(corpus, queries.map(RowsView::rows), options.k),
+    };
 
     let mut kernels = kernels.clone();
     let is_one_long_call = batches.max_size > MAX_BATCH && query_rows.rows() <= batches.max_size;
@@ -178,7 +184,6 @@ impl<F: Frontend> SearchJob<'_, '_, F> {
 /// is memory for that. Without `queries` it is all rows, since the kernel can then multiply each pair only once.
 fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize>) -> usize {
     const MANY: usize = 1 << 16;
-    const MANY_PAIRS: usize = 1 << 28;
     let (Some(rows), Some(k @ ..=128)) = (corpus.dense(), k) else { return MAX_BATCH };
     let count = queries.map_or(rows.rows(), |queries| queries.min(MANY));
     let dim = rows.dim() as u64;
@@ -188,6 +193,23 @@ fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize
         .saturating_mul((rows.rows() + count) as u64)
         .saturating_add((count * (64 * k + 1_024)) as u64);
     if count.saturating_mul(rows.rows()) >= MANY_PAIRS && fits_in_memory(bytes) {
+        count.max(MAX_BATCH)
+    } else {
+        MAX_BATCH
+    }
+}
+
+/// The same for sparse rows, where the queries of a call can share a prefix filter for their best few cosines.
+fn sparse_queries_at_once(rows: usize, queries: usize, options: &NeighborOptions) -> usize {
+    const MAX_RESULTS: usize = 1 << 22;
+    let (Some(Similarity::Cosine), Some(k @ 1..=32)) = (options.metric.similarity(), options.k) else {
+        return MAX_BATCH;
+    };
+    let count = queries.min(MAX_RESULTS / k);
+
+    // A shortlist and a result for each query.
+    let bytes = count * (64 * k + 256);
+    if count.saturating_mul(rows) >= MANY_PAIRS && fits_in_memory(bytes as u64) {
         count.max(MAX_BATCH)
     } else {
         MAX_BATCH

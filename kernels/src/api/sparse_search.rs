@@ -27,6 +27,9 @@ impl Kernels {
     /// plus the values of the rows returned or tied with them. Long lists are skipped or replaced by vector code. With
     /// [`Dot`](SparseMetric::Dot) this is the top k of each row of the product `queries × corpusᵀ`.
     ///
+    /// For the best few cosines of short rows, pass many thousands of queries in one call: they can share a prefix
+    /// filter, which takes up to 16 bytes for each value of the corpus and the queries while the call lasts.
+    ///
     /// ```
     /// use tensor_kernels::{Kernels, SparseBatch, SparseMetric};
     /// let kernels = Kernels::detect()?;

@@ -6,17 +6,16 @@
 use std::ops::ControlFlow;
 use std::sync::mpsc;
 
-use rayon::prelude::*;
-
 use super::matrix::WANTS;
 use super::reference::matrix::ExactClassifier;
 use crate::exact::{Comparison, ExactRows};
 use crate::platform::isa::Level;
-use crate::sparse::join::choice::{estimate, expected_ns, may_pay, survey};
-use crate::sparse::join::prefix::PrefixFilter;
-use crate::sparse::join::probe::Probe;
+use crate::sparse::join::choice::{expected_ns, survey};
+use crate::sparse::prefix::{CandidatePair, FilterInput, OrderedCandidates, may_pay};
 use crate::sparse::scan::Tasks;
-use crate::types::{Cancellation, ConflictClass, ConflictPair, Similarity, Thresholds};
+use crate::types::{
+    Cancellation, ConflictClass, ConflictPair, Decimal, PrefixFilterEstimate, Similarity, Thresholds,
+};
 
 /// Classifying a candidate merges its two rows twice: nanoseconds for each entry of an average row.
 const CLASSIFY_NS: f64 = 8.0;
@@ -35,11 +34,11 @@ pub(crate) fn conflicting<B: ExactRows>(
         return None;
     }
 
-    let filters = filters(job, thresholds, cancellation);
+    let filters = plan_filters(level, job, thresholds, scan_ns, cancellation);
     let candidate_ns = CLASSIFY_NS * job.right.indices().len() as f64 / job.right.rows().max(1) as f64;
-    let estimates = filters.iter().map(|filter| estimate(level, filter, cancellation));
+    let estimates = filters.iter().map(|filter| filter.estimate);
     let filters_ns: f64 = estimates.map(|work| work.ns + work.candidates as f64 * candidate_ns).sum();
-    if filters_ns < scan_ns { Some(classify(level, job, thresholds, &filters, cancellation)) } else { None }
+    if filters_ns < scan_ns { Some(classify(job, thresholds, &filters, cancellation)) } else { None }
 }
 
 /// The conflicting pairs, ascending, among those that `scan` passes to its sink from any thread.
@@ -64,45 +63,54 @@ fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {
     job.left.indices().len() + if job.triangle { 0 } else { job.right.indices().len() }
 }
 
-fn filters<'a, B: ExactRows>(
+struct PlannedFilter<'a> {
+    input: FilterInput<'a>,
+    at_least: Decimal,
+    estimate: PrefixFilterEstimate,
+}
+
+fn plan_filters<'a, B: ExactRows>(
+    level: Level,
     job: &Comparison<'a, B>,
     thresholds: &Thresholds,
+    limit_ns: f64,
     cancellation: &Cancellation,
-) -> [PrefixFilter<'a>; FILTERS] {
-    [
-        PrefixFilter::new(job, Similarity::Cosine, thresholds.conflict, cancellation),
-        PrefixFilter::new(job, Similarity::Jaccard, thresholds.structural, cancellation),
-    ]
+) -> [PlannedFilter<'a>; FILTERS] {
+    let plan = |similarity, at_least| {
+        let input = FilterInput::new(level, job, similarity);
+        let estimate = input.estimate_join(at_least, limit_ns, cancellation);
+        PlannedFilter { input, at_least, estimate }
+    };
+    [plan(Similarity::Cosine, thresholds.conflict), plan(Similarity::Jaccard, thresholds.structural)]
 }
 
 /// The conflicting pairs among the candidates of the filters, ascending.
 fn classify<B: ExactRows>(
-    level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
-    filters: &[PrefixFilter<'_>],
+    filters: &[PlannedFilter<'_>],
     cancellation: &Cancellation,
 ) -> Vec<ConflictPair> {
     let classifier = ExactClassifier::new(job, thresholds);
     let tasks = Tasks::begin(job.left.rows(), entries(job), job.triangle, cancellation);
+    tasks.repeat(FILTERS as u64, cancellation);
 
-    let run = |probe: &mut Probe, task: usize| {
-        let mut found = Vec::new();
-        let mut candidates = Vec::new();
-        for i in tasks.rows(task).take_while(|_| !cancellation.is_cancelled()) {
-            for filter in filters {
-                candidates.extend_from_slice(probe.candidates(level, filter, i));
-            }
-            candidates.sort_unstable();
-            candidates.dedup();
-
-            let verdicts = candidates.drain(..).filter_map(|j| classifier.verdict(i, j as usize));
-            found.extend(verdicts.filter(|pair| pair.class == ConflictClass::Conflicting));
-        }
-        tasks.finish(task, cancellation);
-        found
-    };
-    (0..tasks.count()).into_par_iter().map_init(Probe::default, run).collect::<Vec<_>>().concat()
+    let mut found: Vec<ConflictPair> = Vec::new();
+    for PlannedFilter { input, at_least, estimate } in filters {
+        let is_new = |pair: &&CandidatePair| {
+            found.binary_search_by_key(&(pair.left, pair.right), |known| (known.left, known.right)).is_err()
+        };
+        let mut candidates = OrderedCandidates::new(input, *at_least, *estimate, cancellation);
+        let more = candidates.map(&tasks, 0..tasks.count(), cancellation, |(), _, pairs| {
+            let open = pairs.iter().take_while(|_| !cancellation.is_cancelled()).filter(is_new);
+            let verdicts =
+                open.filter_map(|pair| classifier.verdict(pair.left as usize, pair.right as usize));
+            verdicts.filter(|pair| pair.class == ConflictClass::Conflicting).collect()
+        });
+        found.extend(more);
+        found.sort();
+    }
+    found
 }
 
 #[cfg(test)]
@@ -129,8 +137,8 @@ mod tests {
         for kernels in every_backend() {
             assert!(kernels.conflicting_pairs(&input, &thresholds).unwrap().value == expected, "{kernels:?}");
             if let Some(level) = Level::open(kernels.isa()) {
-                let filters = filters(&job, &thresholds, &cancellation);
-                let found = kernels.install(|| classify(level, &job, &thresholds, &filters, &cancellation));
+                let filters = plan_filters(level, &job, &thresholds, f64::INFINITY, &cancellation);
+                let found = kernels.install(|| classify(&job, &thresholds, &filters, &cancellation));
                 assert!(found == expected, "{kernels:?}");
             }
         }

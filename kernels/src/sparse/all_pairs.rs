@@ -13,6 +13,6 @@ pub(crate) fn all_pairs(
     cancellation: &Cancellation,
 ) -> Vec<ScoredPair> {
     let options = SparseJoinOptions::new(similarity, at_least);
-    let join = SparseJoin::new(level, pairs, &options, at_least, cancellation);
+    let mut join = SparseJoin::new(level, pairs, &options, at_least, cancellation);
     join.run(0..join.tasks())
 }

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use rayon::prelude::*;
+
 use crate::types::SparseBatch;
 use crate::types::buckets::Buckets;
 
@@ -22,6 +24,9 @@ const DIRECT_BASE_DIM: usize = 1_024;
 /// Above this dimension, a vocabulary renumbers the columns if most of them are unused.
 const SMALL_DIM: usize = 1 << 15;
 
+/// The fewest entries that are worth a thread.
+const TASK_ENTRIES: usize = 1 << 16;
+
 impl Columns {
     /// Direct where the dimension is small beside the entries.
     pub(crate) fn new(dim: u32, indices: &[u32]) -> Self {
@@ -33,6 +38,12 @@ impl Columns {
         used.sort_unstable();
         used.dedup();
         Self::ranked(used)
+    }
+
+    /// The same where the dimension is not known.
+    pub(crate) fn of_entries(indices: &[u32]) -> Self {
+        let last = indices.par_chunks(TASK_ENTRIES).filter_map(|part| part.iter().copied().max()).max();
+        Self::new(last.map_or(0, |last| last + 1), indices)
     }
 
     fn ranked(mut used: Vec<u32>) -> Self {
@@ -56,7 +67,7 @@ impl Columns {
     }
 
     #[inline]
-    fn number(&self, column: u32) -> u32 {
+    pub(crate) fn number(&self, column: u32) -> u32 {
         match self {
             Self::Direct(_) => column,
             Self::Ranked { used, .. } if used.last().is_none_or(|&last| column > last) => NOWHERE,
@@ -76,6 +87,16 @@ impl Columns {
             Self::Direct(_) => Cow::Borrowed(indices),
             Self::Ranked { .. } => indices.iter().map(|&column| self.number(column)).collect(),
         }
+    }
+
+    /// How often each column occurs, by its number.
+    pub(crate) fn count_on_all_threads(&self, indices: &[u32]) -> Vec<u32> {
+        // Each part has a table of its own, which should not be larger than the part.
+        let part_len =
+            indices.len().div_ceil(rayon::current_num_threads()).max(self.count()).max(TASK_ENTRIES);
+        let parts = indices.par_chunks(part_len).map(|part| self.counts(&self.of(part)));
+        let add = |a: Vec<u32>, b: Vec<u32>| a.into_iter().zip(b).map(|(a, b)| a + b).collect();
+        parts.reduce_with(add).unwrap_or_else(|| self.counts(&[]))
     }
 
     /// How often each number occurs.

@@ -11,8 +11,8 @@
 //! # Stages of a search or a join
 //! 1. [`columns`] numbers and counts the columns that occur.
 //! 2. A cost model picks a method, whose index is then built.
-//! 3. The method proposes candidates. Besides their own filters, the operations share the all-pairs [`scan`] and the
-//!    bit planes of [`sets`].
+//! 3. The method proposes candidates. Besides their own filters, the operations share the all-pairs [`scan`], the
+//!    [`prefix`] filter and the bit planes of [`sets`].
 //! 4. [`crate::exact`] decides which candidates belong to the result.
 //!
 //! # Exactness
@@ -24,10 +24,12 @@
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
+mod buffer_pool;
 mod columns;
 mod intersect;
 pub(crate) mod join;
 pub(crate) mod pair;
+pub(crate) mod prefix;
 pub(crate) mod prepared_pair;
 pub(crate) mod reference;
 pub(crate) mod scan;

@@ -96,7 +96,7 @@ pub struct PrefixFilterEstimate {
     pub postings: u64,
     /// Pairs that pass the filter and are scored.
     pub candidates: u64,
-    /// Nanoseconds on one thread, once the filter is built.
+    /// Nanoseconds on one thread. Those of a filter that loses to another method may be counted only up to that.
     pub ns: f64,
 }
 

@@ -1,6 +1,8 @@
 //! Rows of bits, and pairs of sparse rows.
 
-use tensor_kernels::{BitMetric, BitView, Pairs, Similarity, SparseBatch};
+use tensor_kernels::{
+    BitMetric, BitView, Pairs, Similarity, SparseBatch, SparseJoinMethod, SparseJoinOptions, Threshold,
+};
 
 use crate::case::{Case, Shape, seeds, to_bytes, to_sparse};
 use crate::values::Values;
@@ -46,5 +48,18 @@ fn pairs_above_a_threshold() {
                 kernels.all_pairs(&Pairs::of(&batch), similarity, threshold).unwrap().value
             });
         }
+    }
+}
+
+/// In the first case, all rows are in each list, which fills more than the widest block.
+#[test]
+fn pairs_by_the_prefix_filter() {
+    let threshold: Threshold = "0.9".parse().unwrap();
+    let options =
+        SparseJoinOptions::new(Similarity::Cosine, threshold).method(SparseJoinMethod::PrefixFilter);
+    let long_lists = Case::new(1, Values::Ordinary, Shape { rows: 600, queries: 1, dim: 10 });
+    for case in [long_lists].into_iter().chain(seeds().map(Case::from_seed)) {
+        let batch = SparseBatch::from_rows(case.shape.dim as u32, &to_sparse(case.rows())).unwrap();
+        case.compare(|kernels| kernels.sparse_join(&Pairs::of(&batch), &options).unwrap().value);
     }
 }

@@ -1,38 +1,24 @@
 //! Chooses the method of a join.
 //!
 //! The scan's time follows from the column counts (`sparse/variant.rs`), and that of bit planes from the sizes of the
-//! rows. A filter's depends on the values, so it is built and tried on a sample of the left rows, unless another method
+//! rows. A filter's depends on the values, so it is tried on a sample of the rows, unless another method
 //! is too quick for that to pay. The constants are rough nanoseconds on the scale of the scan's model. The choice
-//! depends on the input alone, and no answer depends on it.
+//! depends on the input and the level alone, and no answer depends on it.
 
-use super::prefix::PrefixFilter;
-use super::probe::Probe;
 use super::signatures::{SignatureFilter, SignatureProbe};
 use super::verify::wants;
 use crate::exact::{Comparison, ExactRows};
 use crate::platform::isa::Level;
 use crate::sparse::columns::Vocabulary;
 use crate::sparse::max_row_len;
-use crate::sparse::scan::{LANES, ScanIndex, ScanSide};
+use crate::sparse::prefix::{FilterInput, may_pay};
+use crate::sparse::scan::{ScanIndex, ScanSide};
 use crate::sparse::sets::Planes;
 use crate::sparse::variant::{Explanation, Wants};
 use crate::types::{
     Cancellation, Decimal, KernelError, Metric, Pairs, PrefixFilterEstimate, Similarity, SparseBatch,
     SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions,
 };
-
-/// Ranking and sorting one entry of a row, to index or to probe it.
-const ENTRY_NS: f64 = 15.0;
-/// Finding a list.
-const LIST_NS: f64 = 20.0;
-/// Loading a block of postings and comparing its bounds.
-const BLOCK_NS: f64 = 8.0;
-/// Testing one signature bit in a block.
-const TERM_NS: f64 = 1.0;
-/// Fetching a candidate.
-const CANDIDATE_NS: f64 = 20.0;
-/// One entry of a candidate.
-const SCORE_NS: f64 = 1.0;
 
 /// Reading a posting of the signature filter.
 const POSTING_NS: f64 = 1.0;
@@ -53,12 +39,6 @@ const UNCACHED_PLANES_FACTOR: f64 = 1.5;
 /// Lowers the ratio of sizes that a threshold demands, because a block holds rows of several sizes.
 const SIZE_RATIO_SLACK: f64 = 0.9;
 
-/// A filter is built only if the best other method takes this many times as long as building, which limits the loss if
-/// it is unused.
-const MIN_GAIN: f64 = 4.0;
-/// The gain that is demanded over bit planes is 1 at a threshold of 1, and rises with this slope as that falls.
-const GAIN_SLOPE: f64 = 10.0;
-
 /// One left row in this many is sampled, up to [`MAX_SAMPLE_ROWS`].
 const SAMPLE_ONE_IN: usize = 32;
 const MAX_SAMPLE_ROWS: usize = 256;
@@ -71,7 +51,7 @@ const GOLDEN_RATIO_U32: u32 = 0x9E37_79B1;
 /// A method, with what choosing it has built.
 pub(super) enum JoinChoice<'a> {
     Scan,
-    Prefix(PrefixFilter<'a>),
+    Prefix(Box<FilterInput<'a>>, PrefixFilterEstimate),
     Signatures(Box<SignatureFilter<'a>>),
     Planes(Vocabulary),
 }
@@ -158,14 +138,11 @@ pub(super) fn choose<'a>(
         }
     }
 
-    // Near a threshold of 1, a filter costs little more than building it, so it is tried against quick planes too.
-    let gain = MIN_GAIN.min(1.0 + GAIN_SLOPE * (1.0 - at_least.to_f64()));
-    let may_win = may_pay(scan_ns, entries) && best_ns > gain * ENTRY_NS * entries as f64;
-    if considers(SparseJoinMethod::PrefixFilter, may_win) {
-        let filter = PrefixFilter::new(&comparison(pairs), options.similarity, at_least, cancellation);
-        let work = estimate(level, &filter, cancellation);
+    if considers(SparseJoinMethod::PrefixFilter, may_pay(best_ns, entries)) {
+        let input = FilterInput::new(level, &comparison(pairs), options.similarity);
+        let work = input.estimate_join(at_least, best_ns, cancellation);
         if work.ns < best_ns {
-            best = JoinChoice::Prefix(filter);
+            best = JoinChoice::Prefix(Box::new(input), work);
         }
         estimates.prefix_filter = Some(work);
     }
@@ -190,7 +167,7 @@ pub(crate) fn explain(
     SparseJoinExplanation {
         method: match choice {
             JoinChoice::Scan => SparseJoinMethod::Scan,
-            JoinChoice::Prefix(_) => SparseJoinMethod::PrefixFilter,
+            JoinChoice::Prefix(..) => SparseJoinMethod::PrefixFilter,
             JoinChoice::Signatures(_) => SparseJoinMethod::Signatures,
             JoinChoice::Planes(_) => SparseJoinMethod::BitPlanes,
         },
@@ -299,42 +276,6 @@ pub(crate) fn survey<'a, B: ExactRows>(level: Level, job: &Comparison<'a, B>, wa
 /// The time of the scan's fastest variant.
 pub(crate) fn expected_ns(scan: &Explanation) -> f64 {
     scan.expected_ns.iter().fold(f64::INFINITY, |least, &(_, ns)| least.min(ns))
-}
-
-/// Whether to build filters over this many entries.
-pub(crate) fn may_pay(scan_ns: f64, entries: usize) -> bool {
-    scan_ns > MIN_GAIN * ENTRY_NS * entries as f64
-}
-
-/// The work of probing all left rows and scoring their candidates.
-pub(crate) fn estimate(
-    level: Level,
-    filter: &PrefixFilter<'_>,
-    cancellation: &Cancellation,
-) -> PrefixFilterEstimate {
-    let rows = filter.left().rows();
-    let mut probe = Probe::default();
-    let mut entries = 0;
-    let mut candidates = 0;
-    let mut scored = 0;
-    for i in sample(rows).take_while(|_| !cancellation.is_cancelled()) {
-        let found = probe.candidates(level, filter, i);
-        entries += filter.left().row_len(i);
-        candidates += found.len();
-        scored += found.iter().map(|&j| filter.right.row_len(j as usize)).sum::<usize>();
-    }
-
-    let all = |count| extrapolate(count, rows);
-    let work = probe.work;
-    let probing = all(entries) * ENTRY_NS
-        + all(work.lists) * LIST_NS
-        + all(work.blocks) * BLOCK_NS
-        + all(work.terms) * TERM_NS;
-    PrefixFilterEstimate {
-        postings: all(work.blocks * LANES) as u64,
-        candidates: all(candidates) as u64,
-        ns: probing + all(candidates) * CANDIDATE_NS + all(scored) * SCORE_NS,
-    }
 }
 
 fn comparison<'a>(pairs: &Pairs<'a>) -> Comparison<'a, SparseBatch<'a>> {

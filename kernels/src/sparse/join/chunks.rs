@@ -32,8 +32,8 @@ pub(crate) fn sparse_join(
     cancellation: &Cancellation,
     sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
-    let join = install(pool, || SparseJoin::new(level, pairs, options, at_least, cancellation));
-    in_chunks(pool, join.tasks(), &|tasks| join.run(tasks), sink)
+    let mut join = install(pool, || SparseJoin::new(level, pairs, options, at_least, cancellation));
+    in_chunks(pool, join.tasks(), &mut |tasks| join.run(tasks), sink)
 }
 
 /// Passes the pairs of packed rows that meet the threshold to `sink`.
@@ -50,15 +50,15 @@ pub(crate) fn bit_join(
     let search = install(pool, || PackedSearch::new(level, right, left, goal, cancellation));
 
     let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, cancellation);
-    let run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
-    in_chunks(pool, tasks.count(), &run, sink)
+    let mut run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
+    in_chunks(pool, tasks.count(), &mut run, sink)
 }
 
 /// Runs this many tasks of a join, a few at a time, and passes their pairs to `sink`.
 fn in_chunks(
     pool: &ThreadPool,
     count: usize,
-    run: &(dyn Fn(Range<usize>) -> Vec<ScoredPair> + Sync),
+    run: &mut (dyn FnMut(Range<usize>) -> Vec<ScoredPair> + Send),
     sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
     let mut first = 0;

@@ -1,8 +1,8 @@
 //! Pairs of sparse rows above a threshold.
 //!
 //! 1. [`choice`] picks the method that it expects to be fastest.
-//! 2. The method proposes candidates for each left row: the all-pairs [`scan`](super::scan), the prefix filter that
-//!    [`prefix`] builds and [`probe`] reads, or for long sets [`signatures`].
+//! 2. The method proposes candidates for each left row: the all-pairs [`scan`](super::scan), the
+//!    [`prefix`](super::prefix) filter, or for long sets [`signatures`].
 //! 3. [`verify`] decides each candidate exactly, and scores it.
 //! 4. [`chunks`] passes the pairs on, a few tasks at a time.
 //!
@@ -10,9 +10,7 @@
 
 pub(crate) mod choice;
 mod chunks;
-pub(crate) mod prefix;
 mod prefix_table;
-pub(crate) mod probe;
 mod signatures;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -25,25 +23,30 @@ use rayon::prelude::*;
 use self::choice::{JoinChoice, choose};
 pub(crate) use self::choice::{check_method, explain, explain_scan};
 pub(crate) use self::chunks::{bit_join, sparse_join};
-use self::prefix::PrefixFilter;
-use self::probe::Probe;
 use self::signatures::{SignatureFilter, SignatureProbe};
 use self::verify::{CosineVerifier, JaccardVerifier, ScatteredRow, VerifiedPairs, Verifier};
 use super::columns::Vocabulary;
+use super::prefix::{CandidatePair, OrderedCandidates};
 use super::scan::{ScanIndex, ScanScratch, Tasks, index, is_small, walk};
 use super::sets::{NearestSets, Planes, SetGoal, SparseQueries};
 use crate::exact::SetThreshold;
 use crate::platform::isa::Level;
-use crate::platform::prefetch::prefetch;
 use crate::types::{
     BitMetric, Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseBatch, SparseJoinOptions,
 };
 
+const PREFETCHED_PAIRS: usize = 32;
+
 /// A prepared join. Its tasks are consecutive left rows, and can be run a few at a time.
 pub(crate) struct SparseJoin<'a> {
+    method: JoinMethod<'a>,
+    job: SparseJoinJob<'a>,
+}
+
+/// What all methods work on.
+struct SparseJoinJob<'a> {
     level: Level,
     pairs: &'a Pairs<'a>,
-    method: JoinMethod<'a>,
     /// The empty right rows, if they are to be paired with empty left rows.
     empty_rows: Vec<u32>,
     tasks: Tasks,
@@ -51,7 +54,9 @@ pub(crate) struct SparseJoin<'a> {
 }
 
 enum JoinMethod<'a> {
-    Filtered { source: Box<CandidateSource<'a>>, verifier: AnyVerifier<'a> },
+    Scan(Box<ScanIndex>, AnyVerifier<'a>),
+    Prefix(Box<OrderedCandidates>, AnyVerifier<'a>),
+    Signatures(Box<SignatureFilter<'a>>, AnyVerifier<'a>),
     Planes { planes: Planes, vocabulary: Vocabulary, threshold: SetThreshold },
 }
 
@@ -65,29 +70,35 @@ impl<'a> JoinMethod<'a> {
         at_least: Decimal,
         cancellation: &Cancellation,
     ) -> Self {
-        let source = match choice {
-            JoinChoice::Scan => CandidateSource::Scan(index(level, pairs, verify::wants(similarity))),
-            JoinChoice::Prefix(filter) => CandidateSource::Prefix(filter),
-            JoinChoice::Signatures(filter) => CandidateSource::Signatures(filter),
-            JoinChoice::Planes(vocabulary) => {
-                let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), cancellation);
-                let threshold = SetThreshold::new(BitMetric::Jaccard, Some(at_least.into()));
-                return Self::Planes { planes, vocabulary, threshold };
-            }
-        };
-        let verifier = match similarity {
+        let verifier = || match similarity {
             Similarity::Cosine => AnyVerifier::Cosine(CosineVerifier::new(pairs, at_least)),
             Similarity::Jaccard => AnyVerifier::Jaccard(JaccardVerifier::new(pairs, at_least)),
         };
-        Self::Filtered { source: Box::new(source), verifier }
+        match choice {
+            JoinChoice::Scan => {
+                Self::Scan(Box::new(index(level, pairs, verify::wants(similarity))), verifier())
+            }
+            JoinChoice::Prefix(input, estimate) => {
+                let build = || Box::new(OrderedCandidates::new(&input, at_least, estimate, cancellation));
+                let (candidates, verifier) = rayon::join(build, verifier);
+                Self::Prefix(candidates, verifier)
+            }
+            JoinChoice::Signatures(filter) => Self::Signatures(filter, verifier()),
+            JoinChoice::Planes(vocabulary) => {
+                let planes = Planes::of_sparse(pairs.right(), &vocabulary, pairs.is_triangle(), cancellation);
+                let threshold = SetThreshold::new(BitMetric::Jaccard, Some(at_least.into()));
+                Self::Planes { planes, vocabulary, threshold }
+            }
+        }
     }
 }
 
-/// Where candidates come from.
+/// Where the candidates of a task come from.
+#[derive(Clone, Copy)]
 enum CandidateSource<'a> {
-    Scan(ScanIndex),
-    Prefix(PrefixFilter<'a>),
-    Signatures(Box<SignatureFilter<'a>>),
+    Scan(&'a ScanIndex),
+    Signatures(&'a SignatureFilter<'a>),
+    Listed(&'a [CandidatePair]),
 }
 
 enum AnyVerifier<'a> {
@@ -99,7 +110,6 @@ enum AnyVerifier<'a> {
 #[derive(Default)]
 struct JoinBuffers {
     scan: ScanScratch,
-    probe: Probe,
     signatures: SignatureProbe,
     scattered: ScatteredRow,
 }
@@ -128,25 +138,36 @@ impl<'a> SparseJoin<'a> {
             Vec::new()
         };
         let tasks = Tasks::begin(rows, entries, pairs.is_triangle(), cancellation);
-        Self { level, pairs, method, empty_rows, tasks, cancellation }
+        Self { method, job: SparseJoinJob { level, pairs, empty_rows, tasks, cancellation } }
     }
 
     /// The number of tasks.
     pub(crate) const fn tasks(&self) -> usize {
-        self.tasks.count()
+        self.job.tasks.count()
     }
 
-    /// The pairs of some tasks, ascending.
-    pub(crate) fn run(&self, tasks: Range<usize>) -> Vec<ScoredPair> {
-        match &self.method {
-            JoinMethod::Filtered { source, verifier } => self.run_filtered(source, verifier, tasks),
+    /// The pairs of the next tasks, ascending.
+    pub(crate) fn run(&mut self, tasks: Range<usize>) -> Vec<ScoredPair> {
+        let job = &self.job;
+        match &mut self.method {
+            JoinMethod::Scan(index, verifier) => job.run_tasks(CandidateSource::Scan(index), verifier, tasks),
+            JoinMethod::Signatures(filter, verifier) => {
+                job.run_tasks(CandidateSource::Signatures(filter), verifier, tasks)
+            }
+            JoinMethod::Prefix(candidates, verifier) => {
+                candidates.map(&job.tasks, tasks, job.cancellation, |buffers, rows, pairs| {
+                    job.verified(CandidateSource::Listed(pairs), verifier, rows, buffers)
+                })
+            }
             JoinMethod::Planes { planes, vocabulary, threshold } => {
-                let run = |rows| self.find_in_planes(planes, vocabulary, *threshold, rows);
-                self.tasks.together(tasks, self.cancellation, run)
+                let run = |rows| job.find_in_planes(planes, vocabulary, *threshold, rows);
+                job.tasks.together(tasks, job.cancellation, run)
             }
         }
     }
+}
 
+impl SparseJoinJob<'_> {
     /// The pairs of some left rows, ascending.
     fn find_in_planes(
         &self,
@@ -172,20 +193,14 @@ impl<'a> SparseJoin<'a> {
         found.concat()
     }
 
-    fn run_filtered(
+    fn run_tasks(
         &self,
-        source: &CandidateSource<'_>,
+        source: CandidateSource<'_>,
         verifier: &AnyVerifier<'_>,
         tasks: Range<usize>,
     ) -> Vec<ScoredPair> {
         let run = |buffers: &mut JoinBuffers, task: usize| {
-            let rows = self.tasks.rows(task);
-            let mut found = match verifier {
-                AnyVerifier::Cosine(verifier) => self.find(source, verifier, rows.clone(), buffers),
-                AnyVerifier::Jaccard(verifier) => self.find(source, verifier, rows.clone(), buffers),
-            };
-            self.add_empty_rows(rows, &mut found);
-            found.sort_by_key(|pair| (pair.left, pair.right));
+            let found = self.verified(source, verifier, self.tasks.rows(task), buffers);
             self.tasks.finish(task, self.cancellation);
             found
         };
@@ -197,10 +212,27 @@ impl<'a> SparseJoin<'a> {
         }
     }
 
+    /// The pairs of a task's rows, ascending.
+    fn verified(
+        &self,
+        source: CandidateSource<'_>,
+        verifier: &AnyVerifier<'_>,
+        rows: Range<usize>,
+        buffers: &mut JoinBuffers,
+    ) -> Vec<ScoredPair> {
+        let mut found = match verifier {
+            AnyVerifier::Cosine(verifier) => self.find(source, verifier, rows.clone(), buffers),
+            AnyVerifier::Jaccard(verifier) => self.find(source, verifier, rows.clone(), buffers),
+        };
+        self.add_empty_rows(rows, &mut found);
+        found.sort_by_key(|pair| (pair.left, pair.right));
+        found
+    }
+
     /// The pairs of some left rows that share a column, in no particular order.
     fn find<V: Verifier>(
         &self,
-        source: &CandidateSource<'_>,
+        source: CandidateSource<'_>,
         verifier: &V,
         rows: Range<usize>,
         buffers: &mut JoinBuffers,
@@ -218,18 +250,15 @@ impl<'a> SparseJoin<'a> {
                     }
                 }
             }
-            CandidateSource::Prefix(filter) => {
-                let right = self.pairs.right();
-                for i in rows.take_while(|_| !self.cancellation.is_cancelled()) {
-                    let candidates = buffers.probe.candidates(self.level, filter, i);
-                    // Candidates lie anywhere in memory: request them all before waiting for the first.
-                    for &j in candidates {
-                        let start = right.indptr()[j as usize];
-                        prefetch(&right.indices()[start], 0);
-                        prefetch(&right.values()[start], 0);
+            CandidateSource::Listed(pairs) => {
+                for pairs in pairs.chunks(PREFETCHED_PAIRS).take_while(|_| !self.cancellation.is_cancelled())
+                {
+                    // Candidates lie anywhere in memory: request several before waiting for the first.
+                    for pair in pairs {
+                        verifier.prefetch(pair.right as usize);
                     }
-                    for &j in candidates {
-                        found.verify(i, j as usize, None);
+                    for pair in pairs {
+                        found.verify(pair.left as usize, pair.right as usize, None);
                     }
                 }
             }

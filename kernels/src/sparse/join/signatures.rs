@@ -1,6 +1,6 @@
 //! The filter for long sets of rare columns, such as hashed shingles. It neither numbers nor ranks the columns.
 //!
-//! A prefix filter (see `prefix.rs`) is right for any fixed order of the columns. Here they keep their own, except that
+//! A prefix filter (see `sparse/prefix`) is right for any fixed order of the columns. Here they keep their own, except that
 //! those which a sample shows to be frequent come last. Rows that share a column of their prefixes then compare
 //! signatures, in which each column flips one bit. Two signatures differ in no more bits than their sets differ in
 //! columns (Sandes, Teodoro and Melo, 2020), which rules out nearly all pairs that are not similar.

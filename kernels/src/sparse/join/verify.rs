@@ -4,6 +4,7 @@
 //! filter proposes, is decided exactly and scored by the one expression that every backend uses.
 
 use crate::exact::{ExactRows, PairView, SquaredNorm, jaccard_at_least, shared_values};
+use crate::platform::prefetch::prefetch;
 use crate::sparse::max_row_len;
 use crate::sparse::scan::{Consumer, LANES, cosine_error, row_lens, take};
 use crate::sparse::variant::Wants;
@@ -27,8 +28,16 @@ pub(super) trait Verifier: Sync {
     fn right_cutoffs(&self, first: usize) -> &[f32];
     /// Whether a pair may be at the threshold or above.
     fn may_pass(left_cutoff: f32, right_cutoff: f32, dot: f32, count: u32) -> bool;
+    /// Requests what [`score`](Self::score) reads of right row `j`.
+    fn prefetch(&self, j: usize);
     /// The score of a pair, if it reaches the threshold. `count` is the number of shared positions, if known.
     fn score(&self, scattered: &mut ScatteredRow, i: usize, j: usize, count: Option<u32>) -> Option<f64>;
+}
+
+/// Requests all of a short row, without a branch on its length.
+fn prefetch_ends<T>(row: &[T]) {
+    prefetch(row, 0);
+    prefetch(row, size_of_val(row));
 }
 
 /// One left row scattered into a dense vector, for dot products with many others.
@@ -152,7 +161,8 @@ impl<V: Verifier> Consumer for VerifiedPairs<'_, V> {
 pub(super) struct CosineVerifier<'a> {
     pairs: &'a Pairs<'a>,
     at_least: Decimal,
-    left_norms: Vec<SquaredNorm<f64>>,
+    /// `None` within one table.
+    left_norms: Option<Vec<SquaredNorm<f64>>>,
     right_norms: Vec<SquaredNorm<f64>>,
     longest: usize,
 }
@@ -165,7 +175,7 @@ impl<'a> CosineVerifier<'a> {
         Self {
             pairs,
             at_least,
-            left_norms: norms(pairs.left()),
+            left_norms: (!pairs.is_triangle()).then(|| norms(pairs.left())),
             right_norms: norms(pairs.right()),
             longest: max_row_len(pairs.right()),
         }
@@ -194,9 +204,16 @@ impl Verifier for CosineVerifier<'_> {
         dot >= left_cutoff
     }
 
+    fn prefetch(&self, j: usize) {
+        let (columns, values) = self.pairs.right().row(j);
+        prefetch_ends(columns);
+        prefetch_ends(values);
+        prefetch(&self.right_norms[j], 0);
+    }
+
     fn score(&self, scattered: &mut ScatteredRow, i: usize, j: usize, _: Option<u32>) -> Option<f64> {
         let (left, right) = (self.pairs.left(), self.pairs.right());
-        let left_norm = self.left_norms[i];
+        let left_norm = self.left_norms.as_ref().unwrap_or(&self.right_norms)[i];
         let right_norm = self.right_norms[j];
         if left_norm.squared == 0.0 || right_norm.squared == 0.0 {
             return None;
@@ -257,6 +274,11 @@ impl Verifier for JaccardVerifier<'_> {
         #[expect(clippy::cast_possible_wrap, clippy::cast_precision_loss, reason = "below 2^31; rounded")]
         let shared = count as i32 as f32;
         (count > 0) & (shared >= left_cutoff + right_cutoff)
+    }
+
+    fn prefetch(&self, j: usize) {
+        prefetch_ends(self.pairs.right().row(j).0);
+        prefetch(&self.lens[j], 0);
     }
 
     fn score(&self, scattered: &mut ScatteredRow, i: usize, j: usize, count: Option<u32>) -> Option<f64> {

@@ -36,12 +36,30 @@ impl Tasks {
         tasks
     }
 
+    /// Restarts the progress for work that finishes each task this many times.
+    pub(crate) fn repeat(&self, times: u64, cancellation: &Cancellation) {
+        cancellation.begin(self.work_from(0).saturating_mul(times));
+    }
+
     pub(crate) const fn count(&self) -> usize {
         self.rows.div_ceil(self.step)
     }
 
     pub(crate) fn rows(&self, task: usize) -> Range<usize> {
         task * self.step..((task + 1) * self.step).min(self.rows)
+    }
+
+    pub(crate) const fn of_row(&self, row: u32) -> usize {
+        (row / self.step as u32) as usize
+    }
+
+    /// The task before which this fraction of the work of some tasks lies.
+    pub(crate) fn after_fraction(&self, some: Range<usize>, fraction: f64) -> usize {
+        let [from_start, from_end] =
+            [some.start, some.end].map(|task| self.work_from(self.rows.min(task * self.step)) as f64);
+        let work_left = from_start + fraction * (from_end - from_start);
+        let rows_left = if self.triangle { work_left.sqrt() } else { work_left };
+        self.rows.saturating_sub(rows_left as usize).div_ceil(self.step).min(some.end)
     }
 
     /// Counts a task as done, unless it was cancelled.

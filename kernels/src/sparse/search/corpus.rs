@@ -1,13 +1,14 @@
 //! A sparse corpus, with the indexes that its searches build lazily.
 
 use std::fmt;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use super::accumulator::Accumulator;
 use super::lists::InvertedLists;
 use super::sweep::{SweepIndex, SweepSums};
 use crate::exact::SparseRefiner;
+use crate::sparse::buffer_pool::BufferPool;
 use crate::sparse::columns::Vocabulary;
 use crate::sparse::max_row_len;
 use crate::sparse::sets::Planes;
@@ -27,6 +28,8 @@ pub struct SparseCorpus<'a> {
     pub(super) has_compact_planes: bool,
     /// The time that searches would have saved if all indexes had been there.
     pub(super) lost_ns: AtomicU64,
+    /// Whether a search has used a prefix filter. That depends on the queries, and is not kept.
+    pub(super) was_joined: AtomicBool,
     norms: OnceLock<Norms>,
     by_norm: OnceLock<Vec<u32>>,
     lists: OnceLock<InvertedLists>,
@@ -51,13 +54,14 @@ impl<'a> SparseCorpus<'a> {
             has_compact_planes: Planes::are_compact(rows, &vocabulary),
             vocabulary,
             lost_ns: AtomicU64::new(0),
+            was_joined: AtomicBool::new(false),
             norms: OnceLock::new(),
             by_norm: OnceLock::new(),
             lists: OnceLock::new(),
             sweeps: Default::default(),
             planes: OnceLock::new(),
-            accumulators: BufferPool(Mutex::default()),
-            sums: BufferPool(Mutex::default()),
+            accumulators: BufferPool::default(),
+            sums: BufferPool::default(),
         }
     }
 
@@ -115,10 +119,14 @@ impl<'a> SparseCorpus<'a> {
         }
     }
 
-    /// The methods that searches have used so far, for reports: "bit planes", "16-bit sweep" or "inverted index".
+    /// The methods that searches have used so far, for reports: "prefix filter", "bit planes", "16-bit sweep" or
+    /// "inverted index".
     #[must_use]
     pub fn methods_used(&self) -> Vec<&'static str> {
         let mut methods = Vec::new();
+        if self.was_joined.load(Relaxed) {
+            methods.push("prefix filter");
+        }
         if self.planes.get().is_some() {
             methods.push("bit planes");
         }
@@ -142,21 +150,6 @@ fn get_or_build<T>(
     }
     let built = build()?;
     Ok(slot.get_or_init(|| built))
-}
-
-/// Idle buffers, kept so that a call does not pay for clearing them.
-pub(super) struct BufferPool<B>(Mutex<Vec<B>>);
-
-impl<B> BufferPool<B> {
-    /// Lends one, which `work` must leave cleared.
-    pub(super) fn lend<T>(&self, new: impl FnOnce() -> B, work: impl FnOnce(&mut B) -> T) -> T {
-        let idle = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let reused = idle().pop();
-        let mut buffer = reused.unwrap_or_else(new);
-        let result = work(&mut buffer);
-        idle().push(buffer);
-        result
-    }
 }
 
 impl fmt::Debug for SparseCorpus<'_> {

@@ -6,10 +6,13 @@
 //!
 //! The first two are filters with proved bounds, and [`SparseRefiner`] ranks the rows that they leave. The [`corpus`]
 //! builds the index of a method when it is first used.
+//!
+//! Many queries for their best few cosines can be [`joined`] with the corpus instead.
 
 mod accumulator;
 mod bounds;
 mod corpus;
+mod joined;
 mod lists;
 mod plan;
 mod scan;
@@ -83,28 +86,17 @@ pub(crate) fn search(
 
     cancellation.begin(range.len() as u64);
     let search = SparseSearch { level, corpus, queries, goal, cancellation };
-    let mut results = vec![None; range.len()];
+    let mut results = search.join_if_faster(range.clone())?;
 
-    let chosen = plan::exhaustive_queries(corpus, queries, range.clone(), goal);
-    if !chosen.is_empty() {
-        let found = if goal.metric == SparseMetric::Jaccard {
-            search.count(&chosen)?
-        } else {
-            search.sweep(&chosen)?
-        };
-        for (&query, found) in chosen.iter().zip(found) {
-            results[query as usize - range.start] = found;
-        }
-    }
-
-    // The scan answers the other queries, and those that a sweep gave up on.
-    if results.contains(&None) {
-        search.scan(range.start, &mut results)?;
+    let open = range.clone().filter(|query| results[query - range.start].is_none());
+    let open = Vec::from_iter(open.map(|query| query as u32));
+    for (&query, found) in open.iter().zip(search.answer_separately(&open)?) {
+        results[query as usize - range.start] = Some(found);
     }
     Ok(results.into_iter().map(Option::unwrap_or_default).collect())
 }
 
-/// The result of a query, or `None` while it is left to the scan.
+/// The result of a query, or `None` while it is left to another method.
 type QueryResult = Option<Vec<Neighbor>>;
 
 struct SparseSearch<'a> {
@@ -116,6 +108,31 @@ struct SparseSearch<'a> {
 }
 
 impl SparseSearch<'_> {
+    /// Answers each of some queries by the method that suits it.
+    fn answer_separately(&self, some: &[u32]) -> Result<Vec<Vec<Neighbor>>, KernelError> {
+        let mut results = vec![None; some.len()];
+        let are_exhaustive = plan::are_exhaustive(self.corpus, self.queries, some, self.goal);
+        let positions = (0..some.len()).filter(|&at| are_exhaustive[at]);
+
+        let chosen = Vec::from_iter(positions.clone().map(|at| some[at]));
+        if !chosen.is_empty() {
+            let found = if self.goal.metric == SparseMetric::Jaccard {
+                self.count(&chosen)?
+            } else {
+                self.sweep(&chosen)?
+            };
+            for (at, found) in positions.zip(found) {
+                results[at] = found;
+            }
+        }
+
+        // The scan answers the other queries, and those that a sweep gave up on.
+        if results.contains(&None) {
+            self.scan(some, &mut results)?;
+        }
+        Ok(results.into_iter().map(Option::unwrap_or_default).collect())
+    }
+
     /// Answers the chosen queries from bit planes.
     fn count(&self, chosen: &[u32]) -> Result<Vec<QueryResult>, KernelError> {
         let Self { level, corpus, queries, goal, cancellation } = *self;
@@ -150,17 +167,18 @@ impl SparseSearch<'_> {
         Ok(tasks.flat_map_iter(task).collect())
     }
 
-    /// Fills in the missing results of the queries from `first` on.
-    fn scan(&self, first: usize, results: &mut [QueryResult]) -> Result<(), KernelError> {
+    /// Fills in the missing results of some queries.
+    fn scan(&self, some: &[u32], results: &mut [QueryResult]) -> Result<(), KernelError> {
         let Self { corpus, queries, goal, cancellation, .. } = *self;
         let lists = corpus.lists(cancellation)?;
         let new = || Accumulator::new(corpus.rows().rows());
 
-        results.par_chunks_mut(SCAN_TASK_QUERIES).enumerate().for_each(|(task, results)| {
+        let tasks = some.par_chunks(SCAN_TASK_QUERIES).zip(results.par_chunks_mut(SCAN_TASK_QUERIES));
+        tasks.for_each(|(some, results)| {
             corpus.accumulators.lend(new, |accumulator| {
-                for (query, result) in (first + task * SCAN_TASK_QUERIES..).zip(results) {
+                for (&query, result) in some.iter().zip(results) {
                     if result.is_none() && !cancellation.is_cancelled() {
-                        let query = queries.row(query);
+                        let query = queries.row(query as usize);
                         let rows = ListScan::new(corpus, lists, accumulator, query, goal).candidates();
                         *result = Some(self.refine(query, &rows));
                     }

@@ -1,7 +1,6 @@
 //! Chooses the method of each query. The costs are rough nanoseconds on one thread, and no answer depends on them.
 
 use std::cmp::Reverse;
-use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
 use rayon::prelude::*;
@@ -11,7 +10,7 @@ use super::sweep::is_common;
 use super::{SparseCorpus, SparseGoal};
 use crate::sparse::sets::Planes;
 use crate::types::sparse_score::Row;
-use crate::types::{SparseBatch, SparseMetric};
+use crate::types::{Decimal, SparseBatch, SparseMetric};
 
 /// Putting a value into the inverted lists, or into the index of a sweep.
 const INDEX_NS: f64 = 8.0;
@@ -39,22 +38,40 @@ struct MethodCosts {
     exhaustive: f64,
 }
 
-/// The queries that should visit every row, in bit planes for Jaccard and otherwise in a sweep. The others are scanned.
-pub(super) fn exhaustive_queries(
+fn query_costs(corpus: &SparseCorpus<'_>, query: Row<'_>, goal: SparseGoal<'_>, allowed: f64) -> MethodCosts {
+    MethodCosts {
+        scan: scan_ns(corpus, query, goal),
+        exhaustive: exhaustive_ns(corpus, query, goal, allowed).unwrap_or(f64::INFINITY),
+    }
+}
+
+/// The mean time of some queries, each by its faster method, given the least cosine in each one's result.
+pub(super) fn mean_ns(
     corpus: &SparseCorpus<'_>,
     queries: &SparseBatch<'_>,
-    range: Range<usize>,
-    goal: SparseGoal<'_>,
-) -> Vec<u32> {
-    let allowed = goal.only.map_or(1.0, |mask| mask.count() as f64 / mask.rows() as f64);
-    let cost = |query| {
-        let query = queries.row(query);
-        MethodCosts {
-            scan: scan_ns(corpus, query, goal),
-            exhaustive: exhaustive_ns(corpus, query, goal, allowed).unwrap_or(f64::INFINITY),
-        }
+    some: &[u32],
+    last_scores: &[f64],
+) -> f64 {
+    let of_query = |(&query, &score): (&u32, &f64)| {
+        let threshold = Decimal::from_ten_thousandths((score.max(0.0) * 1e4) as i32);
+        let goal = SparseGoal::new(SparseMetric::Cosine, Some(FULL_SCAN_K), Some(threshold.into()));
+        let costs = query_costs(corpus, queries.row(query as usize), goal, 1.0);
+        costs.scan.min(costs.exhaustive)
     };
-    let costs: Vec<_> = range.clone().into_par_iter().with_min_len(MIN_TASK_QUERIES).map(cost).collect();
+    some.iter().zip(last_scores).map(of_query).sum::<f64>() / some.len() as f64
+}
+
+/// For each of some queries, whether it should visit every row, in bit planes for Jaccard and otherwise in a sweep. The
+/// others are scanned.
+pub(super) fn are_exhaustive(
+    corpus: &SparseCorpus<'_>,
+    queries: &SparseBatch<'_>,
+    some: &[u32],
+    goal: SparseGoal<'_>,
+) -> Vec<bool> {
+    let allowed = goal.only.map_or(1.0, |mask| mask.count() as f64 / mask.rows() as f64);
+    let cost = |&query: &u32| query_costs(corpus, queries.row(query as usize), goal, allowed);
+    let costs: Vec<_> = some.par_iter().with_min_len(MIN_TASK_QUERIES).map(cost).collect();
     let scan: f64 = costs.iter().map(|cost| cost.scan).sum();
     let exhaustive: f64 = costs.iter().map(|cost| cost.exhaustive).sum();
     let mixed: f64 = costs.iter().map(|cost| cost.scan.min(cost.exhaustive)).sum();
@@ -65,15 +82,14 @@ pub(super) fn exhaustive_queries(
     let exhaustive_total = building.exhaustive + exhaustive;
     let mixed_total = building.scan + building.exhaustive + mixed;
 
-    let all = range.start as u32..range.end as u32;
     if mixed_total < scan_total.min(exhaustive_total) {
-        all.zip(costs).filter(|(_, cost)| cost.exhaustive < cost.scan).map(|(query, _)| query).collect()
+        costs.iter().map(|cost| cost.exhaustive < cost.scan).collect()
     } else if scan_total <= exhaustive_total {
         corpus.lost_ns.fetch_add((scan - mixed) as u64, Relaxed);
-        Vec::new()
+        vec![false; some.len()]
     } else {
         corpus.lost_ns.fetch_add((exhaustive - mixed) as u64, Relaxed);
-        all.collect()
+        vec![true; some.len()]
     }
 }
 

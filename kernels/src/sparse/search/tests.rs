@@ -3,7 +3,9 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+use super::joined::JoinedPlan;
 use super::*;
+use crate::sparse::prefix::FilterInput;
 
 const DIM: u32 = 400;
 
@@ -50,7 +52,7 @@ fn skipped_lists_lose_no_row() {
                     cancellation: Cancellation::NONE,
                 };
                 let mut found = [None];
-                search.scan(query, &mut found).unwrap();
+                search.scan(&[query as u32], &mut found).unwrap();
                 assert_eq!(
                     found,
                     [Some(ranked(&rows, rows.row(query), goal))],
@@ -155,4 +157,67 @@ fn a_cancelled_search_keeps_no_partial_index() {
         );
         assert_eq!((found, corpus.methods_used()), (Err(KernelError::Cancelled), vec![]));
     }
+}
+
+#[test]
+fn joined_queries_get_their_best_rows_or_are_left_open() {
+    let mask = RowMask::from_fn(1_500, |row| row % 3 > 0);
+    let range = 100..220;
+    for factors in [&[1.0][..], &[1.0, -1.0, 0.3], &[1.0, 1.0, 1.0, 1e30, 1e-30]] {
+        let rows = text(mask.rows(), factors);
+        let corpus = SparseCorpus::new(&rows);
+        let level = Level::all().last();
+        let input = FilterInput::of_queries(level, &rows, range.clone(), &rows);
+
+        for (k, threshold, only) in [(1, None, Some(&mask)), (3, None, None), (10, Some("0.6"), None)] {
+            let threshold = threshold.map(|text| text.parse().unwrap());
+            let goal = SparseGoal { metric: SparseMetric::Cosine, k, threshold, only };
+            let search = SparseSearch {
+                level,
+                corpus: &corpus,
+                queries: &rows,
+                goal,
+                cancellation: Cancellation::NONE,
+            };
+            let found =
+                search.join(&input, range.clone(), JoinedPlan { least_cosine: 0.5, left_over_share: 0.0 });
+
+            assert!(found.iter().flatten().count() > 30, "{factors:?} top {k}");
+            for (query, found) in range.clone().zip(found).filter(|(_, found)| found.is_some()) {
+                assert_eq!(
+                    found,
+                    Some(ranked(&rows, rows.row(query), goal)),
+                    "{factors:?} top {k} of {query}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_joined_query_with_too_many_ties_is_left_open() {
+    let rows = SparseBatch::new(1, (0..=200).collect(), vec![0; 200], vec![1.0; 200]).unwrap();
+    let goal = SparseGoal::new(SparseMetric::Cosine, Some(1), None);
+    let search = SparseSearch {
+        level: None,
+        corpus: &SparseCorpus::new(&rows),
+        queries: &rows,
+        goal,
+        cancellation: Cancellation::NONE,
+    };
+    let input = FilterInput::of_queries(None, &rows, 0..1, &rows);
+    assert_eq!(search.join(&input, 0..1, JoinedPlan { least_cosine: 0.5, left_over_share: 0.0 }), [None]);
+}
+
+#[test]
+fn many_queries_are_joined_and_get_the_answers_of_few() {
+    let rows = crate::sparse::join::tests::rows(60_000, 30, 1_000, 1);
+    let corpus = SparseCorpus::new(&rows);
+    let goal = SparseGoal::new(SparseMetric::Cosine, Some(2), Some("0.8".parse().unwrap()));
+    let run = |range| search(Level::all().last(), &corpus, &rows, range, goal, Cancellation::NONE).unwrap();
+
+    let few = run(7..1_007);
+    assert!(!corpus.methods_used().contains(&"prefix filter"));
+    assert!(run(7..rows.rows()).starts_with(&few));
+    assert!(corpus.methods_used().contains(&"prefix filter"));
 }
