@@ -42,11 +42,7 @@ pub fn files_of(path: &Path) -> Vec<PathBuf> {
 }
 
 /// The files of a table in order, or the one file that the path names.
-fn list_parts(
-    path: &Path,
-    dialect: &Dialect,
-    warnings: &mut Vec<String>,
-) -> Result<Vec<PathBuf>, LoadError> {
+fn list_parts(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Result<Vec<PathBuf>, LoadError> {
     let listing =
         list(path, dialect, warnings).map_err(|fault| LoadError { path: path.to_owned(), fault })?;
     Ok(listing.map_or_else(|| vec![path.to_owned()], |listing| listing.parts))
