@@ -6,13 +6,14 @@ use super::changes::Mark;
 use super::check_memory;
 use super::error_codes::is_error_code;
 use super::field::Field;
+use crate::words::is_alphanumeric;
 
 /// What programs write for a missing value. `NA` and `None` are also names.
 const MISSING: [&str; 7] = ["N/A", "n/a", "<NA>", "NULL", "null", "NaN", "nan"];
 
 /// Decides most cells by their first character: it rules out blanks, errors and all of [`MISSING`].
 fn is_surely_present(cell: &str) -> bool {
-    cell.starts_with(|c: char| c.is_alphanumeric() && !matches!(c, 'N' | 'n'))
+    cell.starts_with(|c: char| is_alphanumeric(c) && !matches!(c, 'N' | 'n'))
 }
 
 impl Field {
@@ -110,7 +111,7 @@ impl Gaps {
         }
 
         let texts = || cells.iter().map(|cell| cell.as_ref().trim());
-        let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
+        let is_blank = |text: &str| !text.contains(is_alphanumeric);
         let is_missing = |text: &&str| is_blank(text) || MISSING.contains(text);
         if is_unknown || texts().any(is_error_code) {
             self.unknown.add(row);

@@ -10,7 +10,7 @@ mod splitting;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use character::is_numeric;
+pub(crate) use character::{is_alphanumeric, is_numeric};
 pub(crate) use folding::{fold, fold_into, without_accents};
 pub(crate) use items::for_each_item;
 pub(crate) use splitting::{WordVisitor, for_each_word, split_unspaced, visit_words};

@@ -3,7 +3,7 @@
 use super::{Lines, Shard, TextColumns};
 use crate::files::error::Fault;
 use crate::files::field::Field;
-use crate::files::text::{NOT_UTF_8, RowParser};
+use crate::files::text::{NOT_UTF_8, RowParser, as_utf8};
 use crate::files::{LoadError, texts};
 
 /// Takes the batches of one shard, in order.
@@ -107,7 +107,7 @@ impl Shard {
         let names: Vec<&str> = columns.names.iter().map(String::as_str).collect();
         let mut parser = RowParser::new(&names);
         let mut parse = |line: &[u8]| {
-            let line = str::from_utf8(line).map_err(|_| Fault::content(NOT_UTF_8))?.trim();
+            let line = as_utf8(line).ok_or_else(|| Fault::content(NOT_UTF_8))?.trim();
             if columns.holds_arrays {
                 Ok(vec![Field::of_json(line); names.len()])
             } else {

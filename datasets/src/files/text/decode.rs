@@ -144,6 +144,14 @@ impl Read for Recoded {
     }
 }
 
+/// [`str::from_utf8`] with SIMD, which is far faster on long texts beyond ASCII.
+pub(in crate::files) fn as_utf8(bytes: &[u8]) -> Option<&str> {
+    match UTF_8.decode_without_bom_handling_and_without_replacement(bytes) {
+        Some(Cow::Borrowed(text)) => Some(text),
+        _ => None,
+    }
+}
+
 /// A cell as text. What is not UTF-8 is taken as Windows-1252, Excel's default, and is returned owned.
 #[inline]
 pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {

@@ -6,6 +6,8 @@ use std::ops::Range;
 
 use wide::u8x16;
 
+use super::decode::as_utf8;
+
 /// Shorter strings stay in the skeleton.
 pub(super) const LONG_STRING_BYTES: usize = 128;
 /// Bytes that are copied and searched at a time.
@@ -97,7 +99,7 @@ impl LongStrings {
     /// The text of a value of the skeleton, if that stands for a long string.
     pub(super) fn text_of(&self, value: &str) -> Option<&str> {
         let at = self.strings.binary_search_by_key(&self.position_of(value), |string| string.quote).ok()?;
-        str::from_utf8(&self.unescaped[self.strings[at].unescaped.clone()]).ok()
+        as_utf8(&self.unescaped[self.strings[at].unescaped.clone()])
     }
 
     /// Where a value of the skeleton lies in the line.

@@ -17,7 +17,7 @@ mod texts;
 
 pub(super) use cell::{push_vector, with_vectors};
 pub(super) use csv_file::{read as read_csv, read_tsv};
-pub(super) use decode::{copy_byte_order_mark, encoding, is_recoded, open_lines};
+pub(super) use decode::{as_utf8, copy_byte_order_mark, encoding, is_recoded, open_lines};
 pub(super) use json::{is_json, write_lines as write_json_lines};
 pub(super) use json_row::RowParser;
 pub(super) use jsonl::{
