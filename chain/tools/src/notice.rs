@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use crate::config::{Config, LogFormat};
-use crate::stderr;
+use crate::{progress, stderr};
 
 /// Says what the command is working on. Hidden by `-q`.
 pub fn info(config: &Config, message: impl Display) {
@@ -27,7 +27,8 @@ pub fn warning(config: &Config, message: impl Display) {
 }
 
 fn print(config: &Config, level: &str, prefix: &str, message: impl Display) {
-    stderr::print_line(line(config, level, prefix, message));
+    let line = line(config, level, prefix, message);
+    progress::suspend(|| stderr::print_line(line));
 }
 
 /// A message in the configured log format.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tensor_kernels::RecallTarget;
 
 use crate::config::Config;
-use crate::{notice, progress};
+use crate::notice;
 
 pub(super) const RECALL_OF_NEIGHBORS: f64 = 0.95;
 pub(super) const RECALL_OF_PAIRS: f64 = 0.99;
@@ -90,7 +90,7 @@ impl<'a> RecallHint<'a> {
             "this exact run will take over a minute; --recall {recall} finds about that share of the results, and is \
              usually much faster"
         );
-        progress::suspend(|| notice::info(self.config, message));
+        notice::info(self.config, message);
     }
 
     fn seconds(&self) -> f64 {
