@@ -45,8 +45,8 @@ impl Corpus {
         let (shards, summary) = hashing.run(&Phase::new(self, HASHING, observer))?;
 
         let phase = Phase::new(self, COMPARING, observer);
-        let dropped =
-            thread_pool(self.threads())?.install(|| store.find_duplicates(options.threshold, &phase));
+        let dropped = thread_pool(store.useful_threads(self.threads()))?
+            .install(|| store.find_duplicates(options.threshold, &phase));
         let dropped = dropped.map_err(|error| match error {
             SetError::Cancelled => CorpusError::Cancelled,
             SetError::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {
@@ -125,14 +125,16 @@ fn duplicates<'a>(
     labels: &'a LabelStore,
     dropped: &'a DroppedRows,
 ) -> impl Iterator<Item = Result<Duplicate<'a>, CorpusError>> {
-    let describe = move |DroppedRow { row, kept, score }| {
+    let mut of_dropped = labels.reader();
+    let mut of_kept = labels.reader();
+    let mut describe = move |DroppedRow { row, kept, score }| {
         let mut duplicate = Duplicate { dropped: numbered.row(row), kept: numbered.row(kept), score };
-        if labels.label(&mut duplicate.dropped)? {
-            labels.label(&mut duplicate.kept)?;
+        if of_dropped.label(&mut duplicate.dropped)? {
+            of_kept.label(&mut duplicate.kept)?;
         }
         Ok(duplicate)
     };
     dropped
         .iter()
-        .map(move |row| row.and_then(describe).map_err(|error| numbered.corpus.scratch_error(error)))
+        .map(move |row| row.and_then(&mut describe).map_err(|error| numbered.corpus.scratch_error(error)))
 }

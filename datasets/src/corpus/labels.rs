@@ -12,6 +12,8 @@ use crate::files::shards::TextRow;
 /// The offset of a label that has not been collected.
 const LACKING: u64 = u64::MAX;
 const WORD_BITS: usize = u64::BITS as usize;
+const HEADER_BYTES: usize = 2 * size_of::<u32>();
+const READ_AHEAD_BYTES: u64 = 4 << 10;
 
 /// Takes two bits of memory for each row, and eight bytes for each label.
 #[derive(Debug)]
@@ -74,24 +76,48 @@ impl LabelStore {
         LabelWriter { store: self, bytes: Vec::new(), starts: Vec::new() }
     }
 
+    pub(super) const fn reader(&self) -> LabelReader<'_> {
+        LabelReader { store: self, start: 0, buffer: Vec::new() }
+    }
+}
+
+/// Reads labels through a buffer, since short ones of nearby rows lie together.
+pub(super) struct LabelReader<'a> {
+    store: &'a LabelStore,
+    /// The offset of the buffer in the file.
+    start: u64,
+    buffer: Vec<u8>,
+}
+
+impl LabelReader<'_> {
     /// Gives a row its id and text, and returns whether it has a label.
-    pub(super) fn label(&self, row: &mut Row<'_>) -> io::Result<bool> {
-        let Some(offset) = self.offset_of(row.number) else { return Ok(false) };
+    pub(super) fn label(&mut self, row: &mut Row<'_>) -> io::Result<bool> {
+        let store = self.store;
+        let Some(offset) = store.offset_of(row.number) else { return Ok(false) };
         let offset = offset.load(Relaxed);
-        let mut lengths = [[0; 4]; 2];
-        self.file.read(offset, lengths.as_flattened_mut())?;
+        let lengths: [[u8; 4]; 2] = bytemuck::pod_read_unaligned(self.read(offset, HEADER_BYTES)?);
         let [id_bytes, text_bytes] = lengths.map(|length| u32::from_le_bytes(length) as usize);
 
-        let mut text = vec![0; text_bytes + id_bytes];
-        self.file.read(offset + size_of_val(&lengths) as u64, &mut text)?;
-        let id = text.split_off(text_bytes);
-        if self.has_ids {
-            row.id = Some(String::from_utf8(id).map_err(io::Error::other)?);
+        let label = self.read(offset, HEADER_BYTES + text_bytes + id_bytes)?;
+        let (text, id) = label[HEADER_BYTES..].split_at(text_bytes);
+        let string = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(io::Error::other);
+        if store.has_ids {
+            row.id = Some(string(id)?);
         }
-        if self.has_texts {
-            row.text = Some(String::from_utf8(text).map_err(io::Error::other)?);
+        if store.has_texts {
+            row.text = Some(string(text)?);
         }
         Ok(true)
+    }
+
+    fn read(&mut self, offset: u64, len: usize) -> io::Result<&[u8]> {
+        if offset < self.start || offset.saturating_add(len as u64) > self.start + self.buffer.len() as u64 {
+            let ahead = self.store.file.bytes().saturating_sub(offset).min(READ_AHEAD_BYTES);
+            self.buffer.resize(len.max(ahead as usize), 0);
+            self.store.file.read(offset, &mut self.buffer)?;
+            self.start = offset;
+        }
+        Ok(&self.buffer[(offset - self.start) as usize..][..len])
     }
 }
 

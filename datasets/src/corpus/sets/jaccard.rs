@@ -49,6 +49,12 @@ impl Jaccard {
         (u64::from(sizes) * numerator).div_ceil(numerator + denominator) as u32
     }
 
+    /// The most columns in which a set can differ from a partner, which is then its largest superset.
+    pub(super) fn max_difference(self, size: u32) -> u32 {
+        let Fraction { numerator, denominator } = self.least;
+        u32::try_from(u64::from(size) * (denominator - numerator) / numerator).unwrap_or(u32::MAX)
+    }
+
     /// The shape of a set that is not empty.
     pub(super) fn shape(self, size: u32) -> Shape {
         let Fraction { numerator, denominator } = self.least;

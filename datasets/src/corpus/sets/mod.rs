@@ -40,6 +40,11 @@ pub use self::observer::BudgetWarning;
 pub(crate) use self::observer::{SetError, SetObserver};
 
 impl SetStore {
+    /// How many of these threads the budget can occupy. The stacks of any others would count against a memory limit.
+    pub(crate) fn useful_threads(&self, threads: usize) -> usize {
+        Limits::new(self.budget(), threads).workers
+    }
+
     /// Decides which rows are dropped, on the current Rayon pool.
     pub(crate) fn find_duplicates(
         self,

@@ -9,10 +9,13 @@ use crate::corpus::sets::candidates::Candidate;
 use crate::corpus::sets::dropped::{DropLog, Match};
 use crate::corpus::sets::job::Job;
 use crate::corpus::sets::observer::SetError;
+use crate::corpus::sets::signature::Signature;
 
 /// Windows start narrow and widen, because a row that matches many others finds the first of them early.
 const FIRST_WINDOW_SLOTS: u32 = 64;
 const WINDOW_GROWTH: u32 = 8;
+/// Up to this length of a prefix, a match differs in so few columns that the signature alone is a good filter.
+const SHORT_PREFIX: u32 = 20;
 
 /// One worker's buffers.
 pub(super) struct Prober<'a> {
@@ -95,7 +98,46 @@ impl<'a> Prober<'a> {
 
         let mut lists = Lists::new(candidate, index);
         lists.leading.push(&linked_slots);
-        Ok(self.first_in_lists(candidate, index, lists, rows)?.or(direct_match))
+        let postings: usize = lists.leading.iter().map(|list| list.len()).sum();
+        let has_sharp_signature =
+            shape.size <= Signature::MAX_SIZE && shape.size - shape.after_prefix <= SHORT_PREFIX;
+        let found = if has_sharp_signature && postings > index.slots_before(u32::MAX) as usize {
+            self.first_by_signature(candidate, index, rows)?
+        } else {
+            self.first_in_lists(candidate, index, lists, rows)?
+        };
+        Ok(found.or(direct_match))
+    }
+
+    /// Tests every indexed row. Texts from one template have no rare columns, so their lists would take longer.
+    fn first_by_signature(
+        &mut self,
+        candidate: &Candidate<'_>,
+        index: &Index,
+        rows: Range<u32>,
+    ) -> Result<Option<Match>, SetError> {
+        self.job.check_cancelled()?;
+        let jaccard = self.job.jaccard;
+        let max_difference = jaccard.max_difference(candidate.size);
+        for slot in index.slots_before(rows.start)..index.slots_before(rows.end) {
+            #[cfg(test)]
+            self.job.count_steps(1);
+            let other = index.at(slot);
+            let difference = candidate.signature.least_difference(other.signature);
+            if difference > max_difference {
+                continue;
+            }
+
+            let sizes = candidate.size + other.shape.size;
+            let most_shared = ((sizes - difference) / 2).min(candidate.size);
+            if jaccard.is_reached(most_shared, sizes)
+                && self.log.is_kept(index.row_at(slot))
+                && let Some(found) = self.verifier.compare(candidate.row, index.row_at(slot))?
+            {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 
     fn first_in_lists(
