@@ -101,12 +101,13 @@ fn classify<B: ExactRows>(
             found.binary_search_by_key(&(pair.left, pair.right), |known| (known.left, known.right)).is_err()
         };
         let mut candidates = OrderedCandidates::new(input, *at_least, *estimate, cancellation);
-        let more = candidates.map(&tasks, 0..tasks.count(), cancellation, |(), _, pairs| {
-            let open = pairs.iter().take_while(|_| !cancellation.is_cancelled()).filter(is_new);
-            let verdicts =
-                open.filter_map(|pair| classifier.verdict(pair.left as usize, pair.right as usize));
-            verdicts.filter(|pair| pair.class == ConflictClass::Conflicting).collect()
-        });
+        let more =
+            candidates.map(&tasks, &mut (0..tasks.count()), usize::MAX, cancellation, |(), _, pairs| {
+                let open = pairs.iter().take_while(|_| !cancellation.is_cancelled()).filter(is_new);
+                let verdicts =
+                    open.filter_map(|pair| classifier.verdict(pair.left as usize, pair.right as usize));
+                verdicts.filter(|pair| pair.class == ConflictClass::Conflicting).collect()
+            });
         found.extend(more);
         found.sort();
     }

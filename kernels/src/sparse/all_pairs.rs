@@ -14,5 +14,5 @@ pub(crate) fn all_pairs(
 ) -> Vec<ScoredPair> {
     let options = SparseJoinOptions::new(similarity, at_least);
     let mut join = SparseJoin::new(level, pairs, &options, at_least, cancellation);
-    join.run(0..join.tasks())
+    join.run(&mut (0..join.tasks()), usize::MAX)
 }

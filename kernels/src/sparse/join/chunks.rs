@@ -17,6 +17,8 @@ use crate::types::{BitPairs, Cancellation, Decimal, Pairs, ScoredPair, SparseJoi
 
 /// Pairs that a chunk aims at: 4 MiB.
 const CHUNK_PAIRS: usize = 1 << 18;
+/// A chunk ends early with so many, since a crowd of similar rows can follow rows without pairs.
+const ENOUGH_PAIRS: usize = 2 * CHUNK_PAIRS;
 const MAX_TASKS_PER_THREAD: usize = 32;
 
 /// Takes the next pairs in ascending order, and may stop the join.
@@ -33,7 +35,7 @@ pub(crate) fn sparse_join(
     sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
     let mut join = install(pool, || SparseJoin::new(level, pairs, options, at_least, cancellation));
-    in_chunks(pool, join.tasks(), &mut |tasks| join.run(tasks), sink)
+    in_chunks(pool, join.tasks(), &mut |tasks| join.run(tasks, ENOUGH_PAIRS), sink)
 }
 
 /// Passes the pairs of packed rows that meet the threshold to `sink`.
@@ -50,7 +52,8 @@ pub(crate) fn bit_join(
     let search = install(pool, || PackedSearch::new(level, right, left, goal, cancellation));
 
     let tasks = Tasks::begin(left.rows(), right.bytes().len(), triangle, cancellation);
-    let mut run = |some| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
+    let mut run =
+        |some: &mut _| tasks.together(some, cancellation, |rows| search.pairs(rows, skip_empty_rows));
     in_chunks(pool, tasks.count(), &mut run, sink)
 }
 
@@ -58,15 +61,15 @@ pub(crate) fn bit_join(
 fn in_chunks(
     pool: &ThreadPool,
     count: usize,
-    run: &mut (dyn FnMut(Range<usize>) -> Vec<ScoredPair> + Send),
+    run: &mut (dyn FnMut(&mut Range<usize>) -> Vec<ScoredPair> + Send),
     sink: ChunkSink<'_>,
 ) -> ControlFlow<()> {
     let mut first = 0;
     let mut tasks_per_thread = 1;
     while first < count {
-        let tasks = first..count.min(first + tasks_per_thread * pool.current_num_threads());
-        first = tasks.end;
-        let chunk = install(pool, || run(tasks));
+        let mut tasks = first..count.min(first + tasks_per_thread * pool.current_num_threads());
+        let chunk = install(pool, || run(&mut tasks));
+        first = tasks.start;
 
         // Larger chunks keep the threads busier, and smaller ones need less memory.
         tasks_per_thread = match chunk.len() {

@@ -18,8 +18,6 @@ mod verify;
 
 use std::ops::Range;
 
-use rayon::prelude::*;
-
 use self::choice::{JoinChoice, choose};
 pub(crate) use self::choice::{check_method, explain, explain_scan};
 pub(crate) use self::chunks::{bit_join, sparse_join};
@@ -146,16 +144,18 @@ impl<'a> SparseJoin<'a> {
         self.job.tasks.count()
     }
 
-    /// The pairs of the next tasks, ascending.
-    pub(crate) fn run(&mut self, tasks: Range<usize>) -> Vec<ScoredPair> {
+    /// Takes tasks from the start of a range, and returns their pairs, ascending. It may stop once it has `enough`.
+    pub(crate) fn run(&mut self, tasks: &mut Range<usize>, enough: usize) -> Vec<ScoredPair> {
         let job = &self.job;
         match &mut self.method {
-            JoinMethod::Scan(index, verifier) => job.run_tasks(CandidateSource::Scan(index), verifier, tasks),
+            JoinMethod::Scan(index, verifier) => {
+                job.run_tasks(CandidateSource::Scan(index), verifier, tasks, enough)
+            }
             JoinMethod::Signatures(filter, verifier) => {
-                job.run_tasks(CandidateSource::Signatures(filter), verifier, tasks)
+                job.run_tasks(CandidateSource::Signatures(filter), verifier, tasks, enough)
             }
             JoinMethod::Prefix(candidates, verifier) => {
-                candidates.map(&job.tasks, tasks, job.cancellation, |buffers, rows, pairs| {
+                candidates.map(&job.tasks, tasks, enough, job.cancellation, |buffers, rows, pairs| {
                     job.verified(CandidateSource::Listed(pairs), verifier, rows, buffers)
                 })
             }
@@ -197,19 +197,15 @@ impl SparseJoinJob<'_> {
         &self,
         source: CandidateSource<'_>,
         verifier: &AnyVerifier<'_>,
-        tasks: Range<usize>,
+        tasks: &mut Range<usize>,
+        enough: usize,
     ) -> Vec<ScoredPair> {
         let run = |buffers: &mut JoinBuffers, task: usize| {
             let found = self.verified(source, verifier, self.tasks.rows(task), buffers);
             self.tasks.finish(task, self.cancellation);
             found
         };
-
-        match tasks.len() {
-            0 => Vec::new(),
-            1 => run(&mut JoinBuffers::default(), tasks.start),
-            _ => tasks.into_par_iter().map_init(JoinBuffers::default, run).collect::<Vec<_>>().concat(),
-        }
+        Tasks::run_until(tasks, enough, run)
     }
 
     /// The pairs of a task's rows, ascending.

@@ -222,3 +222,25 @@ fn a_method_that_cannot_join_the_rows_is_refused() {
     assert!(error(Similarity::Cosine, Signatures).ends_with("not defined for the metric cosine"));
     assert!(error(Similarity::Jaccard, BitPlanes).ends_with("exceeds the limit 65535"));
 }
+
+#[test]
+fn a_crowd_after_rows_without_pairs_comes_in_small_chunks() {
+    const ALONE: u32 = 8_192;
+    const CROWD: usize = 2_000;
+    let columns = Vec::from_iter((0..ALONE).chain([ALONE; CROWD]));
+    let count = columns.len();
+    let batch = SparseBatch::new(ALONE + 1, (0..=count).collect(), columns, vec![1.0; count]).unwrap();
+    let kernels = Kernels::new(Isa::best(), Threads::from_count(1)).unwrap();
+
+    for method in [Scan, Prefix] {
+        let mut lens = Vec::new();
+        let options = options(Similarity::Cosine, "0.5").method(method);
+        let run = kernels.sparse_join_into(&Pairs::of(&batch), &options, &mut |chunk| {
+            lens.push(chunk.len());
+            ControlFlow::Continue(())
+        });
+        assert!(run.unwrap().value.is_continue());
+        assert_eq!(lens.iter().sum::<usize>(), CROWD * (CROWD - 1) / 2);
+        assert!(lens.iter().all(|&len| len < 1 << 20), "{method}: {lens:?}");
+    }
+}

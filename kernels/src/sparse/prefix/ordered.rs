@@ -7,8 +7,6 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rayon::prelude::*;
-
 use super::{CandidatePair, CandidateSink, FilterInput, PrefixFilter};
 use crate::sparse::scan::Tasks;
 use crate::types::{Cancellation, Decimal, PrefixFilterEstimate};
@@ -53,32 +51,39 @@ impl OrderedCandidates {
         Self { filter, aim, pass_share, pass: 0..0, candidates: Vec::new(), reported: AtomicUsize::new(0) }
     }
 
-    /// Calls `decide` on all threads with buffers, the rows of one of `some` tasks, and their ascending candidates. Returns
-    /// the results in order. Each task can be asked for once.
+    /// As [`Tasks::run_until`], where `decide` gets the rows of a task and their ascending candidates. Each task can be
+    /// asked for once.
     pub(crate) fn map<B: Default, T: Clone + Send>(
         &mut self,
         tasks: &Tasks,
-        mut some: Range<usize>,
+        some: &mut Range<usize>,
+        enough: usize,
         cancellation: &Cancellation,
         decide: impl Fn(&mut B, Range<usize>, &[CandidatePair]) -> Vec<T> + Sync,
     ) -> Vec<T> {
         let mut results = Vec::new();
-        while !some.is_empty() && !cancellation.is_cancelled() {
+        while some.start < some.end && results.len() < enough {
+            if cancellation.is_cancelled() {
+                some.start = some.end;
+                break;
+            }
             if !self.pass.contains(&some.start) {
                 self.try_pass(tasks, some.start, cancellation);
                 continue;
             }
 
-            let ready = some.start..some.end.min(self.pass.end);
-            some.start = ready.end;
-            let ready = ready.into_par_iter().filter(|_| !cancellation.is_cancelled());
-            results.par_extend(ready.map_init(B::default, |buffers, task| {
+            let mut ready = some.start..some.end.min(self.pass.end);
+            results.extend(Tasks::run_until(&mut ready, enough - results.len(), |buffers, task| {
+                if cancellation.is_cancelled() {
+                    return Vec::new();
+                }
                 let mut pairs = std::mem::take(&mut *self.of_task(task));
                 pairs.sort_unstable_by_key(|pair| u64::from(pair.left) << 32 | u64::from(pair.right));
                 decide(buffers, tasks.rows(task), &pairs)
             }));
+            some.start = ready.start;
         }
-        results.concat()
+        results
     }
 
     fn of_task(&self, task: usize) -> MutexGuard<'_, Vec<CandidatePair>> {

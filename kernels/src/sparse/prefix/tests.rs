@@ -151,7 +151,8 @@ fn far_more_candidates_than_expected_come_in_order_and_in_several_passes() {
     let estimate = PrefixFilterEstimate { postings: 0, candidates: 0, ns: 0.0 };
     let mut ordered = OrderedCandidates::new(&input, at_least, estimate, &cancellation);
     let tasks = Tasks::begin(batch.rows(), batch.nnz(), true, &cancellation);
-    let mut next = |some| ordered.map(&tasks, some, &cancellation, |(), _, pairs| pairs.to_vec());
+    let mut next =
+        |mut some| ordered.map(&tasks, &mut some, usize::MAX, &cancellation, |(), _, pairs| pairs.to_vec());
 
     let mut found = next(0..1);
     assert!(control.progress().fraction() < 0.9);

@@ -1,6 +1,9 @@
 //! Cuts the left rows into tasks, and reports their progress.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use rayon::prelude::*;
 
 use crate::types::Cancellation;
 
@@ -70,10 +73,10 @@ impl Tasks {
         }
     }
 
-    /// Runs consecutive tasks as one, for work that divides their rows by itself.
+    /// Takes all tasks of a range and runs them as one, for work that divides their rows by itself.
     pub(crate) fn together<T>(
         &self,
-        tasks: Range<usize>,
+        tasks: &mut Range<usize>,
         cancellation: &Cancellation,
         run: impl FnOnce(Range<usize>) -> T,
     ) -> T {
@@ -82,6 +85,42 @@ impl Tasks {
             self.finish(task, cancellation);
         }
         result
+    }
+
+    /// Takes tasks from the start of `some` and runs them on all threads, until they have given `enough` results.
+    /// Returns those in order. Each thread has its own buffers `B`.
+    pub(crate) fn run_until<B: Default, T: Clone + Send>(
+        some: &mut Range<usize>,
+        enough: usize,
+        run: impl Fn(&mut B, usize) -> Vec<T> + Sync,
+    ) -> Vec<T> {
+        // A single task stays on the caller's thread.
+        if some.len() <= 1 {
+            return some.next().map_or_else(Vec::new, |task| run(&mut B::default(), task));
+        }
+
+        let next = AtomicUsize::new(some.start);
+        let count = AtomicUsize::new(0);
+        let work = |_| {
+            let mut buffers = B::default();
+            let mut done = Vec::new();
+            while count.load(Relaxed) < enough {
+                let task = next.fetch_add(1, Relaxed);
+                if task >= some.end {
+                    break;
+                }
+                let results = run(&mut buffers, task);
+                count.fetch_add(results.len(), Relaxed);
+                done.push((task, results));
+            }
+            done
+        };
+        let mut done: Vec<_> =
+            (0..rayon::current_num_threads()).into_par_iter().flat_map_iter(work).collect();
+
+        some.start += done.len();
+        done.sort_unstable_by_key(|&(task, _)| task);
+        Vec::from_iter(done.into_iter().map(|(_, results)| results)).concat()
     }
 
     /// Progress counts rows, weighted in a triangle by the partners that they have.
