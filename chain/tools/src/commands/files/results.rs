@@ -256,6 +256,15 @@ impl<'a> Results<'a> {
         Ok(())
     }
 
+    /// Whether the preview is full, and there is no other output.
+    pub(super) const fn only_counts(&self) -> bool {
+        matches!(self.sink, Sink::Discard) && self.preview.len() >= PREVIEW_ROWS
+    }
+
+    pub(super) const fn count_row(&mut self) {
+        self.count += 1;
+    }
+
     /// Completes the output file and prints the first rows with the command's summary.
     pub(super) fn finish(
         self,

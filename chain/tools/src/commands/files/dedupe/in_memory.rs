@@ -51,7 +51,7 @@ pub(super) fn run(
 
 fn dedupe(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<(), Failure> {
     let Job { config, args, criteria, .. } = job;
-    let (input, _) = job.loading().load(config)?;
+    let (mut input, _) = job.loading().load(config)?;
     if let KeptRows::File(out) = &outputs.kept {
         copy::check_format(&input, out)?;
     }
@@ -79,7 +79,11 @@ fn dedupe(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<()
         shards = Some(numbered);
     }
 
-    list(job, &input, shards.as_ref(), found, outputs)
+    list(job, &input, shards.as_ref(), found, outputs)?;
+
+    // The process is about to end, and one thread would free millions of texts one by one.
+    std::mem::forget(input.texts.take());
+    Ok(())
 }
 
 fn compare(job: &Job<'_>, input: &Input) -> Result<Found, Failure> {
@@ -135,6 +139,11 @@ fn list(
     let mut listing = Listing::new(job, outputs, input.ids().is_some())?;
     let nearest = found.nearest.as_ref().unwrap_or(&found.duplicates);
     for ((row, kept), (_, nearest_row)) in found.duplicates.removed().zip(nearest.removed()) {
+        if listing.only_counts() {
+            listing.count_row();
+            continue;
+        }
+
         let score = |of: &Duplicates| Some(of.score(row, input.view(), job.criteria.metric));
         let dropped = listed(row, None);
         let kept = listed(kept, score(&found.duplicates));

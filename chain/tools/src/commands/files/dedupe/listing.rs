@@ -126,6 +126,16 @@ impl<'a> Listing<'a> {
         self.results.push_complete(&self.layout.cells(rows))
     }
 
+    /// Whether further rows are neither shown nor written, so that [`count_row`](Self::count_row) can stand for them.
+    pub(super) const fn only_counts(&self) -> bool {
+        self.results.only_counts()
+    }
+
+    pub(super) const fn count_row(&mut self) {
+        self.dropped += 1;
+        self.results.count_row();
+    }
+
     /// Commits the outputs, and prints the summary.
     pub(super) fn finish(self, input: Description, comparison: comparison::Summary) -> Result<(), Failure> {
         let rows = input.rows + input.skipped.unwrap_or(0);
