@@ -21,7 +21,8 @@ fn terms_ignore_case_and_punctuation() {
 #[test]
 fn weights_come_from_all_lists() {
     let rows = tfidf(&[&["red red fox", "?"], &["fox"]], Terms::Words).unwrap();
-    let (red, fox) = (2.0 * (1.0 + 2f64.ln()), 1.0 + (4f64 / 3.0).ln());
+    let red = 2.0 * (1.0 + 2f64.ln());
+    let fox = 1.0 + (4f64 / 3.0).ln();
     let expected = [red, fox].map(|weight| (weight / red.hypot(fox)) as f32);
     assert_eq!(rows[0].row(0), (&[0, 1][..], &expected[..]));
     assert!(rows[0].row(1).0.is_empty());
