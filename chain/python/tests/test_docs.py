@@ -10,7 +10,14 @@ DOCS = Path(__file__).parents[3] / "docs"
 
 
 @pytest.mark.parametrize(
-    "page", ["reference/python.md", "guides/analytics.md", "guides/clustering.md", "guides/documents.md"]
+    "page",
+    [
+        "reference/python.md",
+        "guides/analytics.md",
+        "guides/clustering.md",
+        "guides/documents.md",
+        "guides/scikit-learn.md",
+    ],
 )
 def test_the_examples_print_what_their_comments_say(page, tmp_path, monkeypatch, capsys):
     code = "".join(re.findall(r"```python\n(.*?)```", (DOCS / page).read_text("utf-8"), re.DOTALL))

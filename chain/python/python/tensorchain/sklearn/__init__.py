@@ -9,6 +9,6 @@ except ImportError as error:
     raise ImportError("tensorchain.sklearn needs scikit-learn 1.6 or later: `pip install -U scikit-learn`") from error
 
 from ._kmeans import KMeans
-from ._neighbors import KNeighborsTransformer, NearestNeighbors
+from ._neighbors import KNeighborsTransformer, NearestNeighbors, RadiusNeighborsTransformer
 
-__all__ = ["KMeans", "KNeighborsTransformer", "NearestNeighbors"]
+__all__ = ["KMeans", "KNeighborsTransformer", "NearestNeighbors", "RadiusNeighborsTransformer"]

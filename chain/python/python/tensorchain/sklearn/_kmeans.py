@@ -13,12 +13,14 @@ from sklearn.utils.validation import check_array, check_is_fitted, validate_data
 
 from .. import _native
 from .._engine import engine
-from .._inputs import Int8Rows, Matrix, as_dense, as_rows, from_dlpack, integer, is_sparse
-from .._kmeans import kmeans
+from .._inputs import Int8Rows, Matrix, as_dense, as_rows, choice, from_dlpack, integer, is_sparse
+from .._kmeans import KMeansResult, kmeans
 from .._pairs import distances
 from .._search import Neighbors, search
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from numpy.typing import ArrayLike, NDArray
     from typing_extensions import Self
 
@@ -33,13 +35,17 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
     A `random_state` gives the same clusters on every machine, though not those that scikit-learn finds with it.
 
     Args:
-        init: ``k-means++``, ``sampled``, ``random`` or an array of `n_clusters` centroids.
-        n_init: Runs, of which the best is kept. ``auto`` is 10 for ``random`` and otherwise 1.
+        init: ``k-means++``, ``sampled``, ``random``, an array of `n_clusters` centroids, or a function
+            ``init(X, n_clusters, random_state)`` that returns one.
+        n_init: Runs, of which the best is kept. ``auto`` is 10 for ``random`` or a function, and otherwise 1.
         method: ``lloyd``, or ``local``, which is much faster for many clusters; see `tensorchain.kmeans`.
         full_round: As in `tensorchain.kmeans`.
         exact_labels: If false, some `labels_` of the local method are not the nearest. `predict` stays exact.
         threads: As in `tensorchain.search`.
         device: As in `tensorchain.search`.
+        verbose: Prints how the best run ended.
+        copy_x: Changes nothing, because `X` is never modified.
+        algorithm: ``lloyd`` or ``elkan``. A hint, which changes nothing.
 
     Attributes:
         cluster_centers_: `n_clusters` × features.
@@ -56,12 +62,15 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
     method: str = "lloyd"
     full_round: bool = True
     exact_labels: bool = True
+    verbose: int = 0
+    copy_x: bool = True
+    algorithm: str = "lloyd"
 
     def __init__(
         self,
         n_clusters: int = 8,
         *,
-        init: str | ArrayLike = "k-means++",
+        init: str | ArrayLike | Callable[..., Matrix] = "k-means++",
         n_init: int | str = "auto",
         max_iter: int = 300,
         tol: float = 1e-4,
@@ -71,6 +80,9 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         exact_labels: bool = True,
         threads: int | None = None,
         device: str = "cpu",
+        verbose: int = 0,
+        copy_x: bool = True,
+        algorithm: str = "lloyd",
     ) -> None:
         self.n_clusters = n_clusters
         self.init = init
@@ -83,34 +95,28 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         self.exact_labels = exact_labels
         self.threads = threads
         self.device = device
+        self.verbose = verbose
+        self.copy_x = copy_x
+        self.algorithm = algorithm
 
     def fit(self, X: Matrix, y: object = None, sample_weight: ArrayLike | None = None) -> Self:
         """Clusters the rows of `X`. `y` is ignored."""
         k = integer("n_clusters", self.n_clusters, 1)
+        choice("algorithm", self.algorithm, ("lloyd", "elkan"))
         X = self._validate(X, reset=True)
         rows, dim = np.shape(X.codes) if isinstance(X, Int8Rows) else X.shape
         if rows < k:
             raise ValueError(f"n_samples={rows} should be >= n_clusters={k}.")
 
-        runs = 10 if isinstance(self.init, str) and self.init == "random" else 1
-        result = kmeans(
-            X,
-            k,
-            weights=None if sample_weight is None else _weights(sample_weight, rows),
-            method=self.method,
-            init=self.init,
-            n_init=runs if self.n_init == "auto" else integer("n_init", self.n_init, 1),
-            max_iter=self.max_iter,
-            tol=self.tol,
-            full_round=self.full_round,
-            exact_labels=self.exact_labels,
-            seed=check_random_state(self.random_state).randint(2**31),
-            threads=self.threads,
-            device=self.device,
-        )
-        if len(result.centers) < k:
-            message = f"found {len(result.centers)} distinct clusters, fewer than n_clusters={k}: X has duplicate rows"
-            warnings.warn(message, ConvergenceWarning, stacklevel=2)
+        weights = None if sample_weight is None else _weights(sample_weight, rows)
+        self._n_init = self._runs()
+        if self.algorithm == "elkan" and k == 1:
+            warnings.warn("algorithm='elkan' doesn't make sense for a single cluster", RuntimeWarning, stacklevel=2)
+
+        result = self._best_run(X, k, weights)
+        _warn_of_missing_clusters(result, k)
+        if self.verbose:
+            self._print_summary(result)
 
         # Repeated centroids get no rows, because ties go to the first.
         self.cluster_centers_ = np.resize(result.centers, (k, dim)).astype(_result_dtype(X))
@@ -119,6 +125,14 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         self.n_iter_ = result.iterations
         self._n_features_out = k
         return self
+
+    def fit_predict(self, X: Matrix, y: object = None, sample_weight: ArrayLike | None = None) -> NDArray[np.int32]:
+        """Clusters the rows of `X`, and returns their labels."""
+        return self.fit(X, sample_weight=sample_weight).labels_
+
+    def fit_transform(self, X: Matrix, y: object = None, sample_weight: ArrayLike | None = None) -> NDArray[Any]:
+        """Clusters the rows of `X`, and returns their distances from the centroids."""
+        return self.fit(X, sample_weight=sample_weight).transform(X)
 
     def predict(self, X: Matrix) -> NDArray[np.int32]:
         """Returns the nearest centroid of each row."""
@@ -138,6 +152,54 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         """Returns minus the inertia of `X`, so that greater is better."""
         squares = self._nearest(X)[1][:, 0] ** 2
         return -float(np.sum(squares if sample_weight is None else squares * _weights(sample_weight, len(squares))))
+
+    def _runs(self) -> int:
+        is_named = isinstance(self.init, str)
+        if self.n_init == "auto":
+            return 10 if callable(self.init) or (is_named and self.init == "random") else 1
+
+        runs = integer("n_init", self.n_init, 1)
+        # The local method ignores `init`, so its runs differ.
+        if runs == 1 or is_named or callable(self.init) or self.method == "local":
+            return runs
+        message = f"Explicit initial center position passed: performing only one init, although n_init={runs}"
+        warnings.warn(message, RuntimeWarning, stacklevel=3)
+        return 1
+
+    def _best_run(self, X: Matrix, k: int, weights: NDArray[np.float64] | None) -> KMeansResult:
+        random_state = check_random_state(self.random_state)
+
+        def run(init: Matrix, n_init: int) -> KMeansResult:
+            return kmeans(
+                X,
+                k,
+                weights=weights,
+                method=self.method,
+                init=init,
+                n_init=n_init,
+                max_iter=self.max_iter,
+                tol=self.tol,
+                full_round=self.full_round,
+                exact_labels=self.exact_labels,
+                seed=random_state.randint(2**31),
+                threads=self.threads,
+                device=self.device,
+            )
+
+        if not callable(self.init):
+            return run(self.init, self._n_init)
+
+        starts = (self.init(X, k, random_state=random_state) for _ in range(self._n_init))
+        results = (run(centers.toarray() if is_sparse(centers) else centers, 1) for centers in starts)
+        return min(results, key=lambda result: result.inertia)
+
+    def _print_summary(self, result: KMeansResult) -> None:
+        """The runs happen in one native call, so only the last iteration of the best is known."""
+        print(f"Initialization complete, and {self._n_init} run(s) finished. The best:")
+        print(f"Iteration {result.iterations}, inertia {result.inertia}.")
+        if result.converged:
+            reason = f"the center shift is within tolerance {self.tol}" if self.tol else "strict convergence"
+            print(f"Converged at iteration {result.iterations}: {reason}.")
 
     def _rows(self, X: Matrix) -> Matrix:
         check_is_fitted(self)
@@ -160,6 +222,17 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         tags.input_tags.sparse = True
         tags.transformer_tags.preserves_dtype = ["float64", "float32"]
         return tags
+
+
+def _warn_of_missing_clusters(result: KMeansResult, k: int) -> None:
+    used = np.count_nonzero(np.bincount(result.labels))
+    if len(result.centers) < k:
+        message = f"found {len(result.centers)} distinct clusters, fewer than n_clusters={k}: X has duplicate rows"
+    elif used < k:
+        message = f"Number of distinct clusters ({used}) found smaller than n_clusters ({k}): a centroid has no rows"
+    else:
+        return
+    warnings.warn(message, ConvergenceWarning, stacklevel=3)
 
 
 def _result_dtype(X: Matrix) -> type[np.floating[Any]]:

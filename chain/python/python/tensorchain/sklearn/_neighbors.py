@@ -2,103 +2,49 @@
 
 from __future__ import annotations
 
-from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from scipy.sparse import csr_matrix, issparse
-from sklearn.base import BaseEstimator, ClassNamePrefixFeaturesOutMixin, TransformerMixin
-from sklearn.utils.validation import check_is_fitted, validate_data
+import sklearn.neighbors
+from sklearn.base import ClassNamePrefixFeaturesOutMixin, TransformerMixin
 
-from .._inputs import Matrix, as_array, choice, decimal_text, from_dlpack, integer
+from .._inputs import Matrix, choice, integer
 from .._recall import recall_target
-from .._search import range_search, search
+from .._search import search
+from ._neighbors_base import MODES, KNeighborsQueries, RadiusQueries
+from ._parameters import check_radius
+from ._searchers import to_distances
 
 if TYPE_CHECKING:
-    from numpy.typing import NDArray
     from typing_extensions import Self
 
-_METRICS = {"euclidean": "l2", "l2": "l2", "cosine": "cosine", "jaccard": "jaccard"}
-_MODES = ("connectivity", "distance")
 
-
-class _KNeighbors(BaseEstimator):
-    n_neighbors: int
-    metric: str
-    threads: int | None
-    device: str
-
-    def fit(self, X: Matrix, y: object = None) -> Self:
-        """Keeps the rows to search, without a copy if they are C-ordered float32. `y` is ignored."""
-        integer("n_neighbors", self.n_neighbors, 1)
-        self._metric = _METRICS[choice("metric", self.metric, tuple(_METRICS))]
-        self._rows = self._validated(X, reset=True)
-        self.n_samples_fit_: int = self._rows.shape[0]
-        return self
-
-    def kneighbors(self, X: Matrix = None, n_neighbors: int | None = None, return_distance: bool = True) -> Any:
-        """Returns ``(distances, indices)``, nearest first. Without `X`, each fitted row's nearest other rows."""
-        queries = self._queries(X)
-        k = integer("n_neighbors", self.n_neighbors if n_neighbors is None else n_neighbors, 1)
-        own = X is None
-        self._check_enough_rows(k, excludes_self=own)
-        ids, scores = search(
-            self._rows, None if own else queries, k, self._metric, threads=self.threads, device=self.device
-        )
-        return (self._distances(scores), ids) if return_distance else ids
-
-    def kneighbors_graph(self, X: Matrix = None, n_neighbors: int | None = None, mode: str = "connectivity") -> Any:
-        """Returns the result of `kneighbors` as a CSR matrix of ones, or of distances with ``mode="distance"``."""
-        choice("mode", mode, _MODES)
-        distances, ids = self.kneighbors(X, n_neighbors)
-        return self._graph(np.arange(0, ids.size + 1, ids.shape[1]), ids.ravel(), distances.ravel(), mode)
-
-    def _check_enough_rows(self, k: int, *, excludes_self: bool) -> None:
-        if k + excludes_self > self.n_samples_fit_:
-            raise ValueError(
-                f"Expected n_neighbors {'<' if excludes_self else '<='} n_samples_fit, "
-                f"but n_neighbors = {k}, n_samples_fit = {self.n_samples_fit_}"
-            )
-
-    def _queries(self, X: Matrix) -> Matrix:
-        check_is_fitted(self)
-        if X is None:
-            return self._rows
-        return self._validated(X, reset=False)
-
-    def _validated(self, X: Matrix, reset: bool) -> Matrix:
-        """The rows are rounded here and not by scikit-learn, which would not warn."""
-        X = from_dlpack("X", X)
-        rows = validate_data(self, X, accept_sparse="csr", dtype=(np.float64, np.float32), reset=reset)
-        return rows.astype(np.float32, copy=False) if issparse(rows) else as_array("X", rows)
-
-    def _distances(self, scores: NDArray[np.float64]) -> NDArray[np.float64]:
-        return scores if self._metric == "l2" else np.maximum(1 - scores, 0)
-
-    def _graph(self, offsets: NDArray[Any], ids: NDArray[Any], distances: NDArray[Any], mode: str) -> Any:
-        values = distances if mode == "distance" else np.ones(len(ids))
-        return csr_matrix((values, ids, offsets), shape=(len(offsets) - 1, self.n_samples_fit_))
-
-    def __sklearn_tags__(self) -> Any:
-        tags = super().__sklearn_tags__()
-        tags.input_tags.sparse = True
-        return tags
-
-
-class NearestNeighbors(_KNeighbors):
+class NearestNeighbors(KNeighborsQueries, RadiusQueries, sklearn.neighbors.NearestNeighbors):
     """Exact neighbours of dense or sparse rows, like `sklearn.neighbors.NearestNeighbors`. Ties go to the lower row.
+
+    It derives from that class, because other libraries recognise a neighbour estimator by its type.
 
     Args:
         n_neighbors: The default of `kneighbors`.
         radius: The default of `radius_neighbors`.
-        metric: ``euclidean`` (or ``l2``), ``cosine`` or ``jaccard``. The last two are 1 minus the similarity.
+        metric: ``euclidean`` (or ``l2``, or ``minkowski`` with ``p=2``), ``cosine``, ``jaccard`` or ``precomputed``.
+            Cosine and Jaccard distances are 1 minus the similarity.
         threads: As in `tensorchain.search`.
         device: As in `tensorchain.search`.
+        algorithm: A hint, which changes nothing.
+        leaf_size: A hint, which changes nothing.
+        p: The order of the Minkowski metric, which must be 2.
+        metric_params: May hold `p`.
+        n_jobs: The threads, unless `threads` is set. -1 is all cores, and -2 all but one. None is our default.
 
     >>> distances, indices = NearestNeighbors(n_neighbors=1).fit([[0, 0], [3, 4], [3, 5]]).kneighbors()
     >>> distances.tolist(), indices.tolist()
     ([[5.0], [1.0], [1.0]], [[1], [2], [1]])
     """
+
+    # scikit-learn's estimators read these from a fitted model that they are given in place of rows.
+    _fit_method = "brute"
+    _tree = None
 
     def __init__(
         self,
@@ -108,45 +54,25 @@ class NearestNeighbors(_KNeighbors):
         metric: str = "euclidean",
         threads: int | None = None,
         device: str = "cpu",
+        algorithm: str = "auto",
+        leaf_size: int = 30,
+        p: float | None = 2,
+        metric_params: dict[str, Any] | None = None,
+        n_jobs: int | None = None,
     ) -> None:
         self.n_neighbors = n_neighbors
         self.radius = radius
         self.metric = metric
         self.threads = threads
         self.device = device
-
-    def radius_neighbors(
-        self, X: Matrix = None, radius: float | None = None, return_distance: bool = True, sort_results: bool = True
-    ) -> Any:
-        """Returns ``(distances, indices)`` of the rows within `radius`, one array for each query, always sorted."""
-        offsets, ids, distances = self._within(X, radius)
-        return (_split(distances, offsets), _split(ids, offsets)) if return_distance else _split(ids, offsets)
-
-    def radius_neighbors_graph(
-        self, X: Matrix = None, radius: float | None = None, mode: str = "connectivity", sort_results: bool = True
-    ) -> Any:
-        """Returns the result of `radius_neighbors` as a CSR matrix, like `kneighbors_graph`."""
-        choice("mode", mode, _MODES)
-        return self._graph(*self._within(X, radius), mode)
-
-    def _within(self, X: Matrix, radius: float | None) -> tuple[NDArray[Any], NDArray[Any], NDArray[Any]]:
-        queries = self._queries(X)
-        # In decimal, 1 - 0.7 is exactly 0.3.
-        limit = Decimal(decimal_text("radius", self.radius if radius is None else radius))
-        if limit < 0:
-            raise ValueError(f"radius: got {limit}, expected at least 0")
-        least = 0 if self._metric == "jaccard" else -1
-        threshold: Any = limit if self._metric == "l2" else max(1 - limit, least)
-        offsets, ids, scores = range_search(
-            self._rows, queries, threshold, self._metric, threads=self.threads, device=self.device
-        )
-        if X is None:
-            others = ids != np.repeat(np.arange(self.n_samples_fit_), np.diff(offsets))
-            offsets, ids, scores = np.append(0, others.cumsum())[offsets], ids[others], scores[others]
-        return offsets, ids, self._distances(scores)
+        self.algorithm = algorithm
+        self.leaf_size = leaf_size
+        self.p = p
+        self.metric_params = metric_params
+        self.n_jobs = n_jobs
 
 
-class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _KNeighbors):
+class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, KNeighborsQueries):
     """Turns rows into the graph of their neighbours, for estimators with ``metric="precomputed"``.
 
     As in scikit-learn, each row is its own neighbour, so ``mode="distance"`` stores `n_neighbors` + 1 entries for it.
@@ -176,6 +102,11 @@ class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _
         seed: int = 0,
         threads: int | None = None,
         device: str = "cpu",
+        algorithm: str = "auto",
+        leaf_size: int = 30,
+        p: float | None = 2,
+        metric_params: dict[str, Any] | None = None,
+        n_jobs: int | None = None,
     ) -> None:
         self.mode = mode
         self.n_neighbors = n_neighbors
@@ -184,11 +115,14 @@ class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _
         self.seed = seed
         self.threads = threads
         self.device = device
+        self.algorithm = algorithm
+        self.leaf_size = leaf_size
+        self.p = p
+        self.metric_params = metric_params
+        self.n_jobs = n_jobs
 
     def fit(self, X: Matrix, y: object = None) -> Self:
         """Keeps the rows to search. `y` is ignored."""
-        choice("mode", self.mode, _MODES)
-        recall_target(self.recall, self.seed)
         super().fit(X)
         self._n_features_out = self.n_samples_fit_
         for outdated in ("recall_", "exact_", "exact_reason_"):
@@ -211,7 +145,7 @@ class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _
             metric=self._metric,
             recall=self.recall,
             seed=self.seed,
-            threads=self.threads,
+            threads=self._threads(),
             device=self.device,
         )
         self.recall_ = found.recall
@@ -220,13 +154,71 @@ class KNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, _
 
         rows = self.n_samples_fit_
         ids = np.column_stack([np.arange(rows), found[0][:, :others]])
-        distances = np.column_stack([np.zeros(rows), self._distances(found[1][:, :others])])
+        distances = np.column_stack([np.zeros(rows), to_distances(found[1][:, :others], self._metric)])
         return self._graph(np.arange(0, ids.size + 1, entries), ids.ravel(), distances.ravel(), self.mode)
 
     def transform(self, X: Matrix) -> Any:
         """Returns a CSR matrix with one row for each row of `X` and one column for each fitted row."""
         return self.kneighbors_graph(X, self.n_neighbors + (self.mode == "distance"), self.mode)
 
+    def _check_parameters(self) -> None:
+        choice("mode", self.mode, MODES)
+        recall_target(self.recall, self.seed)
+        integer("n_neighbors", self.n_neighbors, 1)
+        if self.recall is not None and self.metric == "precomputed":
+            raise ValueError(f"recall: got {self.recall}, expected None for precomputed distances")
+        super()._check_parameters()
 
-def _split(values: NDArray[Any], offsets: NDArray[Any]) -> NDArray[np.object_]:
-    return np.fromiter(np.split(values, offsets[1:-1]), object)
+
+class RadiusNeighborsTransformer(ClassNamePrefixFeaturesOutMixin, TransformerMixin, RadiusQueries):
+    """Turns rows into the graph of all neighbours within `radius`, for estimators such as DBSCAN that take distances.
+
+    Each row is its own neighbour, and a distance of 0 is stored. The arguments are those of `NearestNeighbors`.
+
+    >>> RadiusNeighborsTransformer(radius=2).fit_transform([[0, 0], [3, 4], [3, 5]]).toarray().tolist()
+    [[0.0, 0.0, 0.0], [0.0, 0.0, 1.0], [0.0, 1.0, 0.0]]
+    """
+
+    def __init__(
+        self,
+        *,
+        mode: str = "distance",
+        radius: float = 1.0,
+        metric: str = "euclidean",
+        threads: int | None = None,
+        device: str = "cpu",
+        algorithm: str = "auto",
+        leaf_size: int = 30,
+        p: float | None = 2,
+        metric_params: dict[str, Any] | None = None,
+        n_jobs: int | None = None,
+    ) -> None:
+        self.mode = mode
+        self.radius = radius
+        self.metric = metric
+        self.threads = threads
+        self.device = device
+        self.algorithm = algorithm
+        self.leaf_size = leaf_size
+        self.p = p
+        self.metric_params = metric_params
+        self.n_jobs = n_jobs
+
+    def fit(self, X: Matrix, y: object = None) -> Self:
+        """Keeps the rows to search. `y` is ignored."""
+        super().fit(X)
+        self._n_features_out = self.n_samples_fit_
+        return self
+
+    def transform(self, X: Matrix) -> Any:
+        """Returns a CSR matrix with one row for each row of `X` and one column for each fitted row."""
+        graph = self.radius_neighbors_graph(X, mode=self.mode)
+        if self.mode == "distance":
+            # 1 - 0.7 rounds to more than 0.3, and the next estimator would drop a neighbour at exactly that radius.
+            np.minimum(graph.data, float(check_radius(self.radius)), out=graph.data)
+        return graph
+
+    def _check_parameters(self) -> None:
+        choice("mode", self.mode, MODES)
+        check_radius(self.radius)
+        super()._check_parameters()

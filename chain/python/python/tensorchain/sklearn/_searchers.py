@@ -1,0 +1,130 @@
+"""Searches the rows that an estimator was fitted to. Distances come back as scikit-learn defines them."""
+
+from __future__ import annotations
+
+import threading
+from decimal import Decimal
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+from scipy.sparse import issparse
+from sklearn.neighbors import NearestNeighbors
+
+from .._index import Index
+from .._inputs import Matrix
+from .._search import Lists, Neighbors, range_search, search
+
+# No two float32 rows are this far apart.
+_INFINITE_DISTANCE = Decimal("1e100")
+# Up to this width a k-d tree is fast for any rows.
+_TREE_COLUMNS = 4
+# A call with so few queries is taken for the first of many.
+_SMALL_CALL_QUERIES = 1000
+_SMALL_CALL_SHARE = 0.1
+# Copying and packing wider dense rows takes about as long as the index saves in this many calls.
+_CALLS_TO_REPAY_PACKING = 8
+# Larger rows may be memory-mapped, or leave no room for a copy.
+_MAX_INDEXED_VALUES = 2**28
+
+
+class RowSearcher:
+    """Searches rows in place, until an `Index` with a copy of them pays. The answers of both are identical."""
+
+    def __init__(self, rows: Matrix, metric: str) -> None:
+        self._rows = rows
+        self._metric = metric
+        self._is_sparse = issparse(rows) or metric == "jaccard"
+        self._may_index = rows.size <= _MAX_INDEXED_VALUES
+        self._calls = 0
+        self._building = threading.Lock()
+        self.index: Index | None = None
+
+    def nearest(self, queries: Matrix | None, k: int, threads: int | None, device: str) -> Neighbors:
+        """The ids and distances of `k` rows for each query. Without queries, each row's nearest other rows."""
+        index = self._index_for(queries)
+        if index is None:
+            ids, scores = search(self._rows, queries, k, self._metric, threads=threads, device=device)
+        else:
+            ids, scores = index.search(queries, k, self._metric, threads=threads, device=device)
+        return ids, to_distances(scores, self._metric)
+
+    def within(self, queries: Matrix, radius: Decimal, threads: int | None, device: str) -> Lists:
+        """The offsets, ids and distances of the rows within `radius` of each query, nearest first."""
+        least_similarity = 0 if self._metric == "jaccard" else -1
+        threshold: Any = min(radius, _INFINITE_DISTANCE) if self._metric == "l2" else max(1 - radius, least_similarity)
+
+        index = self._index_for(queries)
+        if index is None:
+            found = range_search(self._rows, queries, threshold, self._metric, threads=threads, device=device)
+        else:
+            found = index.range_search(queries, threshold, self._metric, threads=threads, device=device)
+        offsets, ids, scores = found
+        return offsets, ids, to_distances(scores, self._metric)
+
+    def _index_for(self, queries: Matrix | None) -> Index | None:
+        """The index, if it suits this call. It is built here once it pays."""
+        # In place, a search of the rows among themselves can score each pair once.
+        if queries is None or queries is self._rows:
+            return None
+        if issparse(queries) and not self._is_sparse:
+            return None
+
+        if self.index is None and self._may_index:
+            self._calls += 1
+            if self._index_pays(queries.shape[0]):
+                self._build_index()
+        return self.index
+
+    def _index_pays(self, queries: int) -> bool:
+        rows, columns = self._rows.shape
+        has_tree = self._metric == "l2" and columns <= _TREE_COLUMNS
+        if not self._is_sparse and not has_tree:
+            return self._calls > _CALLS_TO_REPAY_PACKING
+
+        # With a tree or inverted lists, later calls read few of the rows.
+        return self._calls > 1 or queries <= min(_SMALL_CALL_QUERIES, _SMALL_CALL_SHARE * rows)
+
+    def _build_index(self) -> None:
+        # Other callers search in place meanwhile. If they waited, a forked child could wait for ever.
+        if not self._building.acquire(blocking=False):
+            return
+        try:
+            if self.index is None:
+                index = Index(self._rows.shape[1], sparse=self._is_sparse)
+                index.add(self._rows)
+                self.index = index
+        except MemoryError:
+            self._may_index = False
+        finally:
+            self._building.release()
+
+
+class PrecomputedSearcher:
+    """Picks neighbours from given distances. That leaves nothing for a kernel to compute, so scikit-learn does it."""
+
+    def __init__(self, distances: Matrix) -> None:
+        self._model = NearestNeighbors(metric="precomputed").fit(distances)
+
+    def nearest(self, queries: Matrix | None, k: int, threads: int | None, device: str) -> Neighbors:
+        distances, ids = self._model.kneighbors(queries, k)
+        return ids, distances
+
+    def within(self, queries: Matrix, radius: Decimal, threads: int | None, device: str) -> Lists:
+        distances, ids = self._model.radius_neighbors(queries, float(radius), sort_results=True)
+        return concatenate_lists(ids, distances)
+
+
+def to_distances(scores: NDArray[np.float64], metric: str) -> NDArray[np.float64]:
+    return scores if metric == "l2" else np.maximum(1 - scores, 0)
+
+
+def concatenate_lists(ids: NDArray[np.object_], distances: NDArray[np.object_]) -> Lists:
+    """Lays out one array for each query as the rows of a CSR matrix."""
+    offsets = np.cumsum([0, *map(len, ids)])
+    return offsets, np.concatenate(ids), np.concatenate(distances)
+
+
+def split_lists(values: NDArray[Any], offsets: NDArray[Any]) -> NDArray[np.object_]:
+    """One array for each query."""
+    return np.fromiter(np.split(values, offsets[1:-1]), object)
