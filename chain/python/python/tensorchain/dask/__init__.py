@@ -6,7 +6,8 @@ SciPy sparse arrays. Every worker needs this package.
 
 try:
     from ._kmeans import kmeans
-    from ._search import pairs, search
+    from ._pairs import pairs
+    from ._search import search
 except ImportError as error:
     raise ImportError("tensorchain.dask needs Dask and SciPy: `pip install 'dask[array]' scipy`") from error
 

@@ -13,6 +13,7 @@ from numpy.typing import ArrayLike
 from .. import _kmeans, _native
 from .._inputs import Matrix, check_metric, choice, integer
 from .._kmeans import KMeansResult
+from .._progress import Progress, Report, part, reporting
 from . import _lloyd
 from ._partitions import partitions_of
 from ._passes import Centers, Passes, Tasks, Weights
@@ -37,11 +38,13 @@ def kmeans(
     seed: int = 0,
     threads: int | None = 1,
     scheduler: Any = None,
+    progress: Progress = False,
 ) -> KMeansResult:
     """Computes `tensorchain.kmeans` while the rows stay on the workers.
 
     Every iteration reads all of `X`, so call ``X.persist()`` first if it fits in the workers' memory. The centres and
-    a few numbers for each row must fit in this process. `threads` and `scheduler` are as in `search`.
+    a few numbers for each row must fit in this process. `threads`, `scheduler` and `progress` are as in `search`.
+    The fraction counts `max_iter` iterations for each run, so it jumps when a run converges.
 
     Args:
         method: Only ``lloyd``.
@@ -61,20 +64,23 @@ def kmeans(
     max_iter = integer("max_iter", max_iter, 0)
     tolerance = _kmeans.check_tolerance(tol)
 
-    partitions = partitions_of("X", X)
-    rows = sum(part.rows for part in partitions)
-    k = _kmeans.check_k(k, rows)
-    init, weights = compute(init, weights, traverse=False, scheduler=scheduler)
-    weights = None if weights is None else _kmeans.check_weights(weights, rows)
-    passes = Passes(partitions, weights, Tasks(metric, threads), scheduler)
-    given = _kmeans.given_centers(init, X, (k, passes.dim))
-    _native.check_bytes(k * passes.dim * _BYTES_PER_CENTER_VALUE, "the centres")
+    with reporting(progress, "kmeans") as report:
+        partitions = partitions_of("X", X, scheduler)
+        rows = partitions[-1].span.stop
+        k = _kmeans.check_k(k, rows)
+        init, weights = compute(init, weights, traverse=False, scheduler=scheduler)
+        weights = None if weights is None else _kmeans.check_weights(weights, rows)
+        passes = Passes(partitions, weights, Tasks(metric, threads), scheduler, report)
+        given = _kmeans.given_centers(init, X, (k, passes.dim))
+        _native.check_bytes(k * passes.dim * _BYTES_PER_CENTER_VALUE, "the centres")
 
-    settled_movement = tolerance * _lloyd.variance(passes) if tolerance > 0 else -math.inf
-    training = _Training(passes, k, weights, max_iter, settled_movement)
-    if given is not None:
-        return training.from_centers(_for_metric(given.values, metric, threads))
-    return min(map(training.from_sample, seeds), key=lambda result: result.inertia)
+        settled_movement = tolerance * _lloyd.variance(passes) if tolerance > 0 else -math.inf
+        training = _Training(passes, k, weights, max_iter, settled_movement)
+        if given is not None:
+            return training.from_centers(_for_metric(given.values, metric, threads), report)
+
+        reports = [part(report, run / len(seeds), (run + 1) / len(seeds)) for run in range(len(seeds))]
+        return min(map(training.from_sample, seeds, reports), key=lambda result: result.inertia)
 
 
 def _for_metric(centers: Matrix, metric: str, threads: int | None) -> Centers:
@@ -93,13 +99,13 @@ class _Training:
     max_iter: int
     settled_movement: float
 
-    def from_sample(self, seed: int) -> KMeansResult:
+    def from_sample(self, seed: int, report: Report | None) -> KMeansResult:
         trained = np.flatnonzero(self.passes.is_trained)
         weights = None if self.weights is None else self.weights[trained]
         size = _SAMPLE_PER_CENTER * self.k
         if size >= len(trained):
             centers = self.passes.seeds(trained, min(self.k, len(trained)), weights, seed)
-            return self.from_centers(centers, drops_empty=True)
+            return self.from_centers(centers, report, drops_empty=True)
 
         sample = trained[_native.kmeans_sample(len(trained), weights, size, seed)]
         centers = self.passes.seeds(sample, self.k, None, seed)
@@ -109,12 +115,12 @@ class _Training:
                 f"k: got {self.k}, but only {len(centers)} of the {size} sampled rows are distinct; ask for fewer "
                 "clusters, replace repeated rows by weights, or pass the first centres as init"
             )
-        return self.from_centers(centers)
+        return self.from_centers(centers, report)
 
-    def from_centers(self, centers: Centers, *, drops_empty: bool = False) -> KMeansResult:
+    def from_centers(self, centers: Centers, report: Report | None, *, drops_empty: bool = False) -> KMeansResult:
         passes = self.passes
         centers, labels, sizes, iterations, converged = _lloyd.iterate(
-            passes, centers, self.max_iter, self.settled_movement
+            passes, centers, self.max_iter, self.settled_movement, report
         )
         if drops_empty and converged and not sizes.all():
             centers = centers[sizes > 0]

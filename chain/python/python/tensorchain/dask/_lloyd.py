@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from .._progress import Report, part
 from ._passes import Centers, Labels, Passes, Sums
 
 _FLOAT32_MAX = float(np.finfo(np.float32).max)
@@ -20,10 +21,11 @@ class Trained(NamedTuple):
     converged: bool
 
 
-def iterate(passes: Passes, centers: Centers, max_iter: int, settled_movement: float) -> Trained:
+def iterate(passes: Passes, centers: Centers, max_iter: int, settled_movement: float, report: Report | None) -> Trained:
     """Ends when no row moves, the centres repeat, or their squared movement is at most `settled_movement`."""
     k = len(centers)
-    labels, sums = passes.labels_and_sums(centers)
+    step = 1 / (max_iter + 1)
+    labels, sums = passes.labels_and_sums(centers, part(report, 0, step))
     sizes = np.bincount(labels[passes.is_trained], minlength=k)
     checkpoint = centers
     iterations = 0
@@ -37,7 +39,7 @@ def iterate(passes: Passes, centers: Centers, max_iter: int, settled_movement: f
         old_centers = centers
         old_labels = labels
         centers = _means(passes, labels, sums, old_centers)
-        labels, sums = passes.labels_and_sums(centers)
+        labels, sums = passes.labels_and_sums(centers, part(report, (iterations + 1) * step, (iterations + 2) * step))
         sizes = np.bincount(labels[passes.is_trained], minlength=k)
 
         has_moves = (labels != old_labels)[passes.is_trained].any()

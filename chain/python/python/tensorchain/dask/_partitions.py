@@ -10,6 +10,7 @@ import dask.array
 import numpy as np
 import scipy.sparse
 from dask.delayed import delayed
+from numpy.typing import NDArray
 
 from .. import _inputs
 
@@ -19,22 +20,39 @@ class Partition(NamedTuple):
     rows: int
     block: Any
     """A `Delayed` of the rows."""
+    local: _inputs.Matrix | None = None
+    """The rows, if this process has them."""
 
     @property
     def span(self) -> slice:
         return slice(self.start, self.start + self.rows)
 
+    def select(self, rows: slice | NDArray[np.integer[Any]]) -> Any:
+        """A `Delayed` of some rows. Its graph does not carry the other local rows to a cluster."""
+        return self.block[rows] if self.local is None else delayed(self.local[rows])
 
-def partitions_of(name: str, data: _inputs.Matrix, *, vector: bool = False) -> list[Partition]:
+    def split(self, size: int) -> list[Partition]:
+        """Pieces of at most `size` rows."""
+        if self.rows <= size:
+            return [self]
+        return [
+            Partition(self.start + first, min(size, self.rows - first), self.select(slice(first, first + size)))
+            for first in range(0, self.rows, size)
+        ]
+
+
+def partitions_of(name: str, data: _inputs.Matrix, scheduler: Any, *, vector: bool = False) -> list[Partition]:
     """The blocks of whole rows of a Dask array or frame. Anything else is one block."""
     if hasattr(data, "to_dask_array"):
-        data = data.to_dask_array(lengths=True)
+        data = _frame_to_array(data, scheduler)
     if not isinstance(data, dask.array.Array):
         block = _convert(name, data, vector)
-        return [Partition(0, block.shape[0], delayed(block))]
-    if data.dtype.kind == "O" and data.ndim == 2 and data.shape[1] == 1:
-        data = data[:, 0] if _holds_lists(data[:, 0]) else data
-    is_list_column = data.ndim == 1 and _holds_lists(data)
+        return [Partition(0, block.shape[0], delayed(block), block)]
+
+    column = data[:, 0] if data.ndim == 2 and data.shape[1] == 1 else data
+    is_list_column = column.ndim == 1 and _holds_lists(column, scheduler)
+    if is_list_column:
+        data = column
     if data.ndim == 1 and vector and not is_list_column:
         data = data[None]
     if data.ndim != 2 and not is_list_column:
@@ -43,23 +61,53 @@ def partitions_of(name: str, data: _inputs.Matrix, *, vector: bool = False) -> l
         raise ValueError(f"{name}: got chunks of unknown size; call .compute_chunk_sizes() first")
     if data.ndim == 2 and len(data.chunks[1]) > 1:
         data = data.rechunk({1: -1})
+
     sizes = data.chunks[0]
     starts = itertools.accumulate(sizes, initial=0)
     return [
-        Partition(start, rows, delayed(_convert)(f"{name}[{start}:{start + rows}]", block, False))
+        Partition(start, rows, delayed(_convert_chunk)(f"{name}[{start}:{start + rows}]", block, rows))
         for start, rows, block in zip(starts, sizes, data.to_delayed().ravel(), strict=False)
         # An empty list column has no dimension.
         if rows or not is_list_column
     ]
 
 
+def take(partitions: list[Partition], ids: NDArray[np.integer[Any]]) -> list[Any]:
+    """The rows with the ascending `ids`, as a `Delayed` for each partition that has some."""
+    shares = np.split(ids, np.searchsorted(ids, [part.start for part in partitions[1:]]))
+    return [part.select(own - part.start) for part, own in zip(partitions, shares, strict=True) if len(own)]
+
+
 def stack(blocks: Sequence[_inputs.Matrix]) -> _inputs.Matrix:
     return scipy.sparse.vstack(blocks, "csr") if scipy.sparse.issparse(blocks[0]) else np.concatenate(blocks)
 
 
-def _holds_lists(column: Any) -> bool:
+def _frame_to_array(frame: Any, scheduler: Any) -> Any:
+    # Dask would join Parquet files of which only some columns are read, although one column may be most of a file.
+    # The partitions would then no longer be those that were counted.
+    with dask.config.set({"optimization.tune.active": False}):
+        # The index gives the lengths without reading a column.
+        lengths = frame.index.map_partitions(len).compute(scheduler=scheduler)
+        if len(lengths) != frame.npartitions:
+            # The optimiser still changes the partitions, as it may after a repartition by size.
+            frame = frame.optimize()
+            lengths = frame.map_partitions(len).compute(scheduler=scheduler)
+        return frame.to_dask_array(lengths=tuple(lengths))
+
+
+def _holds_lists(column: Any, scheduler: Any) -> bool:
     """Whether a Dask array of one dimension has a vector in each element, as a list column of Parquet does."""
-    return column.dtype.kind == "O" and column.shape[0] > 0 and np.ndim(column[:1].compute()[0]) == 1
+    if column.dtype.kind != "O" or not column.shape[0] > 0:
+        return False
+    return np.ndim(column[:1].compute(scheduler=scheduler)[0]) == 1
+
+
+def _convert_chunk(name: str, block: _inputs.Matrix, rows: int) -> _inputs.Matrix:
+    """Dask trusts the declared size of a chunk, and the ids of all later rows depend on it."""
+    block = _convert(name, block, vector=False)
+    if block.shape[0] != rows:
+        raise ValueError(f"{name}: got {block.shape[0]} rows, expected {rows} as Dask has declared for this partition")
+    return block
 
 
 def _convert(name: str, block: _inputs.Matrix, vector: bool) -> _inputs.Matrix:

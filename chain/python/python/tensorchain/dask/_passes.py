@@ -16,14 +16,15 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 import numpy as np
-from dask.base import compute
 from dask.delayed import delayed
 from numpy.typing import NDArray
 
-from .. import _kmeans, _native
+from .. import _kmeans, _native, _progress
 from .._engine import engine
 from .._inputs import Matrix, as_dense, as_rows
-from ._partitions import Partition, stack
+from .._progress import Report
+from ._compute import compute
+from ._partitions import Partition, stack, take
 
 Centers: TypeAlias = NDArray[np.float32]
 Labels: TypeAlias = NDArray[np.uint32]
@@ -88,10 +89,14 @@ class Passes:
         common_weight: The factor of the inertia if the caller's weights are equal, since those count as 1 in means.
     """
 
-    def __init__(self, partitions: list[Partition], weights: Weights | None, tasks: Tasks, scheduler: Any) -> None:
+    def __init__(
+        self, partitions: list[Partition], weights: Weights | None, tasks: Tasks, scheduler: Any, report: Report | None
+    ) -> None:
         self._partitions = [part for part in partitions if part.rows]
         self._tasks = tasks
         self._scheduler = scheduler
+        # Only labelling advances the fraction. The other passes repeat it, so that the caller can stop them too.
+        self._repeat_fraction = _progress.part(report, 0, 0)
         self.metric = tasks.metric
 
         dims, zeros = zip(*self._compute(self._each(tasks.survey)), strict=True)
@@ -111,18 +116,17 @@ class Passes:
 
     def seeds(self, sample: NDArray[np.intp], k: int, weights: Weights | None, seed: int) -> Centers:
         """At most `k` centres by k-means++ among the ascending rows `sample`, which gather on one worker."""
-        shares = np.split(sample, np.searchsorted(sample, [part.start for part in self._partitions[1:]]))
-        blocks = [part.block[own - part.start] for part, own in zip(self._partitions, shares, strict=True) if len(own)]
+        blocks = take(self._partitions, sample)
         centers: Centers = self._compute(delayed(self._tasks.seeds)(blocks, k, weights, seed))
         return centers
 
     def labels(self, centers: Centers) -> Labels:
         return np.concatenate(self._compute(self._each(self._tasks.labels, delayed(centers))))
 
-    def labels_and_sums(self, centers: Centers) -> tuple[Labels, Sums]:
+    def labels_and_sums(self, centers: Centers, report: Report | None) -> tuple[Labels, Sums]:
         """The labels and their `sums`, from one reading of the rows."""
         labels = self._each(self._tasks.labels, delayed(centers))
-        labels, sums = self._compute([labels, self._pipeline(labels, len(centers))])
+        labels, sums = compute([labels, self._pipeline(labels, len(centers))], self._scheduler, report)
         return np.concatenate(labels), np.concatenate(sums)
 
     def sums(self, labels: Labels, k: int) -> Sums:
@@ -152,4 +156,4 @@ class Passes:
         return [delayed(task)(part.block, *arguments) for part in self._partitions]
 
     def _compute(self, graph: Any) -> Any:
-        return compute(graph, scheduler=self._scheduler)[0]
+        return compute(graph, self._scheduler, self._repeat_fraction)

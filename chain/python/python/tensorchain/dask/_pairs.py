@@ -1,0 +1,60 @@
+"""`pairs`, from tasks that compare one partition with another."""
+
+from __future__ import annotations
+
+import itertools
+from typing import Any
+
+import numpy as np
+from dask.delayed import delayed
+from scipy.sparse import csr_array
+
+from .. import _inputs, _pairs
+from .._progress import Progress, reporting
+from ._compute import compute
+from ._partitions import partitions_of
+
+
+def pairs(
+    X: _inputs.Matrix,
+    Y: _inputs.Matrix = None,
+    *,
+    threshold: float,
+    metric: str = "cosine",
+    threads: int | None = 1,
+    device: str = "cpu",
+    scheduler: Any = None,
+    progress: Progress = False,
+) -> csr_array:
+    """Computes `tensorchain.pairs` with one task for each pair of partitions. The result must fit in this process.
+
+    `threads`, `scheduler` and `progress` are as in `search`.
+
+    >>> import dask.array as da
+    >>> pairs(da.from_array([[1, 0], [0, 1], [3, 4]], chunks=(2, 2)), threshold=0.7).toarray().tolist()
+    [[0.0, 0.0, 0.0], [0.0, 0.0, 0.8], [0.0, 0.0, 0.0]]
+    """
+    with reporting(progress, "pairs") as report:
+        left = partitions_of("X", X, scheduler)
+        Y = None if Y is None else _inputs.in_order_of(_inputs.column_names(X), "Y", Y)
+        right = left if Y is None else partitions_of("Y", Y, scheduler)
+        join = delayed(_pairs.pairs)
+        options = {"threshold": threshold, "metric": metric, "threads": threads, "device": device}
+
+        corners = []
+        tasks = []
+        for (i, a), (j, b) in itertools.product(enumerate(left), enumerate(right)):
+            if Y is not None or i <= j:
+                corners.append((a.start, b.start))
+                tasks.append(join(a.block, None if Y is None and i == j else b.block, **options))
+        return _assemble(corners, compute(tasks, scheduler, report), (left[-1].span.stop, right[-1].span.stop))
+
+
+def _assemble(corners: list[tuple[int, int]], blocks: list[csr_array], shape: tuple[int, int]) -> csr_array:
+    rows, columns, scores = [], [], []
+    for (top, side), found in zip(corners, blocks, strict=True):
+        entries = found.tocoo()
+        rows.append(entries.row.astype(np.int64) + top)
+        columns.append(entries.col.astype(np.int64) + side)
+        scores.append(entries.data)
+    return csr_array((np.concatenate(scores), (np.concatenate(rows), np.concatenate(columns))), shape)
