@@ -1,6 +1,6 @@
 """Runs the installed scikit-learn's own tests with our estimators in place of its classes.
 
-Usage: python tests/scikit-learn/run.py, where tensorchain, scikit-learn and pytest can be imported.
+Usage: python tests/scikit-learn/run_tests.py, where tensorchain, scikit-learn and pytest can be imported.
 
 Only cases that construct one of our classes count. Those of a group in LEFT_OUT run too, and may fail only in the way
 that the group names. Any other failure fails the run, and so does a group without a case.
