@@ -41,9 +41,9 @@ pub use fixed_point::fixed_point_warnings;
 pub use kmeans_memory::kmeans_working_bytes;
 pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
 pub use sha256::{BadSha256, Sha256};
-#[doc(hidden)]
-pub use shingles::shingles_to_compare;
 pub use shingles::{ShingleOptions, shingles};
+#[doc(hidden)]
+pub use shingles::{shingles_to_compare, shingles_with_progress};
 pub use sources::{Client, Format, Name, Package, PackageFile, Source, SourcesError, UnknownName};
 pub use stop_words::ENGLISH_STOP_WORDS;
 #[doc(hidden)]

@@ -62,7 +62,7 @@ impl ShingleOptions {
 /// # Errors
 /// Rows that do not fit in memory or in a [`SparseBatch`].
 pub fn shingles<T: AsRef<str>>(texts: &[T], options: &ShingleOptions) -> io::Result<SparseBatch<'static>> {
-    Ok(rows_of(&[texts], options, Collisions::Keep)?.remove(0))
+    Ok(rows_of(&[texts], options, Collisions::Keep, &|_| Ok(()))?.remove(0))
 }
 
 /// The rows of [`shingles()`] for lists that are compared within or with each other, and with nothing else.
@@ -76,18 +76,29 @@ pub fn shingles_to_compare<T: AsRef<str>>(
     lists: &[&[T]],
     options: &ShingleOptions,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
-    rows_of(lists, options, Collisions::Separate)
+    shingles_with_progress(lists, options, &|_| Ok(()))
+}
+
+/// As [`shingles_to_compare`]. Tells `on_texts` how many more texts are done, and stops at its first error.
+#[doc(hidden)]
+pub fn shingles_with_progress<T: AsRef<str>>(
+    lists: &[&[T]],
+    options: &ShingleOptions,
+    on_texts: &dyn Fn(usize) -> io::Result<()>,
+) -> io::Result<Vec<SparseBatch<'static>>> {
+    rows_of(lists, options, Collisions::Separate, on_texts)
 }
 
 fn rows_of<T: AsRef<str>>(
     lists: &[&[T]],
     options: &ShingleOptions,
     collisions: Collisions,
+    on_texts: &dyn Fn(usize) -> io::Result<()>,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
     check_memory(lists.iter().map(|texts| (size_of::<&str>() * texts.len()) as u64).sum())?;
     // The rest is not generic, so that it is optimised with this crate and not with the caller's.
     let lists: Vec<Vec<&str>> = lists.iter().map(|texts| texts.iter().map(AsRef::as_ref).collect()).collect();
-    rows::build(&lists, options, collisions)
+    rows::build(&lists, options, collisions, on_texts)
 }
 
 #[inline]

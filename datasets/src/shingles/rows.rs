@@ -31,6 +31,7 @@ pub(super) fn build(
     lists: &[Vec<&str>],
     options: &ShingleOptions,
     collisions: Collisions,
+    on_texts: &dyn Fn(usize) -> io::Result<()>,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
     let bytes: usize = lists.iter().map(|texts| bytes_of(texts)).sum();
     let workers = Workers::new(options.threads, bytes / CHUNK_BYTES);
@@ -42,6 +43,7 @@ pub(super) fn build(
             check_memory(MEMORY_PER_BYTE * bytes_of(batch) as u64)?;
             chunks
                 .extend(workers.map(split_by_bytes(batch, CHUNK_BYTES), |texts| Chunk::new(texts, options)));
+            on_texts(batch.len())?;
         }
         hashed.push(chunks);
     }

@@ -31,10 +31,12 @@ pub(super) struct Fit {
 }
 
 impl Fit {
+    /// `on_texts` gets the number of texts in each finished round.
     pub(super) fn new<E>(
         lists: Vec<Cells<'_>>,
         options: &TermOptions,
         check: CheckMemory<E>,
+        on_texts: &dyn Fn(usize) -> Result<(), E>,
     ) -> Result<Self, E> {
         let tasks = lists.iter().map(|cells| cells.tasks).sum();
         let vocabulary = if options.terms == Terms::Trigrams && tasks >= MIN_TASKS_FOR_TABLE {
@@ -53,6 +55,7 @@ impl Fit {
             let mut counts = Counts::default();
             while let Some(round) = cells.next_round(options.weights.len(), &fit.workers) {
                 check(round.memory())?;
+                let texts = round.tasks.iter().map(Vec::len).sum();
                 let parts = if fit.workers.count() == 1 && options.terms != Terms::Trigrams {
                     check(fit.analyzer.vocabulary.bytes_to_add(round.most_new_terms()))?;
                     vec![fit.count_alone(&round.tasks.concat())]
@@ -61,6 +64,7 @@ impl Fit {
                 };
                 check(counts.bytes_to_append(&parts))?;
                 counts.append(parts, &fit.workers);
+                on_texts(texts)?;
             }
             fit.lists.push(counts);
         }

@@ -32,8 +32,18 @@ impl Vectorizer {
         cells: &[T],
         options: &TermOptions,
     ) -> io::Result<(Self, SparseBatch<'static>)> {
+        Self::fit_with_progress(cells, options, &|_| Ok(()))
+    }
+
+    /// As [`fit`](Self::fit). Tells `on_texts` how many more texts are done, and stops at its first error.
+    #[doc(hidden)]
+    pub fn fit_with_progress<T: AsRef<str>>(
+        cells: &[T],
+        options: &TermOptions,
+        on_texts: &dyn Fn(usize) -> io::Result<()>,
+    ) -> io::Result<(Self, SparseBatch<'static>)> {
         options.check_weights(cells.len())?;
-        let mut fit = Fit::new(vec![Cells::new(cells)], options, check_memory)?;
+        let mut fit = Fit::new(vec![Cells::new(cells)], options, check_memory, on_texts)?;
 
         let spare_columns = if fit.idf.is_some() { 1 } else { u32::MAX };
         let rows = fit.take_rows(spare_columns).map_err(io::Error::other)?.remove(0);

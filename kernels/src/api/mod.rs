@@ -114,10 +114,17 @@ impl Kernels {
     }
 
     fn with_engine(engine: Engine, threads: Threads) -> Result<Self, KernelError> {
-        let threads = threads.count();
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
-        let pool = pool.map_err(|error| KernelError::Threads { threads, reason: error.to_string() })?;
-        Ok(Self { engine, pool: Arc::new(pool), accelerated: None, cancellation: Cancellation::default() })
+        let pool = start_pool(threads.count())?;
+        Ok(Self { engine, pool, accelerated: None, cancellation: Cancellation::default() })
+    }
+
+    /// A handle with as many new threads, whose calls do not wait for those of this one. It shares the accelerator and
+    /// the selector.
+    ///
+    /// # Errors
+    /// [`KernelError::Threads`] where the threads cannot be started.
+    pub fn with_own_threads(&self) -> Result<Self, KernelError> {
+        Ok(Self { pool: start_pool(self.threads())?, ..self.clone() })
     }
 
     /// Adds an accelerator, which is tried first for the operations that it implements. Each [`RunInfo`] names the side
@@ -321,6 +328,11 @@ impl Kernels {
         };
         Run { value, info }
     }
+}
+
+fn start_pool(threads: usize) -> Result<Arc<rayon::ThreadPool>, KernelError> {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
+    pool.map(Arc::new).map_err(|error| KernelError::Threads { threads, reason: error.to_string() })
 }
 
 fn same_dim(got: usize, expected: usize) -> Result<(), KernelError> {

@@ -2,7 +2,8 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use super::KernelError;
 
@@ -27,6 +28,8 @@ struct State {
     cancelled: AtomicBool,
     done: AtomicU64,
     total: AtomicU64,
+    /// The totals of all phases before the current one.
+    earlier: AtomicU64,
 }
 
 /// The progress of a call. The unit of work depends on the operation, so show the [`fraction`](Self::fraction).
@@ -71,6 +74,14 @@ impl Control {
     pub fn progress(&self) -> Progress {
         let total = self.0.total.load(Relaxed);
         Progress { done: self.0.done.load(Relaxed).min(total), total }
+    }
+
+    /// The sum of the totals before the latest restart of the [`progress`](Self::progress), which each call and each of
+    /// its phases makes. It wraps around. Read it before the progress, so that no phase counts twice.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn earlier_work(&self) -> u64 {
+        self.0.earlier.load(Acquire)
     }
 }
 
@@ -125,7 +136,8 @@ impl Cancellation {
     pub(crate) fn begin(&self, total: u64) {
         if let Some(Control(state)) = self.watcher() {
             state.done.store(0, Relaxed);
-            state.total.store(total, Relaxed);
+            let ended = state.total.swap(total, Relaxed);
+            state.earlier.fetch_add(ended, Release);
         }
     }
 
