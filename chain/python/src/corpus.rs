@@ -25,11 +25,14 @@ use tensor_tools::resources::{ResourceRequest, parse_budget};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::check_bytes;
+use crate::progress::{Counter, Meter};
 use crate::read::{PyDialect, as_arguments, as_dialect, unreadable};
 
 /// What the result takes for each dropped row, here and in Python, without and with short ids.
 const BYTES_PER_DUPLICATE: usize = 96;
 const BYTES_PER_DUPLICATE_WITH_IDS: usize = 512;
+/// The share of the corpus's progress that comes before the kept rows are written.
+const SHARE_WITHOUT_OUTPUT: f64 = 0.75;
 
 /// The arguments of [`dedupe_files`], from a dictionary.
 #[derive(FromPyObject)]
@@ -60,8 +63,9 @@ pub(crate) fn dedupe_files<'py>(
 ) -> Result<Bound<'py, PyDict>> {
     let dialect = as_dialect(dialect);
     let listing = engine.run_any(py, usize::MAX, |kernels| {
-        let monitor = Monitor { control: kernels.control().cloned().unwrap_or_default(), warn: &warn };
-        Ok((request.run(kernels, &dialect, &monitor)?, None))
+        let control = kernels.control().cloned().unwrap_or_default();
+        let mut monitor = Monitor { control, warn: &warn, position: Counter::default() };
+        Ok((request.run(kernels, &engine.meter, &dialect, &mut monitor)?, None))
     })?;
 
     let result = PyDict::new(py);
@@ -80,11 +84,22 @@ enum Output {
 }
 
 impl Request {
-    fn run(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Listing> {
+    fn run(
+        &self,
+        kernels: &Kernels,
+        meter: &Meter,
+        dialect: &Dialect,
+        monitor: &mut Monitor<'_>,
+    ) -> Result<Listing> {
         let failed = |error| self.exception(error);
         let options = self.options()?;
         let corpus = self.open_corpus(kernels, dialect, monitor)?;
         let output = self.out.as_deref().map(|path| self.open_output(path, &corpus)).transpose()?;
+
+        let end = if output.is_some() { 1.0 } else { SHARE_WITHOUT_OUTPUT };
+        meter.begin_step(1.0);
+        monitor.position = meter.counter((end * corpus.bytes() as f64) as u64);
+        let monitor = &*monitor;
 
         let found = corpus.find_duplicates(&options, monitor).map_err(failed)?;
         let summary = found.summary();
@@ -187,10 +202,11 @@ fn unwritable(failure: Failure) -> Error {
     }
 }
 
-/// Passes Ctrl-C to the job, and its warnings to Python.
+/// Passes Ctrl-C to the job, and its warnings and progress to Python.
 struct Monitor<'a> {
     control: Control,
     warn: &'a Py<PyAny>,
+    position: Counter,
 }
 
 impl Monitor<'_> {
@@ -207,7 +223,9 @@ impl Observer for Monitor<'_> {
         self.control.is_cancelled()
     }
 
-    fn progress(&self, _bytes: u64) {}
+    fn progress(&self, bytes: u64) {
+        self.position.set(bytes);
+    }
 
     fn warn(&self, warning: BudgetWarning) {
         self.report(format!("memory: {warning}"));

@@ -1,31 +1,33 @@
-//! Runs kernels without the GIL, stops them on Ctrl-C, and remembers what ran.
+//! Runs kernels without the GIL, stops them on Ctrl-C, reports their progress, and remembers what ran.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
-use std::{io, mem, panic, process, thread};
+use std::{io, panic, thread};
 
 use pyo3::prelude::*;
 use tensor_kernels::{Control, CpuLevel, Kernels, Run, RunInfo, Threads};
 
 use crate::error::{Error, Result};
+use crate::pools::Pools;
+use crate::progress::Meter;
 
 /// Calls of fewer multiply-adds end too soon to need interrupting, so they do not pay for starting a thread.
 const SHORT: usize = 1 << 27;
 /// The same for a call whose time is known.
 const SHORT_TIME: Duration = Duration::from_millis(25);
-const SIGNAL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 thread_local! {
     static LAST_RUN: Cell<Option<RunInfo>> = const { Cell::new(None) };
 }
 
-/// A device and a thread pool. Only the process that created it can use it.
-#[derive(Debug)]
+/// A device and its thread pools. Only the process that created it can use it.
 #[pyclass(frozen, module = "tensorchain._native")]
 pub(crate) struct Engine {
-    pub(crate) kernels: Kernels,
-    pub(crate) process: u32,
+    pub(crate) pools: Arc<Pools>,
+    pub(crate) meter: Meter,
 }
 
 #[pymethods]
@@ -40,14 +42,19 @@ impl Engine {
             "auto" => with_gpu_where_faster(cpu),
             _ => cpu,
         };
-        Ok(Self { kernels, process: process::id() })
+        Ok(Self { pools: Arc::new(Pools::new(kernels)), meter: Meter::default() })
+    }
+
+    /// The same pools for one call, which passes its fraction to `report` while it runs, unless it is short.
+    fn reporting_to(&self, report: Py<PyAny>) -> Self {
+        Self { pools: Arc::clone(&self.pools), meter: Meter::new(report) }
     }
 }
 
 impl Engine {
     /// For work outside the kernels.
     pub(crate) fn threads(&self) -> Threads {
-        Threads::from_count(self.kernels.threads())
+        Threads::from_count(self.pools.settings().threads())
     }
 
     /// Runs `call` without the GIL. `work` is an upper estimate of its multiply-adds.
@@ -67,8 +74,10 @@ impl Engine {
         work: usize,
         call: impl FnOnce(&Kernels) -> Result<(T, Option<RunInfo>)> + Send,
     ) -> Result<T> {
-        let (value, info) =
-            py.detach(|| if work < SHORT { call(&self.kernels) } else { self.interruptible(call) })?;
+        let is_short = work < SHORT;
+        let run =
+            |kernels: &Kernels| if is_short { call(kernels) } else { self.interruptible(kernels, call) };
+        let (value, info) = py.detach(|| self.pools.lend(is_short, run))?;
         LAST_RUN.set(info.or(LAST_RUN.get()));
         Ok(value)
     }
@@ -83,10 +92,35 @@ impl Engine {
         self.run(py, if time.is_some_and(|time| time < SHORT_TIME) { 0 } else { usize::MAX }, call)
     }
 
+    /// Runs a step of a call that reads so many `texts` without a kernel, and is this `share` of the call. It passes on
+    /// a function that counts finished texts, and fails once the call is cancelled.
+    pub(crate) fn read_texts<T>(
+        &self,
+        kernels: &Kernels,
+        texts: usize,
+        share: f64,
+        call: impl FnOnce(&dyn Fn(usize) -> io::Result<()>) -> T,
+    ) -> T {
+        self.meter.begin_step(share);
+        let counter = self.meter.counter(texts as u64);
+        call(&|done| {
+            counter.add(done);
+            if kernels.control().is_some_and(Control::is_cancelled) {
+                Err(io::ErrorKind::Interrupted.into())
+            } else {
+                Ok(())
+            }
+        })
+    }
+
     /// Python runs signal handlers only on its main thread, so the call moves to another and the caller polls.
-    fn interruptible<T: Send>(&self, call: impl FnOnce(&Kernels) -> Result<T> + Send) -> Result<T> {
-        let control = Control::new();
-        let kernels = self.kernels.with_control(&control);
+    fn interruptible<T: Send>(
+        &self,
+        kernels: &Kernels,
+        call: impl FnOnce(&Kernels) -> Result<T> + Send,
+    ) -> Result<T> {
+        let control = self.meter.control();
+        let kernels = kernels.with_control(&control);
         let (running, finished) = mpsc::channel::<()>();
         thread::scope(|scope| {
             let worker = thread::Builder::new().spawn_scoped(scope, move || {
@@ -94,7 +128,7 @@ impl Engine {
                 call(&kernels)
             });
             let worker = worker.map_err(no_thread)?;
-            let signal = wait(&finished);
+            let signal = wait(&finished, &self.meter);
             if signal.is_err() {
                 control.cancel();
             }
@@ -102,15 +136,6 @@ impl Engine {
             signal?;
             result
         })
-    }
-}
-
-impl Drop for Engine {
-    fn drop(&mut self) {
-        // A forked child has none of the pool's threads. Stopping them could wait for a lock that one held at the fork.
-        if self.process != process::id() {
-            mem::forget(self.kernels.clone());
-        }
     }
 }
 
@@ -126,16 +151,16 @@ pub(crate) fn abandonable<T: Send + 'static>(
             call()
         });
         let worker = worker.map_err(no_thread)?;
-        wait(&finished)?;
+        wait(&finished, &Meter::default())?;
         Ok(worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload)))
     })
 }
 
-/// Waits until the sender is dropped or a signal handler raises an exception.
-fn wait(finished: &Receiver<()>) -> PyResult<()> {
-    while finished.recv_timeout(SIGNAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+/// Waits until the sender is dropped, or a signal handler or the meter's function raises an exception.
+fn wait(finished: &Receiver<()>, meter: &Meter) -> PyResult<()> {
+    while finished.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         // There is no interpreter to ask if it is shutting down under a daemon thread.
-        Python::try_attach(|py| py.check_signals()).transpose()?;
+        Python::try_attach(|py| py.check_signals().and_then(|()| meter.report(py))).transpose()?;
     }
     Ok(())
 }
@@ -190,13 +215,18 @@ fn with_gpu(_: Python<'_>, _: Kernels, number: usize) -> Result<Kernels> {
     )))
 }
 
-/// The default level, the available levels, the default threads, and whether the build has a GPU backend and is
-/// optimised.
+/// The default level, the available levels, and whether the build has a GPU backend and is optimised.
 #[pyfunction]
-pub(crate) fn build_info() -> Result<(String, Vec<String>, usize, bool, bool)> {
+pub(crate) fn build_info() -> Result<(String, Vec<String>, bool, bool)> {
     let levels = CpuLevel::available().iter().map(CpuLevel::to_string).collect();
     let (gpu, optimised) = (cfg!(feature = "gpu"), !cfg!(debug_assertions));
-    Ok((default_level()?.to_string(), levels, Threads::Auto.count(), gpu, optimised))
+    Ok((default_level()?.to_string(), levels, gpu, optimised))
+}
+
+/// The cores that the operating system grants.
+#[pyfunction]
+pub(crate) fn cores() -> usize {
+    Threads::Auto.count()
 }
 
 /// Backend, level, threads, seconds and the reason for a fallback, of this thread's latest call.

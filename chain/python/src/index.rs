@@ -10,13 +10,15 @@ use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tensor_datasets::files::{Origin, fits_in_memory};
 use tensor_kernels::{
-    Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod, TrainOptions,
+    BackendKind, Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod,
+    TrainOptions,
 };
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::fork_lock::ForkLock;
 use crate::memory::{check_bytes, check_results};
+use crate::progress::{Meter, gauges};
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists, PyMatrices, in_batches};
 
@@ -87,16 +89,24 @@ impl Kind {
     fn search(
         &self,
         kernels: &Kernels,
+        meter: &Meter,
         queries: Rows<'_>,
         request: Request<'_>,
         probing: &mut Option<Probing>,
     ) -> Result<Run<Lists>> {
         let Request { metric, k, threshold, recall, only } = request;
-        let most = either!(self, index => index.len()).min(k.unwrap_or(usize::MAX));
+        let rows = either!(self, index => index.len());
+        let most = rows.min(k.unwrap_or(usize::MAX));
+        let may_prepare =
+            matches!(self, Self::Dense(_)) && recall.is_none() && kernels.kind() != BackendKind::Scalar;
+        let search =
+            gauges::Search { rows, preparable_dim: may_prepare.then_some(queries.dim), is_index: true };
+
         match self {
             Self::Dense(index) => {
                 let query = request.query()?;
-                in_batches(queries.count, most, |range| {
+                in_batches(meter, queries.count, most, |range| {
+                    meter.read_by(search.gauge(range.len()));
                     let Run { value, info } =
                         index.query(kernels, queries.searchable_part(range)?, &query)?;
                     *probing = value.probing;
@@ -108,7 +118,8 @@ impl Kind {
                 let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
                 let threshold = threshold.map(str::parse).transpose()?;
                 let only: Option<HashSet<u64>> = only.map(|ids| ids.iter().copied().collect());
-                in_batches(queries.count, most, |range| {
+                in_batches(meter, queries.count, most, |range| {
+                    meter.read_by(search.gauge(range.len()));
                     let indptr = &all.indptr()[range.start..=range.end];
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
@@ -202,11 +213,14 @@ impl Index {
         queries: Rows<'_>,
         request: Request<'_>,
     ) -> Result<(Lists, Option<Probing>)> {
-        let (state, mut probing) = (self.state.reader_in(py, engine.process)?, None);
+        let (state, mut probing) = (self.state.reader_in(py, engine.pools.process())?, None);
         // A search that has to wait for a change counts as a long one.
-        let time =
-            state.try_lock().and_then(|state| state.kind.expected_time(&engine.kernels, queries, request));
-        let search = |kernels: &Kernels| state.lock().kind.search(kernels, queries, request, &mut probing);
+        let time = state
+            .try_lock()
+            .and_then(|state| state.kind.expected_time(engine.pools.settings(), queries, request));
+        let search = |kernels: &Kernels| {
+            state.lock().kind.search(kernels, &engine.meter, queries, request, &mut probing)
+        };
         Ok((engine.run_estimated(py, time, search)?, probing))
     }
 
@@ -270,7 +284,11 @@ impl Index {
     fn prepare(&self, py: Python<'_>, engine: &Engine, metric: &str) -> Result<()> {
         let (metric, state) = (metric.parse().map_err(Error::value)?, self.state.reader(py)?);
         engine.run_any(py, usize::MAX, |kernels| {
-            Ok((state.lock().kind.dense()?.prepare(kernels, metric)?, None))
+            let state = state.lock();
+            let index = state.kind.dense()?;
+            engine.meter.begin_step(1.0);
+            engine.meter.read_by(gauges::preparation(index.len()));
+            Ok((index.prepare(kernels, metric)?, None))
         })
     }
 
@@ -302,6 +320,8 @@ impl Index {
                     options.graph_bytes(index.len(), index.dim()),
                     "the codes and edges of the graph",
                 )?;
+                engine.meter.begin_step(1.0);
+                engine.meter.read_by(gauges::Training::new(index.len(), &options).gauge());
                 index.training_for(kernels, &options)?
             };
             if let Kind::Dense(index) = &mut change.write().kind {

@@ -65,7 +65,7 @@ pub(crate) fn quantize_int8<'py>(
     mut codes: PyReadwriteArray1<'py, i8>,
 ) -> Result<(PyFloats<'py>, PyFloats<'py>)> {
     let (rows, codes) = (rows.borrow()?, codes.as_slice_mut()?);
-    let (scales, offsets): (Vec<_>, Vec<_>) = engine.run(py, 0, |kernels| {
+    let (scales, offsets): (Vec<_>, Vec<_>) = engine.run(py, rows.work(), |kernels| {
         let Run { value, info } = kernels.int8_quantize(rows.dense()?, mode(symmetric));
         codes.copy_from_slice(value.codes());
         Ok(Run { value: value.scales().iter().map(|row| (row.scale, row.offset)).unzip(), info })
@@ -87,7 +87,7 @@ pub(crate) fn dequantize_int8(
     let py = codes.py();
     let (codes, out) = (codes.as_slice()?, out.as_slice_mut()?);
     let scales = scales.as_slice()?.iter().zip(offsets.as_slice()?);
-    engine.run(py, 0, |kernels| {
+    engine.run(py, codes.len(), |kernels| {
         let scales = scales.map(|(&scale, &offset)| Int8Scale { scale, offset }).collect();
         Ok(kernels.int8_dequantize_into(&Int8Rows::new(mode(symmetric), dim, codes, scales)?, out)?)
     })

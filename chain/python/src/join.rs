@@ -12,21 +12,28 @@ use tensor_kernels::{Kernels, RunInfo, ScoredPair, SparseBatch};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::{check_bytes, check_results};
+use crate::progress::{Counter, Meter};
 use crate::recall::{PyReport, PyTarget};
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists};
 
-/// Python's side of a join, which shows no progress.
-#[derive(Default)]
-pub(crate) struct PythonFrontend {
+/// Python's side of a join, which is the current step of a meter.
+pub(crate) struct PythonFrontend<'a> {
+    pub(crate) meter: &'a Meter,
     /// What ran last, with the time of all runs.
     pub(crate) info: Option<RunInfo>,
     pub(crate) recall: RecallReport,
 }
 
-impl Frontend for PythonFrontend {
+impl<'a> PythonFrontend<'a> {
+    pub(crate) fn new(meter: &'a Meter) -> Self {
+        Self { meter, info: None, recall: RecallReport::default() }
+    }
+}
+
+impl Frontend for PythonFrontend<'_> {
     type Error = Error;
-    type Progress = ();
+    type Progress = Counter;
 
     fn unsuitable_metric(&self, metric: RowMetric) -> Error {
         Error::value(format!("metric: these rows cannot be compared by '{metric}'"))
@@ -39,6 +46,14 @@ impl Frontend for PythonFrontend {
 
     fn record_recall(&mut self, report: RecallReport) {
         self.recall.merge(report);
+    }
+
+    fn watch_queries(&self, queries: usize) -> Counter {
+        self.meter.counter(queries as u64)
+    }
+
+    fn count_query(progress: &Counter) {
+        progress.add(1);
     }
 }
 
@@ -88,7 +103,8 @@ pub(crate) fn join<'py>(
         let right_table = right.map(Table::new).transpose()?;
         let right_rows = right_table.as_ref().map(Table::rows);
 
-        let mut frontend = PythonFrontend::default();
+        engine.meter.begin_step(1.0);
+        let mut frontend = PythonFrontend::new(&engine.meter);
         let mut found = Vec::new();
         matching::join(kernels, &mut frontend, left_table.rows(), right_rows, &options, &mut |pairs| {
             let needed = found.len() + pairs.len();
@@ -130,7 +146,8 @@ pub(crate) fn approximate_neighbors<'py>(
 
     let (lists, report) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let table = Table::new(rows)?;
-        let mut frontend = PythonFrontend::default();
+        engine.meter.begin_step(1.0);
+        let mut frontend = PythonFrontend::new(&engine.meter);
         let found = matching::approximate_neighbors(kernels, &mut frontend, table.rows(), &options, target)?;
 
         let lists = found.map(|found| {
@@ -160,6 +177,7 @@ pub(crate) fn score_matrix<'py>(
     check_bytes(left.count.saturating_mul(right.count).saturating_mul(bytes), "the scores")?;
 
     let work = left.work_with(&right);
+    engine.meter.begin_step(1.0);
     Ok(if in_f32 {
         let scores = |kernels: &Kernels| {
             Ok(kernels.score_matrix_f32(left.searchable()?, right.searchable()?, metric)?)

@@ -17,6 +17,8 @@ mod kmeans;
 mod ledger;
 mod matching;
 mod memory;
+mod pools;
+mod progress;
 mod read;
 mod recall;
 mod rows;
@@ -37,6 +39,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<spelling::ColumnType>()?;
     module.add_class::<text_index::TextIndex>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
+    module.add_function(wrap_pyfunction!(engine::cores, module)?)?;
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
     module.add_function(wrap_pyfunction!(command::run_command, module)?)?;
     module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;

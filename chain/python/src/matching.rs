@@ -11,7 +11,7 @@ use tensor_datasets::files::Gaps;
 use tensor_datasets::matching::{
     Block, Duplicates, JoinOptions, Joiner, Links, Pair, RowMetric, RowsView, UnmatchedKeys, blocks, join,
 };
-use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows, text_warnings};
+use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows, shingles_with_progress, text_warnings};
 use tensor_kernels::{Kernels, SparseBatch, SparseMetric, Threads};
 
 use crate::engine::Engine;
@@ -23,6 +23,14 @@ use crate::rows::PyRows;
 
 /// Characters of a label in a report.
 const LABEL_CHARS: usize = 300;
+/// Reading a byte of text takes about as long as so many multiply-adds.
+const WORK_PER_BYTE: usize = 256;
+/// The usual share of counting terms in the time that it takes to make rows of texts.
+const COUNTING_SHARE: f64 = 0.8;
+/// The usual share of the search for the nearest kept rows in the time of a block.
+const NEAREST_SHARE: f64 = 0.2;
+/// What a row of a block costs beside its pairs, in pairs.
+const PAIRS_PER_ROW: f64 = 1_000.0;
 
 type Array<'py, T> = Bound<'py, PyArray1<T>>;
 pub(crate) type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>);
@@ -57,6 +65,26 @@ impl PyTermOptions {
     }
 }
 
+/// An upper estimate of the work to turn texts into rows.
+pub(crate) fn text_work<'a>(texts: impl IntoIterator<Item = &'a PyBackedStr>) -> usize {
+    texts.into_iter().map(|text| text.len() + 1).sum::<usize>().saturating_mul(WORK_PER_BYTE)
+}
+
+/// Runs a call that turns `lists` into rows, as [`Engine::read_texts`] describes.
+fn of_texts<T: Send>(
+    py: Python<'_>,
+    engine: &Engine,
+    lists: &[Vec<PyBackedStr>],
+    call: impl FnOnce(&[&[PyBackedStr]], &dyn Fn(usize) -> io::Result<()>) -> Result<T> + Send,
+) -> Result<T> {
+    let slices = Vec::from_iter(lists.iter().map(Vec::as_slice));
+    let texts = lists.iter().map(Vec::len).sum();
+    engine.run_any(py, text_work(lists.iter().flatten()), |kernels| {
+        let rows = engine.read_texts(kernels, texts, COUNTING_SHARE, |on_texts| call(&slices, on_texts))?;
+        Ok((rows, None))
+    })
+}
+
 /// Why texts could not be turned into rows.
 pub(crate) fn terms_error(error: io::Error) -> Error {
     match error.kind() {
@@ -73,9 +101,10 @@ pub(crate) fn tfidf<'py>(
     lists: Vec<Vec<PyBackedStr>>,
     options: PyTermOptions,
 ) -> Result<(usize, Vec<Csr<'py>>)> {
-    let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
     let options = options.on(engine);
-    let found = py.detach(|| TextRows::with_options(&lists, &options)).map_err(terms_error)?;
+    let found = of_texts(py, engine, &lists, |lists, on_texts| {
+        TextRows::with_progress(lists, &options, on_texts).map_err(terms_error)
+    })?;
     Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
 }
 
@@ -104,8 +133,9 @@ pub(crate) fn shingles<'py>(
     options.fold_accents = fold_accents;
     options.threads = engine.threads();
 
-    let lists: Vec<&[PyBackedStr]> = lists.iter().map(Vec::as_slice).collect();
-    let found = py.detach(|| tensor_datasets::shingles_to_compare(&lists, &options)).map_err(too_large)?;
+    let found = of_texts(py, engine, &lists, |lists, on_texts| {
+        shingles_with_progress(lists, &options, on_texts).map_err(too_large)
+    })?;
     check_bytes(found.iter().map(|rows| 8 * (rows.nnz() + rows.rows())).sum(), "the shingles")?;
 
     let dim = found.first().map_or(0, SparseBatch::dim);
@@ -213,12 +243,18 @@ pub(crate) fn duplicates<'py>(
         let whole = || Block::whole(rows.rows(), 0).map(|block| vec![block]);
         let blocks = keys.as_ref().map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;
 
-        let mut joiner = Join { kernels, options: join_options, frontend: PythonFrontend::default() };
+        let mut joiner =
+            Join { kernels, options: join_options, frontend: PythonFrontend::new(&engine.meter), share: 0.0 };
         let mut found = Duplicates::new(rows.rows()).map_err(too_large)?;
+        let all_work: f64 = blocks.iter().map(block_work).sum();
+        let nearest_share = if options.nearest { NEAREST_SHARE } else { 0.0 };
         for mut block in blocks {
+            let share = block_work(&block) / all_work.max(1.0);
             block.remove(&options.unmatchable, &[]);
+            joiner.share = share * (1.0 - nearest_share);
             found.add_block(&mut joiner, rows, &block.first, options.chains)?;
             if options.nearest {
+                joiner.share = share * nearest_share;
                 found.assign_nearest(&mut joiner, rows, &block.first, metric)?;
             }
         }
@@ -242,10 +278,18 @@ pub(crate) fn duplicates<'py>(
     Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings, recall))
 }
 
+/// In pairs of rows.
+fn block_work(block: &Block) -> f64 {
+    let rows = block.first.len() as f64;
+    rows * (rows / 2.0 + PAIRS_PER_ROW)
+}
+
 struct Join<'a> {
     kernels: &'a Kernels,
     options: JoinOptions,
-    frontend: PythonFrontend,
+    frontend: PythonFrontend<'a>,
+    /// The share of the call that the next passes divide among themselves.
+    share: f64,
 }
 
 impl Joiner for Join<'_> {
@@ -258,6 +302,10 @@ impl Joiner for Join<'_> {
             }
             Ok(())
         })
+    }
+
+    fn begin_pass(&mut self, share: f64) {
+        self.frontend.meter.begin_step(self.share * share);
     }
 
     fn threads(&self) -> Threads {

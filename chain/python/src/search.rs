@@ -6,11 +6,13 @@ use std::time::Instant;
 use numpy::ndarray::Array2;
 use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
-use tensor_kernels::{Corpus, Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threshold};
+use tensor_kernels::{BackendKind, Corpus, Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threshold};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::check_results;
+use crate::progress::Meter;
+use crate::progress::gauges::Search;
 use crate::rows::{PyRows, Rows};
 
 /// Results that one batch of queries should not exceed.
@@ -88,7 +90,10 @@ const fn first_batch(most: usize) -> usize {
 }
 
 /// Searches in batches, so that memory is checked before the results outgrow it. A query has at most `most` results.
+///
+/// Each batch is a step of the `meter`.
 pub(crate) fn in_batches<T: Found>(
+    meter: &Meter,
     queries: usize,
     most: usize,
     mut search: impl FnMut(Range<usize>) -> Result<Run<Vec<Vec<T>>>>,
@@ -97,6 +102,7 @@ pub(crate) fn in_batches<T: Found>(
     let (mut done, mut batch) = (0, first_batch(most));
     loop {
         let (end, before) = (queries.min(done + batch), lists.ids.len());
+        meter.begin_step((end - done) as f64 / queries.max(1) as f64);
         let Run { value, info } = search(done..end)?;
         lists.extend(value);
         if end == queries {
@@ -126,12 +132,13 @@ pub(crate) fn search<'py>(
     let threshold = threshold.map(str::parse).transpose()?;
     let work = corpus.work_with(&queries);
     Ok(engine
-        .run(py, work, |kernels| nearest(kernels, corpus, queries, metric, k, threshold))?
+        .run(py, work, |kernels| nearest(kernels, &engine.meter, corpus, queries, metric, k, threshold))?
         .into_arrays(py))
 }
 
 fn nearest(
     kernels: &Kernels,
+    meter: &Meter,
     corpus: Rows<'_>,
     queries: Rows<'_>,
     metric: &str,
@@ -141,7 +148,7 @@ fn nearest(
     let most = k.unwrap_or(usize::MAX).min(corpus.count);
     if corpus.is_bits() {
         let (metric, rows, batch) = (metric.parse().map_err(Error::value)?, corpus.bits()?, queries.bits()?);
-        return in_batches(queries.count, most, |range| {
+        return in_batches(meter, queries.count, most, |range| {
             Ok(kernels.search_bits(rows, batch.slice(range), metric, k, threshold)?)
         });
     }
@@ -149,14 +156,17 @@ fn nearest(
         let (metric, rows, batch) =
             (metric.parse().map_err(Error::value)?, corpus.sparse()?, queries.sparse()?);
         let corpus = kernels.sparse_corpus(&rows)?.value;
-        return in_batches(queries.count, most, |range| {
+        return in_batches(meter, queries.count, most, |range| {
             Ok(kernels.search_sparse(&corpus, &batch, range, metric, k, threshold)?)
         });
     }
     let metric = metric.parse().map_err(Error::value)?;
     let one_batch = queries.count <= first_batch(most);
+    let preparable_dim = (kernels.kind() != BackendKind::Scalar).then_some(corpus.dim);
+    let search = Search { rows: corpus.count, preparable_dim, is_index: false };
     if let Some(values) = corpus.floats().filter(|_| one_batch) {
-        return in_batches(queries.count, most, |range| {
+        return in_batches(meter, queries.count, most, |range| {
+            meter.read_by(search.gauge(range.len()));
             let (shape, batch) = ((corpus.count, corpus.dim), queries.searchable_part(range)?);
             kernels.search_slice(values, shape, batch, metric, k, threshold).map_err(|error| match error {
                 KernelError::NonFinite { .. } | KernelError::ZeroDimension => corpus.locate(error, 0),
@@ -166,7 +176,8 @@ fn nearest(
     }
     let rows = corpus.searchable()?;
     let corpus = if one_batch { Corpus::unpacked(rows) } else { kernels.try_corpus(rows)?.value };
-    in_batches(queries.count, most, |range| {
+    in_batches(meter, queries.count, most, |range| {
+        meter.read_by(search.gauge(range.len()));
         Ok(kernels.search_with_stats(&corpus, queries.searchable_part(range)?, metric, k, threshold)?.0)
     })
 }

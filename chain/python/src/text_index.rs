@@ -8,13 +8,16 @@ use tensor_kernels::{SparseIndex, SparseMetric};
 
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::matching::{Csr, PyTermOptions, arrays, terms_error};
+use crate::matching::{Csr, PyTermOptions, arrays, terms_error, text_work};
 use crate::memory::check_bytes;
+use crate::progress::gauges::Search;
 use crate::search::{PyLists, in_batches};
 
 /// The most that the index and its searches allocate for each row, and for each of its values.
 const ROW_BYTES: usize = 160;
 const VALUE_BYTES: usize = 56;
+/// The usual share of counting terms in the time of building.
+const COUNTING_SHARE: f64 = 0.6;
 
 /// It never changes, so threads share it without a lock.
 #[derive(Debug)]
@@ -41,8 +44,11 @@ impl TextIndex {
     ) -> Result<Self> {
         let options = options.on(engine);
         let metric = if options.terms == Terms::Items { SparseMetric::Jaccard } else { SparseMetric::Cosine };
-        py.detach(|| {
-            let (vectorizer, rows) = Vectorizer::fit(&cells, &options).map_err(terms_error)?;
+        engine.run_any(py, text_work(&cells), |kernels| {
+            let fitted = engine.read_texts(kernels, cells.len(), COUNTING_SHARE, |on_texts| {
+                Vectorizer::fit_with_progress(&cells, &options, on_texts)
+            });
+            let (vectorizer, rows) = fitted.map_err(terms_error)?;
             check_bytes(ROW_BYTES * rows.rows() + VALUE_BYTES * rows.nnz(), "the indexed texts")?;
             let query_work = rows.nnz() + rows.rows();
 
@@ -56,7 +62,7 @@ impl TextIndex {
 
             let mut index = SparseIndex::new(copy.dim())?;
             index.add(&Vec::from_iter(matchable.into_iter().map(u64::from)), &copy)?;
-            Ok(Self { vectorizer, index, metric, query_work })
+            Ok((Self { vectorizer, index, metric, query_work }, None))
         })
     }
 
@@ -73,9 +79,11 @@ impl TextIndex {
         let width = self.vectorizer.width();
         let queries = cells.len() / width;
         let most_results = self.index.len().min(k.unwrap_or(usize::MAX));
+        let search = Search { rows: self.index.len(), preparable_dim: None, is_index: false };
 
         let lists = engine.run(py, self.query_work.saturating_mul(queries), |kernels| {
-            in_batches(queries, most_results, |batch| {
+            in_batches(&engine.meter, queries, most_results, |batch| {
+                engine.meter.read_by(search.gauge(batch.len()));
                 let cells = &cells[batch.start * width..batch.end * width];
                 let rows = self.vectorizer.transform(cells, engine.threads()).map_err(terms_error)?;
                 let mut run = self.index.search(kernels, &rows, self.metric, k, Some(threshold))?;

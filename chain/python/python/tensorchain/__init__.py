@@ -9,6 +9,7 @@ Results are the same on every machine and for any number of threads. Inputs are 
 another thread during a call.
 """
 
+from . import _threadpoolctl
 from ._conflicts import Conflicts, conflicts
 from ._corpus import DeduplicatedFiles, dedupe_files
 from ._crdt import CrdtStore, Pattern
@@ -79,3 +80,5 @@ __all__ = [
     "verify_document",
     "verify_proof",
 ]
+
+_threadpoolctl.install()

@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 from . import _native
 from ._engine import engine
 from ._inputs import Matrix, Rows, as_rows, decimal_text
+from ._progress import Progress, reporting
 
 _NEVER = 1.0001  # a Jaccard index that no pair reaches
 _LEAST_DENSITY = 0.1
@@ -39,6 +40,7 @@ def conflicts(
     structural: float | None = None,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> Conflicts:
     """Classifies all pairs of rows by the rules that the ledger applies to concurrent changes.
 
@@ -51,6 +53,7 @@ def conflicts(
         opposite: The greatest cosine of opposite rows, which also need equal keys.
         structural: Pairs conflict if the Jaccard index of their columns is at least this. It is 0.5 by default for
             sparse rows, and off for dense rows, which share all columns. 1.0001 turns it off.
+        progress: As for `search`.
 
     Thresholds have at most four decimal places. Up to 46,000 dense rows without keys take a faster kernel, if there
     is memory for its one byte a pair.
@@ -74,8 +77,11 @@ def conflicts(
     # Without keys and the Jaccard rule, only the rules on the cosine remain, which are those of the dense kernel.
     if keys is not None or structural <= 1 or not _suits_dense_kernel(rows):
         rows = rows.to_sparse()
-    names, left, right, classes, rules = _native.conflicts(engine(threads, device), rows, key_sets, thresholds)
-    return Conflicts(left, right, np.array(names, object)[classes], rules)
+    with reporting(progress, "conflicts") as report:
+        names, left, right, classes, rules = _native.conflicts(
+            engine(threads, device, report), rows, key_sets, thresholds
+        )
+        return Conflicts(left, right, np.array(names, object)[classes], rules)
 
 
 def _suits_dense_kernel(rows: Rows) -> bool:

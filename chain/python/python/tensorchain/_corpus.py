@@ -18,6 +18,7 @@ from numpy.typing import NDArray
 from . import _native
 from ._engine import engine
 from ._inputs import decimal_text, integer
+from ._progress import Progress, reporting
 from ._read import as_dialect
 
 # Up to this threshold the streaming join pairs empty texts, as the command does, and `dedupe` does not.
@@ -54,6 +55,7 @@ def dedupe_files(
     scratch: str | os.PathLike[str] | None = None,
     part_order: str | None = None,
     threads: int | None = None,
+    progress: Progress = False,
 ) -> DeduplicatedFiles:
     """Drops the near-duplicate documents of JSON Lines or Parquet files, which may be larger than memory.
 
@@ -74,7 +76,7 @@ def dedupe_files(
             memory. The result is outside it.
         scratch: The folder for temporary files. By default the one that holds `out`, or a temporary folder on a disk.
         part_order: As for `read`.
-        threads: All cores by default.
+        threads: As for `search`, and so is `progress`. `out` is complete when the fraction is 1.0.
 
     >>> import pathlib, tempfile, tensorchain as tc
     >>> with tempfile.TemporaryDirectory() as folder:
@@ -104,7 +106,10 @@ def dedupe_files(
     }
     warn = _WarningRelay(sys._getframe(1))
     try:
-        found = _native.dedupe_files(engine(threads, "cpu"), request, as_dialect(part_order=part_order), warn)
+        with reporting(progress, "dedupe_files") as report:
+            found = _native.dedupe_files(
+                engine(threads, "cpu", report), request, as_dialect(part_order=part_order), warn
+            )
     except KeyboardInterrupt:
         if warn.error is None:
             raise

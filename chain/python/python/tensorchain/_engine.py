@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
+import threading
 import warnings
 from typing import NamedTuple
 
@@ -11,18 +12,40 @@ import numpy as np
 
 from . import _native
 from ._inputs import integer
+from ._progress import Report
+from ._threads import MAX_THREADS, default_threads
 
-MAX_THREADS = 1024
+__all__ = ["MAX_THREADS", "RunInfo", "engine", "last_run", "reporting_to", "show_config"]
 
 # This process, and those that it was forked from, if they may have loaded a GPU driver.
 _gpu_users: set[int] = set()
+# By process and device, so that a forked child never waits for a lock that was held at the fork.
+_opening: dict[tuple[int, str], threading.RLock] = {}
 
 
-def engine(threads: int | None, device: str) -> _native.Engine:
-    """The pool for these arguments. A forked child has no threads of its parent, so each process has its own."""
+def engine(threads: int | None, device: str, report: Report | None = None) -> _native.Engine:
+    """The pools for these arguments. A forked child has no threads of its parent, so each process has its own.
+
+    With `report`, the result serves one call.
+    """
     if not isinstance(device, str):
         raise TypeError(f"device: got {type(device).__name__}, expected a string")
-    return _open(os.getpid(), 0 if threads is None else integer("threads", threads, 1, MAX_THREADS), device)
+    process = os.getpid()
+    count = default_threads(process).threads if threads is None else integer("threads", threads, 1, MAX_THREADS)
+    opened = _open_once(process, count, device)
+    return opened if report is None else opened.reporting_to(report)
+
+
+def reporting_to(pool: _native.Engine, report: Report | None) -> _native.Engine:
+    """The same pools for one native call, which passes its fraction to `report`."""
+    return pool if report is None else pool.reporting_to(report)
+
+
+@functools.lru_cache(maxsize=8)
+def _open_once(process: int, threads: int, device: str) -> _native.Engine:
+    """A cache alone would let callers that arrive together each open the GPU."""
+    with _opening.setdefault((process, device), threading.RLock()):
+        return _open(process, threads, device)
 
 
 @functools.lru_cache(maxsize=8)
@@ -36,7 +59,7 @@ def _open(process: int, threads: int, device: str) -> _native.Engine:
             f"device {device}: the CPU computes instead, because this process was forked after its parent had asked "
             "for a GPU, and an inherited driver can hang; use the start method 'spawn'",
             RuntimeWarning,
-            stacklevel=4,
+            stacklevel=5,
         )
         kind = "cpu"
     opened = _native.Engine(threads, kind, int(number or 0))
@@ -79,8 +102,9 @@ def show_config() -> None:
     tensorchain ...
     instruction set: ...
     """
-    isa, available, threads, gpu, optimised = _native.build_info()
+    isa, available, gpu, optimised = _native.build_info()
+    threads, source = default_threads(os.getpid())
     print(f"tensorchain {_native.__version__} ({'release' if optimised else 'debug'} build), NumPy {np.__version__}")
     print(f"instruction set: {isa} (available: {', '.join(available)})")
-    print(f"threads: {threads}")
+    print(f"threads: {threads}" if source is None else f"threads: {threads} (set by {source})")
     print(f"GPU backend: {'included' if gpu else 'not in this build'}")

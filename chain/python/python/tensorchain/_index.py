@@ -32,9 +32,13 @@ from ._inputs import (
     threshold_text,
     warn,
 )
+from ._progress import Progress, part, reporting
 from ._search import ApproximateNeighbors, Lists, Neighbors, padded
 
 Ids: TypeAlias = ArrayLike | AbstractSet[int]
+
+# The usual share of k-means and calibration in training lists. Sorting the rows into them takes the rest.
+_LISTS_SHARE = 0.65
 
 
 class _Default(str):
@@ -112,13 +116,16 @@ class Index:
         """
         self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
 
-    def prepare(self, metric: str = "cosine", *, threads: int | None = None, device: str = "cpu") -> None:
+    def prepare(
+        self, metric: str = "cosine", *, threads: int | None = None, device: str = "cpu", progress: Progress = False
+    ) -> None:
         """Makes later searches by `metric` faster, and changes none of their results.
 
         It takes as long as several thousand queries, and an index does it by itself once its searches would have repaid
         that. Rows that cannot gain, such as random ones, stay as they are.
         """
-        self._index.prepare(engine(threads, device), check_metric(metric, ("cosine", "dot", "l2")))
+        with reporting(progress, "prepare") as report:
+            self._index.prepare(engine(threads, device, report), check_metric(metric, ("cosine", "dot", "l2")))
 
     def train(
         self,
@@ -131,6 +138,7 @@ class Index:
         seed: int = 42,
         threads: int | None = None,
         device: str = "cpu",
+        progress: Progress = False,
     ) -> None:
         """Builds k-means lists or a graph for ``search(..., recall=...)``, and measures their recall.
 
@@ -148,6 +156,7 @@ class Index:
             seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
             threads: As in `search`.
             device: As in `search`. A GPU assigns rows to the lists; a graph is built on the CPU.
+            progress: As in `search`.
 
         >>> import tensorchain as tc
         >>> index = tc.Index(2)
@@ -161,9 +170,13 @@ class Index:
         metric, seed = check_metric(metric, ("cosine", "l2")), integer("seed", seed, 0, 2**64 - 1)
         rows = None if queries is None else self._rows("queries", queries)
         is_graph = choice("method", method, ("lists", "graph")) == "graph"
-        self._index.train(engine(threads, device), (metric, count, seed, integer("max_k", max_k, 1), is_graph), rows)
-        if not is_graph:
-            self.prepare(metric, threads=threads, device=device)
+        settings = (metric, count, seed, integer("max_k", max_k, 1), is_graph)
+
+        with reporting(progress, "train") as report:
+            share = 1.0 if is_graph else _LISTS_SHARE
+            self._index.train(engine(threads, device, part(report, 0.0, share)), settings, rows)
+            if not is_graph:
+                self._index.prepare(engine(threads, device, part(report, share, 1.0)), metric)
 
     @property
     def training(self) -> Training | None:
@@ -237,6 +250,7 @@ class Index:
         recall: None = None,
         threads: int | None = None,
         device: str = "cpu",
+        progress: Progress = False,
     ) -> Neighbors: ...
 
     @overload
@@ -250,6 +264,7 @@ class Index:
         recall: float,
         threads: int | None = None,
         device: str = "cpu",
+        progress: Progress = False,
     ) -> ApproximateNeighbors: ...
 
     def search(
@@ -262,6 +277,7 @@ class Index:
         recall: float | None = None,
         threads: int | None = None,
         device: str = "cpu",
+        progress: Progress = False,
     ) -> Neighbors:
         """As `tensorchain.search`, with ties by the lower id.
 
@@ -277,7 +293,12 @@ class Index:
         elif type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
             raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
         ids = None if only is None else as_ids("only", only)
-        neighbors, probing = index.nearest(engine(threads, device), rows, (metric, k, recall), ids)
+        # Even a silent `with` would slow a single query measurably.
+        if progress is False:
+            neighbors, probing = index.nearest(engine(threads, device), rows, (metric, k, recall), ids)
+        else:
+            with reporting(progress, "search") as report:
+                neighbors, probing = index.nearest(engine(threads, device, report), rows, (metric, k, recall), ids)
         if probing is None:
             return padded(neighbors, k, metric)
         found = ApproximateNeighbors(padded(neighbors, k, metric))
@@ -293,12 +314,15 @@ class Index:
         only: Ids | None = None,
         threads: int | None = None,
         device: str = "cpu",
+        progress: Progress = False,
     ) -> Lists:
         """As `tensorchain.range_search`."""
         metric = check_metric(metric)
         wanted, rows = (metric, threshold_text(threshold, metric)), self._rows("queries", queries)
         self._check_exact(metric)
-        return self._index.within(engine(threads, device), rows, wanted, None if only is None else as_ids("only", only))
+        ids = None if only is None else as_ids("only", only)
+        with reporting(progress, "range_search") as report:
+            return self._index.within(engine(threads, device, report), rows, wanted, ids)
 
     def __len__(self) -> int:
         return self._index.count()

@@ -24,6 +24,7 @@ from ._inputs import (
     unmasked,
     warn,
 )
+from ._progress import Progress, reporting
 
 METHODS = ("lloyd", "local")
 METRICS = ("l2", "cosine")
@@ -61,6 +62,7 @@ def kmeans(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> KMeansResult:
     """Clusters rows by k-means. One seed gives the same result on every machine.
 
@@ -81,6 +83,7 @@ def kmeans(
         exact_labels: If false, the local method returns its own labels and their inertia, which saves most of its time
             at a large `k`. The centres are the same.
         seed: Seeds every random draw.
+        progress: As for `search`. The fraction jumps when a run converges.
 
     >>> import tensorchain as tc
     >>> result = tc.kmeans([[0], [2], [50]], 2, init=[[0], [40]])
@@ -105,10 +108,11 @@ def kmeans(
         "seed": integer("seed", seed, 0, MAX_SEED),
     }
 
-    fitted = _native.kmeans(engine(threads, device), rows, options)
-    values, labels, inertia, iterations, converged, lloyd_reason = fitted
-    if not len(values):
-        raise ValueError(NO_DIRECTIONS)
+    with reporting(progress, "kmeans") as report:
+        fitted = _native.kmeans(engine(threads, device, report), rows, options)
+        values, labels, inertia, iterations, converged, lloyd_reason = fitted
+        if not len(values):
+            raise ValueError(NO_DIRECTIONS)
     if lloyd_reason is not None:
         warn(f"method: Lloyd's algorithm ran instead of 'local', because {lloyd_reason}")
     return KMeansResult(values.reshape(-1, rows.dim), labels, inertia, iterations, converged)

@@ -14,13 +14,17 @@ from numpy.typing import NDArray
 from . import _native
 from ._bits import as_bits, check_any_metric
 from ._cells import Column
-from ._engine import engine
+from ._engine import engine, reporting_to
 from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn, warn_if_packed
+from ._progress import Progress, part, reporting
 from ._recall import attach_report, recall_target
 from ._search import without_self
 from ._texts import aligned, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
 
 _LEAST_THRESHOLD = Decimal("0.0001")
+# The usual share of turning texts into rows in the time of a call. Few texts share a shingle, so that join is quick.
+_TERMS_SHARE = 0.3
+_SHINGLES_SHARE = 0.7
 
 
 class Matches(NamedTuple):
@@ -70,6 +74,7 @@ def match(
     block: Column = None,
     right_block: Column = None,
     threads: int | None = None,
+    progress: Progress = False,
 ) -> Matches:
     """The pairs of texts whose TF-IDF rows have a cosine of at least `threshold`. Case and punctuation are ignored.
 
@@ -96,7 +101,7 @@ def match(
             ``555-1234``, but ``1.5`` also equals ``5.1``.
         block: A column or table with a key for each left text. Only texts with the same key are compared.
         right_block: The keys of the right texts.
-        threads: All cores by default. Results never depend on it.
+        threads: As for `search`, and so is `progress`.
 
     Returns:
         The positions of the texts, counted from 0 whatever the index of a pandas column, their scores and the texts.
@@ -113,31 +118,36 @@ def match(
         raise ValueError("right_block: is needed with both right and block, and only then")
     if one_to_one and right is None:
         raise ValueError("one_to_one: got True, which needs two lists; pass right")
-    lists = [as_texts("left", left, terms)]
-    if right is not None:
-        right = right if weights is None else in_order_of(column_names(left), "right", right)
-        lists.append(as_texts("right", right, terms))
-    sides = text_rows(pool, aligned(lists), terms, shingles, fold_accents, weights, split_numbers)
-    if Decimal(limit) > 1:
-        return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
-    if block is not None:
-        right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
-        sides = _in_blocks(sides, as_keys(block, right_block, sides))
-    filled = [_without_empty(rows) for rows in sides]
-    (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
-    if k is None:
-        (offsets, ids, scores), _ = _native.join(pool, own, None if right is None else other, metric, limit, None)
-    else:
-        k = integer("k", k, 1)
-        found = _native.search(pool, other, own, metric, k + (right is None), limit)
-        offsets, ids, scores = without_self(found, k) if right is None else found
-    lefts, rights = np.repeat(own_numbers, np.diff(offsets)), other_numbers[ids]
-    if one_to_one:
-        lefts, rights, scores = _native.one_to_one(lefts, rights, scores)
-    own_texts, other_texts = lists[0].joined, lists[-1].joined
-    return Matches(
-        lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
-    )
+    with reporting(progress, "match") as report:
+        lists = [as_texts("left", left, terms)]
+        if right is not None:
+            right = right if weights is None else in_order_of(column_names(left), "right", right)
+            lists.append(as_texts("right", right, terms))
+        texts_share = _texts_share(shingles)
+        reader = reporting_to(pool, part(report, 0.0, texts_share))
+        sides = text_rows(reader, aligned(lists), terms, shingles, fold_accents, weights, split_numbers)
+        if Decimal(limit) > 1:
+            return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
+        if block is not None:
+            right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
+            sides = _in_blocks(sides, as_keys(block, right_block, sides))
+        filled = [_without_empty(rows) for rows in sides]
+        (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
+
+        pool = reporting_to(pool, part(report, texts_share, 1.0))
+        if k is None:
+            (offsets, ids, scores), _ = _native.join(pool, own, None if right is None else other, metric, limit, None)
+        else:
+            k = integer("k", k, 1)
+            found = _native.search(pool, other, own, metric, k + (right is None), limit)
+            offsets, ids, scores = without_self(found, k) if right is None else found
+        lefts, rights = np.repeat(own_numbers, np.diff(offsets)), other_numbers[ids]
+        if one_to_one:
+            lefts, rights, scores = _native.one_to_one(lefts, rights, scores)
+        own_texts, other_texts = lists[0].joined, lists[-1].joined
+        return Matches(
+            lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
+        )
 
 
 def dedupe(
@@ -160,6 +170,7 @@ def dedupe(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> Deduplicated:
     """Drops each row that is within `threshold` of an earlier row that is kept.
 
@@ -175,6 +186,7 @@ def dedupe(
         report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
         recall: As for `pairs`, and so is `seed`. Some duplicates may then stay, but no row is dropped without a true
             partner.
+        progress: As for `search`.
 
     >>> import tensorchain as tc
     >>> found = tc.dedupe(["Müller AG", "Globex", "MULLER AG"], 0.8, fold_accents=True)
@@ -187,55 +199,60 @@ def dedupe(
     if nearest and chains:
         raise ValueError("nearest: cannot be combined with chains")
 
-    texts = None
-    text_columns = []
-    if terms is not None or shingles is not None or holds_texts(data):
-        if packed:
-            raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
-        if metric == "hamming":
-            raise ValueError("metric: got 'hamming', which compares rows of bits, not texts")
-        if terms is None and shingles is None:
-            warn_of_numeric_columns("data", data)
-        terms = "trigrams" if terms is None else terms
-        table = as_texts("data", data, terms)
-        texts = table.joined
-        if terms != "sets" and shingles is None:
-            text_columns = table.columns
-        [rows] = text_rows(pool, [table], terms, shingles, fold_accents, weights, split_numbers)
-    elif weights is not None:
-        raise ValueError("weights: are for columns of texts, but data holds none")
-    elif fold_accents:
-        raise ValueError("fold_accents: got True, but data holds no texts")
-    elif split_numbers:
-        raise ValueError("split_numbers: got True, but data holds no texts")
-    elif packed or metric == "hamming":
-        rows, _ = as_bits("data", data, metric, packed)
-    else:
-        rows = as_rows("data", data, narrow=True)
-        warn_if_packed("data", data, metric)
-        rows = rows.to_sparse() if metric == "jaccard" else rows
+    with reporting(progress, "dedupe") as advance:
+        texts = None
+        text_columns = []
+        texts_share = 0.0
+        if terms is not None or shingles is not None or holds_texts(data):
+            if packed:
+                raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
+            if metric == "hamming":
+                raise ValueError("metric: got 'hamming', which compares rows of bits, not texts")
+            if terms is None and shingles is None:
+                warn_of_numeric_columns("data", data)
+            terms = "trigrams" if terms is None else terms
+            table = as_texts("data", data, terms)
+            texts = table.joined
+            if terms != "sets" and shingles is None:
+                text_columns = table.columns
+            texts_share = _texts_share(shingles)
+            reader = reporting_to(pool, part(advance, 0.0, texts_share))
+            [rows] = text_rows(reader, [table], terms, shingles, fold_accents, weights, split_numbers)
+        elif weights is not None:
+            raise ValueError("weights: are for columns of texts, but data holds none")
+        elif fold_accents:
+            raise ValueError("fold_accents: got True, but data holds no texts")
+        elif split_numbers:
+            raise ValueError("split_numbers: got True, but data holds no texts")
+        elif packed or metric == "hamming":
+            rows, _ = as_bits("data", data, metric, packed)
+        else:
+            rows = as_rows("data", data, narrow=True)
+            warn_if_packed("data", data, metric)
+            rows = rows.to_sparse() if metric == "jaccard" else rows
 
-    limit = threshold_text(threshold, metric)
-    options = {
-        "metric": metric,
-        "threshold": limit,
-        "chains": bool(chains),
-        "nearest": bool(nearest),
-        "unmatchable": [] if texts is None else _unmatchable_texts(rows, metric, limit),
-        "target": target,
-    }
-    keys = None if block is None else as_keys(block, None, [rows])[0]
-    if labels is not None:
-        texts = as_texts("labels", labels, "words").joined
-        if len(texts) != rows.rows:
-            raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
-    shown = None if report is None else texts or []
+        limit = threshold_text(threshold, metric)
+        options = {
+            "metric": metric,
+            "threshold": limit,
+            "chains": bool(chains),
+            "nearest": bool(nearest),
+            "unmatchable": [] if texts is None else _unmatchable_texts(rows, metric, limit),
+            "target": target,
+        }
+        keys = None if block is None else as_keys(block, None, [rows])[0]
+        if labels is not None:
+            texts = as_texts("labels", labels, "words").joined
+            if len(texts) != rows.rows:
+                raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
+        shown = None if report is None else texts or []
 
-    removed, kept, scores, page, notes, reached = _native.duplicates(pool, rows, options, keys, shown, text_columns)
-    for note in notes:
-        warn(f"data: {note}")
-    if report is not None:
-        pathlib.Path(report).write_text(page, encoding="utf-8")
+        pool = reporting_to(pool, part(advance, texts_share, 1.0))
+        removed, kept, scores, page, notes, reached = _native.duplicates(pool, rows, options, keys, shown, text_columns)
+        for note in notes:
+            warn(f"data: {note}")
+        if report is not None:
+            pathlib.Path(report).write_text(page, encoding="utf-8")
 
     keep = np.ones(rows.rows, bool)
     keep[removed] = False
@@ -253,6 +270,10 @@ def match_threshold(threshold: float, metric: str) -> str:
 
 def _default_metric(terms: str | None, shingles: int | None) -> str:
     return "jaccard" if terms == "sets" or shingles is not None else "cosine"
+
+
+def _texts_share(shingles: int | None) -> float:
+    return _TERMS_SHARE if shingles is None else _SHINGLES_SHARE
 
 
 def _unmatchable_texts(rows: Rows, metric: str, limit: str) -> list[int]:

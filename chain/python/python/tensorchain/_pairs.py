@@ -9,8 +9,9 @@ from numpy.typing import DTypeLike, NDArray
 
 from . import _native
 from ._bits import check_any_metric, comparable_bits, searchable
-from ._engine import engine
+from ._engine import engine, reporting_to
 from ._inputs import Matrix, comparable, scipy_sparse, threshold_text
+from ._progress import Progress, reporting
 from ._recall import attach_report, recall_target
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ def pairs(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> csr_array:
     """Every pair of rows whose score is at least `threshold`, or whose distance is at most that. Needs SciPy.
 
@@ -57,10 +59,13 @@ def pairs(
     # Booleans go to the sparse join by Jaccard, because it need not compare all pairs.
     are_bits = packed or metric == "hamming"
     left, right = comparable_bits(*sides, metric, packed) if are_bits else comparable(*sides, metric)
-    (offsets, ids, scores), report = _native.join(pool, left, None if Y is None else right, metric, limit, target)
+    with reporting(progress, "pairs") as report:
+        (offsets, ids, scores), reached = _native.join(
+            reporting_to(pool, report), left, None if Y is None else right, metric, limit, target
+        )
 
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
-    attach_report(result, report)
+    attach_report(result, reached)
     return result
 
 
@@ -73,6 +78,7 @@ def distances(
     dtype: DTypeLike = np.float64,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> NDArray[Any]:
     """The score that `search` gives each row of `X` with each row of `Y`, or of `X` again.
 
@@ -88,11 +94,12 @@ def distances(
         raise ValueError(f"dtype: got {kind}, expected float32 or float64")
     left, right = searchable(("X", X), None if Y is None else ("Y", Y), metric, packed)
     shape = (left.rows, right.rows)
-    pool = engine(threads, device)
-    if not left.is_sparse and metric not in ("jaccard", "hamming"):
-        return _native.score_matrix(pool, left, right, metric, kind == np.float32).reshape(shape)
-    _native.check_results(left.rows * right.rows)
-    _, ids, scores = _native.search(pool, right, left, metric, None, None)
-    result = np.empty(shape, kind)
-    np.put_along_axis(result, ids.reshape(shape), scores.reshape(shape), axis=1)
-    return result
+    with reporting(progress, "distances") as report:
+        pool = engine(threads, device, report)
+        if not left.is_sparse and metric not in ("jaccard", "hamming"):
+            return _native.score_matrix(pool, left, right, metric, kind == np.float32).reshape(shape)
+        _native.check_results(left.rows * right.rows)
+        _, ids, scores = _native.search(pool, right, left, metric, None, None)
+        result = np.empty(shape, kind)
+        np.put_along_axis(result, ids.reshape(shape), scores.reshape(shape), axis=1)
+        return result

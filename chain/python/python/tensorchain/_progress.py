@@ -19,35 +19,25 @@ _BAR_CELLS = 24
 _REDRAW_SECONDS = 0.1
 _LOG_SECONDS = 1.0
 _LOG_STEP = 0.1
+_SILENT = contextlib.nullcontext()
 
 
-@contextlib.contextmanager
-def reporting(progress: Progress, title: str) -> Iterator[Report | None]:
+def reporting(progress: Progress, title: str) -> contextlib.AbstractContextManager[Report | None]:
     """Yields the function to which a call reports its fraction, or None if the call is silent.
 
-    What reaches ``progress`` never decreases, and is 1.0 exactly once: when the block ends without an exception.
+    What reaches ``progress`` begins with 0.0 and never decreases. It is 1.0 exactly once, when the block ends without
+    an exception.
     """
-    with contextlib.ExitStack() as stack:
-        if isinstance(progress, (bool, np.bool_)):
-            # A program without a console has no stderr.
-            if not progress or sys.stderr is None:
-                yield None
-                return
-            receive: Callable[[float], object] = stack.enter_context(contextlib.closing(_Bar(title, sys.stderr)))
-        elif callable(progress):
-            receive = progress
-        else:
-            raise TypeError(f"progress: got {type(progress).__name__}, expected True, False or a function")
+    # A generator would take a noticeable part of a short call.
+    if progress is False:
+        return _SILENT
+    if callable(progress):
+        return _to_function(progress)
+    if not isinstance(progress, (bool, np.bool_)):
+        raise TypeError(f"progress: got {type(progress).__name__}, expected True, False or a function")
 
-        reached = 0.0
-
-        def report(fraction: float) -> None:
-            nonlocal reached
-            reached = min(max(reached, float(fraction)), _ALMOST_DONE)
-            receive(reached)
-
-        yield report
-        receive(1.0)
+    # A program without a console has no stderr.
+    return _to_bar(title, sys.stderr) if progress and sys.stderr is not None else _SILENT
 
 
 def part(report: Report | None, start: float, end: float) -> Report | None:
@@ -55,6 +45,26 @@ def part(report: Report | None, start: float, end: float) -> Report | None:
     if report is None:
         return None
     return lambda fraction: report(start + (end - start) * fraction)
+
+
+@contextlib.contextmanager
+def _to_function(receive: Callable[[float], object]) -> Iterator[Report]:
+    reached = 0.0
+
+    def report(fraction: float) -> None:
+        nonlocal reached
+        reached = min(max(reached, float(fraction)), _ALMOST_DONE)
+        receive(reached)
+
+    receive(0.0)
+    yield report
+    receive(1.0)
+
+
+@contextlib.contextmanager
+def _to_bar(title: str, stream: TextIO) -> Iterator[Report]:
+    with contextlib.closing(_Bar(title, stream)) as bar, _to_function(bar) as report:
+        yield report
 
 
 class _Bar:

@@ -11,6 +11,7 @@ from . import _native
 from ._bits import check_any_metric, searchable
 from ._engine import engine
 from ._inputs import DISTANCES, Matrix, integer, scipy_sparse, threshold_text
+from ._progress import Progress, reporting
 from ._recall import Report, attach_report, recall_target
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ def search(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> Neighbors: ...
 
 
@@ -68,6 +70,7 @@ def search(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> ApproximateNeighbors: ...
 
 
@@ -82,6 +85,7 @@ def search(
     seed: int = 0,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> Neighbors:
     """The `k` nearest rows of `corpus` for each query. They are exact unless you pass `recall`.
 
@@ -98,9 +102,12 @@ def search(
             many dense rows by ``cosine`` or ``l2``; other searches stay exact. Scores are always exact. The result is
             then an `ApproximateNeighbors`, which has the measured recall.
         seed: Seeds the random choices of `recall`. One seed gives the same result on every machine.
-        threads: All cores by default. Results never depend on it.
+        threads: By default all cores, unless ``TENSORCHAIN_THREADS``, threadpoolctl or ``OMP_NUM_THREADS`` sets a
+            number. Results never depend on it.
         device: ``cpu``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where one is
             measured to be faster. Results never depend on it.
+        progress: True shows a bar on stderr. A function gets the fraction that is done, on the caller's thread: it
+            never decreases, and ends with 1.0. An exception in the function cancels the call.
 
     Returns:
         ``(ids, scores)``, both queries × k: nearest first, ties by the lower row. If the corpus has fewer than `k`
@@ -122,15 +129,16 @@ def search(
         ("corpus", corpus), None if queries is None else ("queries", queries), metric, packed, vector=True
     )
     _native.check_results(right.rows * k)
-    pool = engine(threads, device)
 
     found = None
-    report = _EXACT_FOR_QUERIES
-    if target is not None and queries is None:
-        found, report = _native.approximate_neighbors(pool, left, metric, k, target)
-    if found is None:
-        found = _native.search(pool, left, right, metric, k + (queries is None), None)
-        found = without_self(found, k) if queries is None else found
+    reached = _EXACT_FOR_QUERIES
+    with reporting(progress, "search") as report:
+        pool = engine(threads, device, report)
+        if target is not None and queries is None:
+            found, reached = _native.approximate_neighbors(pool, left, metric, k, target)
+        if found is None:
+            found = _native.search(pool, left, right, metric, k + (queries is None), None)
+            found = without_self(found, k) if queries is None else found
 
     _, ids, scores = found
     shape = (right.rows, len(ids) // max(right.rows, 1))
@@ -139,7 +147,7 @@ def search(
         return neighbors
 
     result = ApproximateNeighbors(neighbors)
-    attach_report(result, report)
+    attach_report(result, reached)
     return result
 
 
@@ -152,6 +160,7 @@ def range_search(
     packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> Lists:
     """For each query, every row whose score is at least `threshold`, or whose distance is at most that.
 
@@ -169,7 +178,8 @@ def range_search(
     metric = check_any_metric(metric, packed)
     limit = threshold_text(threshold, metric)
     left, right = searchable(("corpus", corpus), ("queries", queries), metric, packed, vector=True)
-    return _native.search(engine(threads, device), left, right, metric, None, limit)
+    with reporting(progress, "range_search") as report:
+        return _native.search(engine(threads, device, report), left, right, metric, None, limit)
 
 
 def top_n(
@@ -182,6 +192,7 @@ def top_n(
     packed: bool = False,
     threads: int | None = None,
     device: str = "cpu",
+    progress: Progress = False,
 ) -> csr_array:
     """For each row of `A`, its `n` nearest rows of `B` that meet `threshold`, as a sparse array. Needs SciPy.
 
@@ -198,7 +209,8 @@ def top_n(
     sparse, n, metric = scipy_sparse("top_n"), integer("n", n, 1), check_any_metric(metric, packed)
     limit = None if threshold is None else threshold_text(threshold, metric)
     left, right = searchable(("A", A), ("B", B), metric, packed)
-    offsets, ids, scores = _native.search(engine(threads, device), right, left, metric, n, limit)
+    with reporting(progress, "top_n") as report:
+        offsets, ids, scores = _native.search(engine(threads, device, report), right, left, metric, n, limit)
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
     if metric not in DISTANCES:
         result.eliminate_zeros()

@@ -12,6 +12,7 @@ from ._cells import Column
 from ._engine import engine
 from ._inputs import in_order_of, integer, scipy_sparse
 from ._matching import Matches, match_threshold
+from ._progress import Progress, reporting
 from ._texts import TermOptions, Texts, as_texts, term_options, unmatchable_rows
 
 _PICKLE_VERSION = 1
@@ -46,13 +47,21 @@ class TextIndex:
         fold_accents: bool = False,
         split_numbers: bool = False,
         threads: int | None = None,
+        progress: Progress = False,
     ) -> None:
-        table = as_texts("texts", texts, terms)
-        options = term_options(terms, None, fold_accents, weights, split_numbers)
-        self._build(table, options, unmatchable_rows(table), threads)
+        with reporting(progress, "TextIndex") as report:
+            table = as_texts("texts", texts, terms)
+            options = term_options(terms, None, fold_accents, weights, split_numbers)
+            self._build(table, options, unmatchable_rows(table), engine(threads, "cpu", report))
 
     def match(
-        self, queries: Column, *, threshold: float = 0.8, k: int | None = None, threads: int | None = None
+        self,
+        queries: Column,
+        *,
+        threshold: float = 0.8,
+        k: int | None = None,
+        threads: int | None = None,
+        progress: Progress = False,
     ) -> Matches:
         """The texts of the list that have a score of at least `threshold` with each query.
 
@@ -60,16 +69,17 @@ class TextIndex:
             queries: One string, or texts as for `tensorchain.match`.
             threshold: From 0.0001 to 1.
             k: Only the best `k` matches of each query, best first. By default all, in the order of the list.
-            threads: All cores by default. Results never depend on it.
+            threads: As for `tensorchain.search`, and so is `progress`.
 
         Returns:
             Pairs whose `left` is the position of a query, and whose `right` is a position in the list.
         """
         limit = match_threshold(threshold, "jaccard" if self._options.terms == "sets" else "cosine")
         k = None if k is None else integer("k", k, 1)
-        table = self._read("queries", queries)
-        cells = self._cells(table, unmatchable_rows(table))
-        offsets, rights, scores = self._index.search(engine(threads, "cpu"), cells, k, limit)
+        with reporting(progress, "match") as report:
+            table = self._read("queries", queries)
+            cells = self._cells(table, unmatchable_rows(table))
+            offsets, rights, scores = self._index.search(engine(threads, "cpu", report), cells, k, limit)
 
         lefts = np.arange(len(table.joined), dtype=np.int64).repeat(offsets[1:] - offsets[:-1])
         left_texts = [table.joined[at] for at in lefts.tolist()]
@@ -123,13 +133,13 @@ class TextIndex:
 
         types = [None if example is None else _native.spell([example])[1] for example in state["types"]]
         table = Texts.of_columns("texts", state["labels"], state["columns"], types)
-        self._build(table, TermOptions(**state["options"]), state["unmatchable"], None)
+        self._build(table, TermOptions(**state["options"]), state["unmatchable"], engine(None, "cpu"))
 
-    def _build(self, table: Texts, options: TermOptions, unmatchable: list[int], threads: int | None) -> None:
+    def _build(self, table: Texts, options: TermOptions, unmatchable: list[int], pool: _native.Engine) -> None:
         self._table = table
         self._options = options
         self._unmatchable = unmatchable
-        self._index = _native.TextIndex(engine(threads, "cpu"), self._cells(table, []), options, unmatchable)
+        self._index = _native.TextIndex(pool, self._cells(table, []), options, unmatchable)
 
     def _read(self, name: str, data: Column) -> Texts:
         if isinstance(data, str):

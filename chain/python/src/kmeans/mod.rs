@@ -10,6 +10,7 @@ use tensor_kernels::{Codebook, KMeansFitOptions, KMeansInit, KMeansRows, LocalKM
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::check_bytes;
+use crate::progress::gauges;
 use crate::rows::{PyRows, Rows};
 
 /// The centres are dense even for sparse rows, and their sums are f64.
@@ -90,10 +91,13 @@ fn kmeans<'py>(
     let (fitted, lloyd) = engine.run_any(py, work, |kernels| {
         with_rows(&rows, |rows| {
             check_memory(rows, &fit, local.is_some())?;
+            engine.meter.begin_step(1.0);
             if let Some(local) = local {
                 let run = kernels.kmeans_local(rows, &fit, local)?;
                 Ok(((run.value.kmeans, run.value.lloyd), Some(run.info)))
             } else {
+                let runs = if matches!(fit.init, KMeansInit::Given(_)) { 1 } else { fit.runs };
+                engine.meter.read_by(gauges::lloyd(fit.k, fit.max_iterations, runs));
                 let run = kernels.kmeans_fit(rows, &fit)?;
                 Ok(((run.value, None), Some(run.info)))
             }

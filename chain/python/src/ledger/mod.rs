@@ -141,7 +141,8 @@ impl Store {
         let mut parameters = if dense { Parameters::dense() } else { Parameters::sparse() };
         parameters.dim = dim.unwrap_or(parameters.dim);
         parameters.check().map_err(invalid)?;
-        let config = ChainConfig { kernels: Some(engine.kernels.clone()), ..ChainConfig::new("python") };
+        let config =
+            ChainConfig { kernels: Some(engine.pools.shared().clone()), ..ChainConfig::new("python") };
         let open = || -> Result<_, ChainError> {
             let store = path.map_or_else(|| Ok(TensorStore::new()), TensorStore::open)?;
             let chain = TensorChain::with_config(store, config.with_parameters(parameters));
