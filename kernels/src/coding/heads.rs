@@ -33,6 +33,8 @@ const SAMPLE_VALUES: usize = 1 << 20;
 const MIN_SHARE: f64 = 0.06;
 /// Steps of power iteration. A direction worth keeping stands out enough to converge in these.
 const ITERATIONS: usize = 3;
+/// In multiples of [`HeadFrame::delta`]. Below this, the error of a split outweighs that of the codes in a scan's margins.
+const MIN_RESOLVED_SPREAD: f64 = 32_768.0;
 
 /// Coordinates along the directions, then zeros.
 pub(crate) type Head = [f64; MAX_DIRECTIONS];
@@ -48,6 +50,10 @@ pub(crate) struct HeadFrame {
     centre: Head,
     /// That of their unit vectors.
     unit_centre: Head,
+    /// The lengths of the sampled rows that are not zero, in ascending order.
+    lengths: Vec<f64>,
+    /// The root mean square distance of their unit vectors from that centre.
+    unit_spread: f64,
 }
 
 impl HeadFrame {
@@ -64,7 +70,16 @@ impl HeadFrame {
         };
 
         let directions = AlignedBuf::zeroed(most * wide::padded(dim));
-        let frame = Self { dim, len: 0, directions, centre: Head::default(), unit_centre: Head::default() };
+        let centre = Head::default();
+        let frame = Self {
+            dim,
+            len: 0,
+            directions,
+            centre,
+            unit_centre: centre,
+            lengths: Vec::new(),
+            unit_spread: 1.0,
+        };
         if most == 0 { frame } else { level.dispatch(FindDirections { level, rows, selection, most, frame }) }
     }
 
@@ -76,6 +91,21 @@ impl HeadFrame {
     /// What is subtracted from the heads of rows.
     pub(crate) fn centre(&self, metric: Metric) -> &Head {
         if metric == Metric::Cosine { &self.unit_centre } else { &self.centre }
+    }
+
+    /// The median length of the rows that are not zero, if the sample has any.
+    pub(crate) fn typical_length(&self) -> Option<f64> {
+        self.lengths.get(self.lengths.len() / 2).copied()
+    }
+
+    /// The greatest length in the sample, unless that is zero.
+    pub(crate) fn greatest_length(&self) -> Option<f64> {
+        self.lengths.last().copied()
+    }
+
+    /// Whether the directions of the rows differ by much more than the error of a split.
+    pub(crate) fn resolves_cosines(&self) -> bool {
+        self.unit_spread > MIN_RESOLVED_SPREAD * self.delta()
     }
 
     /// δ = 128γ: the relative error of a split, doubled to cover dividing by the length computed from it.
@@ -142,7 +172,8 @@ impl WithSimd for FindDirections<'_> {
         let count =
             (selection.len() / 8).clamp(8, SAMPLE_ROWS).min(SAMPLE_VALUES / stride).min(selection.len());
         // Unit vectors, so that a few long rows do not choose the directions.
-        let (mut sample, lengths) = level.dispatch(Sample { level, rows, selection, count, as_units: true });
+        let (mut sample, mut lengths) =
+            level.dispatch(Sample { level, rows, selection, count, as_units: true });
 
         let mut direction = wide::vector(dim);
         let mut heads = vec![Head::default(); count];
@@ -168,6 +199,17 @@ impl WithSimd for FindDirections<'_> {
             frame.centre[index] = median(units.clone().zip(&lengths).map(|(x, n)| x * n).collect());
             frame.unit_centre[index] = median(units.collect());
         }
+
+        let mut spread = 0.0;
+        for (tail, head) in sample.chunks_exact(stride).zip(&heads) {
+            let centred = std::array::from_fn(|index| head[index] - frame.unit_centre[index]);
+            spread += squared_length(&centred) + wide::dot(simd, tail, tail);
+        }
+        frame.unit_spread = (spread / count as f64).sqrt();
+
+        lengths.retain(|&length| length > 0.0);
+        lengths.sort_unstable_by_key(|length| length.to_bits());
+        frame.lengths = lengths;
         frame
     }
 }

@@ -9,6 +9,7 @@
 //! k-means takes all four steps. Search takes the second and third, after it has split off the [`heads`] of its
 //! vectors. Those, the bands and the dense join get their directions from one PCA ([`principal`]) of a [`sample`].
 //! [`fetch`] reads rows as f32, [`selection`] says which ones, and [`wide`] is the vector arithmetic in f64.
+//! [`scaling`] keeps squares within the range of f32.
 //!
 //! These codes depend on the level. They only ever filter, so answers do not. Where codes decide an answer, they are
 //! [`canonical`].
@@ -26,6 +27,7 @@ mod rounder;
 #[cfg(feature = "gpu")]
 pub(crate) mod row_coder;
 pub(crate) mod sample;
+pub(crate) mod scaling;
 pub(crate) mod selection;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -6,6 +6,11 @@ use std::ops::{Add, Mul, Neg, Sub};
 
 use num_bigint::{BigInt, Sign};
 
+/// The least f32 is 2 to this power.
+const LEAST_F32_EXPONENT: i64 = -149;
+/// Digits of 32 bits that hold any sum of products of two f32, in units of the least one.
+const SUM_DIGITS: usize = 20;
+
 /// An exact binary fraction `mantissa · 2^exponent`. Every finite f32 and f64 is one, and so are
 /// all sums, differences and products of them.
 #[derive(Debug, Clone)]
@@ -21,15 +26,10 @@ impl Dyadic {
     }
 
     /// The value of a finite f32.
+    #[cfg(test)]
     pub(crate) fn from_f32(x: f32) -> Self {
-        // IEEE 754 binary32: 23 fraction bits; biased exponents 0 and 1 share the scale 2^-149.
-        let bits = x.to_bits();
-        let biased = (bits >> 23) & 0xff;
-        let fraction = bits & 0x007f_ffff;
-        let magnitude = if biased == 0 { fraction } else { fraction | 0x0080_0000 };
-        let exponent = i64::from(biased.max(1)) - 150;
-        let mantissa = BigInt::from(magnitude);
-        Self { mantissa: if x.is_sign_negative() { -mantissa } else { mantissa }, exponent }
+        let (mantissa, shift) = split(x);
+        Self { mantissa: mantissa.into(), exponent: LEAST_F32_EXPONENT + i64::from(shift) }
     }
 
     /// The value of a finite f64.
@@ -44,9 +44,33 @@ impl Dyadic {
         Self { mantissa: if x.is_sign_negative() { -mantissa } else { mantissa }, exponent }
     }
 
-    /// Σ aᵢbᵢ, exactly.
+    /// Σ aᵢbᵢ, exactly, in a long fixed-point accumulator (Kulisch).
     pub(crate) fn dot(terms: impl Iterator<Item = (f32, f32)>) -> Self {
-        terms.map(|(a, b)| Self::from_f32(a) * Self::from_f32(b)).sum()
+        // A term adds less than 2⁷⁹ to one digit, so the carries can wait for 2⁴⁸ terms.
+        let mut digits = [0_i128; SUM_DIGITS];
+        for (a, b) in terms {
+            let (a, shift_of_a) = split(a);
+            let (b, shift_of_b) = split(b);
+            let shift = shift_of_a + shift_of_b;
+            digits[shift as usize / 32] += i128::from(a * b) << (shift % 32);
+        }
+
+        let mut bytes = [0; 4 * SUM_DIGITS];
+        let mut carry = 0;
+        for (bytes, digit) in bytes.as_chunks_mut().0.iter_mut().zip(digits) {
+            carry += digit;
+            *bytes = (carry as u32).to_le_bytes();
+            carry >>= 32;
+        }
+
+        let zeros = bytes.iter().position(|&byte| byte != 0).unwrap_or(0);
+        let exponent = 2 * LEAST_F32_EXPONENT + i64::from(8 * zeros as u32);
+        Self { mantissa: BigInt::from_signed_bytes_le(&bytes[zeros..]), exponent }
+    }
+
+    /// Σ (aᵢ − bᵢ)², exactly.
+    pub(crate) fn squared_distance(terms: impl Iterator<Item = (f32, f32)>) -> Self {
+        Self::dot(terms.filter(|(a, b)| a != b).flat_map(|(a, b)| [(a, a), (-a, b), (-a, b), (b, b)]))
     }
 
     /// −1, 0 or 1.
@@ -70,6 +94,17 @@ impl Dyadic {
         let shift = |from: i64| (from - exponent).unsigned_abs();
         (self.mantissa << shift(self.exponent), other.mantissa << shift(other.exponent), exponent)
     }
+}
+
+/// A finite f32 as a mantissa of 24 bits, and the shift that makes it a multiple of the least f32.
+#[inline]
+fn split(x: f32) -> (i64, u32) {
+    // IEEE 754 binary32: 23 fraction bits; biased exponents 0 and 1 share their scale.
+    let bits = x.to_bits();
+    let biased = (bits >> 23) & 0xff;
+    let fraction = bits & 0x007f_ffff;
+    let magnitude = i64::from(if biased == 0 { fraction } else { fraction | 0x0080_0000 });
+    (if x.is_sign_negative() { -magnitude } else { magnitude }, biased.saturating_sub(1))
 }
 
 impl Add for Dyadic {
@@ -147,7 +182,19 @@ mod tests {
         assert_eq!(Dyadic::from_f32(-0.0), Dyadic::integer(0));
     }
 
+    fn finite() -> impl Strategy<Value = f32> {
+        prop_oneof![any::<f32>(), Just(f32::MAX), Just(f32::MIN), Just(f32::from_bits(1)), -2f32..2.0]
+    }
+
     proptest! {
+        #[test]
+        fn the_accumulator_agrees_with_big_integers(terms in prop::collection::vec((finite(), finite()), 0..40)) {
+            let exact = || terms.iter().map(|&(a, b)| (Dyadic::from_f32(a), Dyadic::from_f32(b)));
+            prop_assert_eq!(Dyadic::dot(terms.iter().copied()), exact().map(|(a, b)| a * b).sum());
+            let squares = exact().map(|(a, b)| (a - b).squared());
+            prop_assert_eq!(Dyadic::squared_distance(terms.iter().copied()), squares.sum());
+        }
+
         #[test]
         fn agrees_with_f64_where_f64_is_exact(a in any::<f32>(), b in any::<f32>()) {
             prop_assume!(a.is_finite() && b.is_finite());

@@ -215,11 +215,21 @@ impl<'a> Refiner<'a> {
         if let Some(order) = a.chord.compare(b.chord) {
             return order;
         }
+        if let (Some(a), Some(b)) = (a.measured.get(), b.measured.get())
+            && let Some(order) = a.key.compare(b.key)
+        {
+            return order;
+        }
         if a.key.value == b.key.value && self.corpus.are_identical(a.row as usize, b.row as usize) {
             return Ordering::Equal;
         }
-        if let Some(order) = self.measured(a).key.compare(self.measured(b).key) {
+        let (of_a, of_b) = (self.measured(a), self.measured(b));
+        if let Some(order) = of_a.key.compare(of_b.key) {
             return order;
+        }
+        // Rows of small integers often have the same cosine, which no f64 holds.
+        if of_a.sum.is_exactly(of_b.sum) && of_a.square.is_exactly(of_b.square) {
+            return Ordering::Equal;
         }
 
         let (a, b) = (self.exact(a), self.exact(b));
@@ -322,9 +332,7 @@ impl<'a> Refiner<'a> {
             let pairs = || self.query.iter().copied().zip(values.iter().copied());
             let sum = measured.sum.exact().unwrap_or_else(|| match self.metric {
                 Metric::Dot | Metric::Cosine => Dyadic::dot(pairs()),
-                Metric::L2 => {
-                    pairs().map(|(a, b)| (Dyadic::from_f32(a) - Dyadic::from_f32(b)).squared()).sum()
-                }
+                Metric::L2 => Dyadic::squared_distance(pairs()),
             });
             ExactSums { sum, square: measured.square.exact().unwrap_or_else(|| exact_square(values)) }
         })

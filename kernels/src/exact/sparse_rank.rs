@@ -214,10 +214,7 @@ impl<'a> SparseRefiner<'a> {
             let (numerator, denominator) = match self.metric {
                 SparseMetric::Dot => (Dyadic::dot(pairs), Dyadic::integer(1)),
                 SparseMetric::Cosine => (Dyadic::dot(pairs), square(entries.1)),
-                SparseMetric::L2 => {
-                    let squares = pairs.map(|(a, b)| (Dyadic::from_f32(a) - Dyadic::from_f32(b)).squared());
-                    (squares.sum(), Dyadic::integer(1))
-                }
+                SparseMetric::L2 => (Dyadic::squared_distance(pairs), Dyadic::integer(1)),
                 SparseMetric::Jaccard => {
                     let (shared, either) = self.jaccard(entries, &aligned);
                     (Dyadic::integer(shared), Dyadic::integer(either))

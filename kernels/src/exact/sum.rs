@@ -21,9 +21,8 @@ impl Sum {
     /// Σ aᵢbᵢ in ascending order. Products of two f32 are exact in f64.
     pub(crate) fn dot(a: &[f32], b: &[f32]) -> Self {
         let mut sum = Self::default();
-        for (&a, &b) in a.iter().zip(b) {
-            sum.add(f64::from(a) * f64::from(b));
-        }
+        let matters = |a: f32, b: f32| (a != 0.0) & (b != 0.0);
+        for_each_term(a, b, matters, |a, b| sum.add(f64::from(a) * f64::from(b)));
         sum
     }
 
@@ -34,14 +33,19 @@ impl Sum {
     /// 4u of itself.
     pub(crate) fn squared_distance(a: &[f32], b: &[f32]) -> Self {
         let mut sum = Self::default();
-        for (&a, &b) in a.iter().zip(b) {
-            let (difference, error) = two_sum(f64::from(a), -f64::from(b));
-            let square = difference * difference;
-            #[expect(clippy::cast_possible_truncation, reason = "asks whether anything would be lost")]
-            let fits_f32 = f64::from(difference as f32) == difference;
-            sum.lost += if error == 0.0 && fits_f32 { 0.0 } else { 2.0 * f64::EPSILON * square };
-            sum.add(square);
-        }
+        for_each_term(
+            a,
+            b,
+            |a, b| a != b,
+            |a, b| {
+                let (difference, error) = two_sum(f64::from(a), -f64::from(b));
+                let square = difference * difference;
+                #[expect(clippy::cast_possible_truncation, reason = "asks whether anything would be lost")]
+                let fits_f32 = f64::from(difference as f32) == difference;
+                sum.lost += if error == 0.0 && fits_f32 { 0.0 } else { 2.0 * f64::EPSILON * square };
+                sum.add(square);
+            },
+        );
         sum
     }
 
@@ -62,10 +66,31 @@ impl Sum {
         self.lost * 2.0
     }
 
+    /// Whether both sums are exact and equal.
+    pub(crate) fn is_exactly(self, other: Self) -> bool {
+        self.lost == 0.0 && other.lost == 0.0 && self.value == other.value
+    }
+
     /// The exact sum, if nothing was rounded.
     pub(crate) fn exact(self) -> Option<Dyadic> {
         (self.lost == 0.0).then(|| Dyadic::from_f64(self.value))
     }
+}
+
+/// Visits the pairs in order, but skips blocks in which none matters. Rows that tie are often one-hot, and then most
+/// terms are zero.
+#[inline(always)]
+fn for_each_term(a: &[f32], b: &[f32], matters: impl Fn(f32, f32) -> bool, mut visit: impl FnMut(f32, f32)) {
+    let mut visit_all = |a: &[f32], b: &[f32]| a.iter().zip(b).for_each(|(&a, &b)| visit(a, b));
+    let len = a.len().min(b.len());
+    let (blocks_of_a, rest_of_a) = a[..len].as_chunks::<8>();
+    let (blocks_of_b, rest_of_b) = b[..len].as_chunks::<8>();
+    for (a, b) in blocks_of_a.iter().zip(blocks_of_b) {
+        if a.iter().zip(b).fold(false, |any, (&a, &b)| any | matters(a, b)) {
+            visit_all(a, b);
+        }
+    }
+    visit_all(rest_of_a, rest_of_b);
 }
 
 /// a + b rounded, and the rounding error, exactly.

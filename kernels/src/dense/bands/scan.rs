@@ -7,7 +7,7 @@ use super::codes::{LOSS_UNIT, Layout, MAX_CODE_LENGTH, QueryTerms, ZERO_POINT};
 use super::worker::BandWorker;
 use super::{BAND, CodedCentroids, Codes, Guard, Located, Members, Probe};
 use crate::coding::{Quantized, Quantizer, Segment};
-use crate::dense::search::shortlist::{Shortlist, cutoff_of, merge};
+use crate::dense::search::shortlist::{Shortlist, merge};
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::platform::pool::map_tasks;
 use crate::simd::f32x8::Cpu;
@@ -130,9 +130,8 @@ impl<'a> BandScan<'a> {
     fn answer(&self, lists: &[&[u32]], shares: usize) -> Vec<Vec<Neighbor>> {
         let search = self.search;
         let sizes = &self.banded.members.sizes;
-        let shortlist = |query: &QueryRow<'_>| {
-            Shortlist::new(search.spec.goal.k, cutoff_of(search.spec.metric, query.limit))
-        };
+        let shortlist =
+            |query: &QueryRow<'_>| Shortlist::new(search.spec.goal.k, search.cutoff_of(query.limit));
         let mut worker = BandWorker::new(self, self.queries.iter().map(shortlist).collect());
         let visits: usize = lists.iter().map(|lists| lists.len()).sum();
         let is_batched = visits >= MIN_BATCHED_QUERIES * sizes.len();

@@ -25,6 +25,8 @@ const DIRECTION_VALUES: usize = 1 << 22;
 const ROWS_PER_DRAW: usize = 16;
 /// Rough directions filter almost as well as converged ones.
 const ITERATIONS: usize = 5;
+/// In units of the space.
+const MAX_COMPONENT: f64 = 1e13;
 
 /// What both sides of a join share.
 pub(crate) struct JoinSpace<'a> {
@@ -96,13 +98,21 @@ impl<'a> JoinSpace<'a> {
         vectors
     }
 
-    /// Centres a row in a padded vector.
+    /// Centres a row in a padded vector. For a distance it also clamps components such as fill values, which would
+    /// leave the filter's range. That brings no two rows farther apart, so it loses no pair.
     #[inline(always)]
     pub(super) fn centre<S: Simd>(&self, simd: S, vector: &mut [f64]) {
         if self.metric == Metric::Cosine {
             wide::normalise(simd, vector);
         }
         wide::add_multiple(simd, vector, -1.0, &self.centre);
+
+        if self.metric == Metric::L2 {
+            let most = MAX_COMPONENT * self.unit;
+            for x in vector {
+                *x = x.clamp(-most, most);
+            }
+        }
     }
 
     /// Centres the row that a coder has loaded, and returns its [`need`](Self::need).

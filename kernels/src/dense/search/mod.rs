@@ -24,6 +24,7 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
+use self::shortlist::enclose;
 use crate::coding::selection::RowSelection;
 use crate::coding::{PANEL, fetch};
 use crate::platform::isa::Level;
@@ -32,6 +33,8 @@ use crate::types::{Cancellation, Metric, Neighbor, SearchRows, SearchSpec, Searc
 
 /// The candidates that one batch of queries should not exceed.
 const BATCH_CANDIDATES: usize = 1 << 21;
+/// A query is remote if it is this many times longer than a typical row.
+const REMOTE_LENGTH: f64 = 4_096.0;
 
 /// One search call: what all its stages share.
 pub(crate) struct DenseSearch<'a> {
@@ -46,6 +49,8 @@ pub(crate) struct DenseSearch<'a> {
     pub(super) counts: Counts,
     /// If rows keep their sums of squares: the bits of each, or 0 until it has been computed.
     pub(crate) squares: &'a [AtomicU64],
+    /// The power of two that [keys](shortlist) are multiplied by, so that those of tiny or huge rows fit an f32.
+    key_scale: f64,
     /// The rows that the mask allows.
     listed: OnceLock<Vec<u32>>,
     /// Set by the f32 scan, which then skips rows.
@@ -102,6 +107,7 @@ impl<'a> DenseSearch<'a> {
             cancellation,
             counts: Counts::default(),
             squares: &[],
+            key_scale: 1.0,
             listed: OnceLock::new(),
             met_non_finite: AtomicBool::new(false),
         }
@@ -109,7 +115,8 @@ impl<'a> DenseSearch<'a> {
 
     /// The same search without a pool, and with counts of its own.
     fn on_one_thread(&self) -> Self {
-        Self { squares: self.squares, ..Self::new(self.level, self.rows, self.spec, 1, self.cancellation) }
+        let Self { level, rows, spec, cancellation, squares, key_scale, .. } = *self;
+        Self { squares, key_scale, ..Self::new(level, rows, spec, 1, cancellation) }
     }
 
     pub(crate) fn stats(&self) -> SearchStats {
@@ -137,6 +144,24 @@ impl<'a> DenseSearch<'a> {
 
     fn threshold(&self) -> Option<f64> {
         self.spec.goal.threshold.map(Threshold::clamped)
+    }
+
+    /// A key that every row reaches whose score reaches `limit`.
+    pub(super) fn cutoff_of(&self, limit: Option<f64>) -> f32 {
+        let Some(limit) = limit else { return f32::NEG_INFINITY };
+        let (lower, _) = match self.spec.metric {
+            Metric::Dot => enclose(limit * self.key_scale, 0.0),
+            Metric::Cosine => enclose(limit - 1.0, f64::EPSILON),
+            Metric::L2 => enclose(-limit * limit / 2.0 * self.key_scale, 0.0),
+        };
+        lower
+    }
+
+    /// Whether a query is so far from rows of this typical length that its distances from them agree in most digits.
+    /// Fill values such as 10²⁰ do that. The f32 scan [places](float) such queries apart from the others.
+    fn is_remote(&self, query: &QueryRow<'_>, row_length: Option<f64>) -> bool {
+        self.spec.metric == Metric::L2
+            && row_length.is_some_and(|length| query.square > (REMOTE_LENGTH * length).powi(2))
     }
 
     /// Answers the queries in batches of these `sizes`. If there are fewer batches than threads, each gets several.
@@ -207,21 +232,32 @@ impl<'a> DenseSearch<'a> {
         scan: impl FnOnce(&[QueryRow<'_>]) -> Vec<Vec<Neighbor>>,
     ) -> Vec<Vec<Neighbor>> {
         let is_zero = |query: &QueryRow<'_>| query.square == 0.0 && self.spec.metric != Metric::L2;
-        let k = match self.spec.goal.k {
-            Some(k) if queries.iter().any(is_zero) => k,
-            _ => return scan(queries),
-        };
+        let Some(k) = self.spec.goal.k else { return scan(queries) };
 
-        let others: Vec<_> = queries.iter().copied().filter(|query| !is_zero(query)).collect();
-        let found = if others.is_empty() { Vec::new() } else { scan(&others) };
-
-        let mut found = found.into_iter();
-        let first: Vec<u32> = self.selection().iter().take(k).map(|row| row as u32).collect();
-        let answer = |query| {
-            if is_zero(query) { self.rank(query.values, &first) } else { found.next().unwrap_or_default() }
+        let rank_first_rows = |zeros: &[QueryRow<'_>]| {
+            let first = Vec::from_iter(self.selection().iter().take(k).map(|row| row as u32));
+            zeros.iter().map(|query| self.rank(query.values, &first)).collect()
         };
-        queries.iter().map(answer).collect()
+        answer_apart(queries, is_zero, rank_first_rows, scan)
     }
+}
+
+/// Answers the special queries in one way and the others in another. Neither is called without queries.
+fn answer_apart(
+    queries: &[QueryRow<'_>],
+    is_special: impl Fn(&QueryRow<'_>) -> bool,
+    answer_special: impl FnOnce(&[QueryRow<'_>]) -> Vec<Vec<Neighbor>>,
+    answer_others: impl FnOnce(&[QueryRow<'_>]) -> Vec<Vec<Neighbor>>,
+) -> Vec<Vec<Neighbor>> {
+    if !queries.iter().any(&is_special) {
+        return answer_others(queries);
+    }
+
+    let (special, others): (Vec<_>, Vec<_>) = queries.iter().copied().partition(&is_special);
+    let mut of_special = answer_special(&special).into_iter();
+    let mut of_others = if others.is_empty() { Vec::new() } else { answer_others(&others) }.into_iter();
+    let answer = |query| if is_special(query) { of_special.next() } else { of_others.next() };
+    queries.iter().map(answer).map(Option::unwrap_or_default).collect()
 }
 
 /// Adds to one of the [`Counts`].

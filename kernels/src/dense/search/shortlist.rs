@@ -1,9 +1,8 @@
 //! The remaining candidates of one query, each with lower and upper bounds on its key.
 //!
 //! A *key* grows with nearness. It is the dot product, −distance²/2, or the cosine minus 1, which keeps its precision
-//! in f32 for very near rows. Only the [f32 scan](super::float) has keys of its own.
-
-use crate::types::Metric;
+//! in f32 for very near rows. The first two are multiplied by the search's
+//! [`key_scale`](super::DenseSearch::key_scale). Only the [f32 scan](super::float) has keys of its own.
 
 /// Up to this `k` the cutoff rises with every row.
 const LEADERS: usize = 16;
@@ -43,6 +42,11 @@ impl Shortlist {
         let mut list = Self { k, cutoff, entries, leaders, full: 0, crowded: crowded_len(k) };
         list.compact();
         list
+    }
+
+    /// Lets the list grow to this length before it is crowded, if its cutoff can still rise.
+    pub(crate) fn with_room_for(self, len: usize) -> Self {
+        if self.k.is_some() { Self { crowded: self.crowded.max(len), ..self } } else { self }
     }
 
     /// An empty list for other rows, with what this one knows of the cutoff.
@@ -96,7 +100,7 @@ impl Shortlist {
         let mut kept = wanted(doubtful.map(|entry| entry.row).collect());
         kept.sort_unstable();
         self.entries.retain(|entry| !is_doubtful(entry) || kept.binary_search(&entry.row).is_ok());
-        self.crowded = crowded_len(self.k).max(2 * self.entries.len());
+        self.crowded = self.crowded.max(2 * self.entries.len());
     }
 
     /// The rows that are left, in no particular order.
@@ -179,14 +183,4 @@ pub(crate) fn below(upper: f32, cutoff: f32) -> bool {
 pub(crate) fn enclose(value: f64, error: f64) -> (f32, f32) {
     let error = error + (value.abs() + error) * f64::from(f32::EPSILON) + f64::from(f32::MIN_POSITIVE);
     ((value - error) as f32, (value + error) as f32)
-}
-
-/// A key that every row reaches whose score reaches `limit`.
-pub(crate) fn cutoff_of(metric: Metric, limit: Option<f64>) -> f32 {
-    let Some(limit) = limit else { return f32::NEG_INFINITY };
-    match metric {
-        Metric::Dot => enclose(limit, 0.0).0,
-        Metric::Cosine => enclose(limit - 1.0, f64::EPSILON).0,
-        Metric::L2 => enclose(-limit * limit / 2.0, 0.0).0,
-    }
 }

@@ -137,7 +137,7 @@ impl<'a> PreparedCentroids<'a> {
     /// Labels the rows that the filter has left undecided.
     fn label_by_search(&self, rest: DenseView<'_>) -> Vec<u32> {
         let spec = SearchSpec::new(self.metric, Some(1), None);
-        let search = DenseSearch::new(self.level, self.centroids.into(), spec, 1, Cancellation::NONE);
+        let mut search = DenseSearch::new(self.level, self.centroids.into(), spec, 1, Cancellation::NONE);
         // Many rows are left where a few columns dominate, which the int8 scan splits off.
         let are_many = rest.rows() > MAX_FLOAT_SEARCH_ROWS && rest.dim() < crate::simd::tile::DIM_LIMIT;
         let found =

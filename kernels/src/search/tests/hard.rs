@@ -23,9 +23,13 @@ pub(super) enum Kind {
     Scales,
     /// Some rows zero, some with subnormal components.
     Vanishing,
+    /// Noise around 1,000.
+    Offset,
+    /// Noise with a few fill values, up to the greatest f32.
+    Filled,
 }
 
-pub(super) const KINDS: [Kind; 7] = [
+pub(super) const KINDS: [Kind; 9] = [
     Kind::Noise,
     Kind::Equal,
     Kind::NearlyEqual,
@@ -33,6 +37,8 @@ pub(super) const KINDS: [Kind; 7] = [
     Kind::Clusters,
     Kind::Scales,
     Kind::Vanishing,
+    Kind::Offset,
+    Kind::Filled,
 ];
 
 /// Rows of a kind from a seed.
@@ -72,6 +78,11 @@ pub(super) fn hard_rows(kind: Kind, rows: usize, dim: usize, seed: u64) -> Rows 
                 1 => x * 1e-39,
                 _ => x * 1e-20,
             })),
+            Kind::Offset => data.extend(noise.iter().map(|x| x + 1e3)),
+            Kind::Filled => {
+                let fill = [1e20, f32::MIN, 1e12][row % 3];
+                data.extend(noise.iter().map(|&x| if x > 0.99 { fill } else { x }));
+            }
         }
     }
     (data, rows)

@@ -42,8 +42,13 @@ fn assert_agrees(rows: SearchRows<'_>, spec: SearchSpec<'_>) {
 fn hard_tables_agree() {
     for kind in KINDS {
         let table = hard_rows(kind, ROWS, DIM, 1);
-        for metric in METRICS {
-            assert_agrees(view(&table, DIM).into(), SearchSpec::new(metric, Some(5), None));
+        // After an easy first block, the hard rows are not left to the ordinary scan.
+        let mut late = table.clone();
+        late.0[..128 * DIM].copy_from_slice(&hard_rows(Kind::Noise, 128, DIM, 2).0);
+        for (table, metric) in
+            [&table, &late].into_iter().flat_map(|table| METRICS.map(|metric| (table, metric)))
+        {
+            assert_agrees(view(table, DIM).into(), SearchSpec::new(metric, Some(5), None));
         }
     }
 }

@@ -24,7 +24,13 @@
 //!   from computed norms (low by at most η + 5u of themselves), bound these errors and also the last
 //!   rounding, that of K̂ ± error.
 //!
-//! Rows and queries that are not ordinary, and all rows where η could pass 1/100, get an infinite error:
+//! # Beyond that range
+//! * A *short* row is measured in f64. Its dot product is off by γₛ‖q‖‖c‖ + n·2^-149, and the last term is less than
+//!   n·2^-96·‖q‖. For L2, ‖c‖²/2 is counted as error.
+//! * A *far* row, with ‖c‖ > 2^62, has an L2 key of at most ‖q‖‖c‖ − ‖c‖²/2, and so below 2^63·‖q‖ − 2^122. Fill values
+//!   make such rows.
+//!
+//! Other rows and queries that are not ordinary, and all rows where η could pass 1/100, get an infinite error:
 //! they always go on to the next stage. So does a NaN, which ∞ times a zero norm gives.
 
 use crate::types::Metric;
@@ -35,6 +41,11 @@ const U: f64 = f32::EPSILON as f64 / 2.0;
 /// proof, because the norms at hand are computed.
 const LEAST: f64 = 1.0 / (1u128 << 99) as f64;
 const GREATEST: f64 = (1u128 << 125) as f64;
+/// Just beyond the ends of the range of ordinary norms.
+const SHORT_NORM: f32 = 1.0 / (1u64 << 49) as f32;
+const FAR_NORM: f32 = (1u64 << 63) as f32;
+/// What each column adds to the slack of a short row.
+const UNDERFLOW_SLACK: f32 = 1.0 / (1u128 << 96) as f32;
 
 /// What a row adds to the key and error of every query: K̂ = dot·scale + offset, within slack·‖q‖ + fixed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,6 +57,26 @@ pub(crate) struct RowTerms {
 }
 
 impl RowTerms {
+    const UNBOUNDED: Self = Self { scale: 0.0, offset: 0.0, slack: f32::INFINITY, fixed: 0.0 };
+    /// The lower bound overflows to −∞.
+    const FAR: Self =
+        Self { scale: 0.0, offset: f32::MIN, slack: FAR_NORM, fixed: f32::MAX - (1u128 << 122) as f32 };
+
+    /// Whether the bounds hold for any dot product. That of a far row may have overflowed, and should be taken as 0.
+    #[inline(always)]
+    pub(super) fn ignore_dot(self) -> bool {
+        self.scale == 0.0
+    }
+
+    /// For a row and queries that may each be off by a distance Δ. That moves a dot product, or half a squared
+    /// distance, by at most 2Δ(‖q‖ + ‖c‖ + Δ). Taking 3Δ covers the rounding of these terms.
+    #[inline(always)]
+    pub(super) fn with_drift(self, drift: f32, squared_norm: f32) -> Self {
+        let norm = squared_norm.sqrt().clamp(SHORT_NORM, FAR_NORM);
+        let of_row = (3.0 * drift).mul_add(norm + drift, f32::MIN_POSITIVE);
+        Self { slack: self.slack + 3.0 * drift, fixed: self.fixed + of_row, ..self }
+    }
+
     /// Lower and upper bound of the key, given the computed dot product. Either may be NaN or
     /// infinite: then nothing is known.
     #[inline(always)]
@@ -79,15 +110,38 @@ pub(crate) fn is_ordinary(squared_norm: f32) -> bool {
     (LEAST..=GREATEST).contains(&f64::from(squared_norm))
 }
 
-/// The terms of a row, from its computed squared norm.
+/// Whether a computed squared norm is below the ordinary ones, or zero.
+#[inline(always)]
+pub(super) fn is_short(squared_norm: f32) -> bool {
+    f64::from(squared_norm) < LEAST
+}
+
+/// The terms of a row, from its computed squared norm. Its values are read only if it [is short](is_short).
 #[inline(always)]
 pub(crate) fn row_terms(metric: Metric, epsilon: f32, squared_norm: f32, row: &[f32]) -> RowTerms {
-    if !is_ordinary(squared_norm) || epsilon == f32::INFINITY {
-        let is_zero = squared_norm == 0.0 && row.iter().all(|&x| x == 0.0);
-        let slack = if is_zero { 0.0 } else { f32::INFINITY };
-        return RowTerms { scale: 0.0, offset: 0.0, slack, fixed: 0.0 };
+    if is_ordinary(squared_norm) && epsilon < f32::INFINITY {
+        ordinary_row_terms(metric, epsilon, squared_norm)
+    } else if is_short(squared_norm) {
+        short_row_terms(metric, epsilon, row)
+    } else if metric == Metric::L2 && f64::from(squared_norm) > GREATEST && epsilon < f32::INFINITY {
+        RowTerms::FAR
+    } else {
+        RowTerms::UNBOUNDED
     }
-    ordinary_row_terms(metric, epsilon, squared_norm)
+}
+
+fn short_row_terms(metric: Metric, epsilon: f32, row: &[f32]) -> RowTerms {
+    if row.iter().all(|&x| x == 0.0) {
+        return RowTerms::default();
+    }
+
+    let norm = row.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
+    let slack = epsilon * norm as f32 + row.len() as f32 * UNDERFLOW_SLACK;
+    match metric {
+        Metric::Dot => RowTerms { scale: 1.0, offset: 0.0, slack, fixed: 0.0 },
+        Metric::L2 => RowTerms { scale: 1.0, offset: 0.0, slack, fixed: SHORT_NORM * SHORT_NORM },
+        Metric::Cosine => RowTerms::UNBOUNDED,
+    }
 }
 
 /// The terms of a row whose squared norm [is ordinary](is_ordinary).

@@ -3,11 +3,13 @@
 //!
 //! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
 //! component at a time; a few queries are taken one by one along the row. Rows of bytes first pass [`byte_filter`].
+//! Rows with an offset, or in tiny or huge units, are moved to a [`placement`] as their block is read.
 
 pub(super) mod bounds;
 mod byte_filter;
 mod byte_sums;
 pub(super) mod dots;
+mod placement;
 pub(crate) mod portable;
 
 use std::convert::identity;
@@ -18,13 +20,14 @@ use pulp::Simd;
 use self::bounds::RowTerms;
 use self::byte_filter::ByteFilter;
 use self::dots::BUNDLE;
+use self::placement::{Placement, RowSample};
 use super::shortlist::{self, Shortlist};
-use super::{DenseSearch, QueryRow};
+use super::{DenseSearch, QueryRow, answer_apart};
 use crate::coding::fetch;
 use crate::coding::selection::{RowSelection, spread};
 use crate::convert::half::{widen_bf16, widen_f16};
 use crate::platform::pool::map_tasks;
-use crate::types::{HalfKind, Neighbor, SearchRows};
+use crate::types::{HalfKind, Metric, Neighbor, SearchRows};
 
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
 /// stay in cache.
@@ -39,6 +42,8 @@ const BLOCK_STEP: usize = 24;
 const STREAMS: usize = 4;
 /// Rows that are scored against one query at a time.
 const ROWS_AT_ONCE: usize = 8;
+/// Rows that a query keeps before any are ranked. Ranking ties is slow, and most end when nearer rows turn up.
+const WAITING_ROWS: usize = 8_192;
 
 /// How many of the queries go one by one, which for a few is cheaper than a bundle that is padded with zeros. Each of
 /// them pays for adding up the lanes, however short the rows are.
@@ -51,15 +56,36 @@ pub(crate) fn unbundled(queries: usize, dim: usize) -> usize {
 impl DenseSearch<'_> {
     pub(crate) fn by_floats(&self, queries: SearchRows<'_>) -> Vec<Vec<Neighbor>> {
         self.in_batches(queries, BUNDLE..=GROUP, &|queries, shares| {
-            self.skipping_zeros(queries, |queries| QueryGroup::new(self, queries).search(shares))
+            self.skipping_zeros(queries, |queries| self.scan_floats(queries, shares))
         })
+    }
+
+    /// Answers any number of queries, with the rows divided among this many threads.
+    pub(super) fn scan_floats(&self, queries: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
+        let sample = RowSample::draw(self, queries.len());
+        let scan_group = |queries: &[QueryRow<'_>]| {
+            let Some(placement) = sample.as_ref().and_then(|sample| sample.placement(queries)) else {
+                return QueryGroup::new(self, queries, None).search(queries, shares);
+            };
+            let mut buffer = Vec::new();
+            let placed = placement.queries(queries, &mut buffer);
+            QueryGroup::new(self, &placed, Some(&placement)).search(queries, shares)
+        };
+
+        let scan = |queries: &[QueryRow<'_>]| queries.chunks(GROUP).flat_map(scan_group).collect();
+        let row_length = sample.as_ref().and_then(RowSample::typical_length);
+        answer_apart(queries, |query| self.is_remote(query, row_length), scan, scan)
     }
 }
 
 /// Queries that share one pass over the corpus.
 struct QueryGroup<'a> {
     search: &'a DenseSearch<'a>,
+    /// They have been placed, if there is a placement.
     queries: &'a [QueryRow<'a>],
+    placement: Option<&'a Placement>,
+    /// The metric of the keys.
+    metric: Metric,
     /// For each query its norm and its first cutoff; padded with zeros to whole bundles.
     norms: Vec<f32>,
     cutoffs: Vec<f32>,
@@ -81,10 +107,15 @@ struct ScanState {
 }
 
 impl<'a> QueryGroup<'a> {
-    fn new(search: &'a DenseSearch<'a>, queries: &'a [QueryRow<'a>]) -> Self {
+    fn new(
+        search: &'a DenseSearch<'a>,
+        queries: &'a [QueryRow<'a>],
+        placement: Option<&'a Placement>,
+    ) -> Self {
+        let metric = placement.map_or(search.spec.metric, Placement::metric);
         let mut norms: Vec<f32> = queries.iter().map(|query| bounds::query_norm(query.square)).collect();
         let cutoff = |query: &QueryRow<'_>| match query.limit {
-            Some(limit) => bounds::least_key(search.spec.metric, limit, query.square),
+            Some(limit) => bounds::least_key(metric, limit, query.square),
             None => f32::NEG_INFINITY,
         };
         let mut cutoffs: Vec<f32> = queries.iter().map(cutoff).collect();
@@ -99,13 +130,14 @@ impl<'a> QueryGroup<'a> {
                 std::array::from_fn(|lane| bundle.get(lane).map_or(0.0, |query| component(query.values, k)))
             })
         });
-        Self { search, norms, cutoffs, in_bundles, bundles: bundles.collect(), queries }
+        Self { search, queries, placement, metric, norms, cutoffs, in_bundles, bundles: bundles.collect() }
     }
 
-    fn search(&self, shares: usize) -> Vec<Vec<Neighbor>> {
+    /// The `originals` are the queries as the caller gave them.
+    fn search(&self, originals: &[QueryRow<'_>], shares: usize) -> Vec<Vec<Neighbor>> {
         let &DenseSearch { level, rows: corpus, cancellation, .. } = self.search;
         let selection = self.search.selection();
-        let filter = ByteFilter::new(self.search, self.queries);
+        let filter = if self.placement.is_none() { ByteFilter::new(self.search, originals) } else { None };
         let row_bytes = if filter.is_some() { corpus.row_bytes() } else { size_of::<f32>() * corpus.dim() };
         let block = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS).next_multiple_of(BLOCK_STEP);
         let order = Vec::from_iter(spread(selection.len().div_ceil(block)));
@@ -114,6 +146,7 @@ impl<'a> QueryGroup<'a> {
         let scan = |_| {
             let mut state = self.start();
             let mut scratch = Vec::new();
+            let mut placed = Vec::new();
             let mut passed = Vec::new();
             while let Some(index) = order.get(next.fetch_add(1, Relaxed)) {
                 if cancellation.is_cancelled() {
@@ -128,10 +161,15 @@ impl<'a> QueryGroup<'a> {
                     continue;
                 }
 
-                let shared = if self.queries.len() > 1 { rows } else { rows.part(0..0) };
-                let values = fetch::rows(level, corpus, shared.iter(), &mut scratch);
+                let values = match self.placement {
+                    Some(placement) => {
+                        placement.rows(&fetch::rows(level, corpus, rows.iter(), &mut scratch), &mut placed)
+                    }
+                    None if self.queries.len() > 1 => fetch::rows(level, corpus, rows.iter(), &mut scratch),
+                    None => Vec::new(),
+                };
                 level.dispatch(ScanBlock { group: self, rows, values: &values, state: &mut state });
-                for (query, list) in self.queries.iter().zip(&mut state.shortlists) {
+                for (query, list) in originals.iter().zip(&mut state.shortlists) {
                     self.search.settle_if_crowded(query, list);
                 }
             }
@@ -139,11 +177,12 @@ impl<'a> QueryGroup<'a> {
         };
 
         let lists = shortlist::merge(map_tasks(shares, 0..shares.min(order.len()), scan));
-        self.search.nearest_among(self.queries, lists.into_iter().map(Shortlist::into_rows))
+        self.search.nearest_among(originals, lists.into_iter().map(Shortlist::into_rows))
     }
 
     fn start(&self) -> ScanState {
-        let shortlist = |cutoff: &f32| Shortlist::new(self.search.spec.goal.k, *cutoff);
+        let shortlist =
+            |cutoff: &f32| Shortlist::new(self.search.spec.goal.k, *cutoff).with_room_for(WAITING_ROWS);
         let shortlists = self.cutoffs[..self.queries.len()].iter().map(shortlist).collect();
         ScanState { shortlists, cutoffs: self.cutoffs.clone(), terms: Vec::new(), last_dots: Vec::new() }
     }
@@ -153,7 +192,7 @@ impl<'a> QueryGroup<'a> {
 struct ScanBlock<'a> {
     group: &'a QueryGroup<'a>,
     rows: RowSelection<'a>,
-    /// Empty for a single query, which takes the rows straight from the corpus.
+    /// Empty for a single query without a placement, which takes the rows straight from the corpus.
     values: &'a [&'a [f32]],
     state: &'a mut ScanState,
 }
@@ -193,11 +232,17 @@ impl ScanBlock<'_> {
     /// Writes the terms of the rows and their dot products with a query. Returns whether all rows are finite.
     #[inline(always)]
     fn first_pass<S: Simd>(&mut self, simd: S, query: Option<&QueryRow<'_>>) -> bool {
-        let DenseSearch { level, rows: corpus, spec, .. } = *self.group.search;
+        let DenseSearch { level, rows: corpus, .. } = *self.group.search;
+        let metric = self.group.metric;
+        let drift = self.group.placement.map(Placement::drift);
         let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
         let selection = self.rows;
-        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
-        let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
+        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶. Placed, it may be any.
+        let suspect = match corpus {
+            SearchRows::Half(_) if drift.is_some() => 0.0,
+            SearchRows::Half(_) => (1u32 << 31) as f32,
+            _ => f32::INFINITY,
+        };
 
         let ScanState { terms, last_dots, .. } = &mut *self.state;
         terms.resize(selection.len(), RowTerms::default());
@@ -230,13 +275,17 @@ impl ScanBlock<'_> {
                 if !shortlist::below(square, suspect) && !corpus.is_finite(selection.row(at)) {
                     return false;
                 }
-                // The values only tell a row of zeros from one whose squares underflow.
-                let row = if square == 0.0 {
-                    fetch::row(level, corpus, selection.row(at), &mut buffers[0])
-                } else {
-                    &[]
+                let row = match self.values.get(at) {
+                    Some(row) => row,
+                    None if bounds::is_short(square) => {
+                        fetch::row(level, corpus, selection.row(at), &mut buffers[0])
+                    }
+                    None => &[][..],
                 };
-                terms[at] = bounds::row_terms(spec.metric, epsilon, square, row);
+                terms[at] = bounds::row_terms(metric, epsilon, square, row);
+                if let Some(drift) = drift {
+                    terms[at] = terms[at].with_drift(drift, square);
+                }
                 last_dots[at] = dot;
             }
         }
@@ -258,6 +307,7 @@ impl ScanBlock<'_> {
     fn offer(&mut self, query: usize, position: usize, dot: f32) {
         let row = self.rows.row(position);
         let terms = self.state.terms[position];
+        let dot = if terms.ignore_dot() { 0.0 } else { dot };
         let shortlist = &mut self.state.shortlists[query];
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         shortlist.offer(row as u32, terms.bounds(dot, self.group.norms[query]));

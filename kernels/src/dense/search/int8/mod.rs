@@ -5,7 +5,8 @@
 //! cache.
 //!
 //! A [`few`] queries are multiplied along the rows instead. For a large `k`, a [`pilot`] scan guesses the cutoffs. A
-//! table that is searched for its own rows has a [`symmetric`] scan.
+//! table that is searched for its own rows has a [`symmetric`] scan. Queries for which the codes are known to be too
+//! coarse go to the [f32 scan](super::float).
 
 mod bounds;
 mod few;
@@ -29,14 +30,14 @@ use self::select::{Selector, SkippedLists};
 pub(crate) use self::symmetric::symmetric_bytes;
 use self::terms::{Basis, QueryTerms};
 use super::rerank::Candidates;
-use super::{DenseSearch, QueryRow};
+use super::{DenseSearch, QueryRow, answer_apart};
 use crate::coding::heads::HeadFrame;
 use crate::coding::selection::{RowSelection, spread};
 use crate::coding::{BATCH, Multiplier, PANEL, Panels, SEGMENT, Segment, fetch};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::platform::prefetch::prefetch;
-use crate::types::{Neighbor, SearchRows};
+use crate::types::{Metric, Neighbor, SearchRows};
 
 /// Bytes of codes, of rows and of queries each, that stay in the second-level cache while they are multiplied.
 const CACHED_BYTES: usize = 128 << 10;
@@ -60,7 +61,7 @@ pub(crate) struct WithinLists<'a> {
 
 impl DenseSearch<'_> {
     pub(crate) fn by_int8(
-        &self,
+        &mut self,
         queries: SearchRows<'_>,
         packed: Option<&PackedRows>,
         within: Option<WithinLists<'_>>,
@@ -73,7 +74,11 @@ impl DenseSearch<'_> {
             &own
         };
 
-        let basis = Basis::new(frame, self.rows.dim(), self.spec.metric);
+        if within.is_none() && self.spec.metric == Metric::Cosine && !frame.resolves_cosines() {
+            return self.by_floats(queries);
+        }
+
+        let basis = self.adopt_basis(frame);
         let scan = Int8Scan { within, ..Int8Scan::new(self, frame, &basis, packed) };
 
         let has_few_rows = self.selection().len() < 4 * self.threads * scan.cached_rows();
@@ -86,8 +91,20 @@ impl DenseSearch<'_> {
         };
         self.in_batches(queries, sizes, &|queries, shares| match within {
             Some(_) => scan.answer(queries, shares),
-            None => self.skipping_zeros(queries, |queries| scan.answer_with_pilot(queries, shares)),
+            None => answer_apart(
+                queries,
+                |query| self.is_remote(query, frame.typical_length()),
+                |remote| self.scan_floats(remote, shares),
+                |others| self.skipping_zeros(others, |queries| scan.answer_with_pilot(queries, shares)),
+            ),
         })
+    }
+
+    /// The basis of a scan, in whose units this search then has its keys.
+    fn adopt_basis(&mut self, frame: &HeadFrame) -> Basis {
+        let basis = Basis::new(frame, self.rows.dim(), self.spec.metric);
+        self.key_scale = basis.key_scale();
+        basis
     }
 }
 

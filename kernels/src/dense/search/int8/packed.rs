@@ -8,8 +8,9 @@ use std::sync::atomic::AtomicU64;
 
 use pulp::{Simd, WithSimd};
 
-use super::terms::Basis;
+use super::terms::{Basis, PLAIN_EXPONENTS};
 use crate::coding::heads::{Head, HeadFrame};
+use crate::coding::scaling::factor_into;
 use crate::coding::selection::RowSelection;
 use crate::coding::{Quantized, Quantizer, SEGMENT, Segment, fetch, wide};
 use crate::dense::search::DenseSearch;
@@ -17,6 +18,7 @@ use crate::dense::search::float::bounds;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
+use crate::simd::vectors::greatest_magnitude;
 use crate::types::{Cancellation, Metric, SearchRows};
 
 /// Values that one task codes.
@@ -27,7 +29,7 @@ const MIN_KEPT_SQUARE_DIM: usize = 192;
 /// What is known of a coded tail t.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct CodedTail {
-    /// The value of one code step; NaN if the tail is outside the range of the error bounds (see [`bounds`]).
+    /// The value of one code step; NaN if that would be subnormal.
     pub(super) scale: f32,
     /// At least ‖t / scale − codes‖.
     pub(super) rest: f32,
@@ -37,6 +39,26 @@ pub(super) struct CodedTail {
 
 impl CodedTail {
     const UNKNOWN: Self = Self { scale: f32::NAN, rest: 0.0, length: 0.0 };
+
+    /// For a tail that was multiplied by a power of two, and then had this length.
+    ///
+    /// # Error bound
+    /// Each rest x − step · code is one fused operation, so it is off by at most u of itself. The sum of their squares
+    /// is off by a relative γ as in [`bounds`], and by at most dim · 2⁻¹⁴⁹ where values or squares underflow. The factor
+    /// 1 + 2(dim + 32)u and the term 2⁻⁷⁴ · √dim cover both, and the division by the step, for dim below 2¹⁷.
+    #[inline(always)]
+    fn new(quantized: Quantized, dim: usize, factor: f64, length: f64) -> Self {
+        let Quantized { step, square, squared_error } = quantized;
+        let scale = (f64::from(step) / factor) as f32;
+        if !bounds::is_ordinary(square) || !scale.is_normal() {
+            return Self::UNKNOWN;
+        }
+
+        let dim = dim as f32;
+        let rest =
+            squared_error.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
+        Self { scale, rest: (rest / step).next_up(), length: (length / f64::from(step)) as f32 }
+    }
 }
 
 /// The codes of all rows of a corpus, row by row, so that a filter is only a list of rows.
@@ -132,6 +154,8 @@ pub(super) struct TailEncoder<'a> {
     level: Level,
     frame: &'a HeadFrame,
     quantizer: Quantizer,
+    /// The power of two that brings a typical row into the quantiser's range.
+    factor: f64,
     vector: AlignedBuf<f64>,
     scratch: Vec<f32>,
 }
@@ -139,7 +163,9 @@ pub(super) struct TailEncoder<'a> {
 impl<'a> TailEncoder<'a> {
     pub(super) fn new(level: Level, frame: &'a HeadFrame, rows: SearchRows<'_>) -> Self {
         let vector = wide::vector(if frame.len() == 0 { 0 } else { rows.dim() });
-        Self { level, frame, quantizer: Quantizer::new(level, rows.dim()), vector, scratch: rows.scratch() }
+        let quantizer = Quantizer::new(level, rows.dim());
+        let factor = factor_into(PLAIN_EXPONENTS, frame.typical_length().unwrap_or(1.0));
+        Self { level, frame, quantizer, factor, vector, scratch: rows.scratch() }
     }
 
     /// Writes the codes of a row's tail, and returns its head with what is known of the codes. If `out` is empty, only
@@ -164,43 +190,67 @@ struct Encode<'a, 'f> {
 impl WithSimd for Encode<'_, '_> {
     type Output = (Head, CodedTail);
 
-    /// # Error bound
-    /// Each rest x − scale · code is one fused operation, so it is off by at most u of itself. The sum of their squares
-    /// is off by a relative γ as in [`bounds`], and by at most dim · 2⁻¹⁴⁹ where squares underflow. The factor
-    /// 1 + 2(dim + 32)u and the term 2⁻⁷⁴ · √dim cover both, and the division by the scale, for dim below 2¹⁷.
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> (Head, CodedTail) {
-        let TailEncoder { level, frame, quantizer, vector, scratch } = self.encoder;
+        let TailEncoder { level, frame, quantizer, factor, vector, scratch } = self.encoder;
         let values = fetch::row(*level, self.rows, self.row, scratch);
-        let (head, precise_square) = if frame.len() == 0 {
-            quantizer.values()[..values.len()].copy_from_slice(values);
-            (Head::default(), None)
-        } else {
-            wide::widen(values, vector);
-            if self.out.is_empty() {
-                return (frame.head(simd, vector), CodedTail::UNKNOWN);
-            }
-            let (head, square) = frame.split(simd, vector);
-            if square == 0.0 {
-                return (head, CodedTail::default());
-            }
-            for (out, &value) in quantizer.values().iter_mut().zip(&vector[..]) {
-                *out = value as f32;
-            }
-            (head, Some(square))
-        };
-
-        let Quantized { step: scale, square, squared_error } =
-            quantizer.quantize(self.rows.stored(self.row), self.out);
-        if !bounds::is_ordinary(square) {
-            let is_zero = values.iter().all(|&x| x == 0.0);
-            return (head, if is_zero { CodedTail::default() } else { CodedTail::UNKNOWN });
+        let stored = self.rows.stored(self.row);
+        if frame.len() == 0 {
+            return (Head::default(), code_whole_row(quantizer, values, *factor, stored, self.out));
         }
 
-        let dim = values.len() as f32;
-        let rest =
-            squared_error.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
-        let length = precise_square.unwrap_or(square.into()).sqrt() / f64::from(scale);
-        (head, CodedTail { scale, rest: (rest / scale).next_up(), length: length as f32 })
+        wide::widen(values, vector);
+        if self.out.is_empty() {
+            return (frame.head(simd, vector), CodedTail::UNKNOWN);
+        }
+        let (head, square) = frame.split(simd, vector);
+        if square == 0.0 {
+            return (head, CodedTail::default());
+        }
+
+        let length = square.sqrt();
+        let factor = factor_into(PLAIN_EXPONENTS, length);
+        for (out, &value) in quantizer.values().iter_mut().zip(&vector[..]) {
+            *out = (value * factor) as f32;
+        }
+        (head, CodedTail::new(quantizer.quantize(stored, self.out), values.len(), factor, length * factor))
     }
+}
+
+/// Codes a row that is all tail. It is measured only if the `usual_factor` turns out not to suit it.
+#[inline(always)]
+fn code_whole_row(
+    quantizer: &mut Quantizer,
+    values: &[f32],
+    usual_factor: f64,
+    stored: &[u8],
+    out: &mut [Segment],
+) -> CodedTail {
+    let mut factor = usual_factor;
+    let mut quantized = quantize_multiple(quantizer, values, factor, stored, out);
+    if !bounds::is_ordinary(quantized.square) {
+        let greatest = greatest_magnitude(values);
+        if greatest == 0.0 {
+            return CodedTail::default();
+        }
+        factor = factor_into(PLAIN_EXPONENTS, greatest.into());
+        quantized = quantize_multiple(quantizer, values, factor, stored, out);
+    }
+
+    let length = f64::from(quantized.square).sqrt();
+    CodedTail::new(quantized, values.len(), factor, length)
+}
+
+#[inline(always)]
+fn quantize_multiple(
+    quantizer: &mut Quantizer,
+    values: &[f32],
+    factor: f64,
+    stored: &[u8],
+    out: &mut [Segment],
+) -> Quantized {
+    for (out, &value) in quantizer.values().iter_mut().zip(values) {
+        *out = value * factor as f32;
+    }
+    quantizer.quantize(stored, out)
 }

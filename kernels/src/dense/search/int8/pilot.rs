@@ -52,7 +52,7 @@ impl Int8Scan<'_> {
         k: usize,
         shares: usize,
     ) -> Vec<QueryRow<'q>> {
-        let &DenseSearch { level, rows, spec, threads, cancellation, .. } = self.search;
+        let &DenseSearch { level, rows, spec, threads, cancellation, key_scale, .. } = self.search;
         let selection = self.search.selection();
         let drawn =
             (0..selection.len() / STRIDE).map(|index| selection.row(sample::nth(selection.len(), index)));
@@ -61,7 +61,8 @@ impl Int8Scan<'_> {
         // The sample's share of the wanted rows, and three standard deviations.
         let rank = k / STRIDE + (9 * k / STRIDE).isqrt() + 3;
         let pilot_spec = SearchSpec { only: Some(&sample), ..SearchSpec::new(spec.metric, Some(rank), None) };
-        let pilot_search = DenseSearch::new(level, rows, pilot_spec, threads, cancellation);
+        let pilot_search =
+            DenseSearch { key_scale, ..DenseSearch::new(level, rows, pilot_spec, threads, cancellation) };
         let pilot = Int8Scan { search: &pilot_search, ..*self };
         let coded = self.code(queries);
         let selectors = pilot.select(queries, &coded, shares);
@@ -75,7 +76,7 @@ impl Int8Scan<'_> {
             };
             QueryRow { limit: score.is_finite().then_some(score), ..query }
         };
-        queries.iter().zip(keys.map(f64::from)).map(guess).collect()
+        queries.iter().zip(keys.map(|key| f64::from(key) / key_scale)).map(guess).collect()
     }
 
     /// The positions of the queries whose k-th result is missing, or not clearly nearer than their guessed limit.

@@ -2,8 +2,8 @@
 //! both.
 //!
 //! # The key
-//! Let q′ and x′ be query and row, scaled to length 1 for the cosine, and c the centre of the heads (see
-//! [`heads`](crate::coding::heads)). With r = x′ − c, the key of [`shortlist`](crate::dense::search::shortlist) is
+//! Let q′ and x′ be query and row, scaled to length 1 for the cosine, and otherwise by a power of two that suits the
+//! rows. Let c be the centre of the heads (see [`heads`](crate::coding::heads)). With r = x′ − c, the key of [`shortlist`](crate::dense::search::shortlist) is
 //! K + shift:
 //!
 //! | metric | s | K, for each pair | shift, for each query |
@@ -37,18 +37,30 @@
 //! √(β‖â‖² + ‖e‖²/β + weight²/2ε) and the row's √(‖f‖²/β + β‖b‖² + 2ερ²), for any β > 0. So the error takes one
 //! multiplication for each pair. Both margins are raised by 1 + 2ε, which covers the roundings of the error itself.
 //!
-//! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A vector with a radius above
-//! 2⁶¹, or with a tail that cannot be coded, has NaN terms, so nothing else overflows. No comparison drops a NaN.
+//! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A query with a radius above
+//! 2⁵⁹, a row with one above 2⁶¹, and a vector whose tail cannot be coded have NaN terms, so nothing else overflows. No
+//! comparison drops a NaN.
+//!
+//! By L2, such a long row is *far* instead: K ≤ ρ(σ − ρ/2) < −2¹²⁰, and it has no lower bound. Half of that leaves room
+//! for Δ, since the centre is no longer than a few typical rows.
+
+use std::ops::RangeInclusive;
 
 use super::packed::CodedTail;
 use crate::coding::PANEL;
 use crate::coding::heads::{Head, HeadFrame, MAX_DIRECTIONS, squared_length};
+use crate::coding::scaling::factor_into;
 use crate::dense::search::float::{bounds, dots};
 use crate::dense::search::shortlist::enclose;
 use crate::types::Metric;
 
 const LEAST_RADIUS: f64 = 1.0 / (1u64 << 49) as f64;
-const GREATEST_RADIUS: f64 = (1u64 << 61) as f64;
+const GREATEST_QUERY_RADIUS: f64 = (1u64 << 59) as f64;
+const GREATEST_ROW_RADIUS: f64 = (1u64 << 61) as f64;
+/// The upper bound of K for a far row.
+const FAR_KEY: f32 = -((1u128 << 119) as f32);
+/// Lengths with these binary exponents are well within the range of the bounds.
+pub(super) const PLAIN_EXPONENTS: RangeInclusive<i32> = -20..=40;
 /// No instruction set has fewer lanes, and sums over more lanes are shallower.
 const LEAST_LANES: usize = 4;
 
@@ -68,6 +80,8 @@ pub(super) const HEAD: usize = 4;
 pub(super) struct Basis {
     metric: Metric,
     directions: usize,
+    /// The power of two that vectors are multiplied by.
+    factor: f64,
     centre: Head,
     /// ε of the error bound.
     epsilon: f64,
@@ -89,9 +103,21 @@ impl Basis {
     pub(super) fn new(frame: &HeadFrame, dim: usize, metric: Metric) -> Self {
         let in_f32 = bounds::epsilon(dim, dots::depth(dim, LEAST_LANES));
         let epsilon = 32.0 * f32::EPSILON + if frame.len() == 0 { in_f32 } else { 0.0 };
-        let centre = *frame.centre(metric);
+        let length = match metric {
+            Metric::L2 => frame.typical_length(),
+            // The longest rows have the greatest products.
+            Metric::Dot => frame.greatest_length(),
+            Metric::Cosine => None,
+        };
+        let factor = factor_into(PLAIN_EXPONENTS, length.unwrap_or(1.0));
+        let centre = frame.centre(metric).map(|x| x * factor);
         let drift = frame.delta() * squared_length(&centre).sqrt();
-        Self { metric, directions: frame.len(), centre, epsilon: epsilon.into(), drift }
+        Self { metric, directions: frame.len(), factor, centre, epsilon: epsilon.into(), drift }
+    }
+
+    /// [`DenseSearch::key_scale`](crate::dense::search::DenseSearch::key_scale).
+    pub(super) fn key_scale(&self) -> f64 {
+        self.factor * self.factor
     }
 
     /// Terms of each row.
@@ -102,10 +128,17 @@ impl Basis {
     /// Writes the terms of a row.
     #[inline(always)]
     pub(super) fn row_terms(&self, head: &Head, coded: CodedTail, out: &mut [f32]) {
-        let Some(row) = self.place(head, coded, &self.centre) else {
+        let row = self.place(head, coded, &self.centre);
+        if self.metric == Metric::L2 && row.radius > GREATEST_ROW_RADIUS {
+            out.fill(0.0);
+            out[OFFSET] = FAR_KEY;
+            out[OWN_ERROR] = f32::INFINITY;
+            return;
+        }
+        if row.radius.is_nan() || row.radius > GREATEST_ROW_RADIUS {
             out.fill(f32::NAN);
             return;
-        };
+        }
 
         let is_dot = self.metric == Metric::Dot;
         let rounding = self.epsilon * row.radius * row.radius;
@@ -129,28 +162,24 @@ impl Basis {
         ((by_codes + rounding).sqrt() * (1.0 + 2.0 * self.epsilon)) as f32
     }
 
-    /// A vector, normalised for the cosine, minus `centre`; `None` if it is outside the range of the error bound.
+    /// A vector, normalised or scaled, minus `centre`. Its radius is NaN if its tail has no codes.
     #[inline(always)]
-    fn place(&self, head: &Head, coded: CodedTail, centre: &Head) -> Option<Placed> {
+    fn place(&self, head: &Head, coded: CodedTail, centre: &Head) -> Placed {
         let tail = f64::from(coded.scale) * f64::from(coded.length);
         let (factor, extra) = match (self.metric, squared_length(head) + tail * tail) {
             (Metric::Cosine, 0.0) => (0.0, 1.0),
             (Metric::Cosine, square) => (1.0 / square.sqrt(), 0.0),
-            _ => (1.0, 0.0),
+            _ => (self.factor, 0.0),
         };
         let centred: Head = std::array::from_fn(|i| head[i] * factor - centre[i]);
         let square = squared_length(&centred) + (tail * factor).powi(2) + extra;
-        let radius = square.sqrt();
-        if radius.is_nan() || radius > GREATEST_RADIUS {
-            return None;
-        }
 
-        Some(Placed {
+        Placed {
             scale: f64::from(coded.scale) * factor,
             head: centred.map(|x| x as f32),
             square,
-            radius: radius.max(LEAST_RADIUS),
-        })
+            radius: square.sqrt().clamp(LEAST_RADIUS, f64::INFINITY),
+        }
     }
 }
 
@@ -172,18 +201,16 @@ impl QueryTerms {
         // The cosine of a zero query is not a function of distance.
         let is_bounded = basis.metric != Metric::Cosine || coded.length != 0.0 || *head != Head::default();
         let centre = if is_dot { Head::default() } else { basis.centre };
-        let query = match basis.place(head, coded, &centre) {
-            Some(query) if is_bounded => query,
-            _ => {
-                self.margin[lane] = f32::NAN;
-                return;
-            }
-        };
+        let query = basis.place(head, coded, &centre);
+        if !is_bounded || query.radius.is_nan() || query.radius > GREATEST_QUERY_RADIUS {
+            self.margin[lane] = f32::NAN;
+            return;
+        }
 
         let Basis { epsilon, drift, .. } = *basis;
         let radius = query.radius;
         if is_dot {
-            self.shift[lane] = head.iter().zip(&basis.centre).map(|(a, b)| a * b).sum();
+            self.shift[lane] = head.iter().zip(&basis.centre).map(|(a, b)| a * basis.factor * b).sum();
             self.slack[lane] = 4.0 * drift * radius;
         } else {
             self.shift[lane] = -query.square / 2.0;

@@ -44,7 +44,7 @@ impl DenseSearch<'_> {
             }
             self.sum_block(level, queries, &pairs[first..], &mut scratch, &mut sums);
             for (&pair, &sums) in pairs[first..].iter().zip(&sums) {
-                take(pair, key(self.spec.metric, &queries[pair.query as usize], sums, epsilon));
+                take(pair, key(self, &queries[pair.query as usize], sums, epsilon));
             }
         }
     }
@@ -76,17 +76,19 @@ impl DenseSearch<'_> {
 }
 
 #[inline(always)]
-fn key(metric: Metric, query: &QueryRow<'_>, [dot, square]: [f32; 2], epsilon: f64) -> Bounds {
+fn key(search: &DenseSearch<'_>, query: &QueryRow<'_>, [dot, square]: [f32; 2], epsilon: f64) -> Bounds {
+    let metric = search.spec.metric;
+    let scale = search.key_scale;
     if metric == Metric::L2 {
         let half = f64::from(square) / 2.0;
-        return enclose(-half, epsilon * half + f64::from(TINY));
+        return enclose(-half * scale, (epsilon * half + f64::from(TINY)) * scale);
     }
 
     let norms = (query.square * f64::from(square)).sqrt();
     if !bounds::is_ordinary(square) || !bounds::is_ordinary(query.square as f32) {
         (f32::NEG_INFINITY, f32::INFINITY)
     } else if metric == Metric::Dot {
-        enclose(dot.into(), epsilon * norms)
+        enclose(f64::from(dot) * scale, epsilon * norms * scale)
     } else {
         enclose(f64::from(dot) / norms - 1.0, epsilon)
     }

@@ -13,7 +13,7 @@ mod sort;
 
 pub(super) use self::scores::squares;
 pub(super) use self::sort::{Ranking, Sorter};
-use super::shortlist::{Shortlist, below, cutoff_of};
+use super::shortlist::{Shortlist, below};
 use super::{DenseSearch, QueryRow, count};
 use crate::platform::isa::Level;
 use crate::simd::bit_count::{counted_bits, mask_of};
@@ -112,7 +112,7 @@ impl DenseSearch<'_> {
         let mut sorter = Sorter::new(self);
         let shortlist = |(query, ranking)| {
             let limit = sorter.limit(query, ranking);
-            Shortlist::new(self.spec.goal.k, cutoff_of(self.spec.metric, limit))
+            Shortlist::new(self.spec.goal.k, self.cutoff_of(limit))
         };
         let mut lists: Vec<_> = queries.iter().zip(&mut *rankings).map(shortlist).collect();
         for block in &filtered {

@@ -3,7 +3,6 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::dense::search::rerank::{Candidates, Pair, Ranking, Sorter, squares};
-use crate::dense::search::shortlist::cutoff_of;
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::simd::{F32x16, FloatSimd, with_floats};
 use crate::types::{Metric, Neighbor};
@@ -60,7 +59,7 @@ impl<'a> Block<'a> {
         leaders[..k].fill(f32::NEG_INFINITY);
 
         let lists = Lists {
-            cutoffs: vec![cutoff_of(search.spec.metric, search.threshold()); rows.len()],
+            cutoffs: vec![search.cutoff_of(search.threshold()); rows.len()],
             leaders: leaders.repeat(rows.len()),
             offers: Vec::with_capacity(rows.len() * offers_per_row(k)),
             rankings: vec![Ranking::default(); rows.len()],
@@ -165,7 +164,7 @@ impl Lists {
 
         let mut sorter = Sorter::new(search);
         for ((query, ranking), cutoff) in queries.iter().zip(&mut self.rankings).zip(&mut self.cutoffs) {
-            *cutoff = cutoff.max(cutoff_of(search.spec.metric, sorter.prune(query, ranking)));
+            *cutoff = cutoff.max(search.cutoff_of(sorter.prune(query, ranking)));
             // Deciding a tie is slow, and nearer rows will probably end it.
             if ranking.found.len() > offers_per_row(k) {
                 sorter.order(query, ranking);

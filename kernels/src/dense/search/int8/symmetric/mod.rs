@@ -9,13 +9,15 @@
 //!
 //! Rows that the mask forbids are only queries, and for a row of zeros all cosines and dot products tie. These are in no
 //! block, and the ordinary scan answers them.
+//!
+//! A block has little space for ties, and for other rows that the codes cannot tell apart. If the first one meets many,
+//! the ordinary scan answers all rows.
 
 mod block;
 mod strip;
 
 use self::block::Block;
 use self::strip::Strip;
-use super::terms::Basis;
 use super::{Int8Scan, PACKED_BATCH, PackedRows};
 use crate::coding::selection::spread;
 use crate::coding::{BATCH, CodedRows};
@@ -28,6 +30,8 @@ const MIN_BLOCK_ROWS: usize = 128;
 const MAX_BLOCK_ROWS: usize = 512;
 /// With fewer, threads would be idle for much of the last strips.
 const BLOCKS_PER_THREAD: usize = 8;
+/// A candidate that is ranked early takes about as long as this many pairs of the scan.
+const PAIRS_PER_CANDIDATE: u64 = 32;
 
 /// About the memory of [`DenseSearch::by_symmetry`], with the packed rows and without the answers.
 pub(crate) const fn symmetric_bytes(rows: usize, dim: usize, k: usize) -> usize {
@@ -45,9 +49,9 @@ struct Roles {
 
 impl DenseSearch<'_> {
     /// What [`by_int8`](Self::by_int8) answers if the queries are the rows, and have no limits of their own.
-    pub(crate) fn by_symmetry(&self, packed: &PackedRows) -> Vec<Vec<Neighbor>> {
+    pub(crate) fn by_symmetry(&mut self, packed: &PackedRows) -> Vec<Vec<Neighbor>> {
         let k = self.spec.goal.k.unwrap_or(self.rows.rows());
-        let basis = Basis::new(&packed.frame, self.rows.dim(), self.spec.metric);
+        let basis = self.adopt_basis(&packed.frame);
         let scan = Int8Scan::new(self, &packed.frame, &basis, Some(packed));
         let roles = self.roles(k);
 
@@ -57,7 +61,16 @@ impl DenseSearch<'_> {
         let serial = self.on_one_thread();
         let blocks = map_tasks(self.threads, parts, |rows| Block::new(&serial, rows, k));
 
-        map_tasks(self.threads, &blocks, |block| Strip::run(&scan, block, &[block]));
+        let with_itself = |block| Strip::run(&scan, block, &[block]);
+        if let Some((first, others)) = blocks.split_first() {
+            with_itself(first);
+            if serial.stats().candidates * PAIRS_PER_CANDIDATE > (first.rows.len() as u64).pow(2) {
+                drop(blocks);
+                return self.by_int8(self.rows, Some(packed), None);
+            }
+            map_tasks(self.threads, others, with_itself);
+        }
+
         // In a sorted table, the natural order would bring each row ever nearer ones.
         map_tasks(self.threads, spread(blocks.len()), |own| {
             let others = Vec::from_iter(partners(own, blocks.len()).map(|other| &blocks[other]));
@@ -93,7 +106,7 @@ impl DenseSearch<'_> {
         roles
     }
 
-    fn answer_left_out(&self, rows: &[u32], packed: &PackedRows, answers: &mut [Vec<Neighbor>]) {
+    fn answer_left_out(&mut self, rows: &[u32], packed: &PackedRows, answers: &mut [Vec<Neighbor>]) {
         for rows in rows.chunks(self.threads * PACKED_BATCH.end()) {
             if self.cancellation.is_cancelled() {
                 return;

@@ -4,14 +4,18 @@
 //! bound in every lane. At least `k` rows reach the k-th greatest of these maxima, so it is a cutoff, and bisection
 //! finds it in all lanes together. For a large `k` or a single query, selecting among the kept pairs is faster.
 //!
+//! Rows that still pass for many queries are set aside as [`ties`].
+//!
 //! Bounds and cutoffs are those of K, which [`terms`](super::terms) defines.
+
+mod ties;
 
 use super::bounds::RowBatch;
 use super::pilot::MIN_K;
 use super::terms::{MARGIN, OWN_ERROR, QueryTerms};
 use crate::coding::{BATCH, Dots, PANEL};
 use crate::dense::search::rerank::{Candidates, Pair, Ranking, Sorter};
-use crate::dense::search::shortlist::{crowded_len, cutoff_of, nth_greatest, ordered};
+use crate::dense::search::shortlist::{crowded_len, nth_greatest, ordered};
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::simd::bit_count::{counted_bits, mask_of};
 use crate::simd::f32x8::{append, bits};
@@ -52,6 +56,15 @@ struct Hit {
     upper: Lanes,
 }
 
+impl Hit {
+    /// The lower bounds, given the margins of the queries.
+    #[inline(always)]
+    fn lower<S: FloatSimd>(&self, simd: S, margins: S::Floats) -> S::Floats {
+        let error = margins.mul_add(simd.splat(self.margin), simd.splat(self.own_error));
+        error.mul_add(simd.splat(-2.0), simd.load(&self.upper))
+    }
+}
+
 /// A pair that has passed, with its bounds.
 #[derive(Clone, Copy)]
 struct Entry {
@@ -78,11 +91,15 @@ pub(super) struct Selector<'a> {
     skipped: Option<SkippedLists<'a>>,
     /// NaN in the lanes without a query, for which nothing passes.
     cutoffs: [f32; PANEL],
+    /// The greatest lower bound that `k` rows are known to reach.
+    reached: Lanes,
     maxima: Vec<Lanes>,
     /// 1 if cutoffs do not come from the maxima.
     groups: usize,
     next_group: usize,
     hits: Vec<Hit>,
+    /// Hits that have raised the maxima, and have been set aside.
+    tied: Vec<Hit>,
     entries: Vec<Entry>,
     /// Pairs that may still pass before the cutoffs are raised again.
     allowance: usize,
@@ -99,7 +116,7 @@ impl<'a> Selector<'a> {
     ) -> Self {
         let mut cutoffs = [f32::NAN; PANEL];
         for (lane, query) in queries.iter().enumerate() {
-            cutoffs[lane] = terms.least_upper(lane, cutoff_of(search.spec.metric, query.limit));
+            cutoffs[lane] = terms.least_upper(lane, search.cutoff_of(query.limit));
         }
 
         // Limits are mostly close to the final cutoffs.
@@ -118,10 +135,12 @@ impl<'a> Selector<'a> {
             terms,
             skipped,
             cutoffs,
+            reached: [f32::NEG_INFINITY; PANEL],
             maxima: Vec::new(),
             groups,
             next_group: 0,
             hits: Vec::with_capacity(search.selection().len().min(WAITING_ROWS + BATCH)),
+            tied: Vec::new(),
             entries: Vec::with_capacity(allowance.min(MAX_RESERVED_ENTRIES)),
             allowance,
             rankings: vec![Ranking::default(); queries.len()],
@@ -188,7 +207,9 @@ impl<'a> Selector<'a> {
                 };
                 self.raise_cutoffs(reached);
             }
-            if !self.hits.is_empty() {
+            if self.are_hits_tied(simd, passed) {
+                self.set_hits_aside(simd);
+            } else if !self.hits.is_empty() {
                 self.enter_hits(simd);
             }
 
@@ -208,12 +229,9 @@ impl<'a> Selector<'a> {
         let maxima = &mut self.maxima[..];
         let groups = self.groups;
 
-        for &Hit { margin, own_error, ref upper, .. } in &self.hits {
-            let upper = simd.load(upper);
-            let error = margins.mul_add(simd.splat(margin), simd.splat(own_error));
-            let lower = error.mul_add(simd.splat(-2.0), upper);
-            maxima[group] = lower.max(simd.load(&maxima[group])).to_array();
-            passed += cutoffs.at_most(upper).count_ones() as usize;
+        for hit in &self.hits {
+            maxima[group] = hit.lower(simd, margins).max(simd.load(&maxima[group])).to_array();
+            passed += cutoffs.at_most(simd.load(&hit.upper)).count_ones() as usize;
             group = if group + 1 < groups { group + 1 } else { 0 };
         }
         self.next_group = group;
@@ -253,6 +271,7 @@ impl<'a> Selector<'a> {
     fn raise_cutoffs(&mut self, reached: [f32; PANEL]) {
         for (lane, cutoff) in self.cutoffs[..self.queries.len()].iter_mut().enumerate() {
             *cutoff = cutoff.max(self.terms.beaten_by(lane, reached[lane]));
+            self.reached[lane] = self.reached[lane].max(reached[lane]);
         }
 
         let entries = &mut self.entries[..];
@@ -284,6 +303,7 @@ impl<'a> Selector<'a> {
     /// For each query, about the key of its k-th row, or −∞.
     pub(super) fn estimated_keys(mut self, k: usize) -> impl Iterator<Item = f32> {
         self.flush();
+        self.enter_ties();
         let estimates = self.reached_by_entries(k, Entry::estimate);
         (0..self.queries.len()).map(move |lane| self.terms.key(lane, estimates[lane]).0)
     }
@@ -327,7 +347,7 @@ impl<'a> Selector<'a> {
             if self.search.spec.goal.k.is_some() {
                 sorter.order(query, ranking);
             }
-            let cutoff = cutoff_of(self.search.spec.metric, sorter.limit(query, ranking));
+            let cutoff = self.search.cutoff_of(sorter.limit(query, ranking));
             self.cutoffs[lane] = self.cutoffs[lane].max(self.terms.least_upper(lane, cutoff));
         }
     }
@@ -343,6 +363,7 @@ impl<'a> Selector<'a> {
             self.allowance = 0;
         }
         self.flush();
+        self.enter_ties();
 
         // Estimates are far closer than their bounds, so a few more than k of the best include nearly all wanted rows.
         let guesses = large_k.map(|k| self.reached_by_entries(k + k / 64 + 2, Entry::estimate));
@@ -368,6 +389,7 @@ impl<'a> Selector<'a> {
     pub(super) fn merge(&mut self, other: Self) {
         self.maxima.extend(other.maxima);
         self.hits.extend(other.hits);
+        self.tied.extend(other.tied);
         self.entries.extend(other.entries);
         for (ranking, other) in self.rankings.iter_mut().zip(other.rankings) {
             ranking.found.extend(other.found);
