@@ -12,14 +12,14 @@ use crate::sparse::buffer_pool::BufferPool;
 use crate::sparse::columns::Vocabulary;
 use crate::sparse::max_row_len;
 use crate::sparse::sets::Planes;
-use crate::types::sparse_score::magnitude;
+use crate::types::sparse_score::{Row, magnitude};
 use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
 
 /// Sparse rows prepared for search by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
 /// Searches build indexes as they begin to pay, and the corpus keeps them. For each stored value, inverted lists take
-/// 8 bytes. A sweep by cosine or by dot product takes 4, or up to 20 in a common column, and bit planes take at most
-/// about 48. Rows take up to 27 bytes each and 8 more for each searching thread, and columns about 40.
+/// 8 bytes. A sweep by cosine, and one by dot product or distance, each take 4, or up to 20 in a common column, and bit planes take at most
+/// about 48. Rows take up to 31 bytes each and 8 more for each searching thread, and columns about 40.
 pub struct SparseCorpus<'a> {
     rows: &'a SparseBatch<'a>,
     pub(super) vocabulary: Vocabulary,
@@ -30,10 +30,11 @@ pub struct SparseCorpus<'a> {
     pub(super) lost_ns: AtomicU64,
     /// Whether a search has used a prefix filter. That depends on the queries, and is not kept.
     pub(super) was_joined: AtomicBool,
+    is_signed: OnceLock<bool>,
     norms: OnceLock<Norms>,
     by_norm: OnceLock<Vec<u32>>,
     lists: OnceLock<InvertedLists>,
-    /// For dot products and for cosines.
+    /// For dot products and distances, and for cosines.
     sweeps: [OnceLock<SweepIndex>; 2],
     planes: OnceLock<Planes>,
     pub(super) accumulators: BufferPool<Accumulator>,
@@ -55,6 +56,7 @@ impl<'a> SparseCorpus<'a> {
             vocabulary,
             lost_ns: AtomicU64::new(0),
             was_joined: AtomicBool::new(false),
+            is_signed: OnceLock::new(),
             norms: OnceLock::new(),
             by_norm: OnceLock::new(),
             lists: OnceLock::new(),
@@ -69,6 +71,20 @@ impl<'a> SparseCorpus<'a> {
     #[must_use]
     pub const fn rows(&self) -> &'a SparseBatch<'a> {
         self.rows
+    }
+
+    /// Whether any value is negative.
+    pub(super) fn is_signed(&self) -> bool {
+        *self
+            .is_signed
+            .get_or_init(|| self.rows.values().iter().fold(false, |any, &value| any | (value < 0.0)))
+    }
+
+    /// Whether every shared column lowers a score, as for a query that was negated to find the least similar rows.
+    pub(super) fn is_opposed_by(&self, (_, values): Row<'_>, metric: SparseMetric) -> bool {
+        matches!(metric, SparseMetric::Cosine | SparseMetric::Dot)
+            && values.iter().all(|&value| value < 0.0)
+            && !self.is_signed()
     }
 
     pub(super) fn norms(&self) -> &Norms {

@@ -1,7 +1,7 @@
 //! Exact search in sparse rows. [`plan`] chooses one of three methods for each query.
 //!
 //! * [`scan`] adds up the inverted [`lists`] of the query's columns, and skips those that cannot matter.
-//! * [`sweep`] computes a rough cosine or dot product of every row, which is faster where the lists are long.
+//! * [`sweep`] computes a rough cosine, dot product or distance of every row, which is faster where the lists are long.
 //! * [`Planes`](sets::Planes) count what every row shares with the query, for the Jaccard index.
 //!
 //! The first two are filters with proved bounds, and [`SparseRefiner`] ranks the rows that they leave. The [`corpus`]

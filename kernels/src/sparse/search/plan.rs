@@ -109,14 +109,14 @@ fn building_ns(corpus: &SparseCorpus<'_>, metric: SparseMetric) -> MethodCosts {
 /// `None` if only the scan can answer. `allowed` is the share of the rows that are in the mask.
 fn exhaustive_ns(
     corpus: &SparseCorpus<'_>,
-    (columns, _): Row<'_>,
+    query: Row<'_>,
     goal: SparseGoal<'_>,
     allowed: f64,
 ) -> Option<f64> {
     match goal.metric {
-        SparseMetric::L2 => None,
-        SparseMetric::Jaccard => planes_ns(corpus, columns),
-        SparseMetric::Cosine | SparseMetric::Dot => sweep_ns(corpus, columns, goal, allowed),
+        SparseMetric::Jaccard => planes_ns(corpus, query.0),
+        _ if corpus.is_opposed_by(query, goal.metric) => None,
+        _ => sweep_ns(corpus, query.0, goal, allowed),
     }
 }
 

@@ -13,7 +13,7 @@ use super::corpus::SparseCorpus;
 use super::lists::{InvertedLists, ListPosting, MIN_SKIPPED_LIST};
 use super::shortlist::SparseShortlist;
 use crate::types::SparseMetric;
-use crate::types::sparse_score::Row;
+use crate::types::sparse_score::{Row, intersect};
 
 /// Reading a row to complete its sum takes about as long as this many postings.
 const POSTINGS_PER_ROW: usize = 32;
@@ -68,6 +68,12 @@ impl<'a> ListScan<'a> {
 
     /// Rows that include the `k` nearest that meet the threshold. Leaves the accumulator cleared.
     pub(super) fn candidates(&mut self) -> Vec<u32> {
+        if self.corpus.is_opposed_by(self.query, self.goal.metric)
+            && let Some(rows) = self.first_untouched_rows()
+        {
+            return rows;
+        }
+
         let mut cutoff = self.bounds.cutoff(self.goal.threshold);
         // The lists of common columns wait. A threshold lets other long lists wait too.
         let lists = self.lists;
@@ -91,6 +97,18 @@ impl<'a> ListScan<'a> {
         }
         self.accumulator.clear();
         rows
+    }
+
+    /// The first `k` rows that share no column with the query, if they are found sooner than its lists are read.
+    fn first_untouched_rows(&self) -> Option<Vec<u32>> {
+        let rows = self.corpus.rows();
+        let postings: usize = self.unread.iter().map(|list| list.postings.len()).sum();
+        let allowed = (0..rows.rows() as u32).filter(|&row| self.goal.allows(row));
+        let is_untouched = |&row: &u32| intersect(self.query.0, rows.row(row as usize).0).next().is_none();
+
+        let affordable = allowed.take(postings / POSTINGS_PER_ROW);
+        let found = Vec::from_iter(affordable.filter(is_untouched).take(self.goal.k));
+        (found.len() == self.goal.k).then_some(found)
     }
 
     /// Adds the shortest lists to the accumulator while `should_read`, given the next list and the postings read.

@@ -86,6 +86,52 @@ fn top_k_without_a_threshold_reads_a_fraction_of_the_postings() {
 }
 
 #[test]
+fn negated_queries_read_no_list_unless_rows_have_signs() {
+    for (factors, reads) in [(&[1.0][..], false), (&[1.0, -1.0], true)] {
+        let rows = text(5_000, factors);
+        let corpus = SparseCorpus::new(&rows);
+        let mask = RowMask::from_fn(rows.rows(), |row| row % 3 > 0);
+        let query = (&[0, 1, 7][..], &[-1.0, -0.5, -2.0][..]);
+        let goal = SparseGoal { only: Some(&mask), ..SparseGoal::new(SparseMetric::Dot, Some(5), None) };
+
+        let mut accumulator = Accumulator::new(rows.rows());
+        let lists = corpus.lists(Cancellation::NONE).unwrap();
+        let mut scan = ListScan::new(&corpus, lists, &mut accumulator, query, goal);
+        let found = SparseRefiner::new(goal.metric, &rows, query).nearest(&scan.candidates(), goal.k, None);
+        assert_eq!(found, ranked(&rows, query, goal));
+        assert_eq!(scan.read > 0, reads);
+    }
+}
+
+#[test]
+fn sweeps_by_distance_lose_no_row() {
+    let masks = [2, 40].map(|step| RowMask::from_fn(9_000, |row| row % step == 1));
+    for factors in [&[1.0][..], &[1.0, -1.0, 0.3], &[1e-25], &[1e25]] {
+        let rows = text(masks[0].rows(), factors);
+        let corpus = SparseCorpus::new(&rows);
+        let mut answered = 0;
+        for query in 0..60 {
+            let threshold = (query % 8 >= 3).then(|| format!("{:e}", 9.0 * factors[0]).parse().unwrap());
+            let k = [1, 10, 70, usize::MAX][query % 4];
+            let goal = SparseGoal { metric: SparseMetric::L2, k, threshold, only: masks.get(query % 5) };
+            let level = Level::all().last().filter(|_| query % 2 == 0);
+            let search = SparseSearch {
+                level,
+                corpus: &corpus,
+                queries: &rows,
+                goal,
+                cancellation: Cancellation::NONE,
+            };
+            if let Some(found) = &search.sweep(&[query as u32]).unwrap()[0] {
+                assert_eq!(found, &ranked(&rows, rows.row(query), goal), "{factors:?} query {query}");
+                answered += 1;
+            }
+        }
+        assert!(answered > 20, "{factors:?}: {answered}");
+    }
+}
+
+#[test]
 fn sweeps_and_planes_lose_no_row() {
     use SparseMetric::{Cosine, Dot, Jaccard};
     let masks = [2, 40].map(|step| RowMask::from_fn(9_000, |row| row % step == 1));

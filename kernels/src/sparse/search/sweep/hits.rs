@@ -25,10 +25,7 @@ pub(super) struct Hits {
 impl Hits {
     /// `None` if nothing will tell the wanted rows from those with a sum of 0.
     pub(super) fn new(query: &SweepQuery, goal: SparseGoal<'_>, spare: usize) -> Option<Self> {
-        let proved_floor = match goal.threshold {
-            Some(threshold) => i32::from((threshold.to_f64() * query.unit - 1.0) as i16),
-            None => 0,
-        };
+        let proved_floor = i32::from(query.least_sum);
         let k = goal.k;
         let error = query.error;
         if k == usize::MAX && proved_floor <= error {

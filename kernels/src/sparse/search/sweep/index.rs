@@ -6,6 +6,7 @@ use bytemuck::{Pod, Zeroable};
 use rayon::prelude::*;
 
 use super::super::corpus::SparseCorpus;
+use super::lengths::RowLengths;
 use super::{GROUP, SEGMENT};
 use crate::platform::aligned::AlignedBuf;
 use crate::types::buckets::{Buckets, Scatter};
@@ -14,7 +15,7 @@ use crate::types::{Cancellation, KernelError};
 /// The code of a column's greatest magnitude in a posting.
 pub(super) const POSTING_STEPS: f64 = 32_767.0;
 /// Stands in for a smaller greatest magnitude, whose scale would not fit an f32.
-const TINY: f64 = 1e-33;
+pub(super) const TINY: f64 = 1e-33;
 /// The code of the greatest norm.
 pub(super) const NORM_STEPS: f64 = 127.0;
 /// Postings that are added in one step.
@@ -122,8 +123,8 @@ pub(in super::super) struct SweepIndex {
     /// Columns that most segments lack have one list for all rows, so that memory stays linear in the entries.
     pub(super) rare_lists: Buckets,
     pub(super) rare_postings: Vec<RarePosting>,
-    /// The greatest norm of a row, and of its common columns.
-    pub(super) longest: f64,
+    pub(super) lengths: RowLengths,
+    /// The greatest norm of a row's common columns.
     pub(super) longest_common: f64,
 }
 
@@ -143,24 +144,25 @@ impl SweepIndex {
         let ranges: Vec<_> =
             (0..rows).step_by(SEGMENT).map(|first| first..rows.min(first + SEGMENT)).collect();
 
-        let greatest = greatest_magnitudes(corpus, &ranges, is_normalised, cancellation)?;
         let (lists, common) = assign_lists(&corpus.vocabulary.counts, rows);
-        let column = |(list, greatest)| SweepColumn {
-            list,
-            scale: (POSTING_STEPS / f64::from_bits(greatest).max(TINY)) as f32,
-        };
-
         let mut index = Self {
             is_normalised,
-            is_signed: corpus.rows().values().iter().fold(false, |any, &value| any | (value < 0.0)),
-            columns: lists.into_iter().zip(greatest).map(column).collect(),
+            is_signed: corpus.is_signed(),
+            columns: Vec::new(),
             common,
             segments: Vec::new(),
             rare_lists: Buckets::of_lens(&[]),
             rare_postings: Vec::new(),
-            longest: if is_normalised { 1.0 } else { corpus.norms().greatest.max(TINY) },
+            lengths: if is_normalised { RowLengths::NORMALISED } else { RowLengths::of(corpus) },
             longest_common: 0.0,
         };
+
+        let greatest = index.greatest_magnitudes(corpus, &ranges, cancellation)?;
+        let column = |(list, greatest)| SweepColumn {
+            list,
+            scale: (POSTING_STEPS / f64::from_bits(greatest).max(TINY)) as f32,
+        };
+        index.columns = lists.into_iter().zip(greatest).map(column).collect();
 
         index.add_rows(corpus, ranges, cancellation);
         cancellation.check()?;
@@ -222,7 +224,7 @@ impl SweepIndex {
         let mut scatter = Scatter::new(postings);
         let mut rare = Vec::new();
         // Common columns become postings first: a branch on the kind of column would be unpredictable.
-        for_each_entry(corpus, rows.clone(), self.is_normalised, |row, column, value| {
+        self.for_each_entry(corpus, rows.clone(), |row, column, value| {
             let SweepColumn { scale, list } = columns[column as usize];
             let posting = SweepPosting::new(row, round(value * f64::from(scale)));
             scatter.put(lists.place(list), posting);
@@ -254,24 +256,49 @@ impl SweepIndex {
         }
         (SweepSegment { rows, lists, postings, bytes, common_norms, longest_common }, rare)
     }
-}
 
-/// The greatest magnitude in each column, as the bits of an f64.
-fn greatest_magnitudes(
-    corpus: &SparseCorpus<'_>,
-    ranges: &[Range<usize>],
-    is_normalised: bool,
-    cancellation: &Cancellation,
-) -> Result<Vec<u64>, KernelError> {
-    // Magnitudes are in the order of their bits.
-    let mut greatest = vec![0_u64; corpus.vocabulary.len()];
-    for range in ranges {
-        cancellation.check()?;
-        for_each_entry(corpus, range.clone(), is_normalised, |_, column, value| {
-            greatest[column as usize] = greatest[column as usize].max(value.abs().to_bits());
-        });
+    /// The greatest magnitude in each column, as the bits of an f64.
+    fn greatest_magnitudes(
+        &self,
+        corpus: &SparseCorpus<'_>,
+        ranges: &[Range<usize>],
+        cancellation: &Cancellation,
+    ) -> Result<Vec<u64>, KernelError> {
+        // Magnitudes are in the order of their bits.
+        let mut greatest = vec![0_u64; corpus.vocabulary.len()];
+        for range in ranges {
+            cancellation.check()?;
+            self.for_each_entry(corpus, range.clone(), |_, column, value| {
+                greatest[column as usize] = greatest[column as usize].max(value.abs().to_bits());
+            });
+        }
+        Ok(greatest)
     }
-    Ok(greatest)
+
+    /// Calls `visit(row, number of the column, value)`. The values of a long row are 0.
+    #[inline(always)]
+    fn for_each_entry(
+        &self,
+        corpus: &SparseCorpus<'_>,
+        rows: Range<usize>,
+        mut visit: impl FnMut(usize, u32, f64),
+    ) {
+        let batch = corpus.rows();
+        let norms = &corpus.norms().of_rows;
+        let columns = corpus.vocabulary.entries(batch);
+        for row in rows {
+            let scale = if self.is_normalised {
+                norms[row].recip()
+            } else if self.lengths.is_long(row as u32) {
+                0.0
+            } else {
+                1.0
+            };
+            for (&column, &value) in columns[batch.indptr()[row]..].iter().zip(batch.row(row).1) {
+                visit(row, column, f64::from(value) * scale);
+            }
+        }
+    }
 }
 
 /// The list of each column, and those of the common columns.
@@ -291,23 +318,4 @@ fn assign_lists(counts: &[u32], rows: usize) -> (Vec<u32>, Range<u32>) {
     };
     let lists = counts.iter().map(list).map(|list| list.unwrap_or(common.end)).collect();
     (lists, common)
-}
-
-/// Calls `visit(row, number of the column, value)`.
-#[inline(always)]
-fn for_each_entry(
-    corpus: &SparseCorpus<'_>,
-    rows: Range<usize>,
-    is_normalised: bool,
-    mut visit: impl FnMut(usize, u32, f64),
-) {
-    let batch = corpus.rows();
-    let norms = &corpus.norms().of_rows;
-    let columns = corpus.vocabulary.entries(batch);
-    for row in rows {
-        let scale = if is_normalised { norms[row].recip() } else { 1.0 };
-        for (&column, &value) in columns[batch.indptr()[row]..].iter().zip(batch.row(row).1) {
-            visit(row, column, f64::from(value) * scale);
-        }
-    }
 }

@@ -3,10 +3,12 @@
 //! The [`index`] has segments of 8,192 rows, and each is compared with many queries while it is in the cache. A
 //! [`query`] adds the postings of its columns to the [`sums`]. Common columns are stored as a byte for each row
 //! instead. One more byte bounds all of them together, so they are added only where they could matter. The [`hits`] are
-//! the rows whose sum is within the error bound of the k-th greatest.
+//! the rows whose sum is within the error bound of the k-th greatest. With the rows' [`lengths`], dot products give
+//! distances too.
 
 mod hits;
 mod index;
+mod lengths;
 mod query;
 mod sums;
 #[cfg(test)]
@@ -46,9 +48,10 @@ impl WithI16x16 for Sweep<'_> {
 
     fn with_lanes(self, simd: impl I16x16) -> Self::Output {
         let Self { index, vocabulary, queries, goal, sums, cancellation } = self;
+        let lengths = &index.lengths;
         let spare = (SPARE_HITS / queries.len()).min(index.segments.len() * SEGMENT / ROWS_PER_SPARE_HIT);
         let prepare = |&row| {
-            let query = SweepQuery::new(index, vocabulary, row)?;
+            let query = SweepQuery::new(index, vocabulary, row, goal)?;
             let hits = Hits::new(&query, goal, spare)?;
             Some((hits, query))
         };
@@ -61,6 +64,9 @@ impl WithI16x16 for Sweep<'_> {
                 simd.compiled(
                     #[inline(always)]
                     || {
+                        if let Some(scale) = query.shortfalls {
+                            sums.add_shortfalls(&lengths.shortfalls[segment.rows.clone()], scale);
+                        }
                         sums.find_open_groups(simd, segment, query, hits.floor());
                         sums.add_bytes(simd, segment, query);
                         if let Some(mask) = goal.only {
@@ -78,10 +84,14 @@ impl WithI16x16 for Sweep<'_> {
 
         let finish = |state: Option<(Hits, SweepQuery)>| {
             let (hits, _) = state?;
-            simd.compiled(
+            let mut rows = simd.compiled(
                 #[inline(always)]
                 || hits.into_rows(simd),
-            )
+            )?;
+            // Rounding can give a long row a sum.
+            rows.retain(|&row| !lengths.is_long(row));
+            rows.extend(lengths.long_rows.iter().filter(|&&row| goal.allows(row)));
+            Some(rows)
         };
         states.into_iter().map(finish).collect()
     }

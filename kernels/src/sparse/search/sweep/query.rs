@@ -9,14 +9,19 @@
 //!   floor lowers it by less than 1. The row, which is stored in the bits below c, moves it by less than 0.12.
 //! * A byte holds b = round(s·c/32,767) for s = 255, or 127 if there are signs. It adds round(b·f/128) with
 //!   f = round(128·w/s). Rounding b moves that by at most |w|/2s, c by 0.46, f by s/256 < 1, and the product by 1/2.
+//! * For a distance, each row's [shortfall](super::lengths) is scaled in f32 and rounded, which moves it by less than a
+//!   posting. One that no dot product can outweigh is raised to just that size: the sum is then still not positive, and
+//!   stays in range.
 //!
 //! So a posting is off by less than 1.62, and a byte by less than |w|/2s + 2. Each leaves 0.04 for the errors of f64,
 //! which are below 2⁻²⁰·|w| even in the norm of 2³² values. Sums wrap around, but end within ±([`TOP`] + error).
 
 use std::cmp::Reverse;
 
+use super::super::SparseGoal;
 use super::index::{POSTING_STEPS, SweepIndex, SweepPosting, round};
 use crate::sparse::columns::Vocabulary;
+use crate::types::SparseMetric;
 use crate::types::sparse_score::{Row, magnitude};
 
 /// The greatest magnitude of a true sum. The rest of an i16 is room for the error.
@@ -25,12 +30,21 @@ const TOP: f64 = 30_000.0;
 const POSTING_ERROR: f64 = 1.62;
 /// The most that one byte is off, besides the rounding of the byte itself.
 const BYTE_ERROR: f64 = 2.0;
+/// A greater factor would magnify the underflow of a stored shortfall.
+const MAX_SHORTFALL_FACTOR: f32 = 1e30;
 
 /// A list or a byte column, and what its codes are multiplied by.
 #[derive(Clone, Copy, Default)]
 pub(super) struct SweepTerm {
     pub(super) source: u32,
     pub(super) factor: i32,
+}
+
+/// What the stored shortfalls are multiplied by, and the least result.
+#[derive(Clone, Copy)]
+pub(super) struct ShortfallScale {
+    pub(super) factor: f32,
+    pub(super) least: f32,
 }
 
 pub(super) struct SweepQuery {
@@ -41,8 +55,10 @@ pub(super) struct SweepQuery {
     pub(super) rare: Vec<(u32, i16)>,
     /// Cancels what the bytes of zeros add.
     pub(super) bias: i16,
-    /// The sum that stands for a score of 1.
-    pub(super) unit: f64,
+    /// For a distance.
+    pub(super) shortfalls: Option<ShortfallScale>,
+    /// The true sum of a row that meets the threshold is at least this; 0 without a threshold.
+    pub(super) least_sum: i16,
     /// The norm of the common columns, scaled like a factor.
     pub(super) common_norm: f64,
     /// The most that the common columns truly add to any row.
@@ -58,6 +74,7 @@ impl SweepQuery {
         index: &SweepIndex,
         vocabulary: &Vocabulary,
         (columns, values): Row<'_>,
+        goal: SparseGoal<'_>,
     ) -> Option<Self> {
         // Weigh each value by the greatest magnitude in its column.
         let mut entries = Vec::with_capacity(columns.len());
@@ -79,14 +96,35 @@ impl SweepQuery {
         // Choose the query's unit.
         let norm = magnitude(values);
         let common_norm = common_square.sqrt();
-        let max_dot = (norm * index.longest).min(by_maxima);
+        let is_distance = goal.metric == SparseMetric::L2;
+        let max_dot = (norm * index.lengths.longest).min(by_maxima);
+        let range = if is_distance {
+            let may_be_negative = index.is_signed || values.iter().any(|&value| value < 0.0);
+            max_dot + index.lengths.max_shortfall.max(if may_be_negative { max_dot } else { 0.0 })
+        } else {
+            max_dot
+        };
         // The bound on the common columns has to fit as well.
-        let scale = TOP / max_dot.max(common_norm * index.longest_common);
+        let scale = TOP / range.max(common_norm * index.longest_common);
+
+        let shortfalls = ShortfallScale {
+            factor: (scale * index.lengths.longest.powi(2)) as f32,
+            least: -(scale * max_dot) as f32,
+        };
+        if is_distance && shortfalls.factor > MAX_SHORTFALL_FACTOR {
+            return None;
+        }
+
+        let least_sum = goal.threshold.map_or(0.0, |threshold| match goal.metric {
+            SparseMetric::L2 => index.lengths.least_score(values, threshold.to_f64()) * scale - 1.0,
+            SparseMetric::Cosine => threshold.to_f64() * (scale * norm) - 1.0,
+            _ => threshold.to_f64() * scale - 1.0,
+        });
 
         // Take out the columns that are stored as postings.
         let mut terms = Vec::with_capacity(entries.len());
         let mut rare = Vec::new();
-        let mut postings_error = 0.0;
+        let mut postings_error = if is_distance { POSTING_ERROR } else { 0.0 };
         entries.retain(|&(number, list, weight)| {
             let factor = (scale * weight * (SweepPosting::ONE / POSTING_STEPS)) as i32;
             if list < index.common.start {
@@ -126,7 +164,8 @@ impl SweepQuery {
             lists,
             rare,
             bias,
-            unit: if index.is_normalised { scale * norm } else { scale },
+            shortfalls: is_distance.then_some(shortfalls),
+            least_sum: least_sum as i16,
             common_norm: scale * common_norm,
             common_most: (common_most + 1.0) as i16,
             postings_error: (postings_error + 1.0) as i32,

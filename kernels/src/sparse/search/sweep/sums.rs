@@ -5,7 +5,7 @@ use std::hint::{black_box, select_unpredictable};
 use bytemuck::{Pod, Zeroable, cast, cast_mut};
 
 use super::index::{NORM_STEPS, POSTINGS_PER_STEP, SweepPosting, SweepSegment};
-use super::query::{SweepQuery, SweepTerm};
+use super::query::{ShortfallScale, SweepQuery, SweepTerm};
 use super::{GROUP, SEGMENT};
 use crate::platform::prefetch::prefetch;
 use crate::simd::i16x16::I16x16;
@@ -86,6 +86,20 @@ impl SweepSums {
 
         while let Some((row, term)) = query.rare.pop_if(|term| (term.0 as usize) < segment.rows.end) {
             sums[row as usize % SEGMENT] = sums[row as usize % SEGMENT].wrapping_add(term);
+        }
+    }
+
+    /// Adds the shortfall of each row of the segment.
+    #[inline(always)]
+    pub(super) fn add_shortfalls(&mut self, shortfalls: &[f32], scale: ShortfallScale) {
+        /// Adding this leaves the nearest integer in the low bits.
+        const ROUNDING: f32 = (3 << 22) as f32;
+
+        let sums: &mut [i16; SEGMENT] = cast_mut(&mut self.groups);
+        for (sum, shortfall) in sums.iter_mut().zip(shortfalls) {
+            let scaled = shortfall * scale.factor;
+            let raised = if scaled > scale.least { scaled } else { scale.least };
+            *sum = sum.wrapping_add((raised + ROUNDING).to_bits() as i16);
         }
     }
 

@@ -22,12 +22,17 @@ fn equal_values(columns: std::ops::Range<u32>, value: f32) -> Vec<(u32, f32)> {
 
 /// Sweeps for each of the first rows of the true ranking: with its rank as k, and with its score as the threshold.
 fn check(rows: &SparseBatch<'_>, query: Vec<(u32, f32)>, first: usize) {
+    check_by(SparseMetric::Dot, rows, query, first);
+}
+
+fn check_by(metric: SparseMetric, rows: &SparseBatch<'_>, query: Vec<(u32, f32)>, first: usize) {
+    let slack = if metric == SparseMetric::L2 { 1e-12 } else { -1e-12 };
     let corpus = SparseCorpus::new(rows);
     let queries = batch([query]);
-    let goal = |k, threshold| SparseGoal::new(SparseMetric::Dot, k, threshold);
+    let goal = |k, threshold| SparseGoal::new(metric, k, threshold);
     let expected = ranked(rows, queries.row(0), goal(Some(first), None));
     for (k, last) in (1..).zip(&expected) {
-        let threshold = format!("{:e}", last.score * (1.0 - 1e-12)).parse().ok();
+        let threshold = format!("{:e}", last.score * (1.0 + slack)).parse().ok();
         for goal in [goal(Some(k), None), goal(None, threshold)] {
             let level = Level::all().last().filter(|_| k % 2 == 0);
             let search = SparseSearch {
@@ -97,14 +102,30 @@ fn columns_that_most_segments_lack_are_added_too() {
 }
 
 #[test]
+fn rows_whose_shortfalls_differ_by_less_than_a_unit_keep_their_order() {
+    // Only the column that the query lacks tells the first rows apart. Those after them are too long for 16 bits.
+    let row = |row: usize| vec![(0, 1.0), (1, if row < 200 { 0.5 - row as f32 / 9e4 } else { 9.0 })];
+    let rows = batch((0..230).map(row).chain((0..4_000).map(|_| vec![(2, 2.0)])));
+    check_by(SparseMetric::L2, &rows, vec![(0, 1.0)], 150);
+}
+
+#[test]
+fn a_few_long_rows_leave_the_others_their_resolution() {
+    let row = |row: usize| vec![(0, if row % 1_000 == 7 { 1e9 } else { row as f32 }), (1, 1.0)];
+    let rows = batch((0..3_000).map(row));
+    check(&rows, vec![(0, 1.0)], 20);
+    check_by(SparseMetric::L2, &rows, vec![(0, 2_000.5)], 4);
+}
+
+#[test]
 fn queries_that_sixteen_bits_cannot_answer_are_left_to_the_scan() {
     let rows = batch(
-        (0..3_000).map(|row| vec![(0, 1.0), (1, if row == 0 { 1e9 } else { row as f32 }), (2 + row, 1.0)]),
+        (0..3_000).map(|row| vec![(0, 1.0), (1, if row < 20 { 1e9 } else { row as f32 }), (2 + row, 1.0)]),
     );
-    // All rows tie; an outlier leaves no resolution; one row matches; none does; the best scores are negative.
+    // All rows tie; too many outliers leave no resolution; one row matches; none does; the best scores are negative.
     let queries = batch([(0, 1.0), (1, 1.0), (2, 1.0), (9_999, 1.0), (0, -1.0)].map(|entry| vec![entry]));
     let corpus = SparseCorpus::new(&rows);
-    let goal = SparseGoal::new(SparseMetric::Dot, Some(3), None);
+    let goal = SparseGoal::new(SparseMetric::Dot, Some(25), None);
     let search = SparseSearch {
         level: None,
         corpus: &corpus,
