@@ -51,6 +51,12 @@ fn a_sweep_varies_every_property_and_each_curve_is_drawn() {
                       batch-without-index dimension duplicates element filter-per-mille history k metric order \
                       rows threads threshold-partners";
     assert_eq!(parts(&record, 2), properties.split(' ').collect());
+    for (curve, label) in
+        [("element/generated/l2-without-index", "one-hot"), ("metric/generated/sparse", "l2")]
+    {
+        let mut cases = record.cases.iter().filter(|case| case.workload == format!("sweep/search/{curve}"));
+        assert!(cases.any(|case| case.variant.starts_with(label) && case.exact), "{curve}");
+    }
     assert!(
         printed.contains("SKIPPED: Python peers") && printed.contains("neighbours predict: "),
         "{printed}"

@@ -6,6 +6,7 @@ use tensor_kernels::{
 
 use super::oracle::{Normed, codes_of, norm, sampled, score, widened};
 use super::setting::{Element, Order, Setting};
+use super::values::Values;
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 
@@ -30,8 +31,11 @@ impl Setting {
         }
 
         let dim = self.dim.unwrap_or(data.dim());
-        let queries = resized(data, &queries, dim);
+        let mut queries = resized(data, &queries, dim);
         let mut values = resized(data, &rows, dim);
+        if self.values != Values::Given {
+            self.values.apply(&mut queries, &mut values, dim);
+        }
         for at in dim..self.alike.min(rows.len() / 2) * dim {
             values[at] = values[at % dim] * (1.0 + ALIKE_SPREAD * (uniform(at, 3) as f32 - 0.5));
         }
@@ -192,6 +196,8 @@ mod tests {
         assert_eq!(input(Setting { order: Order::ByScore, ..base }).0, [2.0, 3.0, 4.0, 5.0]);
         assert_eq!(input(Setting { duplicates: 1.0, ..base }).0, [5.0; 4]);
         assert_eq!(input(Setting { dim: Some(2), ..base }).1, [1.0, 2.0, 6.0, 9.0]);
+        let scaled = input(Setting { values: Values::Scaled(2.0), ..base });
+        assert_eq!(scaled, (vec![10.0, 8.0, 4.0, 6.0], vec![2.0, 12.0]));
         let alike = input(Setting { alike: 2, ..base }).0;
         assert!(alike[1] != 5.0 && (alike[1] - 5.0).abs() < 0.01 && alike[2] == 2.0, "{alike:?}");
     }

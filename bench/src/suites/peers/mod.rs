@@ -24,6 +24,7 @@ mod sparse_inputs;
 mod sweep;
 mod table;
 mod targets;
+mod values;
 mod workloads;
 
 use std::path::PathBuf;

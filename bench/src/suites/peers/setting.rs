@@ -2,6 +2,7 @@
 
 use tensor_kernels::{HalfKind, Metric};
 
+use super::values::Values;
 use crate::harness::inputs::Dense;
 
 /// The top 10 by cosine of 200 queries in 50,000 prepared rows.
@@ -113,6 +114,7 @@ pub struct Setting {
     pub reach: Option<Reach>,
     pub metric: Metric,
     pub element: Element,
+    pub values: Values,
     /// The share of the ids that a filter passes. Needs an index.
     pub filter: Option<f64>,
     /// The share of the ids that were removed. Needs an index.
@@ -141,6 +143,7 @@ impl Setting {
             reach: None,
             metric: Metric::Cosine,
             element: Element::F32,
+            values: Values::Given,
             filter: None,
             removed: 0.0,
             order: Order::Given,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use tensor_kernels::{DenseView, KernelError, SparseBatch, SparseMetric};
 
 use super::dense_inputs::uniform;
-use super::oracle::sampled;
+use super::oracle::{norm, sampled};
 
 pub const TEXTS: &str = "short-texts.txt";
 
@@ -153,4 +153,34 @@ pub fn learned(rows: usize) -> Result<SparseInput, KernelError> {
         queries,
         metric: SparseMetric::Dot,
     })
+}
+
+/// The same rows with a norm of 1, as in TF-IDF, by each metric and with what makes a dot product hard.
+pub fn learned_variants(rows: usize) -> Result<Vec<(&'static str, SparseInput)>, KernelError> {
+    const LONG_ROW: f32 = 1e4;
+    let learned = learned(rows)?;
+    let variant = |metric, first_row_norm: f32, query_norm: f32| {
+        let rows = with_norms(&learned.rows, |row| if row == 0 { first_row_norm } else { 1.0 })?;
+        let queries = with_norms(&learned.queries, |_| query_norm)?;
+        Ok::<_, KernelError>(SparseInput { rows, queries, metric })
+    };
+    Ok(vec![
+        ("cosine", variant(SparseMetric::Cosine, 1.0, 1.0)?),
+        ("l2", variant(SparseMetric::L2, 1.0, 1.0)?),
+        ("dot", variant(SparseMetric::Dot, 1.0, 1.0)?),
+        ("dot, one long row", variant(SparseMetric::Dot, LONG_ROW, 1.0)?),
+        ("dot, negated queries", variant(SparseMetric::Dot, 1.0, -1.0)?),
+    ])
+}
+
+fn with_norms(
+    rows: &SparseBatch<'_>,
+    wanted: impl Fn(usize) -> f32,
+) -> Result<SparseBatch<'static>, KernelError> {
+    let scaled = |row| {
+        let (columns, values) = rows.row(row);
+        let factor = wanted(row) / norm(values) as f32;
+        columns.iter().zip(values).map(|(&column, value)| (column, value * factor)).collect()
+    };
+    batch(rows.dim(), (0..rows.rows()).map(scaled))
 }

@@ -3,10 +3,13 @@
 use tensor_kernels::{HalfKind, Metric};
 
 use crate::suites::peers::setting::{Element, KMEANS, ONE_ADD, Order, Reach, SEARCH, Setting, Store, Task};
+use crate::suites::peers::values::Values;
 
 /// One property of one base case, with the values that it takes.
 pub struct Axis {
     pub property: &'static str,
+    /// What tells this curve from others of its property.
+    pub condition: Option<&'static str>,
     pub points: Vec<Point>,
 }
 
@@ -52,7 +55,12 @@ pub fn axes(base: Setting, available: usize, quick: bool) -> Vec<Axis> {
     });
     if base.task == Task::Search {
         axes.extend(search_axes(base, used / 4));
+        let plain = base.store(Store::Plain).queries(base.queries / 2);
+        axes.push(values("cosine", base));
+        axes.push(values("l2-without-index", plain.metric(Metric::L2)));
+        axes.push(values("cosine-without-index", plain));
     }
+    axes.push(values("l2", base.metric(Metric::L2)));
     axes
 }
 
@@ -94,6 +102,12 @@ fn elements(base: Setting) -> Axis {
     choices("element", &elements)
 }
 
+/// The elements are f32, with the values of ordinary tables.
+fn values(condition: &'static str, base: Setting) -> Axis {
+    let settings = Values::ALL.map(|(label, values)| (label, Setting { values, ..base }));
+    Axis { condition: Some(condition), ..choices("element", &settings) }
+}
+
 fn orders(base: Setting, rows: usize) -> Axis {
     let mut orders = vec![
         ("shuffled", base.order(Order::Shuffled)),
@@ -127,11 +141,15 @@ fn histories(base: Setting) -> Axis {
 fn numbers(property: &'static str, values: &[usize], most: usize, set: impl Fn(usize) -> Setting) -> Axis {
     let point =
         |value: usize| Point { label: value.to_string(), value: Some(value as f64), setting: set(value) };
-    Axis { property, points: values.iter().copied().filter(|&value| value <= most).map(point).collect() }
+    Axis {
+        property,
+        condition: None,
+        points: values.iter().copied().filter(|&value| value <= most).map(point).collect(),
+    }
 }
 
 /// A categorical property, with the label and the setting of each choice.
 fn choices(property: &'static str, choices: &[(&str, Setting)]) -> Axis {
     let points = choices.iter().map(|&(label, setting)| Point { label: label.into(), value: None, setting });
-    Axis { property, points: points.collect() }
+    Axis { property, condition: None, points: points.collect() }
 }

@@ -1,4 +1,4 @@
-//! Sparse search by Jaccard index or dot product, and joins by Jaccard index.
+//! Sparse search by any metric, and joins by Jaccard index.
 //!
 //! An answer is a list of (query, row); a join's queries are its rows.
 
@@ -16,7 +16,7 @@ use crate::error::BenchError;
 use crate::record::work::Work;
 use crate::suites::peers::contender::{Contender, Resident};
 use crate::suites::peers::exchange;
-use crate::suites::peers::oracle::sampled;
+use crate::suites::peers::oracle::{norm, sampled};
 use crate::suites::peers::sparse_inputs::{SparseData, SparseInput};
 
 const TOP: usize = 10;
@@ -91,6 +91,9 @@ impl SparseListsWork {
             SparseMetric::Jaccard if asked.is_empty() && columns.is_empty() => 1.0,
             // The values of sets are 1, so the product is the size of the intersection.
             SparseMetric::Jaccard => dot / ((asked.len() + columns.len()) as f64 - dot),
+            SparseMetric::Cosine if dot != 0.0 => dot / (norm(weights) * norm(values)),
+            // For one query, this grows as the distance falls.
+            SparseMetric::L2 => dot - norm(values).powi(2) / 2.0,
             _ => dot,
         }
     }
