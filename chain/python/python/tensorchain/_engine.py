@@ -15,8 +15,6 @@ from ._inputs import integer
 from ._progress import Report
 from ._threads import MAX_THREADS, default_threads
 
-__all__ = ["MAX_THREADS", "RunInfo", "engine", "last_run", "reporting_to", "show_config"]
-
 # This process, and those that it was forked from, if they may have loaded a GPU driver.
 _gpu_users: set[int] = set()
 # By process and device, so that a forked child never waits for a lock that was held at the fork.

@@ -38,7 +38,10 @@ class KMeansResult(NamedTuple):
     centers: NDArray[np.float32]
     """One row for each cluster. Unless `init` gave them, there are fewer than k if fewer rows are distinct."""
     labels: NDArray[np.int64]
-    """The exact nearest centre of each row, ties to the lowest. With ``exact_labels=False``, a near one."""
+    """The exact nearest centre of each row, ties to the lowest. With ``exact_labels=False``, a near one.
+
+    By cosine, it is the nearest of the row once that is normalised and rounded to float32.
+    """
     inertia: float
     """The weighted sum of the squared distances from rows to their centres."""
     iterations: int

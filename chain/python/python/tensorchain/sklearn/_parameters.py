@@ -11,7 +11,7 @@ import joblib
 import numpy as np
 from sklearn.metrics import DistanceMetric
 
-from .._engine import MAX_THREADS
+from .._threads import MAX_THREADS
 from .._inputs import MAX_SIZE, choice, decimal_text, integer
 
 _METRICS = {
