@@ -26,7 +26,6 @@ use pulp::{Simd, WithSimd};
 use crate::coding::sample::{Sample, median};
 use crate::coding::scaling::factor_into;
 use crate::coding::wide;
-use crate::dense::search::rerank::squares;
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -215,15 +214,13 @@ impl Placement {
             }
         }
 
-        let values = Vec::from_iter(buffer.chunks_exact(dim));
-        let squares = squares(self.level, &values);
-        let placed = |(at, query): (usize, &QueryRow<'_>)| QueryRow {
+        let placed = queries.iter().zip(buffer.chunks_exact(dim)).map(|(query, values)| QueryRow {
             index: query.index,
-            values: values[at],
-            square: squares[at],
+            values,
+            square: values.iter().map(|&x| f64::from(x) * f64::from(x)).sum(),
             limit: self.limit(query),
-        };
-        queries.iter().enumerate().map(placed).collect()
+        });
+        placed.collect()
     }
 
     fn limit(&self, query: &QueryRow<'_>) -> Option<f64> {
