@@ -110,7 +110,8 @@ pub use conflict::independent_set::independent_set;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
 pub use index::{
-    Approximate, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainMethod, TrainOptions, Training,
+    Approximate, Hit, Index, IndexError, IndexSnapshot, MappedIndex, NewTraining, SparseIndex, TrainMethod,
+    TrainOptions, Training,
 };
 pub use kmeans::local::{LloydReason, LocalKMeans, LocalKMeansOptions};
 pub use kmeans::residual::{HierarchicalCodes, entry_is_within, residual};
@@ -126,7 +127,7 @@ pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
 pub use search::corpus::Corpus;
 pub use sparse::search::SparseCorpus;
 pub use sparse::variant::{Explanation, Variant};
-pub use types::{Answers, Filter, Probing, Query, SearchMethod};
+pub use types::{Answers, Filter, IdFilter, Probing, Query, SearchMethod};
 pub use types::{BitMetric, BitPairs, BitView, DensePairs};
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,

@@ -90,6 +90,20 @@ fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
 }
 
 #[test]
+fn every_level_and_thread_count_refreshes_the_version_3_file_alike() {
+    for kernels in every_backend_and_portable().unwrap().iter() {
+        let mut index = open(FIXTURE).unwrap();
+        index.add(&Vec::from_iter(10_000..10_400), view(&rows(400, 4, 3), 4)).unwrap();
+        (1..100).for_each(|row| assert!(index.remove(6 * row)));
+        index.refresh(kernels, Some(view(&rows(300, 4, 4), 4))).unwrap();
+
+        let file = file_of(&index);
+        let digests = [digest(&file), answers_digest(kernels, &open(&file).unwrap())];
+        assert_eq!(digests, [4_032_226_380_557_906_377, 14_834_007_404_959_721_514], "{kernels:?}");
+    }
+}
+
+#[test]
 fn the_version_3_file_opens_with_its_answers_and_is_what_save_writes() {
     let (index, all) = (open(FIXTURE).unwrap(), every_backend_and_portable().unwrap());
     let training = index.training().unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::num::NonZeroU32;
 use std::path::Path;
 
 use proptest::prelude::*;
@@ -17,6 +18,8 @@ use tensor_tests::every_backend;
 const FIXTURE: &[u8] = include_bytes!("fixtures/v1.index");
 /// Format version 2: the same rows, trained for distance with two lists, and an attachment. Never regenerate it either.
 const TRAINED_FIXTURE: &[u8] = include_bytes!("fixtures/v2.index");
+/// Format version 4: lists that have lost a row, and that keep a query for their refreshes. Never regenerate it.
+const REFRESHING_FIXTURE: &[u8] = include_bytes!("fixtures/v4.index");
 /// A sparse index of format version 2, with one row and an attachment. Never regenerate it.
 const SPARSE_FIXTURE: &[u8] = include_bytes!("fixtures/v2-sparse.index");
 
@@ -215,6 +218,28 @@ fn the_version_2_file_opens_and_is_what_save_writes() {
 }
 
 #[test]
+fn the_version_4_file_opens_and_is_what_save_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut opened = open(dir.path(), REFRESHING_FIXTURE).unwrap();
+    let counts =
+        |index: &Index| index.training().map(|training| (training.changed_rows(), training.queries()));
+    assert_eq!((opened.len(), counts(&opened)), (2, Some((1, 1))));
+    opened.add(&[5], view(&[1.0, 1.0, 1.0], 3)).unwrap();
+    assert_eq!(counts(&opened), Some((0, 1)), "the second change refreshes, on the kept query");
+
+    let mut index = Index::new(3).unwrap();
+    index.add(&[0, 1, 2], view(&[1.0, 0.0, 0.0, 0.0, 2.0, 0.0, 0.0, 0.0, 4.0], 3)).unwrap();
+    let mut options = TrainOptions::new(Metric::L2);
+    options.lists = Some(2);
+    options.queries = Some(view(&[1.0, 2.0, 3.0], 3));
+    options.refresh_every = NonZeroU32::new(2);
+    index.train(kernels(), &options).unwrap();
+    assert!(index.remove(1));
+    index.save(dir.path().join("index")).unwrap();
+    assert_eq!(fs::read(dir.path().join("index")).unwrap(), REFRESHING_FIXTURE);
+}
+
+#[test]
 fn both_versions_are_searched_where_they_lie() {
     let dir = tempfile::tempdir().unwrap();
     let search = |bytes: &[u8]| {
@@ -233,9 +258,8 @@ fn both_versions_are_searched_where_they_lie() {
 #[test]
 fn every_flipped_bit_and_every_truncation_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    for (fixture, at) in
-        [FIXTURE, TRAINED_FIXTURE].into_iter().flat_map(|file| (0..file.len()).map(move |at| (file, at)))
-    {
+    let fixtures = [FIXTURE, TRAINED_FIXTURE, REFRESHING_FIXTURE];
+    for (fixture, at) in fixtures.into_iter().flat_map(|file| (0..file.len()).map(move |at| (file, at))) {
         let error = open(dir.path(), &fixture[..at]).unwrap_err();
         assert!(matches!(error, IndexError::Truncated { got, .. } if got == at as u64), "{error}");
         for bit in 0..8 {
@@ -255,7 +279,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
 fn wrong_content_under_valid_checksums_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(usize, &[u8], &str); 5] = [
-        (8, &[4], "format version 4, but this release reads version 3"),
+        (8, &[5], "format version 5, but this release reads version 4"),
         (12, &[0], "its dimension is 0"),
         (12, &[0xff; 8], "is truncated"),
         (64, &f32::NAN.to_le_bytes(), "not finite"),

@@ -11,7 +11,7 @@ use crate::search::corpus::Corpus;
 use crate::search::corpus::batching::BatchKey;
 use crate::search::{Context, SearchJob};
 use crate::types::{
-    Answers, Cancellation, Filter, FloatSlice, Goal, KernelError, Metric, Neighbor, Query, RowMask,
+    Answers, Cancellation, Filter, FloatSlice, Goal, IdFilter, KernelError, Metric, Neighbor, Query, RowMask,
     SearchMethod, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
 };
 
@@ -57,6 +57,15 @@ impl Kernels {
             }
             Some(Filter::Ids(ids)) => {
                 listed = RowMask::of(rows.rows(), ids.iter().filter_map(|&id| usize::try_from(id).ok()));
+                Some(&listed)
+            }
+            Some(Filter::Except(ids)) => {
+                let except = IdFilter::except(ids.iter().copied());
+                listed = RowMask::from_fn(rows.rows(), |row| except.allows(row as u64));
+                Some(&listed)
+            }
+            Some(Filter::Kept(filter)) => {
+                listed = RowMask::from_fn(rows.rows(), |row| filter.allows(row as u64));
                 Some(&listed)
             }
         };

@@ -22,10 +22,10 @@ pub(crate) const MAX_DIM: usize = 1 << 16;
 pub(crate) const MAX_ROWS: usize = (1 << 31) - 1;
 
 /// The edges of a node may pile up to this many before they are pruned.
-const STRIDE: usize = DEGREE + 16;
+pub(super) const STRIDE: usize = DEGREE + 16;
 /// The beam with which a new node looks for its neighbours.
 const BEAM: usize = 160;
-/// A batch adds this fraction to the graph.
+/// A batch adds this fraction to the nodes that have joined.
 const BATCH_FRACTION: usize = 50;
 /// Rows from which the coder takes its centre.
 const SAMPLE: usize = 1_024;
@@ -71,13 +71,13 @@ impl Graph {
         let (ids, node_of) =
             rows.iter().zip(node_of_row).filter_map(|(&(id, _), node)| node.map(|node| (id, node))).unzip();
 
-        let edges = link(context, &codes)?;
+        let edges = link(context, &codes, allocate(codes.len() * STRIDE)?, 0)?;
         Ok(Self::new(coder, codes, edges, ids, node_of))
     }
 }
 
 /// The distinct codes in the order of the rows, and the one of each row.
-fn distinct_codes(
+pub(super) fn distinct_codes(
     context: Context<'_>,
     coder: &NodeCoder,
     rows: &[&[f32]],
@@ -127,19 +127,24 @@ fn distinct_codes(
     Ok((NodeCodes::new(blocks, bytes, &steps)?, nodes))
 }
 
-/// [`DEGREE`] edges for each node.
-fn link(context: Context<'_>, codes: &NodeCodes) -> Result<AlignedBuf<u32>, KernelError> {
+/// [`DEGREE`] edges for each node, given space for [`STRIDE`] in which the first `known` nodes have theirs.
+pub(super) fn link(
+    context: Context<'_>,
+    codes: &NodeCodes,
+    mut edges: AlignedBuf<u32>,
+    known: usize,
+) -> Result<AlignedBuf<u32>, KernelError> {
     let level = context.simd;
     let cancellation = context.cancellation;
     let nodes = codes.len();
-    let mut edges = allocate::<u32>(nodes * STRIDE)?;
     let mut finished = allocate::<u32>(nodes * DEGREE)?;
     let pruner = || Pruner::new(level, codes.view());
 
-    cancellation.begin(nodes as u64);
-    let mut linked = 1;
+    cancellation.begin((nodes - known) as u64);
+    let mut linked = known.max(1);
     while linked < nodes {
-        let batch = (linked / BATCH_FRACTION + 1).min(nodes - linked);
+        // The nodes of a batch do not see each other, and the new ones may all be of one topic.
+        let batch = ((linked - known) / BATCH_FRACTION + 1).min(nodes - linked);
         let (old, new) = edges[..(linked + batch) * STRIDE].split_at_mut(linked * STRIDE);
         let view = GraphView { level, codes: codes.view(), edges: old, stride: STRIDE };
         let join = |(walker, pruner): &mut (Walker, Pruner<'_>), (at, own): (usize, &mut [u32])| {

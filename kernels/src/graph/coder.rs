@@ -24,6 +24,7 @@ pub(super) const fn blocks(dim: usize) -> usize {
     dim.div_ceil(BLOCK)
 }
 
+#[derive(Clone)]
 pub(super) struct NodeCoder {
     pub(super) metric: Metric,
     pub(super) centre: Vec<f32>,
@@ -62,6 +63,13 @@ impl CodeTerms {
 pub(super) struct Code<'a> {
     pub(super) bytes: &'a [ByteBlock],
     pub(super) terms: CodeTerms,
+}
+
+impl<'a> Code<'a> {
+    /// Equal for equal codes, and in some fixed order.
+    pub(super) const fn sort_key(self) -> (i32, u32, &'a [ByteBlock]) {
+        (self.terms.sum, self.terms.step.to_bits(), self.bytes)
+    }
 }
 
 /// The output of the coder, with its scratch memory.

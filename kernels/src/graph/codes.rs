@@ -89,6 +89,37 @@ impl NodeCodes {
         Ok(Self { blocks, bytes, terms, nibbles, nibble_terms })
     }
 
+    /// The codes of some nodes. Those of the second part are numbered after those of the first.
+    pub(super) fn gather([first, second]: [&Self; 2], nodes: &[u32]) -> Result<Self, KernelError> {
+        let blocks = first.blocks;
+        let mut all = Self {
+            blocks,
+            bytes: allocate(nodes.len() * blocks)?,
+            terms: Vec::with_capacity(nodes.len()),
+            nibbles: allocate(nodes.len() * blocks)?,
+            nibble_terms: allocate(nodes.len())?,
+        };
+        for (at, &node) in nodes.iter().enumerate() {
+            let (part, node) = match (node as usize).checked_sub(first.len()) {
+                Some(later) => (second, later),
+                None => (first, node as usize),
+            };
+            all.bytes[at * blocks..][..blocks].copy_from_slice(&part.bytes[node * blocks..][..blocks]);
+            all.nibbles[at * blocks..][..blocks].copy_from_slice(&part.nibbles[node * blocks..][..blocks]);
+            all.terms.push(part.terms[node]);
+            all.nibble_terms[at] = part.nibble_terms[node];
+        }
+        Ok(all)
+    }
+
+    /// Exchanges a node with a later one.
+    pub(super) fn swap(&mut self, front: u32, back: u32) {
+        swap_chunks(&mut self.bytes, self.blocks, front, back);
+        swap_chunks(&mut self.nibbles, self.blocks, front, back);
+        self.terms.swap(front as usize, back as usize);
+        self.nibble_terms.swap(front as usize, back as usize);
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.terms.len()
     }
@@ -111,6 +142,12 @@ impl NodeCodes {
         let Self { blocks, bytes, terms, nibbles, nibble_terms } = self;
         CodesView { blocks: *blocks, bytes, terms, nibbles, nibble_terms }
     }
+}
+
+/// Exchanges the `len` items of a node with those of a later one.
+pub(super) fn swap_chunks<T>(items: &mut [T], len: usize, front: u32, back: u32) {
+    let (before, after) = items.split_at_mut(back as usize * len);
+    before[front as usize * len..][..len].swap_with_slice(&mut after[..len]);
 }
 
 /// Writes the nibbles, and returns their factor in steps of the bytes.

@@ -5,6 +5,8 @@
 //! 2. [`build`] links the nodes in the order of a hash, with the edges that [`prune`] chooses.
 //! 3. [`recall`] is measured against exact search for beams of several widths. It chooses the beam of later searches.
 //!
+//! A [`change`] derives the graph of other rows from this one.
+//!
 //! # Searching
 //! 1. A beam search [walks](walk) the graph by the four-bit codes.
 //! 2. [`search`] reranks the beam by the int8 codes.
@@ -16,6 +18,7 @@
 //! reordered. [`stored`] has the arrays that a file holds.
 
 mod build;
+mod change;
 mod coder;
 mod codes;
 mod prune;
@@ -85,6 +88,19 @@ impl Graph {
 
     fn node_of_id(&self, id: u64) -> Option<u32> {
         self.ids.binary_search(&id).ok().map(|member| self.node_of[member])
+    }
+
+    /// A test of whether an id is no member's, for ids that ascend.
+    pub(crate) fn lacks_ascending_ids(&self) -> impl FnMut(u64) -> bool {
+        let mut rest = &self.ids[..];
+        move |id| {
+            if rest.first().is_some_and(|&first| first < id) {
+                rest = &rest[rest.partition_point(|&other| other < id)..];
+            }
+            let is_member = rest.first() == Some(&id);
+            rest = &rest[usize::from(is_member)..];
+            !is_member
+        }
     }
 
     /// A test of whether the graph stands for a row: its id is a member's, and it has that member's code.

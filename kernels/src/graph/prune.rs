@@ -43,10 +43,14 @@ impl<'a> Pruner<'a> {
     /// Replaces a node's edges by the nearest candidates, except those that are nearer to a chosen one than to the
     /// node.
     pub(super) fn choose(&mut self, node: u32, edges: &mut [u32]) {
+        self.choose_more(node, edges, 0);
+    }
+
+    /// The same if the first `len` edges, fewer than [`DEGREE`], are chosen already.
+    pub(super) fn choose_more(&mut self, node: u32, edges: &mut [u32], mut len: usize) {
         let Self { level, codes, .. } = *self;
         let candidates = &mut self.candidates;
         let rivals = &mut self.rivals;
-        let mut len = 0;
         rivals.clear();
         rivals.resize(candidates.len(), Rival { distance: f32::INFINITY, compared: 0 });
 

@@ -30,7 +30,7 @@ pub(crate) struct KnownAnswer<'a> {
     pub(crate) neighbours: &'a [u64],
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct BeamRecall {
     pub(crate) queries: usize,
     pub(crate) max_k: usize,

@@ -85,6 +85,9 @@ impl Searcher<'_> {
         loop {
             self.visited += self.walker.walk(view, query, width, &[]);
             let Some(counted) = options.counted else { break };
+            for key in &self.walker.beam {
+                prefetch(graph.members_of(key.node()), 0);
+            }
             self.walker.beam.retain(|key| counted(key.node()) > 0);
             let kept = self.walker.beam.len();
             if 8 * kept >= ENOUGH_EIGHTHS * options.beam && kept >= options.k {

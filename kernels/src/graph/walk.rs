@@ -15,6 +15,12 @@ const MIN_ENTRIES: usize = 64;
 /// Up to this width, a key finds its place faster step by step than by bisection.
 const NARROW_BEAM: usize = 32;
 
+/// How many of the first nodes a walk starts from.
+#[inline(always)]
+pub(super) fn entry_count(nodes: usize) -> usize {
+    (nodes.isqrt() / 2).max(MIN_ENTRIES).min(nodes)
+}
+
 /// A graph, which may be unfinished.
 #[derive(Clone, Copy)]
 pub(super) struct GraphView<'a> {
@@ -96,7 +102,7 @@ impl Walker {
         hidden: &[u32],
     ) -> usize {
         let nodes = view.edges.len() / view.stride;
-        let entries = (nodes.isqrt() / 2).max(MIN_ENTRIES).min(nodes);
+        let entries = entry_count(nodes);
         self.beam.clear();
         self.expanded.clear();
         self.seen.resize(nodes.div_ceil(64), 0);

@@ -89,7 +89,7 @@ pub(super) fn write(
             }
             Bytes::map(file, start, blocks as u64 * block_bytes as u64)
         };
-        made = Some(prepared.encode(level, rows, None, store, context.cancellation)?);
+        made = Some(prepared.encode(level, rows, None, None, store, context.cancellation)?);
         context.cancellation.check().map_err(io::Error::other)?;
     }
 
@@ -189,5 +189,5 @@ fn read_file(
         let blocks = opened.part(start, block_bytes)?;
         codes = OnceLock::from(Codes { projection, profile: header.profile, blocks });
     }
-    Ok(Some((Prepared { centroids: centroids.clone(), members, codes }, crcs)))
+    Ok(Some((Prepared { centroids: centroids.clone(), is_trained: true, members, codes }, crcs)))
 }

@@ -1,14 +1,14 @@
 //! The rows of a segment of an [`Index`](super::Index), in memory or mapped, with what searches have computed from
 //! them.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::checks::LazyChecks;
 use super::segment::SegmentRows;
 use crate::platform::aligned::AlignedBuf;
 use crate::search::corpus::Corpus;
 use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, SearchSource, get_or_make};
-use crate::types::{DenseView, MappedRows, Metric, SearchRows};
+use crate::types::{Cancellation, DenseView, EqualRows, MappedRows, Metric, SearchRows};
 
 enum Storage {
     Memory {
@@ -36,12 +36,13 @@ struct Derived<'a> {
     greatest_magnitude: OnceLock<f32>,
     /// The rows that the graph of the index does not cover.
     uncovered: OnceLock<Vec<u32>>,
+    equal_rows: OnceLock<EqualRows>,
 }
 
 self_cell::self_cell!(
     /// Rows together with the corpus that borrows them.
     pub(super) struct DenseSegmentRows {
-        owner: Storage,
+        owner: Arc<Storage>,
         #[covariant]
         dependent: Derived,
     }
@@ -62,21 +63,37 @@ impl SegmentRows for DenseSegmentRows {
         self.view().row(row)
     }
 
+    fn inherit(&mut self, from: &Self, moved: impl FnOnce() -> Vec<Option<u32>>) {
+        let cache = &from.corpus().cache;
+        if cache.has_trained_lists() {
+            let rows = self.view().rows();
+            self.with_dependent_mut(|_, derived| derived.corpus.cache.inherit(cache, &moved(), rows));
+        }
+    }
+
     fn shorten<'short, 'long: 'short>(row: Self::Row<'long>) -> Self::Row<'short> {
         row
     }
 }
 
 impl DenseSegmentRows {
-    fn of(storage: Storage) -> Self {
-        Self::new(storage, |storage| {
-            let keeps = !matches!(storage, Storage::Unchecked(_)) && storage.view().rows() >= MIN_KEPT_ROWS;
+    fn of(storage: impl Into<Arc<Storage>>) -> Self {
+        Self::new(storage.into(), |storage| {
+            let keeps = !matches!(**storage, Storage::Unchecked(_)) && storage.view().rows() >= MIN_KEPT_ROWS;
             Derived {
                 corpus: Corpus::new(storage.view().into(), Cache::new(keeps, None)),
                 greatest_magnitude: OnceLock::new(),
                 uncovered: OnceLock::new(),
+                equal_rows: OnceLock::new(),
             }
         })
+    }
+
+    /// The same rows, without a copy. Of what has been computed from them, it has only which are uncovered.
+    pub(super) fn shared(&self) -> Self {
+        let mut shared = Self::of(Arc::clone(self.borrow_owner()));
+        shared.set_uncovered(self.borrow_dependent().uncovered.get().cloned());
+        shared
     }
 
     /// Uses the rows of a file in place.
@@ -94,11 +111,11 @@ impl DenseSegmentRows {
     }
 
     pub(super) fn is_of_file(&self) -> bool {
-        !matches!(self.borrow_owner(), Storage::Memory { .. })
+        !matches!(**self.borrow_owner(), Storage::Memory { .. })
     }
 
     pub(super) fn checks(&self) -> Option<&LazyChecks> {
-        if let Storage::Unchecked(checks) = self.borrow_owner() { Some(checks) } else { None }
+        if let Storage::Unchecked(checks) = &**self.borrow_owner() { Some(checks) } else { None }
     }
 
     /// The greatest magnitude of any component.
@@ -106,6 +123,15 @@ impl DenseSegmentRows {
         self.with_dependent(|storage, derived| {
             *derived.greatest_magnitude.get_or_init(|| SearchRows::from(storage.view()).greatest_magnitude())
         })
+    }
+
+    /// The groups of identical rows. `None` for rows that are only read as they are needed.
+    pub(super) fn equal_rows(&self) -> Option<&EqualRows> {
+        if self.checks().is_some() {
+            return None;
+        }
+        let find = || EqualRows::of(self.view().into(), 1, Cancellation::NONE).ok();
+        get_or_make(&self.borrow_dependent().equal_rows, find)
     }
 
     pub(super) fn corpus(&self) -> &Corpus<'_> {
@@ -137,6 +163,10 @@ impl DenseSegmentRows {
         self.with_dependent_mut(|_, derived| {
             derived.uncovered = rows.map_or_else(OnceLock::new, OnceLock::from)
         });
+    }
+
+    pub(super) fn take_prepared(&mut self, metric: Metric) -> Option<Prepared> {
+        self.with_dependent_mut(|_, derived| derived.corpus.cache.take_prepared(metric))
     }
 
     /// Replaces what was prepared for a metric.

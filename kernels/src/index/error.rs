@@ -103,8 +103,8 @@ pub enum IndexError {
         /// Which condition does not hold.
         reason: &'static str,
     },
-    /// An approximate search was asked of an index that is not trained.
-    #[error("a search with a recall needs a trained index")]
+    /// An approximate search or a refresh was asked of an index that is not trained.
+    #[error("a refresh or a search with a recall needs a trained index")]
     NotTrained,
     /// An approximate search used a different metric from the one that the index was trained for.
     #[error("the index was trained for the metric {trained}, not for {got}")]

@@ -1,7 +1,7 @@
 //! The header of an index file, and what dense and sparse files share. `docs/internals/formats.md` gives the layout.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
 use bytemuck::{Pod, Zeroable, cast_slice};
@@ -17,6 +17,8 @@ pub(super) const VERSION: u32 = 1;
 pub(super) const TRAINED_VERSION: u32 = 2;
 /// Of one with a graph.
 pub(super) const GRAPH_VERSION: u32 = 3;
+/// Of one that must [remember](super::upkeep_file) something for its refreshes. It has a graph if it has no lists.
+pub(super) const UPKEEP_VERSION: u32 = 4;
 /// The bit of [`Header::nnz`] for [`has_copies`](super::lists::IvfLists::has_copies).
 pub(super) const HAS_COPIES: u32 = 1 << 31;
 /// The metrics of a training, by their numbers in the header.
@@ -84,11 +86,24 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
         return Err(IndexError::Damaged { path, reason: "the checksum of the header does not match" });
     }
 
-    let supported = if magic == MAGIC { GRAPH_VERSION } else { TRAINED_VERSION };
+    let supported = if magic == MAGIC { UPKEEP_VERSION } else { TRAINED_VERSION };
     if !(VERSION..=supported).contains(&header.version) {
         return Err(IndexError::UnsupportedVersion { path, got: header.version, supported });
     }
     Ok(header)
+}
+
+/// Reads the header of a later part, before the length of the file has been checked.
+pub(super) fn read_part_header<T: Pod>(mut file: &File, path: &Path, offset: u64) -> Result<T, IndexError> {
+    let failed = |error| IndexError::opening(path, error);
+    let got = file.metadata().map_err(failed)?.len();
+    let expected = offset.saturating_add(size_of::<T>() as u64);
+    if got < expected {
+        return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
+    }
+
+    file.seek(SeekFrom::Start(offset)).map_err(failed)?;
+    Ok(read_array(file, 1).map_err(failed)?[0])
 }
 
 pub(super) fn check_len(file: &File, path: &Path, expected: u64) -> Result<(), IndexError> {

@@ -3,12 +3,13 @@
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use bytemuck::{Pod, Zeroable, bytes_of, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
 use super::IndexError;
-use super::file::{Header, damaged, read_array};
+use super::file::{Header, damaged, read_array, read_part_header};
 use super::training::{MAX_RANKS, Structure};
 use crate::graph::{BeamRecall, Graph, GraphArrays, GraphCounts};
 
@@ -63,16 +64,8 @@ impl GraphHeader {
         crc32c(&bytes_of(self)[..std::mem::offset_of!(Self, head_crc)])
     }
 
-    pub(super) fn read(mut file: &File, path: &Path, offset: u64) -> Result<Self, IndexError> {
-        let failed = |error| IndexError::opening(path, error);
-        let got = file.metadata().map_err(failed)?.len();
-        let expected = offset.saturating_add(HEAD_BYTES);
-        if got < expected {
-            return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
-        }
-
-        file.seek(SeekFrom::Start(offset)).map_err(failed)?;
-        let head = read_array::<Self>(file, 1).map_err(failed)?[0];
+    pub(super) fn read(file: &File, path: &Path, offset: u64) -> Result<Self, IndexError> {
+        let head: Self = read_part_header(file, path, offset)?;
         if head.checksum() != head.head_crc {
             return Err(damaged(path, "the checksum of the graph's header does not match"));
         }
@@ -131,6 +124,6 @@ impl GraphHeader {
         };
 
         let recall = BeamRecall { queries, max_k, beams, found };
-        Ok((Structure::Graph(Box::new(stored.into_graph(metric)?), recall), uncovered))
+        Ok((Structure::Graph(Arc::new(stored.into_graph(metric)?), recall), uncovered))
     }
 }

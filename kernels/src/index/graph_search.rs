@@ -1,6 +1,7 @@
 //! The approximate search in a graph: walks it, and scores the rows of the nodes that are left. Rows that the graph
 //! does not cover, because they came later or have no code, are searched exactly.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
 
@@ -19,6 +20,8 @@ use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec, Search
 
 /// So many uncovered rows of a segment are simply scored. More are worth a search of their own.
 pub(super) const FEW_UNCOVERED: usize = 32;
+/// Identical rows are looked for in a node with more members.
+const CROWDED_NODE: usize = 64;
 /// Queries of one task.
 const TASK_QUERIES: usize = 16;
 
@@ -32,7 +35,7 @@ pub(super) struct GraphSearch<'a> {
     /// The rows that may be returned, and those of them that it covers.
     passing: usize,
     covered: usize,
-    /// Whether the first segment holds just the graph's members, and all of them may be returned.
+    /// Whether the first segment holds just the graph's members.
     members_are_rows: bool,
 }
 
@@ -58,7 +61,9 @@ impl<'a> GraphSearch<'a> {
         let uncovered: Vec<Vec<u32>> = index.segments.list.iter().zip(masks).map(allowed).collect();
         let covered = passing - uncovered.iter().map(Vec::len).sum::<usize>();
         let members_are_rows = index.segments.list.first().is_some_and(|first| {
-            first.stored_rows() == graph.ids().len() && masks[0].is_none() && uncovered[0].is_empty()
+            first.stored_rows() == graph.ids().len()
+                && first.live().is_none()
+                && first.uncovered(graph).is_empty()
         });
         Self { index, graph, masks, uncovered, passing, covered, members_are_rows }
     }
@@ -148,7 +153,7 @@ impl<'a> GraphSearch<'a> {
                 }
                 let query = queries.row(at, &mut scratch);
                 match searcher.nodes(query, options) {
-                    Some(nodes) => self.list_rows(nodes, &mut listed),
+                    Some(nodes) => self.list_rows(nodes, options.k, &mut listed),
                     None => walked.unanswered.push(at),
                 }
                 walked.nearest.push(self.rank(context.simd, query, spec, &listed));
@@ -178,11 +183,31 @@ impl<'a> GraphSearch<'a> {
     }
 
     /// Lists by segment the rows of the nodes, and the uncovered ones where they are few.
-    fn list_rows(&self, nodes: impl Iterator<Item = u32>, listed: &mut [Vec<u32>]) {
-        nodes.flat_map(|node| self.rows_of(node)).for_each(|(segment, row)| listed[segment].push(row));
+    fn list_rows(&self, nodes: impl Iterator<Item = u32>, k: usize, listed: &mut [Vec<u32>]) {
+        for node in nodes {
+            if self.graph.members_of(node).len() > CROWDED_NODE {
+                self.list_crowd(node, k, listed);
+            } else {
+                self.rows_of(node).for_each(|(segment, row)| listed[segment].push(row));
+            }
+        }
         for (listed, rows) in listed.iter_mut().zip(&self.uncovered) {
             if rows.len() <= FEW_UNCOVERED {
                 listed.extend(rows);
+            }
+        }
+    }
+
+    /// Lists the rows of a node, but only the first `k` of identical ones in a segment, since ties go to the lower id.
+    fn list_crowd(&self, node: u32, k: usize, listed: &mut [Vec<u32>]) {
+        let mut counts = BTreeMap::new();
+        for (segment, row) in self.rows_of(node) {
+            let equal_rows = self.index.segments.list[segment].rows.equal_rows();
+            let first = equal_rows.map_or(row, |equal| equal.first(row as usize));
+            let count = counts.entry((segment, first)).or_insert(0);
+            if *count < k {
+                *count += 1;
+                listed[segment].push(row);
             }
         }
     }
@@ -206,7 +231,7 @@ impl<'a> GraphSearch<'a> {
     fn rows_of(&self, node: u32) -> impl Iterator<Item = RowPosition> {
         self.graph.members_of(node).iter().filter_map(|&member| {
             if self.members_are_rows {
-                return Some((0, member));
+                return allows(self.masks[0].as_deref(), member as usize).then_some((0, member));
             }
 
             let id = self.graph.ids()[member as usize];

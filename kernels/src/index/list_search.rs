@@ -15,6 +15,8 @@ use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 
 /// The most pairs of a query and a list that are held at once.
 const LISTS_AT_ONCE: usize = 1 << 22;
+/// Lists may have lost a topic once more than one row in this many has left them.
+const DEPLETED_ONE_IN: usize = 100;
 
 impl Index {
     /// Probes at least `probed` of the lists for each query. The masks are those of its filter.
@@ -36,11 +38,17 @@ impl Index {
 
         // A query takes further lists until they hold k rows, and with a filter as many as it would read without.
         let live = self.masks(None);
-        let ones = vec![1; ivf.len()];
         let unfiltered = LazyLock::new(|| self.list_sizes(ivf, &live));
+        // A list that has lost its rows must not count as probed. Then only one of the mean size counts fully.
+        let full = if self.has_depleted_lists() { self.len().div_ceil(ivf.len()).max(1) } else { 1 };
+        let weights = if full > 1 {
+            unfiltered.iter().map(|&size| size.min(full as u32)).collect()
+        } else {
+            vec![1; ivf.len()]
+        };
         let filtered = LazyLock::new(|| self.list_sizes(ivf, masks));
         let choose = |nearest: &NearestLists<'_>| {
-            let lists = nearest(&ones, probed);
+            let lists = nearest(&weights, probed * full);
             let rows = |sizes: &[u32]| lists.iter().map(|&list| sizes[list as usize] as usize).sum::<usize>();
             if query.filter.is_none() && self.lists_hold(metric, &lists, &live, k) {
                 return lists;
@@ -66,6 +74,11 @@ impl Index {
             all.info = RunInfo { elapsed: start.elapsed(), ..run.info };
         }
         Ok(all)
+    }
+
+    fn has_depleted_lists(&self) -> bool {
+        self.training()
+            .is_some_and(|training| training.upkeep.removed_rows as usize > self.len() / DEPLETED_ONE_IN)
     }
 
     /// The lists of each segment, with its mask.
@@ -96,14 +109,20 @@ impl Index {
     fn list_sizes(&self, ivf: &IvfLists, masks: &Masks<'_>) -> Vec<u32> {
         let mut sizes = vec![0; ivf.len()];
         for (members, mask) in self.members(ivf.centroids.book.metric(), masks) {
-            if let Some(mask) = mask {
-                let lists = members.list_of_row();
-                for row in mask.to_rows() {
-                    sizes[lists[row as usize] as usize] += 1;
+            match mask {
+                Some(mask) if 2 * mask.count() < mask.rows() => {
+                    let lists = members.list_of_row();
+                    for row in mask.to_rows() {
+                        sizes[lists[row as usize] as usize] += 1;
+                    }
                 }
-            } else {
-                for (size, more) in sizes.iter_mut().zip(&members.sizes) {
-                    *size += more;
+                _ => {
+                    for (size, more) in sizes.iter_mut().zip(&members.sizes) {
+                        *size += more;
+                    }
+                    for row in mask.into_iter().flat_map(RowMask::forbidden) {
+                        sizes[members.list_of_row()[row] as usize] -= 1;
+                    }
                 }
             }
         }

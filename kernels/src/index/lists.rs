@@ -39,6 +39,12 @@ struct RecallCache {
     found: Vec<u32>,
 }
 
+impl Clone for IvfLists {
+    fn clone(&self) -> Self {
+        Self::new(Arc::clone(&self.centroids), self.ranks.clone(), self.max_k, self.has_copies)
+    }
+}
+
 impl IvfLists {
     /// Every rank is below the number of centroids, and there are `max_k` for each query.
     pub(super) fn new(centroids: Arc<Centroids>, ranks: Vec<u32>, max_k: usize, has_copies: bool) -> Self {
@@ -80,6 +86,22 @@ impl IvfLists {
             Ok(Self::new(centroids, ranks, if queries.is_empty() { 0 } else { max_k }, has_copies))
         };
         kernels.run_watched(|_, _| train())?.value
+    }
+
+    /// The same lists, with their recall on today's rows.
+    pub(super) fn measured(
+        &self,
+        kernels: &Kernels,
+        index: &Index,
+        calibration: &Calibration<'_>,
+    ) -> Result<Self, KernelError> {
+        let run = kernels
+            .run_watched(|_, _| ranks(kernels.context(), index, &self.centroids, &calibration.queries));
+        Ok(Self::new(Arc::clone(&self.centroids), run?.value?, calibration.max_k, calibration.has_copies))
+    }
+
+    pub(super) fn has_centroids_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.centroids, &other.centroids)
     }
 
     pub(super) fn len(&self) -> usize {

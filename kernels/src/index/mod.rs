@@ -16,9 +16,10 @@
 //!    [`calibration`].
 //! 2. [`approximate`] maps a target recall to [`list_search`], to [`graph_search`], or to an exact search where that is
 //!    as fast. The rows that these find get exact scores.
+//! 3. A [`refresh`] follows later changes. Like training, it works on a [`snapshot`].
 //!
 //! # Files
-//! [`saving`] and [`opening`] follow the format of [`mod@file`] and [`graph_file`]; a [`codes_file`] holds what can be
+//! [`saving`] and [`opening`] follow the format of [`mod@file`], [`graph_file`] and [`upkeep_file`]; a [`codes_file`] holds what can be
 //! rebuilt. Files are replaced [atomically](atomic). Of a [`mapped`] file, [`checks`] verifies the parts that are read,
 //! and [`open_file`] notices a modification.
 
@@ -39,14 +40,17 @@ mod mapped;
 mod merge;
 mod open_file;
 mod opening;
+mod refresh;
 mod saving;
 mod search;
 mod segment;
 mod segments;
+mod snapshot;
 mod sparse;
 #[cfg(test)]
 mod tests;
 mod training;
+mod upkeep_file;
 
 pub use self::approximate::Approximate;
 use self::dense_rows::DenseSegmentRows;
@@ -56,13 +60,15 @@ use self::open_file::MappedFiles;
 pub use self::search::Hit;
 use self::segment::Segment;
 use self::segments::Segments;
+use self::snapshot::ChangeCounts;
+pub use self::snapshot::{IndexSnapshot, NewTraining};
 pub use self::sparse::SparseIndex;
 pub use self::training::{TrainMethod, TrainOptions, Training};
 use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 
 /// An exact nearest-neighbour index that owns its f32 rows, each under a `u64` id.
 ///
-/// Results depend only on the ids and rows it holds, never on the order of earlier changes. A change either
+/// Exact results depend only on the ids and rows it holds, never on the order of earlier changes. A change either
 /// succeeds completely or leaves the index as it was.
 ///
 /// ```
@@ -89,7 +95,9 @@ pub struct Index {
     segments: Segments<DenseSegmentRows>,
     training: Option<Training>,
     attachment: Option<Bytes>,
+    changes: ChangeCounts,
     prepares_by_itself: bool,
+    refreshes_by_itself: bool,
     files: MappedFiles,
 }
 
@@ -103,7 +111,9 @@ impl Index {
             segments: Segments::new(dim)?,
             training: None,
             attachment: None,
+            changes: ChangeCounts::default(),
             prepares_by_itself: true,
+            refreshes_by_itself: true,
             files: MappedFiles::default(),
         })
     }
@@ -200,15 +210,18 @@ impl Index {
     /// exceed `u32::MAX` rows; [`KernelError::FileChanged`].
     pub fn upsert(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
         self.check_files()?;
-        let is_change = |&(&id, row): &(&u64, &[f32])| self.get(id) != Some(row);
-        let changes =
-            if self.training.is_some() { ids.iter().zip(rows.iter()).filter(is_change).count() } else { 0 };
+        let mut changes = ChangeCounts::default();
+        for (&id, row) in ids.iter().zip(rows.iter()) {
+            let old = self.get(id);
+            changes.changed += usize::from(old != Some(row));
+            changes.removed += usize::from(old.is_some_and(|old| old != row));
+        }
 
         self.segments.upsert(ids, rows.dim(), rows.iter())?;
-        if let Some(training) = &mut self.training {
-            training.count_changes(changes);
-        }
-        Ok(self.finish_merge()?)
+        self.count(changes);
+        self.finish_merge()?;
+        self.refresh_if_due();
+        Ok(())
     }
 
     /// Removes the row with this id and returns whether there was one.
@@ -220,8 +233,9 @@ impl Index {
             let _ = self.finish_merge();
         }
 
-        if let Some(training) = &mut self.training {
-            training.count_changes(is_removed.into());
+        if is_removed {
+            self.count(ChangeCounts { changed: 1, removed: 1 });
+            self.refresh_if_due();
         }
         is_removed
     }

@@ -4,6 +4,7 @@
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::UNIX_EPOCH;
 
@@ -118,18 +119,18 @@ fn modified_nanos(metadata: &Metadata) -> u64 {
 }
 
 /// The files of which an index has mapped a part.
-#[derive(Debug, Default)]
-pub(super) struct MappedFiles(Vec<OpenFile>);
+#[derive(Debug, Default, Clone)]
+pub(super) struct MappedFiles(Vec<Arc<OpenFile>>);
 
 impl MappedFiles {
     /// Closes the file if all its parts were loaded.
     pub(super) fn add(&mut self, file: OpenFile) {
         if file.head.is_some() {
-            self.0.push(file);
+            self.0.push(Arc::new(file));
         }
     }
 
     pub(super) fn check(&self) -> Result<(), KernelError> {
-        self.0.iter().try_for_each(OpenFile::check)
+        self.0.iter().try_for_each(|file| file.check())
     }
 }

@@ -11,14 +11,16 @@ use super::checked_range::CheckedRange;
 use super::checks::LazyChecks;
 use super::dense_rows::DenseSegmentRows;
 use super::file::{
-    GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, VERSION, check_len, damaged, read_array,
-    read_header, read_ids, require_little_endian,
+    GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, UPKEEP_VERSION, VERSION, check_len, damaged,
+    read_array, read_header, read_ids, require_little_endian,
 };
 use super::graph_file::GraphHeader;
 use super::lists::IvfLists;
 use super::open_file::{MAP_ALL, MAP_NONE, MIN_MAPPED_BYTES, MappedFiles, OpenFile};
+use super::refresh::Upkeep;
 use super::segment::Segment;
 use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
+use super::upkeep_file::UpkeepHeader;
 use super::{Index, IndexError, codes_file};
 use crate::search::ivf::Centroids;
 use crate::types::{Codebook, MappedRows};
@@ -40,9 +42,11 @@ struct Sections {
     row_crcs_at: u64,
     training_at: u64,
     attachment_at: u64,
+    upkeep_at: u64,
     end: u64,
     /// The start of the training, if that is a graph.
     graph: Option<GraphHeader>,
+    upkeep: Option<UpkeepHeader>,
 }
 
 impl Sections {
@@ -54,8 +58,8 @@ impl Sections {
         let row_crcs_at = ids_at.saturating_add(8 * rows);
         let training_at = row_crcs_at.saturating_add(4 * rows);
 
-        let graph = match header.version {
-            GRAPH_VERSION => Some(GraphHeader::read(file, path, training_at)?),
+        let graph = match (header.version, header.lists) {
+            (GRAPH_VERSION, _) | (UPKEEP_VERSION, 0) => Some(GraphHeader::read(file, path, training_at)?),
             _ => None,
         };
         let training_bytes = match graph {
@@ -68,11 +72,17 @@ impl Sections {
         };
 
         let attachment_at = training_at.saturating_add(training_bytes);
+        let upkeep_at = attachment_at.saturating_add(header.attachment_bytes);
+        let upkeep = match header.version {
+            UPKEEP_VERSION => Some(UpkeepHeader::read(file, path, upkeep_at)?),
+            _ => None,
+        };
+
         let end = match header.version {
             VERSION => row_crcs_at,
-            _ => attachment_at.saturating_add(header.attachment_bytes),
+            _ => upkeep_at.saturating_add(upkeep.map_or(0, |upkeep| upkeep.bytes(header.dim))),
         };
-        Ok(Self { ids_at, row_crcs_at, training_at, attachment_at, end, graph })
+        Ok(Self { ids_at, row_crcs_at, training_at, attachment_at, upkeep_at, end, graph, upkeep })
     }
 }
 
@@ -138,6 +148,9 @@ impl Index {
             file.watch(CheckedRange::whole(sections.row_crcs_at..sections.training_at, header.values_crc));
             uncovered = index.read_training(&mut file, path, &header, &sections)?;
         }
+        if let (Some(upkeep), Some(training)) = (sections.upkeep, &mut index.training) {
+            upkeep.read_into(&file.handle, path, sections.upkeep_at, header.dim as usize, training)?;
+        }
 
         let codes = match index.training.as_ref().and_then(Training::as_lists) {
             Some(lists) if mode != OpenMode::RowsOnly => {
@@ -185,18 +198,22 @@ impl Index {
         // Lists share a checksum with the attachment, and a graph has its own.
         let checked_from =
             if sections.graph.is_some() { sections.attachment_at } else { sections.training_at };
-        file.watch(CheckedRange::whole(checked_from..sections.end, header.training_crc));
+        file.watch(CheckedRange::whole(checked_from..sections.upkeep_at, header.training_crc));
 
         file.handle.seek(SeekFrom::Start(sections.training_at)).map_err(failed)?;
         let changed_rows = header.nnz as usize & MAX_CHANGED_ROWS;
         if let Some(graph) = sections.graph {
             check_training_crc(path, header, &[self.attachment()])?;
             let (structure, uncovered) = graph.read_body(&file.handle, path, header)?;
-            self.training = Some(Training { structure, changed_rows });
+            self.training = Some(Training { structure, changed_rows, upkeep: Upkeep::default() });
             return Ok(Some(uncovered));
         }
         if let Some(lists) = read_lists(&file.handle, path, header, self.attachment())? {
-            self.training = Some(Training { structure: Structure::Lists(lists), changed_rows });
+            self.training = Some(Training {
+                structure: Structure::Lists(lists),
+                changed_rows,
+                upkeep: Upkeep::default(),
+            });
         }
         Ok(None)
     }

@@ -10,14 +10,14 @@ use crc32c::{crc32c, crc32c_append};
 use super::atomic::save;
 use super::dense_rows::DenseSegmentRows;
 use super::file::{
-    GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, METRICS, TRAINED_VERSION, VERSION,
-    WRITE_BUFFER_BYTES,
+    GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, METRICS, TRAINED_VERSION, UPKEEP_VERSION,
+    VERSION, WRITE_BUFFER_BYTES,
 };
 use super::lists::IvfLists;
 use super::open_file::{MAP_ALL, MappedFiles, OpenFile};
 use super::opening::{OpenMode, rows_of};
 use super::training::{Structure, Training};
-use super::{Index, IndexError, codes_file, graph_file};
+use super::{Index, IndexError, codes_file, graph_file, upkeep_file};
 use crate::api::Kernels;
 use crate::graph::Graph;
 
@@ -25,8 +25,8 @@ impl Index {
     /// Writes the index to `path` atomically: after a crash the file has its old or its new content.
     ///
     /// The whole index is written to a temporary file beside `path`, synced and renamed. `path` may be the file that
-    /// this index was opened from. Indexes with the same ids, rows, training, count of
-    /// [changed rows](Training::changed_rows) and attachment give the same bytes.
+    /// this index was opened from. Indexes with the same ids, rows, training, counts of
+    /// [changed](Training::changed_rows) and removed rows and attachment give the same bytes.
     ///
     /// On a volume that has no sync, such as some network shares, the file is saved without one.
     ///
@@ -110,10 +110,11 @@ impl Index {
 
     fn write(&self, file: &File) -> io::Result<Header> {
         let is_plain = self.training.is_none() && self.attachment().is_empty();
-        let version = match self.training().and_then(Training::as_graph) {
-            Some(_) => GRAPH_VERSION,
-            None if is_plain => VERSION,
-            None => TRAINED_VERSION,
+        let version = match self.training() {
+            Some(training) if training.has_upkeep() => UPKEEP_VERSION,
+            Some(training) if training.as_graph().is_some() => GRAPH_VERSION,
+            _ if is_plain => VERSION,
+            _ => TRAINED_VERSION,
         };
         // The dimension and the number of rows are at most `LIMIT`.
         let mut header = Header {
@@ -145,6 +146,9 @@ impl Index {
             header.values_crc = crc32c(cast_slice(&row_crcs));
             out.write_all(cast_slice(&row_crcs))?;
             self.write_training(&mut out, &mut header, &ids)?;
+        }
+        if let Some(training) = self.training().filter(|training| training.has_upkeep()) {
+            upkeep_file::write(&mut out, training, self.dim())?;
         }
 
         // Rows of another file must not be saved under valid checksums.

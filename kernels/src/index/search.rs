@@ -32,6 +32,9 @@ pub(super) type MaskedSegment<'a> = (&'a Segment<DenseSegmentRows>, Option<&'a R
 /// The nanoseconds of merging one result into those of other segments.
 const MERGING_NS: f64 = 20.0;
 
+/// A filter that passes one row in this many or more leaves a walk in a graph short.
+const MAX_ROWS_PER_ALLOWED: usize = 4;
+
 /// One row found in an [`Index`]. Results are ordered nearest first, ties by the lower id.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
@@ -88,13 +91,14 @@ impl Index {
         let allowed = match query.filter {
             Some(Filter::Ids(ids)) => ids.len(),
             Some(Filter::Mask(mask)) => mask.count(),
-            None => usize::MAX,
+            Some(Filter::Kept(filter)) => filter.most_ids(),
+            Some(Filter::Except(_)) | None => usize::MAX,
         };
         let scanning = |segment: &Segment<DenseSegmentRows>, allowed: usize| {
             let source = segment.rows.source(self.preparation(query.metric));
             source.expected_time(kernels.context(), vectors, query, allowed)
         };
-        let walk = self.expected_walk(query);
+        let walk = self.expected_walk(query, allowed);
         let time = |segment: &Segment<DenseSegmentRows>| match walk {
             None => scanning(segment, allowed),
             Some(_) if !segment.rows.knows_uncovered() => {
@@ -111,11 +115,11 @@ impl Index {
         Duration::from_nanos((walking + self.segments.list.iter().map(time).sum::<f64>()) as u64)
     }
 
-    /// The graph and the beam, if the query is expected to walk one.
-    fn expected_walk(&self, query: &Query<'_>) -> Option<(&Graph, usize)> {
+    /// The graph and the beam, if the query is expected to walk one. At most `allowed` rows pass its filter.
+    fn expected_walk(&self, query: &Query<'_>, allowed: usize) -> Option<(&Graph, usize)> {
         let training = self.training()?;
-        // With a filter or stale rows, the walk may give way to an exact search.
-        if query.filter.is_some() || self.is_stale() {
+        // With a narrow filter or stale rows, the walk may give way to an exact search.
+        if allowed < self.len() / MAX_ROWS_PER_ALLOWED || self.is_stale() {
             return None;
         }
         let k = query.k?;
@@ -257,6 +261,8 @@ impl Index {
         let masks = self.segments.list.iter().map(|segment| match filter {
             None => segment.live(),
             Some(Filter::Ids(ids)) => Some(Cow::Owned(segment.mask_of(ids))),
+            Some(Filter::Except(ids)) => segment.mask_without(ids),
+            Some(Filter::Kept(filter)) => Some(Cow::Owned(segment.mask_by(filter))),
             Some(Filter::Mask(mask)) => {
                 Some(Cow::Owned(segment.passing(&mut |id| id.try_into().is_ok_and(|id| mask.allows(id)))))
             }

@@ -2,8 +2,11 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::types::RowMask;
+use crate::types::{IdFilter, RowMask};
+
+static NEXT_SERIAL: AtomicU64 = AtomicU64::new(0);
 
 /// The immutable rows of a segment: dense or sparse.
 pub(super) trait SegmentRows: 'static {
@@ -14,12 +17,17 @@ pub(super) trait SegmentRows: 'static {
 
     fn row(&self, row: usize) -> Self::Row<'_>;
 
+    /// Takes over what has been computed from other rows. `moved` gives each one's number here, if it has one.
+    fn inherit(&mut self, _from: &Self, _moved: impl FnOnce() -> Vec<Option<u32>>) {}
+
     /// The same row with a shorter lifetime, which the compiler cannot infer for an associated type.
     fn shorten<'short, 'long: 'short>(row: Self::Row<'long>) -> Self::Row<'short>;
 }
 
 /// Rows in ascending order of id, so that a search's tie order (lower row) is the index's (lower id).
 pub(super) struct Segment<R> {
+    /// Segments with the same number have the same ids and rows.
+    serial: u64,
     ids: Vec<u64>,
     /// All stored rows, including removed ones.
     pub(super) rows: R,
@@ -38,7 +46,37 @@ impl<R: SegmentRows> Segment<R> {
 
     /// `ids` are strictly ascending, one for each row.
     pub(super) fn new(ids: Vec<u64>, rows: R) -> Self {
-        Self { live: RowMask::from_fn(ids.len(), |_| true), live_rows: ids.len(), ids, rows }
+        let serial = NEXT_SERIAL.fetch_add(1, Relaxed);
+        Self { serial, live: RowMask::from_fn(ids.len(), |_| true), live_rows: ids.len(), ids, rows }
+    }
+
+    /// A copy, given rows that are the same as these.
+    pub(super) fn with_rows(&self, rows: R) -> Self {
+        Self {
+            serial: self.serial,
+            ids: self.ids.clone(),
+            rows,
+            live: self.live.clone(),
+            live_rows: self.live_rows,
+        }
+    }
+
+    /// Takes over what has been computed from a segment whose live rows are all among these.
+    pub(super) fn inherit(&mut self, from: &Self) {
+        let moved = || {
+            let mut rows = (0..).zip(&self.ids);
+            let mut row_of = |id| rows.find(|&(_, own)| own == id).map(|(row, _)| row);
+            from.ids
+                .iter()
+                .enumerate()
+                .map(|(old, id)| if from.is_live(old) { row_of(id) } else { None })
+                .collect()
+        };
+        self.rows.inherit(&from.rows, moved);
+    }
+
+    pub(super) const fn serial(&self) -> u64 {
+        self.serial
     }
 
     pub(super) fn stored_rows(&self) -> usize {
@@ -97,6 +135,20 @@ impl<R: SegmentRows> Segment<R> {
     /// The live rows that have one of these ids.
     pub(super) fn mask_of(&self, ids: &[u64]) -> RowMask {
         RowMask::of(self.ids.len(), ids.iter().filter_map(|&id| self.find(id)))
+    }
+
+    /// The live rows that have none of these ids; `None` if they are all stored rows.
+    pub(super) fn mask_without(&self, ids: &[u64]) -> Option<Cow<'_, RowMask>> {
+        let mut mask = self.live();
+        for row in ids.iter().filter_map(|&id| self.find(id)) {
+            mask.get_or_insert(Cow::Borrowed(&self.live)).to_mut().forbid(row);
+        }
+        mask
+    }
+
+    /// The live rows that pass a kept filter.
+    pub(super) fn mask_by(&self, filter: &IdFilter) -> RowMask {
+        self.live.and(&filter.mask(self.serial, &self.ids))
     }
 
     /// The live rows; `None` if they are all stored rows.

@@ -27,6 +27,14 @@ impl<R: SegmentRows> Segments<R> {
         }
     }
 
+    /// A copy, given a way to share the rows of a segment.
+    pub(super) fn shared(&self, share: impl Fn(&R) -> R) -> Self {
+        Self {
+            dim: self.dim,
+            list: self.list.iter().map(|segment| segment.with_rows(share(&segment.rows))).collect(),
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.list.iter().map(Segment::live_rows).sum()
     }
@@ -141,8 +149,10 @@ impl<R: SegmentRows> Segments<R> {
 
         let kept = self.list[first..].iter().flat_map(Segment::entries);
         let added = added.iter().map(|&(id, row)| (id, R::shorten(row)));
-        let merged = Segment::copy(self.dim, kept.chain(added).collect());
-        self.list.truncate(first);
+        let mut merged = Segment::copy(self.dim, kept.chain(added).collect());
+        for old in self.list.drain(first..) {
+            merged.inherit(&old);
+        }
         self.list.push(merged);
     }
 }

@@ -2,6 +2,7 @@
 
 mod graph;
 mod recall;
+mod refresh;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -85,9 +86,18 @@ fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Optio
         .for_each(|(&id, list)| members[list[0].row as usize].push(id));
     let found = index.search_approximate(&KERNELS[0], queries, metric, k, 0.8, only).unwrap().value;
     assert_eq!(found.probing.is_exact, only.is_some_and(|only| only.len() <= 100));
-    let least = found.probing.lists;
+    let probed = found.probing.lists;
+    let is_depleted = training.upkeep.removed_rows as usize > index.len() / 100;
+    let full = index.len().div_ceil(training.lists());
     for ((query, order), found) in queries.iter().zip(nearest(queries, usize::MAX)).zip(&found.hits) {
         let lists = || order.iter().map(|near| &members[near.row as usize]);
+        let mut weight = 0;
+        let is_wanted = |list: &&Vec<u64>| {
+            let is_wanted = weight < probed * full;
+            weight += if is_depleted { list.len().min(full) } else { full };
+            is_wanted
+        };
+        let least = lists().take_while(is_wanted).count();
         let read: usize = lists().take(least).map(Vec::len).sum();
         let need = if only.is_some() { read.max(k) } else { k };
         let mut among = Vec::new();

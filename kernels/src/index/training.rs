@@ -2,12 +2,17 @@
 
 use std::collections::BinaryHeap;
 use std::fmt;
+use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use super::calibration::{Calibration, CalibrationQuery};
 use super::lists::{IvfLists, SAMPLE_PER_LIST};
+use super::refresh::Upkeep;
+use super::snapshot::ChangeCounts;
 use super::{Index, IndexError};
 use crate::api::Kernels;
 use crate::backend::Engine;
+use crate::dense::kd_tree;
 use crate::graph::{self, BeamRecall, Graph};
 use crate::kmeans::require_memory;
 use crate::types::seed::mix;
@@ -16,7 +21,13 @@ use crate::types::{DenseView, KernelError, Metric, Probing};
 /// Twice the default for the most rows that an index holds.
 const MAX_LISTS: usize = 1 << 18;
 /// Rows that calibrate an index whose user has no queries.
-const CALIBRATION_ROWS: usize = 1_000;
+pub(super) const CALIBRATION_ROWS: usize = 1_000;
+const TYPICAL_K: usize = 10;
+const TYPICAL_RECALL: f64 = 0.95;
+/// In fewer rows, exact search is about as fast as a graph.
+const MIN_WARNED_ROWS: usize = 4096;
+pub(super) const DEFAULT_SEED: u64 = 42;
+pub(super) const DEFAULT_MAX_K: usize = 100;
 /// The most neighbours of all calibration queries together.
 pub(super) const MAX_RANKS: usize = 1 << 24;
 /// The count of changed rows stops here, where its place in a file ends.
@@ -60,13 +71,24 @@ pub struct TrainOptions<'a> {
     pub queries: Option<DenseView<'a>>,
     /// The greatest `k` for which recall is measured; 100 by default. A search for more neighbours is exact.
     pub max_k: usize,
+    /// Makes the change that reaches this many changed rows [refresh](Index::refresh) the index, on all cores. The index
+    /// then keeps a copy of the `queries`. If that refresh fails, the change stays, and the next one tries again.
+    pub refresh_every: Option<NonZeroU32>,
 }
 
 impl TrainOptions<'_> {
     /// The defaults, for a metric.
     #[must_use]
     pub const fn new(metric: Metric) -> Self {
-        Self { metric, method: TrainMethod::Lists, lists: None, seed: 42, queries: None, max_k: 100 }
+        Self {
+            metric,
+            method: TrainMethod::Lists,
+            lists: None,
+            seed: DEFAULT_SEED,
+            queries: None,
+            max_k: DEFAULT_MAX_K,
+            refresh_every: None,
+        }
     }
 
     /// Sets [`method`](Self::method).
@@ -88,16 +110,65 @@ impl TrainOptions<'_> {
 }
 
 /// The lists or the graph of a trained index, and their recall.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Training {
     pub(super) structure: Structure,
     pub(super) changed_rows: usize,
+    pub(super) upkeep: Upkeep,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Structure {
     Lists(IvfLists),
-    Graph(Box<Graph>, BeamRecall),
+    Graph(Arc<Graph>, BeamRecall),
+}
+
+impl Structure {
+    pub(super) fn queries(&self) -> usize {
+        match self {
+            Self::Lists(lists) => lists.queries(),
+            Self::Graph(_, recall) => recall.queries,
+        }
+    }
+
+    pub(super) const fn max_k(&self) -> usize {
+        match self {
+            Self::Lists(lists) => lists.max_k,
+            Self::Graph(_, recall) => recall.max_k,
+        }
+    }
+
+    /// [`Training::probing`] for a valid recall.
+    pub(super) fn probing(&self, k: usize, recall: f64) -> Probing {
+        let exact = self.exact();
+        if !(1..=self.max_k()).contains(&k) || recall == 1.0 {
+            return exact;
+        }
+
+        // One standard error.
+        let with_margin =
+            |trials: f64| recall + (recall * (1.0 - recall) / (self.queries() as f64 * trials)).sqrt();
+        let approximate = match self {
+            Self::Lists(lists) => lists
+                .probed_for(k, with_margin(lists.trials_per_query(k)))
+                .map(|(lists, recall)| Probing { lists, recall, ..exact }),
+            // A walk that goes astray misses all neighbours.
+            Self::Graph(_, beams) => {
+                beams.beam_for(k, with_margin(1.0)).map(|(beam, recall)| Probing { beam, recall, ..exact })
+            }
+        };
+        approximate.map_or(exact, |probing| Probing { is_exact: false, ..probing })
+    }
+
+    /// The search by which structures are judged.
+    pub(super) fn typical_probing(&self) -> Probing {
+        self.probing(TYPICAL_K.min(self.max_k()), TYPICAL_RECALL)
+    }
+
+    pub(super) fn exact(&self) -> Probing {
+        let lists = if let Self::Lists(lists) = self { lists.len() } else { 0 };
+        Probing { lists, beam: 0, recall: 1.0, is_exact: true, is_stale: false }
+    }
 }
 
 impl Training {
@@ -137,22 +208,22 @@ impl Training {
     /// The number of queries on which recall was measured.
     #[must_use]
     pub fn queries(&self) -> usize {
-        match &self.structure {
-            Structure::Lists(lists) => lists.queries(),
-            Structure::Graph(_, recall) => recall.queries,
-        }
+        self.structure.queries()
     }
 
     /// The greatest `k` for which recall was measured.
     #[must_use]
     pub const fn max_k(&self) -> usize {
-        match &self.structure {
-            Structure::Lists(lists) => lists.max_k,
-            Structure::Graph(_, recall) => recall.max_k,
-        }
+        self.structure.max_k()
     }
 
-    /// How many rows have been added, given other values or removed since training.
+    /// [`TrainOptions::refresh_every`].
+    #[must_use]
+    pub const fn refresh_every(&self) -> Option<NonZeroU32> {
+        self.upkeep.refresh_every
+    }
+
+    /// How many rows have been added, given other values or removed since training or the last refresh.
     #[must_use]
     pub const fn changed_rows(&self) -> usize {
         self.changed_rows
@@ -167,29 +238,7 @@ impl Training {
         if !(recall > 0.0 && recall <= 1.0) {
             return Err(IndexError::InvalidRecall { got: recall });
         }
-
-        let exact = self.exact();
-        if !(1..=self.max_k()).contains(&k) || recall == 1.0 {
-            return Ok(exact);
-        }
-
-        // One standard error.
-        let with_margin =
-            |trials: f64| recall + (recall * (1.0 - recall) / (self.queries() as f64 * trials)).sqrt();
-        let approximate = match &self.structure {
-            Structure::Lists(lists) => lists
-                .probed_for(k, with_margin(lists.trials_per_query(k)))
-                .map(|(lists, recall)| Probing { lists, recall, ..exact }),
-            // A walk that goes astray misses all neighbours.
-            Structure::Graph(_, beams) => {
-                beams.beam_for(k, with_margin(1.0)).map(|(beam, recall)| Probing { beam, recall, ..exact })
-            }
-        };
-        Ok(approximate.map_or(exact, |probing| Probing { is_exact: false, ..probing }))
-    }
-
-    pub(super) fn exact(&self) -> Probing {
-        Probing { lists: self.lists(), beam: 0, recall: 1.0, is_exact: true, is_stale: false }
+        Ok(self.structure.probing(k, recall))
     }
 
     pub(super) const fn as_lists(&self) -> Option<&IvfLists> {
@@ -200,8 +249,12 @@ impl Training {
         if let Structure::Graph(graph, _) = &self.structure { Some(graph) } else { None }
     }
 
-    pub(super) fn count_changes(&mut self, rows: usize) {
-        self.changed_rows = MAX_CHANGED_ROWS.min(self.changed_rows + rows);
+    pub(super) fn count(&mut self, changes: ChangeCounts) {
+        self.changed_rows = MAX_CHANGED_ROWS.min(self.changed_rows + changes.changed);
+        if self.as_lists().is_some() {
+            let removed = self.upkeep.removed_rows as usize + changes.removed;
+            self.upkeep.removed_rows = MAX_CHANGED_ROWS.min(removed) as u32;
+        }
     }
 }
 
@@ -209,9 +262,9 @@ impl Index {
     /// Builds lists or a graph for [`search_approximate`](Self::search_approximate), and measures their recall against
     /// exact search.
     ///
-    /// The result depends only on the ids, the rows and the options. It stays until the next call: later rows join the
-    /// nearest list, or are searched exactly beside the graph. Train again when the rows have changed much in kind or
-    /// in number, as [`Probing::is_stale`] tells.
+    /// The result depends only on the ids, the rows and the options. Later rows join the nearest list, or are
+    /// searched exactly beside the graph until a [`refresh`](Self::refresh). To search and change the index meanwhile,
+    /// train a [`snapshot`](Self::snapshot).
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Index, Kernels, Metric, Query, TrainMethod, TrainOptions};
@@ -232,22 +285,16 @@ impl Index {
     /// [`IndexError::Untrainable`] for an empty index, the dot product, or options out of range; queries of another
     /// dimension; [`KernelError::OutOfMemory`]; [`KernelError::Cancelled`]. The index is then as it was.
     pub fn train(&mut self, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<(), IndexError> {
-        self.adopt(self.training_for(kernels, options)?);
-        Ok(())
+        let trained = self.snapshot().train(kernels, options)?;
+        self.adopt(trained)
     }
 
-    /// The long part of [`train`](Self::train), during which other threads may search.
-    #[doc(hidden)]
-    pub fn training_for(
+    pub(super) fn new_training(
         &self,
         kernels: &Kernels,
         options: &TrainOptions<'_>,
     ) -> Result<Training, IndexError> {
         self.check_training(options)?;
-        self.guarded(|| self.build_training(kernels, options))
-    }
-
-    fn build_training(&self, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<Training, IndexError> {
         let lists = match options.method {
             TrainMethod::Lists => options.lists.unwrap_or(2 * self.len().isqrt()).min(self.len()),
             TrainMethod::Graph => 0,
@@ -278,27 +325,29 @@ impl Index {
             )?),
             TrainMethod::Graph => self.build_graph(kernels, options, &calibration)?,
         };
-        Ok(Training { structure, changed_rows: 0 })
+        let kept_queries = options.refresh_every.and(options.queries);
+        let queries = kept_queries.iter().flat_map(DenseView::iter).flatten().copied().collect();
+        let upkeep = Upkeep { refresh_every: options.refresh_every, queries, ..Upkeep::default() };
+        Ok(Training { structure, changed_rows: 0, upkeep })
     }
 
-    /// The rest of [`train`](Self::train). The rows have not changed since [`training_for`](Self::training_for).
-    #[doc(hidden)]
-    pub fn adopt(&mut self, training: Training) {
-        // Prepared rows are sorted into lists, so both the old and the new lists outdate them.
-        let trainings = [self.training.as_ref(), Some(&training)].into_iter().flatten();
-        for lists in trainings.filter_map(Training::as_lists) {
-            for segment in &mut self.segments.list {
-                segment.rows.set_prepared(lists.centroids.book.metric(), None);
-            }
+    /// A message for the user if a typical search will not use the graph. It names the better method.
+    #[must_use]
+    pub fn training_warning(&self) -> Option<&'static str> {
+        let graph = self.training().filter(|training| training.as_graph().is_some())?;
+        if self.len() < MIN_WARNED_ROWS || !graph.structure.typical_probing().is_exact {
+            None
+        } else if self.dim() <= kd_tree::MAX_DIM {
+            Some(
+                "the graph cannot reach a recall of 0.95 on these rows, so such searches will be exact; in so few \
+                 dimensions, exact search needs no training",
+            )
+        } else {
+            Some(
+                "the graph cannot reach a recall of 0.95 on these rows, so such searches will be exact; try the \
+                 method `lists`, which also speeds up exact search",
+            )
         }
-
-        for segment in &mut self.segments.list {
-            let is_uncovered = |graph: &Graph, id| graph.ids().binary_search(&id).is_err();
-            let uncovered =
-                training.as_graph().map(|graph| segment.passing(&mut |id| is_uncovered(graph, id)));
-            segment.rows.set_uncovered(uncovered.map(|mask| mask.to_rows()));
-        }
-        self.training = Some(training);
     }
 
     /// The lists or the graph, if the index has been trained.
@@ -321,7 +370,7 @@ impl Index {
             let context = engine.context(cancellation);
             let graph = Graph::build(context, options.metric, self.dim(), &rows, &copies, options.seed)?;
             let recall = BeamRecall::measure(context, &graph, &answers, calibration.max_k)?;
-            Ok(Structure::Graph(Box::new(graph), recall))
+            Ok(Structure::Graph(Arc::new(graph), recall))
         };
         kernels.run_watched(build)?.value
     }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::Prepared;
 use super::copies::Copies;
+use super::inherited::Inherited;
 use crate::dense::bands::Profile;
 use crate::dense::kd_tree::Tree;
 use crate::dense::search::int8::PackedRows;
@@ -27,6 +28,8 @@ pub(crate) struct Cache {
 #[derive(Debug, Default)]
 pub(super) struct Slot {
     pub(super) prepared: OnceLock<Box<Prepared>>,
+    /// Until the rows are prepared. A forked process may have inherited the lock, so nobody waits for it.
+    inherited: Mutex<Option<Arc<Inherited>>>,
     /// What bands are expected to read, from just before they are built.
     pub(super) guessed: OnceLock<Profile>,
     /// Set once bands have turned out too slow, or too large for the memory.
@@ -54,6 +57,22 @@ impl Cache {
 
     pub(crate) fn prepared(&self, metric: Metric) -> Option<&Prepared> {
         self.slot(metric).prepared.get().map(Box::as_ref)
+    }
+
+    pub(super) fn inherited(&self, metric: Metric) -> Option<Arc<Inherited>> {
+        self.slot(metric).inherited.try_lock().ok()?.clone()
+    }
+
+    pub(super) fn take_inherited(&self, metric: Metric) -> Option<Arc<Inherited>> {
+        self.slot(metric).inherited.try_lock().ok()?.take()
+    }
+
+    pub(super) fn set_inherited(&mut self, metric: Metric, inherited: Arc<Inherited>) {
+        self.slots[metric as usize].inherited = Some(inherited).into();
+    }
+
+    pub(crate) fn take_prepared(&mut self, metric: Metric) -> Option<Prepared> {
+        self.slots[metric as usize].prepared.take().map(|prepared| *prepared)
     }
 
     /// Replaces what was prepared for a metric.

@@ -14,6 +14,7 @@ mod cache;
 mod copies;
 pub(crate) mod corpus;
 pub(crate) mod costs;
+mod inherited;
 pub(crate) mod ivf;
 mod plan;
 mod prepared;

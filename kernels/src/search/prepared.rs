@@ -9,7 +9,7 @@ use super::cache::get_or_make;
 use super::ivf::Centroids;
 use super::plan::{Availability, Shape, plan};
 use super::{Context, SearchSource, costs};
-use crate::dense::bands::{Banded, Codes, Encoder, Members, Profile, Projection};
+use crate::dense::bands::{Banded, Codes, Encoder, KnownCodes, Members, Profile, Projection};
 use crate::kmeans::Clusters;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -33,23 +33,36 @@ pub(crate) struct Preparation<'a> {
 #[derive(Debug)]
 pub(crate) struct Prepared {
     pub(crate) centroids: Arc<Centroids>,
+    /// Whether they are those of a trained index.
+    pub(crate) is_trained: bool,
     pub(crate) members: Members,
     pub(crate) codes: OnceLock<Codes>,
 }
 
 impl Prepared {
-    /// Sorts rows into lists, unless that is cancelled.
-    fn new(context: Context<'_>, rows: SearchRows<'_>, centroids: Arc<Centroids>) -> Option<Box<Self>> {
-        let copy = |row, out: &mut Vec<f32>| match rows {
-            SearchRows::F32(rows) => out.extend_from_slice(rows.row(row)),
-            _ => out.extend(rows.gather(row..row + 1)),
+    /// Sorts rows into lists, unless that is cancelled. Those of the first rows may be `known`.
+    fn new(
+        context: Context<'_>,
+        rows: SearchRows<'_>,
+        centroids: Arc<Centroids>,
+        is_trained: bool,
+        known: &[Option<u32>],
+    ) -> Option<Box<Self>> {
+        let known_list = |row: usize| known.get(row).copied().flatten();
+        let unknown =
+            Vec::from_iter((0..rows.rows() as u32).filter(|&row| known_list(row as usize).is_none()));
+        let copy = |at: usize, out: &mut Vec<f32>| match rows {
+            SearchRows::F32(rows) => out.extend_from_slice(rows.row(unknown[at] as usize)),
+            _ => out.extend(rows.gather(std::iter::once(unknown[at] as usize))),
         };
-        let lists = centroids.assign(context, rows.rows(), copy).ok()?;
+        let mut assigned = centroids.assign(context, unknown.len(), copy).ok()?.into_iter();
+        let lists =
+            Vec::from_iter((0..rows.rows()).filter_map(|row| known_list(row).or_else(|| assigned.next())));
 
         let (starts, rows) = Clusters::group(&lists, centroids.book.len()).into_parts();
         let sizes = starts.windows(2).map(|ends| (ends[1] - ends[0]) as u32).collect();
         let members = Members::new(sizes, rows);
-        Some(Box::new(Self { centroids, members, codes: OnceLock::new() }))
+        Some(Box::new(Self { centroids, is_trained, members, codes: OnceLock::new() }))
     }
 
     /// Whether the rows of these trained lists are to get codes.
@@ -63,18 +76,19 @@ impl Prepared {
         level: Level,
         rows: SearchRows<'_>,
         projection: Option<&Arc<Projection>>,
+        known: Option<&KnownCodes>,
         store: impl FnOnce(&Encoder<'_>) -> Result<Bytes, E>,
         cancellation: &Cancellation,
     ) -> Result<Codes, E> {
         let centroids = self.centroids.coded();
         let members = &self.members;
-        let projection = match projection {
+        let projection = match known.map(|known| &known.projection).or(projection) {
             Some(shared) => Arc::clone(shared),
             None => Arc::new(Projection::fit(level, centroids, rows, cancellation)),
         };
 
         cancellation.begin(rows.rows() as u64);
-        let blocks = store(&Encoder { level, rows, centroids, members, projection: &projection })?;
+        let blocks = store(&Encoder { level, rows, centroids, members, projection: &projection, known })?;
         let codes = Codes { projection, profile: Profile::TYPICAL, blocks };
         let profile = Profile::measure(level, rows, self.banded(&codes), cancellation);
         Ok(Codes { profile, ..codes })
@@ -104,7 +118,9 @@ impl<'a> SearchSource<'a> {
             if !self.is_sound() {
                 return None;
             }
-            context.in_pool(|_| Prepared::new(context, self.rows, centroids.clone()))
+            let inherited = self.cache.inherited(centroids.book.metric());
+            let known = inherited.as_ref().map_or(&[][..], |inherited| &inherited.lists);
+            context.in_pool(|_| Prepared::new(context, self.rows, centroids.clone(), true, known))
         };
         get_or_make(&slot.prepared, sort).map(Box::as_ref)
     }
@@ -116,6 +132,9 @@ impl<'a> SearchSource<'a> {
             None => false,
         };
         if context.simd.is_none() || !self.lacks_bands(metric) {
+            if is_trained {
+                self.cache.take_inherited(metric);
+            }
             return;
         }
 
@@ -150,6 +169,7 @@ impl<'a> SearchSource<'a> {
         });
 
         if let Some(codes) = codes {
+            self.cache.take_inherited(metric);
             if self.would_choose_bands(context, metric, codes.profile, LARGE_BATCH) {
                 // A search that still needs the packed rows packs them again.
                 *self.cache.packed() = None;
@@ -168,7 +188,7 @@ impl<'a> SearchSource<'a> {
     ) -> Option<&'a Codes> {
         let rows = self.rows.for_metric(metric);
         let centroids = Centroids::rough(context, rows, metric).ok()?;
-        let mut prepared = Prepared::new(context, rows, centroids)?;
+        let mut prepared = Prepared::new(context, rows, centroids, false, &[])?;
         let codes = self.encode_in_memory(context, metric, &prepared)?;
         if !is_forced && !self.would_choose_bands(context, metric, codes.profile, 1) {
             return None;
@@ -191,7 +211,9 @@ impl<'a> SearchSource<'a> {
             cancellation.check().map(|()| Bytes::Memory(blocks))
         };
         let projection = self.preparation.and_then(|preparation| preparation.projection);
-        let codes = prepared.encode(level, rows, projection, store, cancellation).ok()?;
+        let inherited = self.cache.inherited(metric);
+        let known = inherited.as_ref().and_then(|inherited| inherited.codes.as_ref());
+        let codes = prepared.encode(level, rows, projection, known, store, cancellation).ok()?;
         if cancellation.is_cancelled() {
             return None;
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{KernelError, Metric, RowMask, SearchSpec, SearchStats, Threshold};
+use super::{IdFilter, KernelError, Metric, RowMask, SearchSpec, SearchStats, Threshold};
 
 /// What a dense search wants for each of its vectors. Without a limit, it returns all rows in order.
 ///
@@ -85,6 +85,10 @@ pub enum Filter<'a> {
     Ids(&'a [u64]),
     /// One bit for each id. For a corpus it must have as many rows as that has.
     Mask(&'a RowMask),
+    /// All ids but these, in any order. Unknown ones are ignored.
+    Except(&'a [u64]),
+    /// A filter that was built for many queries.
+    Kept(&'a IdFilter),
 }
 
 /// How the CPU finds the candidates of a dense search.
@@ -160,7 +164,7 @@ pub struct Probing {
     /// Whether it searches all rows, because the lists or the graph would not save enough, few rows pass a filter, or
     /// `k` exceeds [`Training::max_k`](crate::Training::max_k).
     pub is_exact: bool,
-    /// Whether the rows that were [changed since training](crate::Training::changed_rows) number more than a fifth of
-    /// the index. The recall of lists may then be lower than stated, and a graph is slower: train again.
+    /// Whether the rows that were [changed](crate::Training::changed_rows) number more than a fifth of the index. The
+    /// recall of lists may then be lower than stated, and a graph is slower: [refresh](crate::Index::refresh) it.
     pub is_stale: bool,
 }

@@ -59,6 +59,17 @@ impl RowMask {
         Self { rows: self.rows, words: self.words.iter().zip(items.chunks(WORD)).map(of_word).collect() }
     }
 
+    /// The rows that are in both sets, which are of one corpus.
+    pub(crate) fn and(&self, other: &Self) -> Self {
+        Self { rows: self.rows, words: self.words.iter().zip(&other.words).map(|(a, b)| a & b).collect() }
+    }
+
+    /// The rows that are not in the set, in ascending order.
+    pub(crate) fn forbidden(&self) -> impl Iterator<Item = usize> {
+        let of_word = |(index, &word): (usize, &u32)| set_bits(!word).map(move |bit| index * WORD + bit);
+        self.words.iter().enumerate().flat_map(of_word).take_while(|&row| row < self.rows)
+    }
+
     /// Adds a row.
     ///
     /// # Errors

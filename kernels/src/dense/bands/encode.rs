@@ -1,5 +1,7 @@
 //! Writes the blocks of [`codes`](super::codes).
 
+use std::borrow::Cow;
+
 use bytemuck::cast_slice_mut;
 use rayon::prelude::*;
 
@@ -8,7 +10,7 @@ use super::codes::{
     storable_step,
 };
 use super::fixed::{Fixed, dot};
-use super::{BAND, CodedCentroids, Members, Projection};
+use super::{BAND, CodedCentroids, KnownCodes, Members, Projection};
 use crate::coding::{PANEL, fetch};
 use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
@@ -25,6 +27,8 @@ pub(crate) struct Encoder<'a> {
     pub(crate) centroids: &'a CodedCentroids,
     pub(crate) members: &'a Members,
     pub(crate) projection: &'a Projection,
+    /// Codes with that projection, which are only copied.
+    pub(crate) known: Option<&'a KnownCodes>,
 }
 
 impl Encoder<'_> {
@@ -58,25 +62,37 @@ impl Encoder<'_> {
     fn encode_panels(&self, list: u32, rows: &[u32], first: u32, out: &mut [Line]) {
         let cpu = Cpu::of(self.level);
         let layout = Layout::of(self.rows.dim());
-        let (residuals, bases) = self.residuals(list, rows);
-        let rotated = self.projection.rotate(self.level, &Vec::from_iter(&residuals));
-
-        for (panel, order) in (first..).zip(similar_together(cpu, &rotated).chunks(PANEL)) {
+        for panel in (first..).take(rows.len().div_ceil(PANEL)) {
             // What stays in the lanes without a row.
             out[layout.bases(panel)] = [base_word(-UNBOUNDED, 0); PANEL];
             out[layout.rows(panel)] = [-1; PANEL];
+        }
+        let mut lanes = (first..).flat_map(|panel| (0..PANEL).map(move |lane| (panel, lane)));
 
-            for (lane, &(_, at)) in order.iter().enumerate() {
-                out[layout.bases(panel)][lane] = bases[at];
-                out[layout.rows(panel)][lane] = rows[at].cast_signed();
+        let mut rows = Cow::Borrowed(rows);
+        if let Some(known) = self.known {
+            let (known_rows, others) = known.split(&rows);
+            for (row, (panel, lane)) in known_rows.into_iter().zip(&mut lanes) {
+                known.write(row, panel, lane, out);
+            }
+            rows = others.into();
+        }
+        if rows.is_empty() {
+            return;
+        }
 
-                let lengths = self.projection.lengths(cpu, &residuals[at], &rotated[at]);
-                let bands = rotated[at].as_chunks().0.iter().zip(lengths);
-                for (band, (values, [length, tail])) in bands.enumerate() {
-                    let words = encode_band(cpu, values, length, tail);
-                    for (line, word) in out[layout.band(panel, band)..].iter_mut().zip(words) {
-                        line[lane] = word;
-                    }
+        let (residuals, bases) = self.residuals(list, &rows);
+        let rotated = self.projection.rotate(self.level, &Vec::from_iter(&residuals));
+        for ((_, at), (panel, lane)) in similar_together(cpu, &rotated).into_iter().zip(lanes) {
+            out[layout.bases(panel)][lane] = bases[at];
+            out[layout.rows(panel)][lane] = rows[at].cast_signed();
+
+            let lengths = self.projection.lengths(cpu, &residuals[at], &rotated[at]);
+            let bands = rotated[at].as_chunks().0.iter().zip(lengths);
+            for (band, (values, [length, tail])) in bands.enumerate() {
+                let words = encode_band(cpu, values, length, tail);
+                for (line, word) in out[layout.band(panel, band)..].iter_mut().zip(words) {
+                    line[lane] = word;
                 }
             }
         }

@@ -29,7 +29,7 @@ fn with_bands<T>(
         projection.unwrap_or_else(|| Projection::fit(level, centroids, rows.into(), Cancellation::NONE)),
     );
     let mut blocks = AlignedBuf::zeroed(Codes::blocks_for(members) * Codes::block_bytes(dim));
-    Encoder { level, rows: rows.into(), centroids, members, projection: &projection }.encode(
+    Encoder { level, rows: rows.into(), centroids, members, projection: &projection, known: None }.encode(
         0,
         &mut blocks,
         Cancellation::NONE,

@@ -33,7 +33,7 @@ pub(crate) use self::trial::Effort;
 use crate::types::Metric;
 
 /// Beyond this, a query reaches nearly all boxes.
-const MAX_DIM: usize = 16;
+pub(crate) const MAX_DIM: usize = 16;
 /// Up to this, a query reaches few boxes, however the rows are distributed.
 pub(crate) const LOW_DIM: usize = 4;
 /// A tree that may well fail its trial is built only if that adds at most this share to a scan.

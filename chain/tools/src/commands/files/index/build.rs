@@ -20,6 +20,7 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::grouped;
 use crate::interrupt::Temporary;
+use crate::notice;
 use crate::progress::Progress;
 use crate::staged::sync_result_dir;
 use crate::{device, output};
@@ -122,6 +123,9 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         })?,
     }
     drop(progress);
+    if let Some(warning) = index.training_warning() {
+        notice::warning(config, warning);
+    }
 
     let progress = Progress::of_kernel(config, "coding", &control);
     let built = folder.path().join("built.index");
