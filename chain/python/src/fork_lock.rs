@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 #[derive(Debug)]
 pub(crate) struct ForkLock<T> {
     value: RwLock<T>,
-    /// Held for the whole of a change, also while it only reads.
+    /// Held for the whole of a long change, which locks the value only at its start and its end.
     changing: Mutex<()>,
     /// The process in which every holder of the locks is known to be alive.
     process: AtomicU32,
@@ -22,10 +22,10 @@ pub(crate) struct Reader<'a, T>(&'a ForkLock<T>);
 
 pub(crate) struct Writer<'a, T>(&'a ForkLock<T>);
 
-/// A change in progress, beside which there is no other.
-pub(crate) struct Change<'a, T> {
+/// A long change in progress, beside which there are only short ones.
+pub(crate) struct Turn<'a, T> {
     value: &'a RwLock<T>,
-    _turn: MutexGuard<'a, ()>,
+    _held: MutexGuard<'a, ()>,
 }
 
 impl<T> ForkLock<T> {
@@ -83,12 +83,27 @@ impl<T> Reader<'_, T> {
 }
 
 impl<T> Writer<'_, T> {
-    pub(crate) fn begin(&self) -> Change<'_, T> {
-        Change { value: &self.0.value, _turn: self.0.changing.lock().unwrap_or_else(PoisonError::into_inner) }
+    /// For a short change.
+    pub(crate) fn lock(&self) -> RwLockWriteGuard<'_, T> {
+        self.0.value.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn turn(&self) -> Turn<'_, T> {
+        Turn { value: &self.0.value, _held: self.0.changing.lock().unwrap_or_else(PoisonError::into_inner) }
+    }
+
+    /// `None` if it would have to wait.
+    pub(crate) fn try_turn(&self) -> Option<Turn<'_, T>> {
+        let held = match self.0.changing.try_lock() {
+            Ok(held) => held,
+            Err(TryLockError::Poisoned(error)) => error.into_inner(),
+            Err(TryLockError::WouldBlock) => return None,
+        };
+        Some(Turn { value: &self.0.value, _held: held })
     }
 }
 
-impl<T> Change<'_, T> {
+impl<T> Turn<'_, T> {
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }

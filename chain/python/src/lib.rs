@@ -35,6 +35,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     kmeans::register(module)?;
     ledger::register(module)?;
     module.add_class::<engine::Engine>()?;
+    module.add_class::<index::IdFilter>()?;
     module.add_class::<index::Index>()?;
     module.add_class::<spelling::ColumnType>()?;
     module.add_class::<text_index::TextIndex>()?;

@@ -15,6 +15,7 @@ from ._corpus import DeduplicatedFiles, dedupe_files
 from ._crdt import CrdtStore, Pattern
 from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
+from ._filter import IdFilter
 from ._index import Index, Training
 from ._inputs import Int8Rows
 from ._int8 import dequantize_int8, quantize_int8
@@ -41,6 +42,7 @@ __all__ = [
     "Deduplicated",
     "DeduplicatedFiles",
     "Document",
+    "IdFilter",
     "Index",
     "Int8Rows",
     "KMeansResult",

@@ -6,15 +6,15 @@ import numbers
 import os
 import tempfile
 from collections.abc import Sequence
-from collections.abc import Set as AbstractSet
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias, overload
+from typing import Any, NamedTuple, overload
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
 from . import _native
 from ._engine import engine
+from ._filter import IdFilter, Ids, among
 from ._inputs import (
     MAX_ID,
     Matrix,
@@ -32,13 +32,8 @@ from ._inputs import (
     threshold_text,
     warn,
 )
-from ._progress import Progress, part, reporting
+from ._progress import Progress, reporting
 from ._search import ApproximateNeighbors, Lists, Neighbors, padded
-
-Ids: TypeAlias = ArrayLike | AbstractSet[int]
-
-# The usual share of k-means and calibration in training lists. Sorting the rows into them takes the rest.
-_LISTS_SHARE = 0.65
 
 
 class _Default(str):
@@ -136,6 +131,7 @@ class Index:
         queries: Matrix | None = None,
         max_k: int = 100,
         seed: int = 42,
+        refresh_every: int | None = None,
         threads: int | None = None,
         device: str = "cpu",
         progress: Progress = False,
@@ -143,8 +139,8 @@ class Index:
         """Builds k-means lists or a graph for ``search(..., recall=...)``, and measures their recall.
 
         The same ids, rows and arguments give the same answers on every machine. Rows that are added later join the
-        nearest list, or are searched exactly beside the graph; train again when they have changed much in kind or in
-        number. Other threads can search meanwhile.
+        nearest list, or are searched exactly beside the graph until a `refresh`. Other threads can search and change
+        the index meanwhile.
 
         Args:
             metric: ``cosine`` or ``l2``.
@@ -154,6 +150,8 @@ class Index:
             queries: Like those to come; recall is measured on them. By default 1,000 of the rows.
             max_k: The greatest `k` for which recall is measured. A search for more neighbours is exact.
             seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
+            refresh_every: The `add`, `upsert` or `remove` that brings the changed rows to this number calls `refresh`.
+                The index then keeps `queries`, to measure on them again.
             threads: As in `search`.
             device: As in `search`. A GPU assigns rows to the lists; a graph is built on the CPU.
             progress: As in `search`.
@@ -166,17 +164,36 @@ class Index:
         >>> found[0].tolist(), found.recall >= 0.95, found.exact
         ([[157]], True, False)
         """
-        count = None if lists is None else integer("lists", lists, 1)
-        metric, seed = check_metric(metric, ("cosine", "l2")), integer("seed", seed, 0, 2**64 - 1)
-        rows = None if queries is None else self._rows("queries", queries)
         is_graph = choice("method", method, ("lists", "graph")) == "graph"
-        settings = (metric, count, seed, integer("max_k", max_k, 1), is_graph)
-
+        settings: dict[str, object] = {
+            "metric": check_metric(metric, ("cosine", "l2")),
+            "is_graph": is_graph,
+            "lists": None if lists is None else integer("lists", lists, 1),
+            "seed": integer("seed", seed, 0, 2**64 - 1),
+            "max_k": integer("max_k", max_k, 1),
+            "refresh_every": None if refresh_every is None else integer("refresh_every", refresh_every, 1, 2**31 - 1),
+        }
+        rows = None if queries is None else self._rows("queries", queries)
         with reporting(progress, "train") as report:
-            share = 1.0 if is_graph else _LISTS_SHARE
-            self._index.train(engine(threads, device, part(report, 0.0, share)), settings, rows)
-            if not is_graph:
-                self._index.prepare(engine(threads, device, part(report, share, 1.0)), metric)
+            self._index.train(engine(threads, device, report), settings, rows)
+        if warning := self._index.training_warning():
+            warn(warning)
+
+    def refresh(self, *, queries: Matrix | None = None, threads: int | None = None, progress: Progress = False) -> None:
+        """Brings a trained index up to date with its rows, in less time than `train` unless most have changed.
+
+        A graph links the rows that were added or replaced, closes the gaps of removed ones, and erases their codes. Its
+        recall is measured again once a tenth of the rows has changed. Lists keep their centroids, and their recall is
+        measured again. Other threads can search and change the index meanwhile. A refresh that fails changes nothing.
+
+        Args:
+            queries: As in `train`. With them, the recall is measured in any case.
+            threads: As in `search`.
+            progress: As in `search`.
+        """
+        rows = None if queries is None else self._rows("queries", queries)
+        with reporting(progress, "refresh") as report:
+            self._index.refresh(engine(threads, "cpu", report), rows)
 
     @property
     def training(self) -> Training | None:
@@ -237,7 +254,9 @@ class Index:
 
     def remove(self, ids: Ids) -> int:
         """Removes rows, and returns how many of the ids were present."""
-        return self._index.remove(as_ids("ids", ids))
+        removed = self._index.remove(as_ids("ids", ids))
+        self._refresh_if_due()
+        return removed
 
     @overload
     def search(
@@ -247,6 +266,8 @@ class Index:
         metric: str = "cosine",
         *,
         only: Ids | None = None,
+        exclude: Ids | None = None,
+        filter: IdFilter | None = None,
         recall: None = None,
         threads: int | None = None,
         device: str = "cpu",
@@ -261,6 +282,8 @@ class Index:
         metric: str = "cosine",
         *,
         only: Ids | None = None,
+        exclude: Ids | None = None,
+        filter: IdFilter | None = None,
         recall: float,
         threads: int | None = None,
         device: str = "cpu",
@@ -274,6 +297,8 @@ class Index:
         metric: str = _COSINE,
         *,
         only: Ids | None = None,
+        exclude: Ids | None = None,
+        filter: IdFilter | None = None,
         recall: float | None = None,
         threads: int | None = None,
         device: str = "cpu",
@@ -282,6 +307,7 @@ class Index:
         """As `tensorchain.search`, with ties by the lower id.
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
+        `exclude` leaves ids out in the same way. For many searches with the same ids, an `IdFilter` is faster.
 
         With `recall`, a trained index searches only so much of its lists or its graph that it finds that share of the
         true neighbours on average. The scores are exact, and the result says which recall was measured.
@@ -292,7 +318,7 @@ class Index:
             self._check_exact(metric)
         elif type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
             raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
-        ids = None if only is None else as_ids("only", only)
+        ids = among(only, exclude, filter)
         # Even a silent `with` would slow a single query measurably.
         if progress is False:
             neighbors, probing = index.nearest(engine(threads, device), rows, (metric, k, recall), ids)
@@ -312,6 +338,8 @@ class Index:
         metric: str = _COSINE,
         *,
         only: Ids | None = None,
+        exclude: Ids | None = None,
+        filter: IdFilter | None = None,
         threads: int | None = None,
         device: str = "cpu",
         progress: Progress = False,
@@ -320,7 +348,7 @@ class Index:
         metric = check_metric(metric)
         wanted, rows = (metric, threshold_text(threshold, metric)), self._rows("queries", queries)
         self._check_exact(metric)
-        ids = None if only is None else as_ids("only", only)
+        ids = among(only, exclude, filter)
         with reporting(progress, "range_search") as report:
             return self._index.within(engine(threads, device, report), rows, wanted, ids)
 
@@ -386,7 +414,16 @@ class Index:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")
         added = self._index.add(rows, ids, replace).view(np.int64)
         self._name_columns(column_names(data))
+        self._refresh_if_due()
         return added
+
+    def _refresh_if_due(self) -> None:
+        """The change has succeeded, so a failure here is only a warning."""
+        if self._index.is_refresh_due():
+            try:
+                self._index.refresh_if_due(engine(None, "cpu"))
+            except (MemoryError, OSError, ValueError) as error:
+                warn(f"the index was changed but not refreshed, which the next change will try again: {error}")
 
     def _check_exact(self, metric: str) -> None:
         if metric == "jaccard" and not self.sparse:

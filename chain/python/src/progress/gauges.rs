@@ -18,6 +18,8 @@ const MIN_PREPARED_DIM: usize = 112;
 const MIN_READINGS: u32 = 3;
 /// The usual share of an index's largest segment in the time of a search.
 const LARGEST_SEGMENT: f64 = 0.85;
+/// The share of the rest of a refresh that each of its long phases is taken for.
+const REFRESH_PHASE: f64 = 0.4;
 /// The iterations of k-means that take about equally long, before most rows have settled.
 const EARLY_ITERATIONS: f64 = 5.0;
 /// Lists are trained with fewer iterations than this.
@@ -130,6 +132,12 @@ pub(crate) fn lloyd(k: usize, max_iterations: usize, runs: usize) -> impl Gauge 
 /// Preparing an index sorts its rows into lists, and then codes them.
 pub(crate) fn preparation(rows: usize) -> impl Gauge {
     move |reading: Reading| reading.of(2.0 * rows as f64)
+}
+
+/// A refresh links new rows, and may go on to measure the recall once or twice.
+pub(crate) fn refresh() -> impl Gauge {
+    let mut passes = Passes::new(REFRESH_PHASE);
+    move |reading: Reading| passes.read(reading)
 }
 
 /// Training searches exactly for some queries, builds the lists or the graph, and measures their recall.

@@ -11,8 +11,8 @@ import joblib
 import numpy as np
 from sklearn.metrics import DistanceMetric
 
-from .._threads import MAX_THREADS
 from .._inputs import MAX_SIZE, choice, decimal_text, integer
+from .._threads import MAX_THREADS
 
 _METRICS = {
     "euclidean": "l2",

@@ -1,163 +1,31 @@
 //! A dense or sparse index that Python threads can share.
 
-use std::collections::HashSet;
+mod filter;
+mod kind;
+mod training;
+
 use std::path::PathBuf;
-use std::time::Duration;
 
 use numpy::{IntoPyArray, PyArray1, PyArrayDyn, PyReadonlyArray1, PyUntypedArrayMethods};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tensor_datasets::files::{Origin, fits_in_memory};
-use tensor_kernels::{
-    BackendKind, Filter, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex, TrainMethod,
-    TrainOptions,
-};
+use tensor_kernels::{IndexError, Kernels, Probing, SparseIndex};
 
+pub(crate) use self::filter::IdFilter;
+use self::filter::PyAmong;
+use self::kind::{Kind, Request, either};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::fork_lock::ForkLock;
 use crate::memory::{check_bytes, check_results};
-use crate::progress::{Meter, gauges};
+use crate::progress::gauges;
 use crate::rows::{PyRows, Rows};
-use crate::search::{Lists, PyLists, PyMatrices, in_batches};
+use crate::search::{Lists, PyLists, PyMatrices};
 
 /// Ids are returned as int64, with -1 for none.
 const MAX_ID: u64 = i64::MAX as u64;
-
-#[derive(Debug)]
-enum Kind {
-    Dense(tensor_kernels::Index),
-    Sparse(SparseIndex),
-}
-
-/// The same expression for both kinds of index.
-macro_rules! either {
-    ($kind:expr, $index:ident => $body:expr) => {
-        match $kind {
-            Kind::Dense($index) => $body,
-            Kind::Sparse($index) => $body,
-        }
-    };
-}
-
-impl Kind {
-    fn dense(&self) -> Result<&tensor_kernels::Index> {
-        if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
-    }
-
-    /// Runs a call that reads borrowed rows or the attachment, unless their file is modified before it ends.
-    fn guarded<T>(&self, call: impl FnOnce() -> Result<T>) -> Result<T> {
-        let Self::Dense(index) = self else { return call() };
-        index.check_files()?;
-        let result = call();
-        index.check_files()?;
-        result
-    }
-
-    fn attachment(&self) -> &[u8] {
-        either!(self, index => index.attachment())
-    }
-
-    /// The attachment with these names of the columns.
-    fn attachment_with(&self, columns: &[String]) -> Result<Vec<u8>> {
-        let origin = Origin::decode(self.attachment());
-        let ids = Vec::from_iter((0..origin.named_rows()).map(|row| origin.id(row).unwrap_or_default()));
-        let with = |columns| Origin::encode_borrowed(columns, origin.id_column(), &ids);
-        if !self.attachment().is_empty() && self.attachment() != with(origin.columns()) {
-            return Err(Error::value("another program has attached its own data to this index"));
-        }
-        Ok(with(columns))
-    }
-
-    fn ids(&self) -> Vec<u64> {
-        either!(self, index => index.iter().map(|(id, _)| id).collect())
-    }
-
-    /// `None` if the request is invalid.
-    fn expected_time(&self, kernels: &Kernels, queries: Rows<'_>, request: Request<'_>) -> Option<Duration> {
-        Some(match self {
-            Self::Dense(index) => index.expected_time(kernels, queries.count, &request.query().ok()?),
-            // The first search also indexes the rows, which costs about as much as eight queries.
-            Self::Sparse(index) => Duration::from_nanos(
-                index.len().saturating_mul(queries.work() + 8 * queries.dim.min(4096)) as u64 / 5,
-            ),
-        })
-    }
-
-    /// A search with a recall also sets `probing`.
-    fn search(
-        &self,
-        kernels: &Kernels,
-        meter: &Meter,
-        queries: Rows<'_>,
-        request: Request<'_>,
-        probing: &mut Option<Probing>,
-    ) -> Result<Run<Lists>> {
-        let Request { metric, k, threshold, recall, only } = request;
-        let rows = either!(self, index => index.len());
-        let most = rows.min(k.unwrap_or(usize::MAX));
-        let may_prepare =
-            matches!(self, Self::Dense(_)) && recall.is_none() && kernels.kind() != BackendKind::Scalar;
-        let search =
-            gauges::Search { rows, preparable_dim: may_prepare.then_some(queries.dim), is_index: true };
-
-        match self {
-            Self::Dense(index) => {
-                let query = request.query()?;
-                in_batches(meter, queries.count, most, |range| {
-                    meter.read_by(search.gauge(range.len()));
-                    let Run { value, info } =
-                        index.query(kernels, queries.searchable_part(range)?, &query)?;
-                    *probing = value.probing;
-                    Ok(Run { value: value.nearest, info })
-                })
-            }
-            Self::Sparse(_) if recall.is_some() => Err(needs_dense()),
-            Self::Sparse(index) => {
-                let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
-                let threshold = threshold.map(str::parse).transpose()?;
-                let only: Option<HashSet<u64>> = only.map(|ids| ids.iter().copied().collect());
-                in_batches(meter, queries.count, most, |range| {
-                    meter.read_by(search.gauge(range.len()));
-                    let indptr = &all.indptr()[range.start..=range.end];
-                    let span = indptr[0]..indptr[range.len()];
-                    let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
-                    let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
-                    let batch = SparseBatch::view(all.dim(), &indptr, indices, values)?;
-                    Ok(match &only {
-                        None => index.search(kernels, &batch, metric, k, threshold)?,
-                        Some(ids) => index
-                            .search_filtered(kernels, &batch, metric, k, threshold, |id| ids.contains(&id))?,
-                    })
-                })
-            }
-        }
-    }
-}
-
-/// What a search is asked for. Dense and sparse rows read the metric differently.
-#[derive(Clone, Copy)]
-struct Request<'a> {
-    metric: &'a str,
-    k: Option<usize>,
-    threshold: Option<&'a str>,
-    recall: Option<f64>,
-    only: Option<&'a [u64]>,
-}
-
-impl<'a> Request<'a> {
-    fn query(self) -> Result<Query<'a>> {
-        let mut query = Query::new(self.metric.parse().map_err(Error::value)?);
-        (query.k, query.recall, query.filter) = (self.k, self.recall, self.only.map(Filter::Ids));
-        query.threshold = self.threshold.map(str::parse).transpose()?;
-        Ok(query)
-    }
-}
-
-fn needs_dense() -> Error {
-    Error::value("a sparse index cannot be prepared or trained, and its search is always exact")
-}
 
 #[derive(Debug)]
 struct State {
@@ -184,7 +52,11 @@ type Stored<'py> = (Bound<'py, PyArray1<usize>>, Bound<'py, PyArray1<u32>>, Boun
 type Probed = (f64, usize, usize, bool, bool);
 
 impl Index {
-    fn of(kind: Kind, next_id: u64) -> Self {
+    fn of(mut kind: Kind, next_id: u64) -> Self {
+        if let Kind::Dense(index) = &mut kind {
+            // It would do so under the lock, on other threads than the caller's, and deaf to Ctrl-C.
+            index.set_refreshes_by_itself(false);
+        }
         let (dim, sparse) = match &kind {
             Kind::Dense(index) => (index.dim(), false),
             Kind::Sparse(index) => (index.dim() as usize, true),
@@ -226,7 +98,7 @@ impl Index {
 
     fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> Result<T> {
         let state = self.state.writer(py)?;
-        Ok(py.detach(|| call(&mut state.begin().write())))
+        Ok(py.detach(|| call(&mut state.lock())))
     }
 }
 
@@ -296,39 +168,47 @@ impl Index {
         self.read(py, |state| state.kind.dense().map_or(0, tensor_kernels::Index::prepared_bytes))
     }
 
-    /// `settings` are the metric, the lists, the seed, the greatest k and whether to build a graph.
     fn train(
         &self,
         py: Python<'_>,
         engine: &Engine,
-        settings: (String, Option<usize>, u64, usize, bool),
+        settings: training::Settings,
         queries: Option<PyRows<'_>>,
     ) -> Result<()> {
         let queries = queries.as_ref().map(PyRows::borrow).transpose()?;
-        let mut options = TrainOptions::new(settings.0.parse().map_err(Error::value)?);
-        (_, options.lists, options.seed, options.max_k, _) = settings;
-        options.method = if settings.4 { TrainMethod::Graph } else { TrainMethod::Lists };
         let state = self.state.writer(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
-            let mut options = options;
-            options.queries = queries.map(|rows| rows.dense()).transpose()?;
-            let change = state.begin();
-            let training = {
-                let state = change.read();
-                let index = state.kind.dense()?;
-                check_bytes(
-                    options.graph_bytes(index.len(), index.dim()),
-                    "the codes and edges of the graph",
-                )?;
-                engine.meter.begin_step(1.0);
-                engine.meter.read_by(gauges::Training::new(index.len(), &options).gauge());
-                index.training_for(kernels, &options)?
-            };
-            if let Kind::Dense(index) = &mut change.write().kind {
-                index.adopt(training);
+            let options = settings.options(queries.map(|rows| rows.dense()).transpose()?)?;
+            Ok((training::train(&state.turn(), kernels, &engine.meter, &options)?, None))
+        })
+    }
+
+    fn refresh(&self, py: Python<'_>, engine: &Engine, queries: Option<PyRows<'_>>) -> Result<()> {
+        let queries = queries.as_ref().map(PyRows::borrow).transpose()?;
+        let state = self.state.writer(py)?;
+        engine.run_any(py, usize::MAX, |kernels| {
+            let queries = queries.map(|rows| rows.dense()).transpose()?;
+            Ok((training::refresh(&state.turn(), kernels, &engine.meter, queries)?, None))
+        })
+    }
+
+    /// While another thread trains or refreshes, it leaves the refresh to a later change.
+    fn refresh_if_due(&self, py: Python<'_>, engine: &Engine) -> Result<()> {
+        let state = self.state.writer(py)?;
+        engine.run_any(py, usize::MAX, |kernels| {
+            if let Some(turn) = state.try_turn().filter(|turn| turn.read().kind.is_refresh_due()) {
+                training::refresh(&turn, kernels, &engine.meter, None)?;
             }
             Ok(((), None))
         })
+    }
+
+    fn is_refresh_due(&self, py: Python<'_>) -> Result<bool> {
+        self.read(py, |state| state.kind.is_refresh_due())
+    }
+
+    fn training_warning(&self, py: Python<'_>) -> Result<Option<&'static str>> {
+        self.read(py, |state| state.kind.dense().ok()?.training_warning())
     }
 
     /// The metric, the lists, the calibration queries and the greatest k.
@@ -455,10 +335,10 @@ impl Index {
         engine: &Engine,
         queries: PyRows<'py>,
         wanted: (String, String),
-        only: Option<PyReadonlyArray1<'py, u64>>,
+        among: Option<PyAmong<'py>>,
     ) -> Result<PyLists<'py>> {
-        let only = only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;
-        let request = Request { metric: &wanted.0, k: None, threshold: Some(&wanted.1), recall: None, only };
+        let among = among.as_ref().map(PyAmong::borrow).transpose()?;
+        let request = Request { metric: &wanted.0, k: None, threshold: Some(&wanted.1), recall: None, among };
         Ok(self.search(py, engine, queries.borrow()?, request)?.0.into_arrays(py))
     }
 
@@ -469,12 +349,12 @@ impl Index {
         engine: &Engine,
         queries: &Bound<'py, PyAny>,
         wanted: (Bound<'py, PyString>, usize, Option<f64>),
-        only: Option<PyReadonlyArray1<'py, u64>>,
+        among: Option<PyAmong<'py>>,
     ) -> Result<(PyMatrices<'py>, Option<Probed>)> {
         let (queries, (metric, k, recall)) = (PyRows::of_queries(queries, self.dim)?, wanted);
-        let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
+        let (queries, among) = (queries.borrow()?, among.as_ref().map(PyAmong::borrow).transpose()?);
         check_results(queries.count.saturating_mul(k))?;
-        let request = Request { metric: metric.to_str()?, k: Some(k), threshold: None, recall, only };
+        let request = Request { metric: metric.to_str()?, k: Some(k), threshold: None, recall, among };
         let (lists, probing) = self.search(py, engine, queries, request)?;
         let fields = |Probing { recall, lists, beam, is_exact, is_stale, .. }| {
             (recall, lists, beam, is_exact, is_stale)

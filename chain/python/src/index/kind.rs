@@ -1,0 +1,161 @@
+//! The same operations on a dense and a sparse index.
+
+use std::time::Duration;
+
+use tensor_datasets::files::Origin;
+use tensor_kernels::{BackendKind, Kernels, Probing, Query, Run, SparseBatch, SparseIndex};
+
+use super::filter::Among;
+use crate::error::{Error, Result};
+use crate::progress::{Meter, gauges};
+use crate::rows::Rows;
+use crate::search::{Lists, in_batches};
+
+#[derive(Debug)]
+pub(super) enum Kind {
+    Dense(tensor_kernels::Index),
+    Sparse(SparseIndex),
+}
+
+/// The same expression for both kinds of index.
+macro_rules! either {
+    ($kind:expr, $index:ident => $body:expr) => {
+        match $kind {
+            Kind::Dense($index) => $body,
+            Kind::Sparse($index) => $body,
+        }
+    };
+}
+pub(super) use either;
+
+impl Kind {
+    pub(super) fn dense(&self) -> Result<&tensor_kernels::Index> {
+        if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
+    }
+
+    pub(super) fn dense_mut(&mut self) -> Result<&mut tensor_kernels::Index> {
+        if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
+    }
+
+    pub(super) fn is_refresh_due(&self) -> bool {
+        matches!(self, Self::Dense(index) if index.is_refresh_due())
+    }
+
+    /// Runs a call that reads borrowed rows or the attachment, unless their file is modified before it ends.
+    pub(super) fn guarded<T>(&self, call: impl FnOnce() -> Result<T>) -> Result<T> {
+        let Self::Dense(index) = self else { return call() };
+        index.check_files()?;
+        let result = call();
+        index.check_files()?;
+        result
+    }
+
+    pub(super) fn attachment(&self) -> &[u8] {
+        either!(self, index => index.attachment())
+    }
+
+    /// The attachment with these names of the columns.
+    pub(super) fn attachment_with(&self, columns: &[String]) -> Result<Vec<u8>> {
+        let origin = Origin::decode(self.attachment());
+        let ids = Vec::from_iter((0..origin.named_rows()).map(|row| origin.id(row).unwrap_or_default()));
+        let with = |columns| Origin::encode_borrowed(columns, origin.id_column(), &ids);
+        if !self.attachment().is_empty() && self.attachment() != with(origin.columns()) {
+            return Err(Error::value("another program has attached its own data to this index"));
+        }
+        Ok(with(columns))
+    }
+
+    pub(super) fn ids(&self) -> Vec<u64> {
+        either!(self, index => index.iter().map(|(id, _)| id).collect())
+    }
+
+    /// `None` if the request is invalid.
+    pub(super) fn expected_time(
+        &self,
+        kernels: &Kernels,
+        queries: Rows<'_>,
+        request: Request<'_>,
+    ) -> Option<Duration> {
+        Some(match self {
+            Self::Dense(index) => index.expected_time(kernels, queries.count, &request.query().ok()?),
+            // The first search also indexes the rows, which costs about as much as eight queries.
+            Self::Sparse(index) => Duration::from_nanos(
+                index.len().saturating_mul(queries.work() + 8 * queries.dim.min(4096)) as u64 / 5,
+            ),
+        })
+    }
+
+    /// A search with a recall also sets `probing`.
+    pub(super) fn search(
+        &self,
+        kernels: &Kernels,
+        meter: &Meter,
+        queries: Rows<'_>,
+        request: Request<'_>,
+        probing: &mut Option<Probing>,
+    ) -> Result<Run<Lists>> {
+        let Request { metric, k, threshold, recall, among } = request;
+        let rows = either!(self, index => index.len());
+        let most = rows.min(k.unwrap_or(usize::MAX));
+        let may_prepare =
+            matches!(self, Self::Dense(_)) && recall.is_none() && kernels.kind() != BackendKind::Scalar;
+        let search =
+            gauges::Search { rows, preparable_dim: may_prepare.then_some(queries.dim), is_index: true };
+
+        match self {
+            Self::Dense(index) => {
+                let query = request.query()?;
+                in_batches(meter, queries.count, most, |range| {
+                    meter.read_by(search.gauge(range.len()));
+                    let Run { value, info } =
+                        index.query(kernels, queries.searchable_part(range)?, &query)?;
+                    *probing = value.probing;
+                    Ok(Run { value: value.nearest, info })
+                })
+            }
+            Self::Sparse(_) if recall.is_some() => Err(needs_dense()),
+            Self::Sparse(index) => {
+                let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
+                let threshold = threshold.map(str::parse).transpose()?;
+                let allows = among.map(Among::predicate);
+                in_batches(meter, queries.count, most, |range| {
+                    meter.read_by(search.gauge(range.len()));
+                    let indptr = &all.indptr()[range.start..=range.end];
+                    let span = indptr[0]..indptr[range.len()];
+                    let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
+                    let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
+                    let batch = SparseBatch::view(all.dim(), &indptr, indices, values)?;
+                    Ok(match &allows {
+                        None => index.search(kernels, &batch, metric, k, threshold)?,
+                        Some(allows) => {
+                            index.search_filtered(kernels, &batch, metric, k, threshold, allows)?
+                        }
+                    })
+                })
+            }
+        }
+    }
+}
+
+/// What a search is asked for. Dense and sparse rows read the metric differently.
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub(super) metric: &'a str,
+    pub(super) k: Option<usize>,
+    pub(super) threshold: Option<&'a str>,
+    pub(super) recall: Option<f64>,
+    pub(super) among: Option<Among<'a>>,
+}
+
+impl<'a> Request<'a> {
+    fn query(self) -> Result<Query<'a>> {
+        let mut query = Query::new(self.metric.parse().map_err(Error::value)?);
+        (query.k, query.recall, query.filter) = (self.k, self.recall, self.among.map(Among::filter));
+        query.threshold = self.threshold.map(str::parse).transpose()?;
+        Ok(query)
+    }
+}
+
+fn needs_dense() -> Error {
+    Error::value("a sparse index cannot be prepared or trained, and its search is always exact")
+}
