@@ -18,6 +18,8 @@ use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
 use crate::suites::large::{self, ChildOptions, LargeOptions};
+use crate::suites::machine_report::probe::{self, Probe};
+use crate::suites::machine_report::{self, MachineOptions};
 use crate::suites::peers::scoreboard::{self, ScoreboardOptions};
 use crate::suites::peers::{self, FileOptions, PeerOptions};
 use crate::suites::{chain, machine, published};
@@ -32,6 +34,11 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Check and measure this machine's processor and GPUs, and write one page that you can send in.
+    Machine(MachineOptions),
+    /// Run one step of `machine`, which starts this process.
+    #[command(hide = true, subcommand)]
+    MachineProbe(Probe),
     /// What users of the five kernels do, on real data, each case beside the best peer that is installed.
     #[command(after_help = SCOREBOARD_HELP, mut_args(for_scoreboard))]
     Scoreboard {
@@ -237,6 +244,8 @@ struct ReportOptions {
 /// A wrong result, a regression, or a file that cannot be read or written.
 pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
     match cli.command {
+        Command::Machine(options) => machine_report::run(&options, out),
+        Command::MachineProbe(step) => probe::run(&step, out),
         Command::Scoreboard { board, peers, run, jobs } if jobs.large => {
             large::run(&jobs, &board, &peers, &run.options, out)
         }

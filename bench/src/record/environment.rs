@@ -1,6 +1,6 @@
 //! The machine, build and inputs of a run, which every record carries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -54,7 +54,10 @@ impl Environment {
     #[must_use]
     pub fn here() -> Self {
         Self {
-            cpu: field("/proc/cpuinfo", "model name").unwrap_or_else(unknown),
+            cpu: read_to_string("/proc/cpuinfo")
+                .ok()
+                .and_then(|text| processor(&text))
+                .unwrap_or_else(unknown),
             isa: CpuLevel::available().iter().map(ToString::to_string).collect(),
             cores: std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get),
             memory: field("/proc/meminfo", "MemTotal").and_then(|text| kib(&text)).unwrap_or(0),
@@ -95,9 +98,24 @@ fn unknown() -> String {
 
 /// The value of the first line `name : value` of a file.
 pub(crate) fn field(path: &str, name: &str) -> Option<String> {
-    let text = read_to_string(path).ok()?;
-    let line = text.lines().find(|line| line.starts_with(name))?;
-    Some(line.split_once(':')?.1.trim().to_owned())
+    values(&read_to_string(path).ok()?, name).next().map(str::to_owned)
+}
+
+/// The values of all lines `name : value`.
+fn values<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+    let lines = text.lines().filter(move |line| line.starts_with(name));
+    lines.filter_map(|line| Some(line.split_once(':')?.1.trim()))
+}
+
+/// The model's name. Linux has none for 64-bit Arm, where two numbers identify each kind of core.
+fn processor(cpuinfo: &str) -> Option<String> {
+    if let Some(name) = values(cpuinfo, "model name").next() {
+        return Some(name.to_owned());
+    }
+
+    let implementer = values(cpuinfo, "CPU implementer").next()?;
+    let parts: BTreeSet<&str> = values(cpuinfo, "CPU part").collect();
+    Some(format!("Arm implementer {implementer}, part {}", Vec::from_iter(parts).join(" and ")))
 }
 
 /// `48K`, `2M` or `12 kB` in bytes.
@@ -160,6 +178,15 @@ mod tests {
         let here = Environment::here();
         assert!(here.cores > 0 && here.isa.first().is_some_and(|isa| isa == "scalar"));
         assert!(here.rustc.starts_with("rustc ") && here.date.ends_with('Z'));
+    }
+
+    #[test]
+    fn an_arm_processor_is_named_by_its_kinds_of_core() {
+        let core = |part| format!("processor\t: 0\nCPU implementer\t: 0x41\nCPU part\t: {part}\n\n");
+        let cpuinfo = ["0xd05", "0xd05", "0xd0b"].map(core).concat();
+        assert_eq!(processor(&cpuinfo).as_deref(), Some("Arm implementer 0x41, part 0xd05 and 0xd0b"));
+        assert_eq!(processor("model\t: 85\nmodel name\t: Xeon\n").as_deref(), Some("Xeon"));
+        assert_eq!(processor(""), None);
     }
 
     #[test]

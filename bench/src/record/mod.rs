@@ -7,6 +7,7 @@
 pub mod compare;
 pub mod environment;
 pub(crate) mod large;
+pub(crate) mod machine;
 pub(crate) mod names;
 pub mod ratios;
 pub(crate) mod sweep;

@@ -6,6 +6,7 @@ mod chart;
 pub(crate) mod cluster;
 mod cluster_targets;
 pub(crate) mod large;
+pub(crate) mod machine;
 mod markdown;
 mod markup;
 mod plots;
@@ -109,18 +110,9 @@ pub fn html(record: &Record) -> String {
         );
     }
 
-    let mut missing = String::new();
-    for Section { title, caption, draw, command } in SECTIONS {
-        match draw(record) {
-            Some(content) => sections += &section(title, &format!("<p>{caption}</p>\n{content}")),
-            None => {
-                missing += &format!("<li>{title}: <code>tensor-bench {command} --json FILE</code></li>\n")
-            }
-        }
-    }
-
-    let threads = record.cases.iter().map(|case| case.threads).collect();
-    sections += &section("Environment", &facts(&record.environment, &threads));
+    let (drawn, missing) = drawn_sections(record);
+    sections += &drawn;
+    sections += &environment(record);
     if !missing.is_empty() {
         sections += &section("Not in this record", &format!("<ul>\n{missing}</ul>\n"));
     }
@@ -132,6 +124,26 @@ pub fn html(record: &Record) -> String {
         " Not a release build: the times are not representative."
     };
     page(&format!("{} cases on {}, {}.{warning}", record.cases.len(), here.cpu, here.date), &sections)
+}
+
+/// The sections for which the record has cases, and a list item for each of the others.
+fn drawn_sections(record: &Record) -> (String, String) {
+    let mut sections = String::new();
+    let mut missing = String::new();
+    for Section { title, caption, draw, command } in SECTIONS {
+        match draw(record) {
+            Some(content) => sections += &section(title, &format!("<p>{caption}</p>\n{content}")),
+            None => {
+                missing += &format!("<li>{title}: <code>tensor-bench {command} --json FILE</code></li>\n")
+            }
+        }
+    }
+    (sections, missing)
+}
+
+fn environment(record: &Record) -> String {
+    let threads = record.cases.iter().map(|case| case.threads).collect();
+    section("Environment", &facts(&record.environment, &threads))
 }
 
 fn page(introduction: &str, sections: &str) -> String {

@@ -7,5 +7,6 @@ pub(crate) mod gpu_check;
 pub mod kernels;
 pub(crate) mod large;
 pub(crate) mod machine;
+pub(crate) mod machine_report;
 pub mod peers;
 pub(crate) mod published;

@@ -3,6 +3,7 @@
 
 mod docs;
 mod large;
+mod machine;
 mod peers;
 mod scoreboard;
 mod sweep;
