@@ -227,7 +227,7 @@ fn note(output: &Output) -> String {
     [&[output.status.to_string().as_str()], last_lines].concat().join("; ")
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
