@@ -29,4 +29,7 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/prepare-runner
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-deny@0.19.0
       - run: .ci/run
