@@ -161,7 +161,46 @@ pub struct Neighbour {
 
 impl fmt::Display for Demo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { device, data, chain, codebook, conflicts, timing, .. } = self;
+        self.fmt_findings(f)?;
+        if self.chain.data_dir.is_some() {
+            return Ok(());
+        }
+        let next = [
+            ("demo --data-dir fx", "keeps the chain"),
+            ("history CHF --data-dir fx", "every rate of the franc"),
+            ("conflicts --sweep --data-dir fx", "the classes at other thresholds"),
+        ];
+        fmt_next(f, "tensorchain", &next)
+    }
+}
+
+/// The text for `tensor-tools`, which has no commands on a chain and so suggests those on files.
+pub(super) struct ToolsText<'a>(pub(super) &'a Demo);
+
+impl fmt::Display for ToolsText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt_findings(f)?;
+        let next = [
+            ("search FILE -k 5", "the neighbours of every row"),
+            ("dedupe FILE --threshold 0.95 --out OUT", "the file without near-duplicates"),
+        ];
+        fmt_next(f, "tensor-tools", &next)
+    }
+}
+
+/// Suggests commands of a program, each with its purpose.
+fn fmt_next(f: &mut fmt::Formatter<'_>, program: &str, next: &[(&str, &str)]) -> fmt::Result {
+    let width = next.iter().map(|(command, _)| command.len()).max().unwrap_or(0);
+    for (at, (command, purpose)) in next.iter().enumerate() {
+        let head = if at == 0 { "next" } else { "" };
+        writeln!(f, "{head:<9} {program} {command:<width$}  {purpose}")?;
+    }
+    Ok(())
+}
+
+impl Demo {
+    fn fmt_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { device, data, codebook, conflicts, timing, .. } = self;
         let took = |stage| timing.of(stage);
         writeln!(
             f,
@@ -215,22 +254,9 @@ impl fmt::Display for Demo {
         )?;
         self.fmt_days(f)?;
         writeln!(f, "report    {}", self.report.display())?;
-        writeln!(f, "total     {:.2} s", timing.total_ms / 1e3)?;
-        if chain.data_dir.is_none() {
-            let next = [
-                ("demo --data-dir fx", "keeps the chain"),
-                ("history CHF --data-dir fx", "every rate of the franc"),
-                ("conflicts --sweep --data-dir fx", "the classes at other thresholds"),
-            ];
-            for (head, (command, what)) in ["next", "", ""].iter().zip(next) {
-                writeln!(f, "{head:<9} tensorchain {command:<32} {what}")?;
-            }
-        }
-        Ok(())
+        writeln!(f, "total     {:.2} s", timing.total_ms / 1e3)
     }
-}
 
-impl Demo {
     fn fmt_chain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { chain, verification, timing, .. } = self;
         let blocks = grouped(chain.height);
@@ -326,5 +352,15 @@ mod tests {
     #[test]
     fn the_table_as_people_read_it() {
         assert_eq!(Demo::sample().to_string(), include_str!("answer.txt"));
+    }
+
+    #[test]
+    fn tensor_tools_prints_the_same_findings_and_suggests_its_own_commands() {
+        let text = ToolsText(&Demo::sample()).to_string();
+        let (findings, next) = text.split_once("next      ").unwrap();
+
+        assert_eq!(findings, include_str!("answer.txt").split_once("next      ").unwrap().0);
+        assert!(next.contains("tensor-tools search ") && next.contains("tensor-tools dedupe "), "{next}");
+        assert!(!next.contains("tensorchain"), "{next}");
     }
 }

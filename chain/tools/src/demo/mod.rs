@@ -16,11 +16,12 @@ use std::path::Path;
 use tensor_datasets::{Date, EcbFx};
 use tensor_kernels::{DeltaVector, Kernels, Thresholds};
 
-use crate::classes;
 use crate::config::Config;
 use crate::device::gpu_in_use;
 use crate::exit::Failure;
+use crate::{classes, output};
 pub use analysis::round;
+use answer::ToolsText;
 pub use answer::{
     Chain, Codebook, Conflicts, Data, Demo, DeviceLine, Drift, Neighbour, Similar, Verification,
 };
@@ -40,6 +41,15 @@ const SIMILAR: usize = 5;
 /// Days whose like is looked for, and what happened.
 const EVENTS: [(&str, &str); 2] =
     [("2015-01-15", "the franc unpegged"), ("2022-02-28", "the rouble sanctioned")];
+
+/// Prints the findings, and suggests commands that the running program has.
+pub fn print(config: &Config, demo: &Demo) -> Result<(), Failure> {
+    match config.program {
+        "tensor-tools" => output::answer_as(config.output, demo, &ToolsText(demo))?,
+        _ => output::answer(config.output, demo)?,
+    }
+    Ok(())
+}
 
 /// Runs every stage and writes the report.
 pub fn run(config: &Config, kernels: &Kernels, threshold: f64, report: &Path) -> Result<Demo, Failure> {
