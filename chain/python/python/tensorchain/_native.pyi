@@ -77,9 +77,14 @@ class Index:
         among: _Among | None,
     ) -> tuple[Neighbors, tuple[float, int, int, bool, bool] | None]: ...
 
-class ConflictError(RuntimeError): ...
-class NoCollectionError(ValueError): ...
-class UnknownOutcomeError(RuntimeError): ...
+class ConflictError(RuntimeError):
+    """A concurrent commit won. Nothing was written; run the transaction again."""
+
+class NoCollectionError(ValueError):
+    """The collection does not exist, or has been dropped."""
+
+class UnknownOutcomeError(RuntimeError):
+    """The cluster did not confirm a write, which may or may not be applied. Read before you retry."""
 
 @final
 class Begin:

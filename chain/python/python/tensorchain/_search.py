@@ -164,8 +164,8 @@ def range_search(
 ) -> Lists:
     """For each query, every row whose score is at least `threshold`, or whose distance is at most that.
 
-    The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
-    of `search`.
+    With ``metric="l2"`` this is a radius search, and the threshold is its radius. The threshold is the decimal number
+    that it prints as, and the comparison is exact. The other arguments are those of `search`.
 
     Returns:
         ``(offsets, ids, scores)``. Query ``i`` has ``ids[offsets[i]:offsets[i + 1]]``, nearest first.
