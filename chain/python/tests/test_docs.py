@@ -1,36 +1,72 @@
-"""The Python examples of the manual run, in order."""
+"""The Python examples of the manual print what they claim, and the analytics guide agrees with the measurements."""
 
+import json
 import re
 import runpy
 from pathlib import Path
 
 import pytest
 
-DOCS = Path(__file__).parents[3] / "docs"
+ROOT = Path(__file__).parents[3]
+DOCS = ROOT / "docs"
+CLAIM = re.compile(r"print\(.*  # (.*)")
+
+# How the settings of the contender begin that makes the guide's call.
+CONTENDERS = {
+    "neighbours/8": "exact search",
+    "neighbours/50": "approximate search",
+    "neighbours/256": "approximate search",
+    "duplicates/embeddings": "approximate join",
+    "codebook/1024": "local, with labels",
+    "codebook/65536": "local, no labels or full round",
+    "matching/names": "exact join",
+    "matching/addresses": "exact join",
+    "matching/best": "exact search",
+    "duplicates/documents": "",
+}
 
 
-@pytest.mark.parametrize(
-    "page",
-    [
-        "reference/python.md",
-        "guides/analytics.md",
-        "guides/clustering.md",
-        "guides/documents.md",
-        "guides/scikit-learn.md",
-    ],
-)
+def examples(page):
+    return re.findall(r"```python\n(.*?)```", (DOCS / page).read_text("utf-8"), re.DOTALL)
+
+
+def pages_with_claims():
+    pages = sorted(path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md"))
+    claiming = [page for page in pages if CLAIM.search("".join(examples(page)))]
+    assert "guides/analytics.md" in claiming
+    return claiming
+
+
+@pytest.mark.parametrize("page", pages_with_claims())
 def test_the_examples_print_what_their_comments_say(page, tmp_path, monkeypatch, capsys):
-    code = "".join(re.findall(r"```python\n(.*?)```", (DOCS / page).read_text("utf-8"), re.DOTALL))
+    code = "".join(examples(page))
     monkeypatch.chdir(tmp_path)
     Path("page.py").write_text(code, "utf-8")
     runpy.run_path("page.py")
-    assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*  # (.*)", code) != []
+    assert capsys.readouterr().out.splitlines() == CLAIM.findall(code)
 
 
 def test_the_guide_to_documents_runs_twice_as_in_a_notebook(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     variables = {}
-    for cell in re.findall(r"```python\n(.*?)```", (DOCS / "guides/documents.md").read_text("utf-8"), re.DOTALL):
+    for cell in examples("guides/documents.md"):
         Path("cell.py").write_text(cell * 2, "utf-8")
         variables = runpy.run_path("cell.py", variables)
-        assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*  # (.*)", cell) * 2
+        assert capsys.readouterr().out.splitlines() == CLAIM.findall(cell) * 2
+
+
+@pytest.mark.parametrize("job", CONTENDERS)
+def test_the_table_of_large_jobs_rounds_up_what_was_measured(job):
+    guide = (DOCS / "guides/analytics.md").read_text("utf-8")
+    rows = re.findall(r"\| ([^|]+) \| (\d+) s \| ([\d.]+) GiB \| `(.+)` \|", guide)
+    assert [row[-1] for row in rows] == list(CONTENDERS)
+    table, seconds, gib, _ = rows[list(CONTENDERS).index(job)]
+
+    record = json.loads((ROOT / "bench/record/large.json").read_text("utf-8"))
+    runs = {run["scale"]: run for run in record["jobs"] if run["job"] == job and run["threads"] == 1}
+    run = runs["tenth" if table.startswith("100,000 ×") else "full"]
+    methods = [contender for contender in run["contenders"] if contender["ours"]]
+    (ours,) = [method for method in methods if (method["settings"] or "").startswith(CONTENDERS[job])]
+
+    assert float(seconds) / 3 < ours["usage"]["wall_s"] <= float(seconds)
+    assert float(gib) / 3 < ours["usage"]["peak_bytes"] / 2**30 <= float(gib)

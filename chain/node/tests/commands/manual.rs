@@ -1,10 +1,12 @@
-//! The manual is true: the tutorial runs, links lead somewhere, and the generated pages are current.
+//! The manual is true: its examples run, links lead somewhere, and the generated pages are current.
 //!
 //! `TRYCMD=overwrite cargo test -p tensor-node --test commands manual` generates those pages again.
 
+mod examples;
+
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use clap::{Arg, CommandFactory};
 use serde_json::Value;
@@ -19,58 +21,11 @@ fn docs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
 }
 
-/// Each command of a page's `console` blocks, with the lines that it prints.
-fn session(page: &str) -> Vec<(String, Vec<&str>)> {
-    let mut steps: Vec<(String, Vec<&str>)> = Vec::new();
-    for block in page.split("```console\n").skip(1) {
-        for line in block.split("```").next().unwrap().lines() {
-            match (line.strip_prefix("$ "), steps.last_mut()) {
-                (Some(command), _) => steps.push((command.to_owned(), Vec::new())),
-                (None, Some((command, _))) if command.contains("<<END") && !command.ends_with("\nEND") => {
-                    *command += &format!("\n{line}");
-                }
-                (None, last) => last.unwrap().1.push(line),
-            }
-        }
-    }
-    steps
-}
-
-/// `…` stands for whatever differs between runs.
-fn fits(pattern: &str, line: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('…') else { return pattern == line };
-    line.strip_prefix(start)
-        .is_some_and(|line| (0..=line.len()).any(|at| line.get(at..).is_some_and(|end| fits(rest, end))))
-}
-
-#[test]
-fn the_tutorial_prints_what_it_shows() {
-    let (page, dir) = (fs::read_to_string(docs().join("tutorial.md")).unwrap(), Workdir::new());
-    let steps = session(&page);
-    assert!(steps.len() > 10);
-    let step =
-        |(command, _): &(String, _)| format!("{{ {command}\n}} 2>&1; code=$?; printf '\\0'; (exit $code)\n");
-    let programs = Path::new(env!("CARGO_BIN_EXE_tensorchain")).parent().unwrap();
-    let mut shell = Command::new("sh");
-    shell
-        .env_clear()
-        .env("PATH", format!("{}:/usr/bin:/bin", programs.display()))
-        .env("HOME", dir.path("home"));
-    let output =
-        shell.arg("-c").arg(steps.iter().map(step).collect::<String>()).current_dir(dir.path("")).output();
-    let printed = String::from_utf8(output.unwrap().stdout).unwrap();
-    assert_eq!(printed.matches('\0').count(), steps.len(), "{printed}");
-    for ((command, shown), printed) in steps.iter().zip(printed.split('\0')) {
-        let lines: Vec<_> = printed.lines().map(str::trim_end).collect();
-        let agrees =
-            shown.len() == lines.len() && shown.iter().zip(lines).all(|(shown, line)| fits(shown, line));
-        assert!(agrees, "$ {command}\n{printed}");
-    }
-}
-
+/// The Markdown files in a folder and below it.
 fn pages(folder: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] }).collect()
+    let files = paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] });
+    files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
 /// The anchor that GitHub gives a heading.
@@ -85,7 +40,6 @@ fn anchor(heading: &str) -> String {
 fn every_link_leads_somewhere_and_the_contents_name_every_page() {
     let contents = fs::read_to_string(docs().join("README.md")).unwrap();
     let mut all = pages(&docs());
-    all.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
     let names = all.iter().map(|page| page.strip_prefix(docs()).unwrap().display().to_string());
     let mut broken: Vec<_> =
         names.filter(|name| name != "README.md" && !contents.contains(&format!("({name})"))).collect();
@@ -132,12 +86,44 @@ fn inline(text: &str) -> String {
     text.split('`').enumerate().map(escape).collect::<Vec<_>>().join("`")
 }
 
-fn arguments<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
-    let row = |argument: &Arg| {
+/// Headings for options that several commands take, and that `--help` lists under none.
+const MORE_HEADINGS: [(&str, &[&str]); 4] = [
+    (
+        "Conflict thresholds",
+        &["preset", "conflict-threshold", "structural-threshold", "orthogonal-threshold"],
+    ),
+    ("Read consistency", &["stale"]),
+    (
+        "Shapes of a rule",
+        &[
+            "max-norm",
+            "cone",
+            "min-cosine",
+            "lower",
+            "upper",
+            "half-space",
+            "offset",
+            "codebook-radius",
+            "max-step",
+            "max-error",
+        ],
+    ),
+    ("Addresses of a node", &["listen-peer", "listen-http", "advertise-peer", "advertise-http"]),
+];
+
+/// An argument as the page describes it.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Row {
+    usage: String,
+    meaning: String,
+    /// The heading under which it is listed if several commands take it.
+    heading: Option<String>,
+}
+
+impl Row {
+    fn of(argument: &Arg) -> Self {
         let help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
-        let heading = argument.get_help_heading().filter(|_| !argument.is_global_set());
-        let mut meaning = heading.map(|heading| format!("{heading}: ")).unwrap_or_default();
-        meaning += &inline(help.trim_end_matches('.'));
+        let mut meaning = inline(help.trim_end_matches('.'));
         let values: Vec<_> =
             argument.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
         if argument.get_action().takes_values() {
@@ -149,45 +135,146 @@ fn arguments<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
         meaning.extend(
             argument.get_visible_aliases().into_iter().flatten().map(|alias| format!(" [alias: --{alias}]")),
         );
+
         let short = argument.get_long().and(argument.get_short()).map(|short| format!("-{short}, "));
-        format!(
-            "| `{}{}` | {meaning} |\n",
-            short.unwrap_or_default(),
-            argument.to_string().replace('|', "\\|")
-        )
-    };
-    let shown = |argument: &&Arg| {
-        !argument.is_hide_set() && !["help", "version"].contains(&argument.get_id().as_str())
-    };
-    match arguments.filter(shown).map(row).collect::<String>() {
-        rows if rows.is_empty() => rows,
-        rows => format!("\n| argument | meaning |\n|---|---|\n{rows}"),
+        let usage = short.unwrap_or_default() + &argument.to_string().replace('|', "\\|");
+
+        let long = argument.get_long().unwrap_or_default();
+        let ours = MORE_HEADINGS.iter().find(|(_, flags)| flags.contains(&long)).map(|(heading, _)| *heading);
+        Self { usage, meaning, heading: argument.get_help_heading().or(ours).map(str::to_owned) }
+    }
+
+    /// The flag without its value.
+    fn flag(&self) -> &str {
+        self.usage.split(' ').find(|word| word.starts_with("--")).unwrap()
     }
 }
 
-fn section(command: &clap::Command, name: &str) -> String {
+fn rows<'a>(arguments: impl Iterator<Item = &'a Arg>) -> Vec<Row> {
+    let shown = |argument: &&Arg| {
+        !argument.is_hide_set() && !["help", "version"].contains(&argument.get_id().as_str())
+    };
+    arguments.filter(shown).map(Row::of).collect()
+}
+
+fn own_rows(command: &clap::Command) -> Vec<Row> {
+    rows(command.get_arguments().filter(|argument| !argument.is_global_set()))
+}
+
+fn table(rows: &[Row]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    let lines: String = rows.iter().map(|row| format!("| `{}` | {} |\n", row.usage, row.meaning)).collect();
+    format!("\n| argument | meaning |\n|---|---|\n{lines}")
+}
+
+/// A command and all below it, each with its full name.
+fn with_subcommands<'a>(command: &'a clap::Command, name: &str) -> Vec<(String, &'a clap::Command)> {
+    let mut all = vec![(name.to_owned(), command)];
+    for below in command.get_subcommands().filter(|below| below.get_name() != "help") {
+        all.extend(with_subcommands(below, &format!("{name} {}", below.get_name())));
+    }
+    all
+}
+
+/// The options that have a heading and the same description in several commands.
+struct SharedOptions(Vec<Row>);
+
+impl SharedOptions {
+    fn among<'a>(commands: impl Iterator<Item = &'a clap::Command>) -> Self {
+        let mut seen = HashSet::new();
+        let mut shared: Vec<Row> = Vec::new();
+        for row in commands.flat_map(own_rows).filter(|row| row.heading.is_some()) {
+            let is_repeated = !seen.insert(row.clone());
+            // A flag gets one shared description, so that its name is enough to find it.
+            if is_repeated && shared.iter().all(|other| other.flag() != row.flag()) {
+                shared.push(row);
+            }
+        }
+        Self(shared)
+    }
+
+    /// Those of `rows` that are shared, by heading.
+    fn grouped(&self, rows: &[Row]) -> Vec<(String, Vec<Row>)> {
+        let mut groups: Vec<(String, Vec<Row>)> = Vec::new();
+        for row in rows.iter().filter(|row| self.0.contains(row)) {
+            let heading = row.heading.clone().unwrap();
+            match groups.iter_mut().find(|(name, _)| *name == heading) {
+                Some((_, members)) => members.push(row.clone()),
+                None => groups.push((heading, vec![row.clone()])),
+            }
+        }
+        groups
+    }
+}
+
+/// Joins words into lines as wide as those of the handwritten pages.
+fn wrapped(words: impl Iterator<Item = String>) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < 120 => *line += &format!(" {word}"),
+            _ => lines.push(word),
+        }
+    }
+    lines.join("\n")
+}
+
+fn section(command: &clap::Command, name: &str, shared: &SharedOptions) -> String {
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let mut text = format!("\n### {name}\n\n{}.\n", inline(about.trim_end_matches('.')));
-    text += &arguments(command.get_arguments().filter(|argument| !argument.is_global_set()));
+
+    let mut rows = own_rows(command);
+    let groups = shared.grouped(&rows);
+    rows.retain(|row| !shared.0.contains(row));
+    text += &table(&rows);
+
+    for (heading, members) in groups {
+        let link = format!("[{heading}](#{}):", anchor(&heading));
+        let flags = members.iter().map(|row| format!("`{}`,", row.flag()));
+        let list = wrapped(std::iter::once(link).chain(flags));
+        text += &format!("\n{}.\n", list.trim_end_matches(','));
+    }
+
     text.extend(command.get_after_help().map(|more| format!("\n```text\n{more}\n```\n")));
-    let below = command.get_subcommands().filter(|below| below.get_name() != "help");
-    text.extend(below.map(|below| section(below, &format!("{name} {}", below.get_name()))));
     text
+}
+
+/// The commands under each heading of the program's help.
+fn groups_of_commands<'a>(
+    program: &'a clap::Command,
+    help: &'a str,
+) -> Vec<(&'a str, Vec<(String, &'a clap::Command)>)> {
+    let parts = help.split("\n\n").skip_while(|part| !part.starts_with("Files:"));
+    let groups = parts.map_while(|part| part.split_once(":\n").filter(|(name, _)| *name != "Options"));
+    let commands = |lines: &str| -> Vec<_> {
+        let names =
+            lines.lines().filter_map(|line| line[2..].split(' ').next().filter(|&name| name != "help"));
+        let found = names.filter_map(|name| Some(with_subcommands(program.find_subcommand(name)?, name)));
+        found.flatten().collect()
+    };
+    groups.map(|(heading, lines)| (heading, commands(lines))).collect()
 }
 
 #[test]
 fn the_page_of_commands_is_current() {
-    let (mut program, help) = (Program::command(), Workdir::new().ok("-h").0);
+    let help = Workdir::new().ok("-h").0;
+    let mut program = Program::command();
     program.build();
-    let mut page = format!("\n## Global options\n{}", arguments(program.get_arguments()));
-    let groups = help.split("\n\n").skip_while(|part| !part.starts_with("Files:"));
-    for (heading, lines) in
-        groups.map_while(|part| part.split_once(":\n").filter(|(name, _)| *name != "Options"))
-    {
+    let groups = groups_of_commands(&program, &help);
+    let all = groups.iter().flat_map(|(_, commands)| commands);
+    let shared = SharedOptions::among(all.map(|(_, command)| *command));
+
+    let mut page = format!("\n## Global options\n{}", table(&rows(program.get_arguments())));
+    for (heading, commands) in &groups {
         page += &format!("\n## {heading}\n");
-        let names =
-            lines.lines().filter_map(|line| line[2..].split(' ').next().filter(|&name| name != "help"));
-        page.extend(names.filter_map(|name| Some(section(program.find_subcommand(name)?, name))));
+        page.extend(commands.iter().map(|(name, command)| section(command, name, &shared)));
+    }
+
+    page += "\n## Shared options\n\nEach command's section says which of these it takes.\n";
+    for (heading, members) in shared.grouped(&shared.0) {
+        page += &format!("\n### {heading}\n{}", table(&members));
     }
     check("commands.md", |_| page);
 }
