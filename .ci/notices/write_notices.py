@@ -61,7 +61,10 @@ class Component:
 
 
 def read(path: Path) -> str:
-    return path.read_text("utf-8", errors="replace").strip("\n")
+    text = path.read_text("utf-8", errors="replace").strip("\n")
+    if not text:
+        sys.exit(f"{path} is empty")
+    return text
 
 
 def run(*command: str) -> str:
