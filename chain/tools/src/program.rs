@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{caps, data, demo, files};
-use crate::config::{Config, Flags, Format, GlobalArgs, GpuArgs};
+use crate::config::{Config, Flags, GlobalArgs, GpuArgs};
 use crate::exit::{Exit, Failure};
 use crate::{interrupt, logging, memory_limit, notice};
 
@@ -77,17 +77,7 @@ fn run(Program { global, gpu, command }: Program) -> Result<(), Failure> {
     }
     match command {
         Command::File(command) => files::run(*command, &config),
-        Command::Demo(args) => {
-            demo::run(&config, &args)?;
-            // The summary has just suggested commands of the other program.
-            if config.output == Format::Table && !config.data_dir_given {
-                notice::info(
-                    &config,
-                    "To build and run tensorchain from its source: cargo run --release -- COMMAND",
-                );
-            }
-            Ok(())
-        }
+        Command::Demo(args) => demo::run(&config, &args),
         Command::Data(command) => data::run(&config, &command),
         Command::Caps => caps::run(&config),
     }

@@ -21,6 +21,10 @@ fn the_demo_has_the_hash_that_the_readme_states() {
     let (code, stdout, stderr) = run(dir.path(), "demo");
     assert!(code == 0 && stdout.contains(hash.trim()), "{stdout}{stderr}");
     assert!(dir.path().join("tensorchain-report.html").exists());
+
+    let (_, next) = stdout.split_once("\nnext ").unwrap();
+    assert!(next.contains("tensor-tools search ") && next.contains("tensor-tools dedupe "), "{next}");
+    assert!(!next.contains("tensorchain") && !stderr.contains("cargo run"), "{next}{stderr}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use tensor_datasets::EcbFx;
 
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{demo, device, output};
+use crate::{demo, device};
 
 /// Flags of the demo in one process.
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ impl LocalDemoArgs {
 pub fn run(config: &Config, args: &LocalDemoArgs) -> Result<(), Failure> {
     let kernels = device::open(config)?;
     let report = args.report.as_deref().unwrap_or(Path::new("tensorchain-report.html"));
-    Ok(output::answer(config.output, &demo::run(config, &kernels, args.threshold(), report)?)?)
+    demo::print(config, &demo::run(config, &kernels, args.threshold(), report)?)
 }
 
 /// A magnitude: what is not one would make every return, or none, part of a delta.
