@@ -14,7 +14,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 TARGET = "x86_64-unknown-linux-gnu"
-PROGRAMS = ["tensor-tools", "tensor-node", "tensor-bench"]
+PROGRAMS = ["tensor-tools", "tensor-node", "tensor-bench", "tensor-python"]
 NAMES = "kernels datasets chain cluster gossip shards sql client server tools node bench tests"
 CRATES = [f"tensor-{name}" for name in NAMES.split()]
 # Only the etcd benchmark needs HTTP/2, and users should not have to compile it.
