@@ -14,7 +14,7 @@
 
 use super::plan::{Availability, Shape};
 use crate::coding::{PANEL, SEGMENT};
-use crate::dense::bands::{BAND, bands};
+use crate::dense::bands::{BAND, bands, is_worth_copying};
 use crate::dense::kd_tree::{self, Effort};
 use crate::dense::search::float::unbundled;
 use crate::dense::search::int8::{few_queries, symmetric_bytes};
@@ -330,7 +330,8 @@ impl<'a> SearchModel<'a> {
         let rarity = wanted * rows / self.allowed / TYPICAL_K as f64;
         let depth = (f64::from(shape.profile.depth) * rarity.powf(DEPTH_EXPONENT)).min(MAX_DEPTH);
         let codes = rows * columns * (depth * probed.powf(PROBED_EXPONENT)).min(MAX_DEPTH * probed);
-        let as_batch = codes * (UNPACKED_CODE_NS + queries * self.product_ns.bands);
+        let multiplied = if is_worth_copying(shape.allowed, shape.rows) { self.allowed / rows } else { 1.0 };
+        let as_batch = codes * (UNPACKED_CODE_NS + multiplied * queries * self.product_ns.bands);
         let one_by_one = queries * reading(CODE_BYTES * codes).max(SINGLE_QUERY_CODE_NS * codes);
 
         let growth = (wanted / TYPICAL_K as f64).powf(SURVIVORS_EXPONENT);

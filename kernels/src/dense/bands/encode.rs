@@ -63,9 +63,7 @@ impl Encoder<'_> {
         let cpu = Cpu::of(self.level);
         let layout = Layout::of(self.rows.dim());
         for panel in (first..).take(rows.len().div_ceil(PANEL)) {
-            // What stays in the lanes without a row.
-            out[layout.bases(panel)] = [base_word(-UNBOUNDED, 0); PANEL];
-            out[layout.rows(panel)] = [-1; PANEL];
+            clear_panel(layout, panel, out);
         }
         let mut lanes = (first..).flat_map(|panel| (0..PANEL).map(move |lane| (panel, lane)));
 
@@ -213,4 +211,11 @@ fn similar_together(cpu: Cpu, vectors: &[Vec<f32>]) -> Vec<(f32, usize)> {
         parts.extend([low, high]);
     }
     order
+}
+
+/// Marks all lanes of a panel as being without a row.
+#[inline(always)]
+pub(super) fn clear_panel(layout: Layout, panel: u32, lines: &mut [Line]) {
+    lines[layout.bases(panel)] = [base_word(-UNBOUNDED, 0); PANEL];
+    lines[layout.rows(panel)] = [-1; PANEL];
 }

@@ -8,8 +8,10 @@
 //! 4. A [`worker`] adds the [`products`] of one band after the other to an upper bound of each key, until no row of the
 //!    panel reaches the cutoff. The rows that survive all bands go to the f32 filter.
 //!
-//! [`scan`] visits each query's lists, and a [`trial`] measures how much they read. None of this affects an answer.
+//! [`scan`] visits each query's lists, and a [`trial`] measures how much they read. A batch with a filter reads a copy of
+//! the [`allowed`] rows. None of this affects an answer.
 
+mod allowed;
 mod centroids;
 mod codes;
 mod encode;
@@ -24,6 +26,7 @@ mod tests;
 mod trial;
 mod worker;
 
+pub(crate) use allowed::is_worth_copying;
 pub(crate) use centroids::{CodedCentroids, Located};
 pub(crate) use codes::{Codes, Guard};
 pub(crate) use encode::Encoder;

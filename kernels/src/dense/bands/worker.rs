@@ -4,6 +4,7 @@
 //! addresses are then known early enough to prefetch. A batch unpacks each band once, for the queries that have not yet
 //! ruled its panel out.
 
+use super::allowed::{copy_allowed, is_worth_copying};
 use super::codes::{BAND_LINES, BLOCK, Band, Lanes, Line, RowTerms};
 use super::products::{Unpacked, products_of_one};
 use super::scan::{BandScan, MAX_QUERIES};
@@ -16,6 +17,7 @@ use crate::platform::isa::compiled_for;
 use crate::platform::prefetch::prefetch;
 use crate::simd::f32x8::{Cpu, append, bits};
 use crate::simd::{IntegerSimd, with_narrow_integers};
+use crate::types::RowMask;
 
 /// The most panels of a wave. The cutoff rises between waves.
 const WAVE: usize = MAX_QUERIES;
@@ -34,6 +36,9 @@ pub(super) struct BandWorker<'a> {
     dots: AlignedBuf<Dots>,
     /// The pairs that have outlasted all bands, with their bounds.
     survivors: Vec<(Pair, f32)>,
+    /// The filter, if a batch copies the rows of each list that pass it.
+    copied_by: Option<&'a RowMask>,
+    copies: Vec<Line>,
     bands_read: usize,
 }
 
@@ -43,7 +48,21 @@ impl<'a> BandWorker<'a> {
             shortlists.iter().zip(&scan.shifts).map(|(list, &shift)| least_bound(list, shift)).collect();
         let sums = vec![Lanes::default(); WAVE];
         let dots = AlignedBuf::zeroed(shortlists.len());
-        Self { scan, shortlists, cutoffs, sums, dots, survivors: Vec::new(), bands_read: 0 }
+        let copied_by = match scan.search.spec.only {
+            Some(mask) if scan.queries.len() > 1 && is_worth_copying(mask.count(), mask.rows()) => Some(mask),
+            _ => None,
+        };
+        Self {
+            scan,
+            shortlists,
+            cutoffs,
+            sums,
+            dots,
+            survivors: Vec::new(),
+            copied_by,
+            copies: Vec::new(),
+            bands_read: 0,
+        }
     }
 
     /// A worker for other lists.
@@ -141,7 +160,7 @@ impl<'a> BandWorker<'a> {
             prefetch(&lines[layout.rows(panel)], 0);
         }
         for (at, &panel) in open.iter().enumerate() {
-            self.add_survivors(query, panel, self.sums[at]);
+            self.add_survivors(query, lines, panel, self.sums[at]);
         }
     }
 
@@ -150,7 +169,6 @@ impl<'a> BandWorker<'a> {
         let scan = self.scan;
         let level = self.scan.search.level;
         let layout = scan.layout;
-        let lines = scan.banded.codes.lines();
 
         compiled_for(
             Some(level),
@@ -164,10 +182,18 @@ impl<'a> BandWorker<'a> {
                 let product = |&query: &u32| scan.located[query as usize].products[list as usize];
                 let products = Vec::from_iter(all[..count].iter().map(product));
 
+                let mut lines = scan.banded.codes.lines();
+                let mut panels = self.panels(list);
+                let mut copies = std::mem::take(&mut self.copies);
+                if let Some(mask) = self.copied_by.filter(|_| count > 0) {
+                    panels = copy_allowed(layout, lines, panels, mask, &mut copies);
+                    lines = &copies;
+                }
+
                 let mut open = all;
                 let mut stays = [false; MAX_QUERIES];
                 let mut unpacked = Unpacked::default();
-                for panel in self.panels(list) {
+                for panel in panels {
                     let sums = &mut self.sums[..MAX_QUERIES];
                     let cutoffs = &self.cutoffs[..];
                     let bases = lines[layout.bases(panel)];
@@ -202,22 +228,22 @@ impl<'a> BandWorker<'a> {
                     }
 
                     for &query in &open[..len] {
-                        self.add_survivors(query as usize, panel, self.sums[query as usize]);
+                        self.add_survivors(query as usize, lines, panel, self.sums[query as usize]);
                     }
                     if self.survivors.len() >= WAITING_PAIRS {
                         self.filter(0);
                     }
                 }
+                self.copies = copies;
             },
         );
     }
 
     /// `sums` are those after the last band.
     #[inline(always)]
-    fn add_survivors(&mut self, query: usize, panel: u32, sums: Lanes) {
-        let BandScan { search, layout, banded, .. } = *self.scan;
+    fn add_survivors(&mut self, query: usize, lines: &[Line], panel: u32, sums: Lanes) {
+        let BandScan { search, layout, .. } = *self.scan;
         let cpu = Cpu::of(search.level);
-        let lines = banded.codes.lines();
         let last = layout.bands - 1;
         let rows = RowTerms::of(band_at(lines, layout.band(panel, last)));
         let Lanes(bounds) = rows.bounds(self.scan.band(last).1[query], sums);
