@@ -1,6 +1,7 @@
 //! The approximate search in a graph: walks it, and scores the rows of the nodes that are left. Rows that the graph
 //! does not cover, because they came later or have no code, are searched exactly.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
@@ -18,8 +19,10 @@ use crate::run::Run;
 use crate::search::{Preparation, SearchJob, costs};
 use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec, SearchStats};
 
-/// So many uncovered rows of a segment are simply scored. More are worth a search of their own.
+/// So many uncovered rows of a segment are simply compared with each query. More are worth a search of their own,
+/// unless all queries together have only [`FEW_UNCOVERED_PAIRS`] with them.
 pub(super) const FEW_UNCOVERED: usize = 32;
+const FEW_UNCOVERED_PAIRS: usize = 256;
 /// Identical rows are looked for in a node with more members.
 const CROWDED_NODE: usize = 64;
 /// Queries of one task.
@@ -104,7 +107,7 @@ impl<'a> GraphSearch<'a> {
         // Where a segment has many uncovered rows, they are searched exactly.
         let mut masks = Vec::new();
         for (segment, rows) in segments.iter().zip(&self.uncovered) {
-            if rows.len() > FEW_UNCOVERED {
+            if !are_few(rows, queries.rows()) {
                 let mask = RowMask::of(segment.stored_rows(), rows.iter().map(|&row| row as usize));
                 masks.push((segment, mask));
             }
@@ -142,6 +145,7 @@ impl<'a> GraphSearch<'a> {
     ) -> Result<WalkResults, KernelError> {
         let context = kernels.context();
         let count = queries.rows();
+        let compared: usize = self.uncovered.iter().filter(|rows| are_few(rows, count)).map(Vec::len).sum();
         let task = |range: Range<usize>| {
             let mut searcher = self.graph.searcher(context.simd);
             let mut scratch = queries.scratch();
@@ -152,18 +156,21 @@ impl<'a> GraphSearch<'a> {
                     break;
                 }
                 let query = queries.row(at, &mut scratch);
-                match searcher.nodes(query, options) {
-                    Some(nodes) => self.list_rows(nodes, options.k, &mut listed),
-                    None => walked.unanswered.push(at),
+                if let Some(nodes) = searcher.nodes(query, options) {
+                    self.list_rows(nodes, options.k, &mut listed);
+                    walked.nearest.push(self.rank(context.simd, query, spec, &listed, count));
+                } else {
+                    walked.unanswered.push(at);
+                    walked.nearest.push(Vec::new());
                 }
-                walked.nearest.push(self.rank(context.simd, query, spec, &listed));
                 for rows in &mut listed {
                     walked.stats.scored += rows.len() as u64;
                     rows.clear();
                 }
                 context.cancellation.advance(1);
             }
-            walked.stats.candidates = searcher.visited as u64 + walked.stats.scored;
+            walked.stats.candidates =
+                (searcher.visited + compared * walked.nearest.len()) as u64 + walked.stats.scored;
             walked
         };
 
@@ -182,18 +189,13 @@ impl<'a> GraphSearch<'a> {
         Ok(walked)
     }
 
-    /// Lists by segment the rows of the nodes, and the uncovered ones where they are few.
+    /// Lists by segment the rows of the nodes.
     fn list_rows(&self, nodes: impl Iterator<Item = u32>, k: usize, listed: &mut [Vec<u32>]) {
         for node in nodes {
             if self.graph.members_of(node).len() > CROWDED_NODE {
                 self.list_crowd(node, k, listed);
             } else {
                 self.rows_of(node).for_each(|(segment, row)| listed[segment].push(row));
-            }
-        }
-        for (listed, rows) in listed.iter_mut().zip(&self.uncovered) {
-            if rows.len() <= FEW_UNCOVERED {
-                listed.extend(rows);
             }
         }
     }
@@ -212,19 +214,32 @@ impl<'a> GraphSearch<'a> {
         }
     }
 
-    /// The wanted ones of the rows that are listed for each segment.
+    /// The wanted ones of the rows that are listed for each segment, and of the uncovered ones where they are few for
+    /// a call with so many queries.
     fn rank(
         &self,
         level: Option<Level>,
         query: &[f32],
         spec: SearchSpec<'_>,
         listed: &[Vec<u32>],
+        queries: usize,
     ) -> Vec<Hit> {
-        let parts = self.index.segments.list.iter().zip(listed).filter(|(_, rows)| !rows.is_empty());
-        let hits = parts.map(|(segment, rows)| {
-            segment.hits(segment.rows.source(Preparation::default()).rank(level, query, spec, rows))
-        });
-        hits.reduce(|known, hits| Merge::new(self.index, query, spec).join(&known, &hits)).unwrap_or_default()
+        let segments = || self.index.segments.list.iter();
+        let uncovered = segments().zip(&self.uncovered).filter(|(_, rows)| are_few(rows, queries));
+        let merge = LazyCell::new(|| Merge::new(self.index, query, spec));
+
+        let mut known = Vec::new();
+        for (segment, rows) in segments().zip(listed).chain(uncovered).filter(|(_, rows)| !rows.is_empty()) {
+            let limits = [if known.is_empty() { None } else { merge.limit(&known) }];
+            let source = segment.rows.source(Preparation::default());
+            let hits = segment.hits(source.rank(level, query, SearchSpec { limits: &limits, ..spec }, rows));
+            if known.is_empty() {
+                known = hits;
+            } else if !hits.is_empty() {
+                known = merge.join(&known, &hits);
+            }
+        }
+        known
     }
 
     /// The rows of a node that may be returned.
@@ -263,6 +278,10 @@ impl WalkResults {
         self.stats += next.stats;
         self
     }
+}
+
+fn are_few(uncovered: &[u32], queries: usize) -> bool {
+    uncovered.len() <= FEW_UNCOVERED || uncovered.len() * queries <= FEW_UNCOVERED_PAIRS
 }
 
 fn allows(mask: Option<&RowMask>, row: usize) -> bool {

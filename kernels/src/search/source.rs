@@ -77,7 +77,8 @@ impl<'a> SearchSource<'a> {
         self.guard.is_none_or(Guard::are_all_rows_sound)
     }
 
-    /// The wanted ones of a few rows, nearest first; none if one of them is damaged.
+    /// The wanted ones of a few rows, nearest first; none if one of them is damaged. Rows that miss the spec's limit may
+    /// be left out.
     pub(crate) fn rank(
         &self,
         level: Option<Level>,
@@ -95,7 +96,14 @@ impl<'a> SearchSource<'a> {
         }
 
         let mut nearest = if let Some(level) = level {
-            DenseSearch::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE).rank(query, rows)
+            let search = DenseSearch::new(level.narrowed(), self.rows, spec, 1, Cancellation::NONE);
+            match *spec.limits {
+                [Some(limit)] => match &search.reaching(query, rows, limit)[..] {
+                    [] => Vec::new(),
+                    reaching => search.rank(query, reaching),
+                },
+                _ => search.rank(query, rows),
+            }
         } else {
             let refiner = Refiner::new(spec.metric, self.rows, query);
             let mut scratch = self.rows.scratch();

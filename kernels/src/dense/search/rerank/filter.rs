@@ -5,10 +5,10 @@
 //! ordinary vectors is off by less than ε‖q‖‖x‖, and their cosine by less than ε. A squared distance has no negative
 //! term, so it is off by less than ε of itself, plus [`TINY`] for underflow.
 
-use super::{Pair, level_for};
+use super::{Pair, level_for, squares};
 use crate::coding::{TINY, fetch};
 use crate::dense::search::float::bounds;
-use crate::dense::search::shortlist::{Shortlist, enclose};
+use crate::dense::search::shortlist::{Shortlist, below, enclose};
 use crate::dense::search::{DenseSearch, QueryRow, count};
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch;
@@ -27,6 +27,22 @@ impl DenseSearch<'_> {
     /// Offers each pair to the shortlist of its query.
     pub(in crate::dense) fn filter(&self, queries: &[QueryRow<'_>], pairs: &[Pair], lists: &mut [Shortlist]) {
         self.bound(queries, pairs, |pair, key| lists[pair.query as usize].offer(pair.row, key));
+    }
+
+    /// Those of the rows whose score may reach `limit`.
+    pub(crate) fn reaching(&self, query: &[f32], rows: &[u32], limit: f64) -> Vec<u32> {
+        let square = squares(self.level, &[query])[0];
+        let query = QueryRow { index: 0, values: query, square, limit: Some(limit) };
+        let pairs = Vec::from_iter(rows.iter().map(|&row| Pair { row, query: 0 }));
+        let cutoff = self.cutoff_of(query.limit);
+
+        let mut reaching = Vec::new();
+        self.bound(&[query], &pairs, |pair, (_, upper)| {
+            if !below(upper, cutoff) {
+                reaching.push(pair.row);
+            }
+        });
+        reaching
     }
 
     /// Calls `take` with each pair and the bounds of its key.
