@@ -110,8 +110,8 @@ pub use conflict::independent_set::independent_set;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
 pub use index::{
-    Approximate, Hit, Index, IndexError, IndexSnapshot, MappedIndex, NewTraining, SparseIndex, TrainMethod,
-    TrainOptions, Training,
+    Approximate, BitIndex, Hit, Index, IndexError, IndexSnapshot, MappedIndex, NewTraining, SparseIndex,
+    TrainMethod, TrainOptions, Training,
 };
 pub use kmeans::local::{LloydReason, LocalKMeans, LocalKMeansOptions};
 pub use kmeans::residual::{HierarchicalCodes, entry_is_within, residual};

@@ -80,6 +80,7 @@ fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
     for (metric, dim, expected) in [
         (Metric::Cosine, 150, [2_879_834_243_863_164_298, 9_575_774_299_731_247_483]),
         (Metric::L2, 20, [5_090_838_408_547_138_255, 7_038_659_255_026_177_057]),
+        (Metric::Dot, 70, [4_968_867_247_840_559_468, 12_825_558_943_260_086_222]),
     ] {
         let values = rows(1_500, dim, 1);
         for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
@@ -101,6 +102,33 @@ fn every_level_and_thread_count_refreshes_the_version_3_file_alike() {
         let digests = [digest(&file), answers_digest(kernels, &open(&file).unwrap())];
         assert_eq!(digests, [4_032_226_380_557_906_377, 14_834_007_404_959_721_514], "{kernels:?}");
     }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn every_level_and_thread_count_measures_held_out_rows_alike() {
+    let all = every_backend_and_portable().unwrap();
+    let start = file_of(&trained(&all[all.len() - 1], view(&rows(4_800, 4, 1), 4), Metric::Cosine, 0));
+    for kernels in all.iter() {
+        let mut index = open(&start).unwrap();
+        index.add(&Vec::from_iter(20_000..21_600), view(&rows(1_600, 4, 3), 4)).unwrap();
+        index.refresh(kernels, None).unwrap();
+
+        let digests = [digest(&file_of(&index)), answers_digest(kernels, &index)];
+        assert_eq!(digests, [2_221_929_510_248_837_056, 5_556_950_904_993_762_007], "{kernels:?}");
+    }
+}
+
+#[test]
+fn the_version_4_file_of_a_graph_by_dot_product_opens_and_is_what_save_writes() {
+    let fixture = include_bytes!("fixtures/v4-dot.index");
+    let opened = open(fixture).unwrap();
+    assert_eq!((opened.training().unwrap().metric(), opened.get(2)), (Metric::Dot, Some(&[3.0, 3.0][..])));
+
+    let mut index = Index::new(2).unwrap();
+    index.add(&[0, 1, 2], view(&[1.0, 0.0, 0.0, 2.0, 3.0, 3.0], 2)).unwrap();
+    index.train(&Kernels::detect().unwrap(), &TrainOptions::new(Metric::Dot).by(TrainMethod::Graph)).unwrap();
+    assert!(file_of(&index) == fixture && fixture[8] == 4);
 }
 
 #[test]

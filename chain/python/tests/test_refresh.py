@@ -149,3 +149,20 @@ def test_a_filter_of_the_wrong_kind_is_refused():
         index.search([1], exclude=[1], filter=tc.IdFilter([2]))
     with pytest.raises(ValueError, match="exclude: row 0: got -1"):
         index.search([1], exclude=[-1])
+
+
+def test_a_graph_by_dot_product_follows_its_rows_and_survives_a_pickle():
+    lengths = np.random.default_rng(5).uniform(1, 3, (6000, 1)).astype(np.float32)
+    rows = topics(6000, 1) * lengths
+    queries = topics(500, 3)
+    index = tc.Index(DIM)
+    index.add(rows[:5000])
+    index.train("dot", method="graph", max_k=10, queries=topics(500, 2), refresh_every=1000)
+    index.add(rows[5000:])
+
+    found = pickle.loads(pickle.dumps(index)).search(queries, 10, "dot", recall=0.95)
+    exact = tc.search(rows, queries, 10, "dot")
+    assert (index.training.metric, found.exact, found.stale) == ("dot", False, False)
+    assert np.mean(found[1] >= exact[1][:, -1:]) >= found.recall - 0.01
+    with pytest.raises(ValueError, match="choose the method `graph`"):
+        index.train("dot")

@@ -1,12 +1,14 @@
 //! Search and joins in rows of packed bits.
 
 use std::ops::ControlFlow;
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use super::Kernels;
 use crate::exact::SetThreshold;
 use crate::run::{BackendKind, Run};
 use crate::sparse::sets::packed::uses_planes;
+use crate::sparse::sets::{Planes, SetGoal};
 use crate::types::{BitMetric, BitPairs, BitView, KernelError, Neighbor, ScoredPair, Threshold};
 
 impl Kernels {
@@ -44,6 +46,19 @@ impl Kernels {
             self.engine.search_bits(&self.pool, corpus, queries, k, threshold, cancellation)
         })?;
         Ok(self.ran(found, start))
+    }
+
+    /// [`search_bits`](Self::search_bits) for queries of the right width, in rows whose planes are kept.
+    pub(crate) fn search_kept_bits(
+        &self,
+        corpus: BitView<'_>,
+        planes: &OnceLock<Planes>,
+        queries: BitView<'_>,
+        goal: SetGoal<'_>,
+    ) -> Result<Vec<Vec<Neighbor>>, KernelError> {
+        self.watched(|cancellation| {
+            self.engine.search_kept_bits(&self.pool, corpus, planes, queries, goal, cancellation)
+        })
     }
 
     /// How this many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or

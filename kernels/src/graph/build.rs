@@ -124,7 +124,7 @@ pub(super) fn distinct_codes(
         }
         bytes = distinct;
     }
-    Ok((NodeCodes::new(blocks, bytes, &steps)?, nodes))
+    Ok((NodeCodes::new(coder.metric, blocks, bytes, &steps)?, nodes))
 }
 
 /// [`DEGREE`] edges for each node, given space for [`STRIDE`] in which the first `known` nodes have theirs.

@@ -128,7 +128,8 @@ impl Graph {
         (order, linked)
     }
 
-    /// [`STRIDE`] edges for each of the `codes`. Those of the first ones, which were the old nodes `linked`, are filled in.
+    /// [`STRIDE`] edges for each of the `codes`. Those of the first ones, which were the old nodes `linked`, are filled
+    /// in.
     fn repaired_edges(
         &self,
         context: Context<'_>,

@@ -1,7 +1,8 @@
 //! Quantises a row or a query to int8 codes and a step size.
 //!
-//! The vector is normalised for the cosine, centred and scaled. Random signs and a Hadamard transform of 64 then spread
-//! outlier columns, so that all components have a similar size. Each vector has its own step, so norms may be uneven.
+//! The vector is normalised for the cosine, centred except for the dot product, and scaled. Random signs and a Hadamard
+//! transform of 64 then spread outlier columns, so that all components have a similar size. Each vector has its own
+//! step, so norms may be uneven.
 
 use crate::platform::isa::{Level, compiled_for};
 use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
@@ -103,14 +104,24 @@ impl NodeCoder {
         let sample: Vec<_> =
             sample.iter().filter_map(|&row| normaliser(metric, row).map(|factor| (row, factor))).collect();
         let value = |&(row, factor): &(&[f32], f64), column: usize| (f64::from(row[column]) * factor) as f32;
-        let centre: Vec<f32> =
-            (0..dim).map(|column| median(sample.iter().map(|row| value(row, column)).collect())).collect();
+        let centre = match metric {
+            Metric::Dot => vec![0.0; dim],
+            _ => {
+                (0..dim).map(|column| median(sample.iter().map(|row| value(row, column)).collect())).collect()
+            }
+        };
 
         let size =
             |row| (0..dim).map(|column| (value(row, column) - centre[column]).abs()).fold(0.0, f32::max);
         let typical = median(sample.iter().map(size).filter(|&size| size > 0.0).collect()).clamp(1e-37, 1e37);
         let scale = f32::from_bits(typical.recip().to_bits() & EXPONENT_BITS);
         Self::new(metric, centre, scale)
+    }
+
+    /// [`encode`](Self::encode) for a query. By dot product, a tiny one ranks the rows as any multiple of it does, which
+    /// a code with the least step no longer shows.
+    pub(super) fn encode_query(&self, level: Option<Level>, query: &[f32], out: &mut CodeBuffer) -> bool {
+        self.encode(level, query, out) && (self.metric != Metric::Dot || out.terms.step > MIN_STEP)
     }
 
     /// Returns whether the vector has a code. One of zeros has none for the cosine, nor has one that is some 10¹² times
@@ -158,7 +169,7 @@ impl NodeCoder {
 /// The factor that gives a vector the length 1, if the metric needs that; `None` if there is none.
 #[inline(always)]
 fn normaliser(metric: Metric, vector: &[f32]) -> Option<f64> {
-    if metric == Metric::L2 {
+    if metric != Metric::Cosine {
         return Some(1.0);
     }
 

@@ -1,4 +1,6 @@
-//! The quantised nodes, and squared distances to them: coarse ones from 4-bit codes, and finer ones from int8 codes.
+//! The quantised nodes, and distances to them: coarse ones from 4-bit codes, and finer ones from int8 codes.
+//!
+//! A distance is the squared Euclidean one, or else the reciprocal of the dot product.
 
 use super::coder::{Code, CodeTerms};
 use crate::platform::aligned::AlignedBuf;
@@ -7,15 +9,19 @@ use crate::simd::IntegerSimd;
 use crate::simd::bit_count::counted_bits;
 use crate::simd::byte_dots::{ByteBlock, NibbleBlock, byte_dots, nibble_dots};
 use crate::simd::vectors::at_most;
-use crate::types::KernelError;
+use crate::types::{KernelError, Metric};
 
 /// Prefetch distances in a list of nodes, for their nibbles and for their bytes.
 const NIBBLE_CODES_AHEAD: usize = 12;
 const BYTE_CODES_AHEAD: usize = 8;
 /// The step of the best uniform quantiser with 16 levels for a normal distribution, in standard deviations.
 const NIBBLE_STEP: f32 = 0.335;
+/// Below every positive dot product of two codes.
+const LEAST_DOT: f32 = 1e-30;
+/// The distance of all nodes whose dot product with the query is not positive.
+pub(super) const UNRANKED: f32 = 1.0 / LEAST_DOT;
 
-/// A node and its squared distance from a query, which sort by the distance and then by the node. The lowest bit says
+/// A node and its distance from a query, which sort by the distance and then by the node. The lowest bit says
 /// whether a walk has followed the node's edges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct NodeKey(u64);
@@ -52,6 +58,7 @@ impl NodeKey {
 }
 
 pub(super) struct NodeCodes {
+    metric: Metric,
     /// Of one node.
     blocks: usize,
     pub(super) bytes: AlignedBuf<ByteBlock>,
@@ -71,6 +78,7 @@ pub(super) fn allocate<T: bytemuck::Pod>(len: usize) -> Result<AlignedBuf<T>, Ke
 impl NodeCodes {
     /// Derives all else from the bytes and the step of each node.
     pub(super) fn new(
+        metric: Metric,
         blocks: usize,
         bytes: AlignedBuf<ByteBlock>,
         steps: &[f32],
@@ -86,13 +94,14 @@ impl NodeCodes {
             terms
         };
         let terms = nodes.map(derive).collect();
-        Ok(Self { blocks, bytes, terms, nibbles, nibble_terms })
+        Ok(Self { metric, blocks, bytes, terms, nibbles, nibble_terms })
     }
 
     /// The codes of some nodes. Those of the second part are numbered after those of the first.
     pub(super) fn gather([first, second]: [&Self; 2], nodes: &[u32]) -> Result<Self, KernelError> {
         let blocks = first.blocks;
         let mut all = Self {
+            metric: first.metric,
             blocks,
             bytes: allocate(nodes.len() * blocks)?,
             terms: Vec::with_capacity(nodes.len()),
@@ -139,8 +148,8 @@ impl NodeCodes {
     /// Plain slices, for the inner loops.
     #[inline(always)]
     pub(super) fn view(&self) -> CodesView<'_> {
-        let Self { blocks, bytes, terms, nibbles, nibble_terms } = self;
-        CodesView { blocks: *blocks, bytes, terms, nibbles, nibble_terms }
+        let Self { metric, blocks, bytes, terms, nibbles, nibble_terms } = self;
+        CodesView { is_dot: *metric == Metric::Dot, blocks: *blocks, bytes, terms, nibbles, nibble_terms }
     }
 }
 
@@ -174,6 +183,7 @@ fn to_nibbles(bytes: &[ByteBlock], nibbles: &mut [NibbleBlock]) -> f32 {
 
 #[derive(Clone, Copy)]
 pub(super) struct CodesView<'a> {
+    pub(super) is_dot: bool,
     blocks: usize,
     bytes: &'a [ByteBlock],
     terms: &'a [CodeTerms],
@@ -230,8 +240,15 @@ impl<'a> CodesView<'a> {
                 }
 
                 let dots = nibble_dots(simd, bytes, self.nibbles, own, upcoming);
-                for ((out, [own_square, factor]), dot) in out.iter_mut().zip(terms).zip(dots) {
-                    *out = square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32;
+                let lanes = out.iter_mut().zip(terms).zip(dots);
+                if self.is_dot {
+                    for ((out, [_, factor]), dot) in lanes {
+                        *out = reciprocal(step * factor * (2 * dot - 15 * sum) as f32);
+                    }
+                } else {
+                    for ((out, [own_square, factor]), dot) in lanes {
+                        *out = square + own_square - 2.0 * step * factor * (2 * dot - 15 * sum) as f32;
+                    }
                 }
                 near |= u64::from(at_most(bytemuck::cast(*out), most)) << (4 * at);
             }
@@ -241,7 +258,7 @@ impl<'a> CodesView<'a> {
         }
     }
 
-    /// The squared distances of four nodes by their bytes.
+    /// The distances of four nodes by their bytes.
     #[inline(always)]
     pub(super) fn distances(self, simd: impl IntegerSimd, query: Code<'_>, nodes: [u32; 4]) -> [f32; 4] {
         let mut rows: [&[ByteBlock]; 4] = [&[]; 4];
@@ -255,7 +272,11 @@ impl<'a> CodesView<'a> {
         let dots = byte_dots(simd, query.bytes, rows, sums);
         for ((distance, node), dot) in distances.iter_mut().zip(nodes).zip(dots) {
             let CodeTerms { step, square, .. } = self.terms[node as usize];
-            *distance = query.terms.square + square - 2.0 * query.terms.step * step * dot as f32;
+            *distance = if self.is_dot {
+                reciprocal(query.terms.step * step * dot as f32)
+            } else {
+                query.terms.square + square - 2.0 * query.terms.step * step * dot as f32
+            };
         }
         distances
     }
@@ -280,6 +301,12 @@ impl<'a> CodesView<'a> {
             }
         }
     }
+}
+
+/// The distance that stands for a dot product.
+#[inline(always)]
+fn reciprocal(dot: f32) -> f32 {
+    1.0 / if dot > LEAST_DOT { dot } else { LEAST_DOT }
 }
 
 /// Four items from `first` on. Beyond the end, the last one is repeated.

@@ -9,8 +9,13 @@
 //!
 //! # Searching
 //! 1. A beam search [walks](walk) the graph by the four-bit codes.
-//! 2. [`search`] reranks the beam by the int8 codes.
+//! 2. [`search`] reranks the beam by the int8 codes, as far as it lies within their [`margins`].
 //! 3. The caller gives the remaining rows their exact scores.
+//!
+//! # Dot products
+//! A graph for the dot product is both linked and walked by it, as in ip-NSW (Morozov and Babenko, NeurIPS 2018). Its
+//! edges lead to the long rows, which are the answers; edges that are chosen by distance lead away from them. The
+//! *distance* of two vectors is then the reciprocal of their dot product, so all that ranks or prunes stays the same.
 //!
 //! # Determinism
 //! The codes define the answers, so all that is computed here is frozen with the file format. It consists of integer
@@ -21,6 +26,7 @@ mod build;
 mod change;
 mod coder;
 mod codes;
+mod margins;
 mod prune;
 mod recall;
 mod search;

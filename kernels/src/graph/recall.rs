@@ -4,7 +4,8 @@ use rayon::prelude::*;
 
 use super::Graph;
 use super::codes::NodeKey;
-use super::search::{Margins, Searcher, kth_distances, measure_by_bytes};
+use super::margins::Margins;
+use super::search::{Searcher, kth_distances, measure_by_bytes};
 use crate::search::Context;
 use crate::simd::with_narrow_integers;
 use crate::types::KernelError;
@@ -30,7 +31,7 @@ pub(crate) struct KnownAnswer<'a> {
     pub(crate) neighbours: &'a [u64],
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct BeamRecall {
     pub(crate) queries: usize,
     pub(crate) max_k: usize,
@@ -76,6 +77,35 @@ impl BeamRecall {
         Ok(Self { queries: answers.len(), max_k, beams, found })
     }
 
+    /// Corrects a measurement on linked rows, which understates the recall.
+    ///
+    /// Some other rows have been measured twice: `held_out` before they were linked, and `linked` afterwards. What they
+    /// lost in between is added, but the result is never above their own recall.
+    pub(crate) fn corrected(mut self, held_out: &Self, linked: &Self) -> Self {
+        if held_out.beams.is_empty()
+            || linked.beams.is_empty()
+            || held_out.max_k.min(linked.max_k) < self.max_k
+        {
+            return self;
+        }
+
+        for at in 0..self.beams.len() {
+            for k in 1..=self.max_k {
+                let of_held_out = held_out.mean_found(at, k);
+                let corrected = self.mean_found(at, k) + (of_held_out - linked.mean_found(at, k));
+                self.found[at * self.max_k + k - 1] =
+                    (corrected.min(of_held_out) * self.queries as f64) as u32;
+            }
+        }
+        self
+    }
+
+    /// How many of `k` neighbours a query finds with the beam at this position, or else with the widest one.
+    fn mean_found(&self, at: usize, k: usize) -> f64 {
+        let at = at.min(self.beams.len() - 1);
+        f64::from(self.found[at * self.max_k + k - 1]) / self.queries as f64
+    }
+
     /// The narrowest beam that finds this share of `k` neighbours, and the share that it finds.
     ///
     /// Recall rises ever more slowly with the width, so between two measured widths it is above their straight line.
@@ -106,7 +136,7 @@ impl Searcher<'_> {
         let max_k = answer.neighbours.len();
         let hidden: Vec<u32> = answer.copies.iter().filter_map(|&id| graph.node_of_id(id)).collect();
         // A query without a code is searched exactly, and so are rows without one.
-        let mut is_complete = !graph.coder.encode(view.level, answer.query, &mut self.coded);
+        let mut is_complete = !graph.coder.encode_query(view.level, answer.query, &mut self.coded);
 
         let query = self.coded.code();
         let (ranks, nodes): (Vec<usize>, Vec<u32>) = (0..max_k)
@@ -119,7 +149,6 @@ impl Searcher<'_> {
         let mut measured = estimated.clone();
         measure_by_bytes(view, query, &mut measured);
 
-        let margins = Margins::of(query);
         let rows_of = |node| graph.members_of(node).len();
         for (&width, found) in beams.iter().zip(found.chunks_mut(max_k)) {
             // Each neighbour counts as found at its own rank, until the walk shows otherwise.
@@ -132,6 +161,7 @@ impl Searcher<'_> {
 
             self.walker.walk(view, query, width as usize, &hidden);
             let beam = &self.walker.beam;
+            let margins = Margins::of(view.codes, query, beam);
             let of_nibbles =
                 Vec::from_iter(kth_distances(beam, &rows_of).take(max_k).map(|d| margins.of_nibbles(d)));
             // The nodes that are left for the greatest k include those of any other, so their cutoffs are no higher.
@@ -156,5 +186,23 @@ impl Searcher<'_> {
                 is_complete &= is_in_beam && least == rank;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::BeamRecall;
+
+    fn measured(queries: usize, found: [u32; 3]) -> BeamRecall {
+        BeamRecall { queries, max_k: 1, beams: vec![8, 12, 16], found: found.to_vec() }
+    }
+
+    #[test]
+    fn a_correction_adds_what_linking_has_cost_up_to_the_recall_of_the_held_out_rows() {
+        // With the first beam those rows are easier than all, with the second alike, and with the third harder.
+        let all = measured(256, [128, 192, 248]);
+        let held_out = measured(128, [128, 104, 116]);
+        let linked = measured(128, [126, 96, 112]);
+        assert_eq!(all.corrected(&held_out, &linked).found, [132, 208, 232]);
     }
 }

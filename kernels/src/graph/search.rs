@@ -3,7 +3,8 @@
 use std::mem::take;
 
 use super::coder::{Code, CodeBuffer};
-use super::codes::NodeKey;
+use super::codes::{NodeKey, UNRANKED};
+use super::margins::Margins;
 use super::walk::{GraphView, Walker};
 use super::{DEGREE, Graph};
 use crate::platform::isa::Level;
@@ -14,12 +15,6 @@ use crate::simd::with_narrow_integers;
 const MAX_IDLE: usize = 64;
 /// A filtered beam is wide enough once it keeps this many eighths of the nodes that the recall needs.
 const ENOUGH_EIGHTHS: usize = 7;
-/// The margin of nibbles, in units of the query's length times a row's deviation.
-const NIBBLE_MARGIN: f32 = 0.8;
-/// The step of bytes, in deviations.
-const BYTE_STEP: f32 = 0.04;
-/// The margin of bytes, in units of that step times the distance.
-const BYTE_MARGIN: f32 = 3.0;
 
 /// The parameters of a graph search.
 #[derive(Clone, Copy)]
@@ -67,7 +62,7 @@ impl Drop for Searcher<'_> {
 
 impl Searcher<'_> {
     /// Nodes with at least `k` rows, among which the nearest ones of the beam are. `None` if the query has no code, or
-    /// too few rows near it count: it then needs an exact search.
+    /// too few rows near it count or have a positive dot product: it then needs an exact search.
     pub(crate) fn nodes(
         &mut self,
         query: &[f32],
@@ -75,7 +70,7 @@ impl Searcher<'_> {
     ) -> Option<impl Iterator<Item = u32>> {
         let graph = self.graph;
         let view = self.view;
-        if !graph.coder.encode(view.level, query, &mut self.coded) {
+        if !graph.coder.encode_query(view.level, query, &mut self.coded) {
             return None;
         }
         let query = self.coded.code();
@@ -110,8 +105,11 @@ impl Searcher<'_> {
 
         // Keep the nodes within a margin of the k-th row: first by their nibbles, then by their bytes.
         let beam = &mut self.walker.beam;
-        let margins = Margins::of(query);
+        let margins = Margins::of(view.codes, query, beam);
         let kth = kth_distances(beam, &rows_of).nth(options.k - 1)?;
+        if view.codes.is_dot && kth >= UNRANKED {
+            return None;
+        }
         let cutoff = margins.of_nibbles(kth);
         beam.truncate(beam.partition_point(|key| key.distance() <= cutoff));
 
@@ -131,35 +129,4 @@ pub(super) fn measure_by_bytes(view: GraphView<'_>, query: Code<'_>, keys: &mut 
 /// The distance of the first, the second and every further row of sorted nodes.
 pub(super) fn kth_distances(keys: &[NodeKey], rows_of: &impl Fn(u32) -> usize) -> impl Iterator<Item = f32> {
     keys.iter().flat_map(|key| std::iter::repeat_n(key.distance(), rows_of(key.node())))
-}
-
-/// How far behind the k-th row another one may seem and still be nearer: about three standard errors of the codes. A
-/// fixed number of rows instead would lose near copies. The margins prove nothing, so the measured recall includes
-/// them.
-#[derive(Clone, Copy)]
-pub(super) struct Margins {
-    square: f32,
-    components: f32,
-}
-
-impl Margins {
-    pub(super) fn of(query: Code<'_>) -> Self {
-        Self { square: query.terms.square, components: size_of_val(query.bytes) as f32 }
-    }
-
-    /// The root mean square of the components of a row at this squared distance.
-    fn deviation(self, distance: f32) -> f32 {
-        (self.square.max(distance) / self.components).sqrt()
-    }
-
-    /// The greatest estimate that counts beside this one. Nibbles are off by a tenth of the deviation.
-    pub(super) fn of_nibbles(self, distance: f32) -> f32 {
-        distance + NIBBLE_MARGIN * self.square.sqrt() * self.deviation(distance)
-    }
-
-    /// The same for bytes, whose step is about a 25th of the deviation.
-    pub(super) fn of_bytes(self, distance: f32) -> f32 {
-        let step = BYTE_STEP * self.deviation(distance);
-        distance + BYTE_MARGIN * distance.sqrt() * step + self.components * step * step / 12.0
-    }
 }

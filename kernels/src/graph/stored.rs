@@ -88,7 +88,7 @@ impl GraphArrays {
 
     /// The arrays are [valid](Self::is_valid).
     pub(crate) fn into_graph(self, metric: Metric) -> Result<Graph, KernelError> {
-        let codes = NodeCodes::new(blocks(self.centre.len()), self.bytes, &self.steps)?;
+        let codes = NodeCodes::new(metric, blocks(self.centre.len()), self.bytes, &self.steps)?;
         let coder = NodeCoder::new(metric, self.centre.to_vec(), self.scale);
         Ok(Graph::new(coder, codes, self.edges, self.ids.to_vec(), self.node_of.to_vec()))
     }

@@ -25,14 +25,15 @@ impl Index {
     /// nearest.
     ///
     /// The answer is the same on every machine, for any thread count and any order of the changes after
-    /// [`train`](Self::train) or a [`refresh`](Self::refresh). With `only`, rows of other ids do not count, and the search goes on until it has met as
-    /// many rows that pass as it would meet without it. If so few pass that reading all of them is faster, the search
-    /// is exact.
+    /// [`train`](Self::train) or a [`refresh`](Self::refresh). With `only`, rows of other ids do not count, and the
+    /// search goes on until it has met as many rows that pass as it would meet without it. If so few pass that reading
+    /// all of them is faster, the search is exact.
     ///
     /// With lists, the answer is the exact top `k` within the nearest lists, of which there are as many as `recall` and
     /// `k` need. A row is in the list whose centroid is exactly nearest to it, and lists are ordered exactly too; ties
     /// go to the lower list. Once a hundredth of the rows has been removed or replaced, a list with less than the mean
-    /// number of rows counts only as that share of one. The first search [prepares](Self::prepare) the rows that are not yet.
+    /// number of rows counts only as that share of one. The first search [prepares](Self::prepare) the rows that are
+    /// not yet.
     ///
     /// With a graph, it is the exact top `k` of the rows that a walk finds and of those that it has not yet linked.
     ///
@@ -81,7 +82,7 @@ impl Index {
         }
 
         let wanted = training.probing(query.k.unwrap_or(usize::MAX), recall)?;
-        let masks = self.masks(query.filter);
+        let masks = self.segments.masks(query.filter);
         let passing = match query.filter {
             Some(_) => {
                 let segments = self.segments.list.iter().zip(&masks);

@@ -5,10 +5,11 @@
 
 use std::collections::HashSet;
 
+use super::search::Masks;
 use super::{Hit, Index, TrainOptions};
 use crate::api::Kernels;
 use crate::graph::KnownAnswer;
-use crate::types::{DenseView, KernelError, Metric, SearchSpec};
+use crate::types::{DenseView, Filter, KernelError, Metric, SearchSpec};
 
 /// The most copies of a query that are recognised. A larger group of close rows counts as a cluster.
 const MAX_COPIES: usize = 256;
@@ -74,20 +75,39 @@ impl<'a> Calibration<'a> {
         options: &TrainOptions<'a>,
         own: &[u64],
     ) -> Result<Self, KernelError> {
-        let mut vectors: Vec<&[f32]> = match options.queries {
+        let vectors: Vec<&[f32]> = match options.queries {
             Some(queries) => queries.iter().collect(),
             None => own.iter().filter_map(|&id| index.get(id)).collect(),
         };
-        // For a query of zeros, all cosines tie.
-        vectors.retain(|vector| options.metric == Metric::L2 || vector.iter().any(|&x| x != 0.0));
+        let samples = vectors.into_iter().map(|vector| Sample { vector, held_out_id: None });
+        Self::of(kernels, index, options, samples.collect())
+    }
 
-        let spec = SearchSpec::new(options.metric, Some(options.max_k.saturating_add(MAX_COPIES + 1)), None);
-        let mut all = Vec::with_capacity(vectors.len());
-        for vectors in vectors.chunks(SEARCHED_AT_ONCE) {
-            let values = vectors.concat();
-            let view = DenseView::from_checked(&values, vectors.len(), index.dim());
-            let found = index.search_once(kernels, view, spec)?;
-            all.extend(found.iter().map(|hits| NearestIds::of(options, hits)));
+    /// On the rows with these ids, for a graph that lacks them. None of them is a neighbour.
+    pub(super) fn held_out(
+        kernels: &Kernels,
+        index: &'a Index,
+        options: &TrainOptions<'_>,
+        ids: &[u64],
+    ) -> Result<Self, KernelError> {
+        let sample = |&id: &u64| Some(Sample { vector: index.get(id)?, held_out_id: Some(id) });
+        Self::of(kernels, index, options, ids.iter().filter_map(sample).collect())
+    }
+
+    fn of(
+        kernels: &Kernels,
+        index: &Index,
+        options: &TrainOptions<'_>,
+        mut samples: Vec<Sample<'a>>,
+    ) -> Result<Self, KernelError> {
+        let held_out = Vec::from_iter(samples.iter().filter_map(|sample| sample.held_out_id));
+        let masks = index.segments.masks(Some(Filter::Except(&held_out)));
+        // For a query of zeros, all cosines and dot products tie.
+        samples.retain(|sample| options.metric == Metric::L2 || sample.vector.iter().any(|&x| x != 0.0));
+
+        let mut all = Vec::with_capacity(samples.len());
+        for samples in samples.chunks(SEARCHED_AT_ONCE) {
+            all.extend(NearestIds::search(kernels, index, options, samples, &masks)?);
         }
 
         let rule = (0..GAPS.len()).find(|&rule| {
@@ -95,17 +115,17 @@ impl<'a> Calibration<'a> {
                 all.iter().filter(|nearest| nearest.copies[rule].is_none_or(|copies| copies > 1));
             with_copies.count() as f64 > GAPS[rule].min_share * all.len() as f64
         });
-        let measured = |(vector, nearest): (_, NearestIds)| {
+        let measured = |(Sample { vector, .. }, nearest): (Sample<'a>, NearestIds)| {
             let copy_count = match rule {
                 Some(rule) => nearest.copies[rule]?,
                 None => usize::from(nearest.is_row),
             };
-            let (copies, neighbours) = nearest.ids.split_at(copy_count);
-            let copies = copies.to_vec();
-            let neighbours = neighbours[..neighbours.len().min(options.max_k)].to_vec();
+            let copies = nearest.ids[..copy_count].to_vec();
+            let ranked = nearest.by_dot.unwrap_or(nearest.ids).into_iter();
+            let neighbours = Vec::from_iter(ranked.filter(|id| !copies.contains(id)).take(options.max_k));
             (!neighbours.is_empty()).then_some(CalibrationQuery { vector, copies, neighbours })
         };
-        let mut queries: Vec<_> = vectors.into_iter().zip(all).filter_map(measured).collect();
+        let mut queries: Vec<_> = samples.into_iter().zip(all).filter_map(measured).collect();
 
         let has_copies = 2 * queries.iter().filter(|query| query.copies.len() > 1).count() > queries.len();
         if has_copies {
@@ -122,9 +142,19 @@ impl<'a> Calibration<'a> {
     }
 }
 
+/// A query whose neighbours are not yet known.
+struct Sample<'a> {
+    vector: &'a [f32],
+    /// Its id, if it is a row that the searches leave out.
+    held_out_id: Option<u64>,
+}
+
 /// The nearest rows of one query.
 struct NearestIds {
+    /// By cosine or by distance.
     ids: Vec<u64>,
+    /// As many by dot product, if that is the metric. It does not show which rows are copies.
+    by_dot: Option<Vec<u64>>,
     /// Whether the first is the query itself.
     is_row: bool,
     /// By each of the [`GAPS`], how many are the query and its copies; `None` if they are too many to see beyond.
@@ -132,10 +162,43 @@ struct NearestIds {
 }
 
 impl NearestIds {
-    /// There is at least one hit.
-    fn of(options: &TrainOptions<'_>, hits: &[Hit]) -> Self {
-        let least = if options.metric == Metric::L2 { 0.0 } else { MIN_COSINE_DISTANCE };
-        let distance = |at: usize| match options.metric {
+    fn search(
+        kernels: &Kernels,
+        index: &Index,
+        options: &TrainOptions<'_>,
+        samples: &[Sample<'_>],
+        masks: &Masks<'_>,
+    ) -> Result<Vec<Self>, KernelError> {
+        let values = Vec::from_iter(samples.iter().flat_map(|sample| sample.vector).copied());
+        let queries = DenseView::from_checked(&values, samples.len(), index.dim());
+        let search =
+            |metric, k| index.search_once(kernels, queries, SearchSpec::new(metric, Some(k), None), masks);
+
+        let metric = if options.metric == Metric::Cosine { Metric::Cosine } else { Metric::L2 };
+        let own_score = if metric == Metric::Cosine { 1.0 } else { 0.0 };
+        let mut all = Vec::with_capacity(samples.len());
+        for (sample, mut hits) in
+            samples.iter().zip(search(metric, options.max_k.saturating_add(MAX_COPIES + 1))?)
+        {
+            if let Some(id) = sample.held_out_id {
+                hits.insert(0, Hit { id, score: own_score });
+            }
+            all.push(Self::of(metric, options.max_k, &hits));
+        }
+
+        if options.metric == Metric::Dot {
+            let most = all.iter().map(|nearest| nearest.ids.len()).max().unwrap_or(0);
+            for (nearest, hits) in all.iter_mut().zip(search(Metric::Dot, most)?) {
+                nearest.by_dot = Some(hits.iter().take(nearest.ids.len()).map(|hit| hit.id).collect());
+            }
+        }
+        Ok(all)
+    }
+
+    /// There is at least one hit, by cosine or by distance.
+    fn of(metric: Metric, max_k: usize, hits: &[Hit]) -> Self {
+        let least = if metric == Metric::L2 { 0.0 } else { MIN_COSINE_DISTANCE };
+        let distance = |at: usize| match metric {
             Metric::L2 => hits[at].score,
             _ => (1.0 - hits[at].score).max(0.0).sqrt().max(least),
         };
@@ -160,7 +223,7 @@ impl NearestIds {
             }
         });
 
-        let len = copies[0].unwrap_or(0).max(1).saturating_add(options.max_k);
-        Self { ids: hits.iter().take(len).map(|hit| hit.id).collect(), is_row, copies }
+        let len = copies[0].unwrap_or(0).max(1).saturating_add(max_k);
+        Self { ids: hits.iter().take(len).map(|hit| hit.id).collect(), by_dot: None, is_row, copies }
     }
 }

@@ -52,12 +52,12 @@ pub enum IndexError {
         /// The file.
         path: PathBuf,
     },
-    /// The file holds dense rows and was opened as sparse, or the reverse.
-    #[error("{} holds the other kind of rows, dense or sparse; open it as {kind}", path.display())]
+    /// The file holds dense rows, sparse rows or bits, and was opened as another of these.
+    #[error("{} holds another kind of rows; open it as {kind}", path.display())]
     WrongKind {
         /// The file.
         path: PathBuf,
-        /// The type that opens it: `Index` or `SparseIndex`.
+        /// The type that opens it: `Index`, `SparseIndex` or `BitIndex`.
         kind: &'static str,
     },
     /// The file has a format version that this release cannot read.

@@ -1,4 +1,4 @@
-//! The header of an index file, and what dense and sparse files share. `docs/internals/formats.md` gives the layout.
+//! The header of an index file, and what all kinds of them share. `docs/internals/formats.md` gives the layout.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -12,17 +12,19 @@ use crate::types::Metric;
 
 pub(super) const MAGIC: [u8; 8] = *b"TCINDEX\0";
 pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
+pub(super) const BITS_MAGIC: [u8; 8] = *b"TCBITS\0\0";
 pub(super) const VERSION: u32 = 1;
 /// Of an index with lists or an attachment. Any other is written as before, so that earlier releases open it.
 pub(super) const TRAINED_VERSION: u32 = 2;
 /// Of one with a graph.
 pub(super) const GRAPH_VERSION: u32 = 3;
-/// Of one that must [remember](super::upkeep_file) something for its refreshes. It has a graph if it has no lists.
+/// Of one that must [remember](super::upkeep_file) something for its refreshes, or is trained for the dot product. It
+/// has a graph if it has no lists.
 pub(super) const UPKEEP_VERSION: u32 = 4;
 /// The bit of [`Header::nnz`] for [`has_copies`](super::lists::IvfLists::has_copies).
 pub(super) const HAS_COPIES: u32 = 1 << 31;
 /// The metrics of a training, by their numbers in the header.
-pub(super) const METRICS: [Metric; 2] = [Metric::Cosine, Metric::L2];
+pub(super) const METRICS: [Metric; 3] = [Metric::Cosine, Metric::L2, Metric::Dot];
 pub(super) const HEADER_BYTES: u64 = size_of::<Header>() as u64;
 pub(super) const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
@@ -72,7 +74,7 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
     }
 
     if !bytes.starts_with(&magic) && !magic.starts_with(&bytes) {
-        let kinds = [(MAGIC, "Index"), (SPARSE_MAGIC, "SparseIndex")];
+        let kinds = [(MAGIC, "Index"), (SPARSE_MAGIC, "SparseIndex"), (BITS_MAGIC, "BitIndex")];
         return Err(match kinds.into_iter().find(|(magic, _)| bytes.starts_with(magic)) {
             Some((_, kind)) => IndexError::WrongKind { path, kind },
             None => IndexError::NotAnIndex { path },
@@ -86,7 +88,11 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
         return Err(IndexError::Damaged { path, reason: "the checksum of the header does not match" });
     }
 
-    let supported = if magic == MAGIC { UPKEEP_VERSION } else { TRAINED_VERSION };
+    let supported = match magic {
+        MAGIC => UPKEEP_VERSION,
+        SPARSE_MAGIC => TRAINED_VERSION,
+        _ => VERSION,
+    };
     if !(VERSION..=supported).contains(&header.version) {
         return Err(IndexError::UnsupportedVersion { path, got: header.version, supported });
     }

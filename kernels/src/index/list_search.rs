@@ -37,7 +37,7 @@ impl Index {
         }
 
         // A query takes further lists until they hold k rows, and with a filter as many as it would read without.
-        let live = self.masks(None);
+        let live = self.segments.masks(None);
         let unfiltered = LazyLock::new(|| self.list_sizes(ivf, &live));
         // A list that has lost its rows must not count as probed. Then only one of the mean size counts fully.
         let full = if self.has_depleted_lists() { self.len().div_ceil(ivf.len()).max(1) } else { 1 };

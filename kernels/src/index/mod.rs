@@ -1,9 +1,9 @@
-//! [`Index`] and [`SparseIndex`]: mutable sets of rows, keyed by id, with exact search and a file format.
+//! [`Index`], [`SparseIndex`] and [`BitIndex`]: mutable sets of rows, keyed by id, with exact search and a file format.
 //! A dense index can also be trained for approximate search, and [`MappedIndex`] searches its files in place.
 //!
 //! # Rows
 //! An index holds its rows in immutable [`segments`], which it merges as it grows. A [`segment`] has
-//! [dense](dense_rows) or [`sparse`] rows in ascending order of id.
+//! [dense](dense_rows) rows, [`sparse`] rows or [`bits`] in ascending order of id.
 //!
 //! # Exact search
 //! 1. [`search`] turns the filter into a mask for each segment, and searches the largest segment first. The method
@@ -16,15 +16,16 @@
 //!    [`calibration`].
 //! 2. [`approximate`] maps a target recall to [`list_search`], to [`graph_search`], or to an exact search where that is
 //!    as fast. The rows that these find get exact scores.
-//! 3. A [`refresh`] follows later changes. Like training, it works on a [`snapshot`].
+//! 3. A [`refresh`] follows later changes, and [measures again](remeasure). Like training, it works on a [`snapshot`].
 //!
 //! # Files
-//! [`saving`] and [`opening`] follow the format of [`mod@file`], [`graph_file`] and [`upkeep_file`]; a [`codes_file`] holds what can be
-//! rebuilt. Files are replaced [atomically](atomic). Of a [`mapped`] file, [`checks`] verifies the parts that are read,
-//! and [`open_file`] notices a modification.
+//! [`saving`] and [`opening`] follow the format of [`mod@file`], [`graph_file`] and [`upkeep_file`]; a [`codes_file`]
+//! holds what can be rebuilt. Files are replaced [atomically](atomic). Of a [`mapped`] file, [`checks`] verifies the
+//! parts that are read, and [`open_file`] notices a modification.
 
 mod approximate;
 mod atomic;
+mod bits;
 mod calibration;
 mod checked_range;
 mod checks;
@@ -41,6 +42,7 @@ mod merge;
 mod open_file;
 mod opening;
 mod refresh;
+mod remeasure;
 mod saving;
 mod search;
 mod segment;
@@ -53,6 +55,7 @@ mod training;
 mod upkeep_file;
 
 pub use self::approximate::Approximate;
+pub use self::bits::BitIndex;
 use self::dense_rows::DenseSegmentRows;
 pub use self::error::IndexError;
 pub use self::mapped::MappedIndex;

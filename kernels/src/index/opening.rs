@@ -23,7 +23,7 @@ use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::upkeep_file::UpkeepHeader;
 use super::{Index, IndexError, codes_file};
 use crate::search::ivf::Centroids;
-use crate::types::{Codebook, MappedRows};
+use crate::types::{Codebook, MappedRows, Metric};
 
 /// How an index file is opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -246,7 +246,7 @@ fn read_lists(
     if !are_ranks {
         return Err(invalid());
     }
-    let metric = header.metric().ok_or_else(invalid)?;
+    let metric = header.metric().filter(|&metric| metric != Metric::Dot).ok_or_else(invalid)?;
     let book = Codebook::new(metric, lists, dim, centroids).map_err(|_| invalid())?;
     let has_copies = header.nnz & HAS_COPIES != 0;
     Ok(Some(IvfLists::new(Centroids::new(book), ranks, max_k, has_copies)))

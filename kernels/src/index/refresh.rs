@@ -1,4 +1,5 @@
-//! Brings the graph or the lists of an index up to date with its rows, and measures their recall again.
+//! Brings the graph or the lists of an index up to date with its rows, and has their recall
+//! [measured again](super::remeasure).
 //!
 //! A refresh reads only what a file stores, so it gives the same result after a save and an open.
 
@@ -6,22 +7,15 @@ use std::collections::HashSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use super::calibration::{Calibration, CalibrationQuery};
-use super::training::{CALIBRATION_ROWS, DEFAULT_MAX_K, DEFAULT_SEED, MAX_RANKS, Structure};
+use super::training::{DEFAULT_MAX_K, DEFAULT_SEED, MAX_RANKS, Structure};
 use super::{Index, IndexError, TrainOptions, Training};
 use crate::api::Kernels;
 use crate::graph::{self, BeamRecall, Graph};
 use crate::kmeans::require_memory;
-use crate::types::seed::mix;
-use crate::types::{DenseView, KernelError};
+use crate::types::{DenseView, KernelError, Metric};
 
 /// The recall of a graph is measured again once more than one row in this many has changed.
 const REMEASURED_ONE_IN: usize = 10;
-/// One row in this many counts as one of the newest. In a larger group, old rows would hide a poor recall.
-const NEWEST_ONE_IN: usize = 20;
-const NEWEST_QUERIES: usize = 500;
-/// Two measurements on rows of one kind can differ by one part in this many of the effort.
-const NOISE_ONE_IN: usize = 8;
 
 /// What an index remembers for its refreshes. With the default, its file needs no version that knows of them.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -39,8 +33,8 @@ impl Index {
     /// Makes approximate search about as fast and as accurate as after training.
     ///
     /// A graph links the rows that were added or replaced, closes the gaps of those that were removed, and erases their
-    /// codes. Its recall is measured again once a tenth of the rows has changed. Lists keep their centroids, and their
-    /// recall is measured again.
+    /// codes. Its recall is measured again once a tenth of the rows has changed, and for the dot product always. Lists
+    /// keep their centroids, and their recall is measured again.
     ///
     /// `queries` are as in [`TrainOptions::queries`], and cause a measurement in any case. Without them it uses rows,
     /// unless the index has kept the queries of its training for [`refresh_every`](TrainOptions::refresh_every).
@@ -80,8 +74,8 @@ impl Index {
         })
     }
 
-    /// Whether a change [refreshes](Self::refresh) the index if that [is due](Self::is_refresh_due), as it does at first.
-    /// A server may rather refresh a [`snapshot`](Self::snapshot) on another thread.
+    /// Whether a change [refreshes](Self::refresh) the index if that [is due](Self::is_refresh_due), as it does at
+    /// first. A server may rather refresh a [`snapshot`](Self::snapshot) on another thread.
     pub const fn set_refreshes_by_itself(&mut self, refreshes: bool) {
         self.refreshes_by_itself = refreshes;
     }
@@ -102,7 +96,7 @@ impl Index {
         queries: Option<DenseView<'_>>,
     ) -> Result<Training, IndexError> {
         let training = self.training().ok_or(IndexError::NotTrained)?;
-        let mut upkeep = training.upkeep.clone();
+        let mut upkeep = Upkeep { unmeasured_rows: 0, ..training.upkeep.clone() };
         if let Some(queries) = queries {
             self.segments.check_dim(queries.dim())?;
             if !(1..=MAX_RANKS).contains(&queries.rows()) {
@@ -125,19 +119,60 @@ impl Index {
         let most_k = MAX_RANKS / options.queries.map_or(1, |queries| queries.rows());
         options.max_k = training.max_k().max(DEFAULT_MAX_K).min(most_k).max(1);
 
-        let changed = training.changed_rows + upkeep.unmeasured_rows as usize;
+        let changed = training.changed_rows + training.upkeep.unmeasured_rows as usize;
+        // By dot product a few long rows are most of the answers, so a small change can alter the recall.
+        let is_measured =
+            queries.is_some() || changed > self.len() / REMEASURED_ONE_IN || training.metric() == Metric::Dot;
         let structure = match &training.structure {
+            Structure::Lists(_) => self.measured(kernels, &training.structure, &options)?,
+            Structure::Graph(graph, _) if is_measured => self.measured_graph(kernels, graph, &options)?,
             Structure::Graph(graph, recall) => {
+                upkeep.unmeasured_rows = changed as u32;
                 Structure::Graph(self.refreshed_graph(kernels, graph)?, recall.clone())
             }
-            lists @ Structure::Lists(_) => lists.clone(),
         };
-        let is_measured =
-            queries.is_some() || training.as_lists().is_some() || changed > self.len() / REMEASURED_ONE_IN;
-        let structure = if is_measured { self.measured(kernels, &structure, &options)? } else { structure };
-
-        upkeep.unmeasured_rows = if is_measured { 0 } else { changed as u32 };
         Ok(Training { structure, changed_rows: 0, upkeep })
+    }
+
+    /// The rows that the graph does not cover, in ascending order of id.
+    fn unlinked_rows(&self, graph: &Graph) -> Vec<(u64, &[f32])> {
+        let mut unlinked = Vec::new();
+        for segment in &self.segments.list {
+            let rows =
+                segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row));
+            unlinked.extend(rows.map(|row| (segment.id(row), segment.rows.view().row(row))));
+        }
+        unlinked.sort_by_key(|&(id, _)| id);
+        unlinked
+    }
+
+    /// The refreshed graph with its recall.
+    ///
+    /// A row that is linked understates the recall when it serves as a query: it is hidden from its walk, but has taken
+    /// the place of edges between its neighbours. So some new rows are held out, and serve before they are linked.
+    fn measured_graph(
+        &self,
+        kernels: &Kernels,
+        graph: &Graph,
+        options: &TrainOptions<'_>,
+    ) -> Result<Structure, KernelError> {
+        let mut held_out = self.unlinked_rows(graph);
+        let ids = self.draw_held_out(&Vec::from_iter(held_out.iter().map(|&(id, _)| id)), options);
+        if ids.is_empty() {
+            let unmeasured = Structure::Graph(self.refreshed_graph(kernels, graph)?, BeamRecall::default());
+            return self.measured(kernels, &unmeasured, options);
+        }
+        held_out.retain(|(id, _)| ids.binary_search(id).is_ok());
+
+        let partial = self.without(&ids).refreshed_graph(kernels, graph)?;
+        let recall = self.held_out_recall(kernels, &partial, options, &ids)?;
+        let stays = vec![true; partial.ids().len()];
+        let whole = kernels.run_watched(|engine, cancellation| {
+            partial.changed(engine.context(cancellation), &stays, &held_out)
+        });
+        drop(partial);
+
+        self.measured_with_held_out(kernels, Arc::new(whole?.value?), options, &ids, &recall)
     }
 
     fn refreshed_graph(&self, kernels: &Kernels, graph: &Graph) -> Result<Arc<Graph>, KernelError> {
@@ -150,13 +185,7 @@ impl Index {
         }
         require_memory("the refresh", graph::building_bytes(self.len(), self.dim()))?;
 
-        let mut added = Vec::new();
-        for segment in &self.segments.list {
-            let rows =
-                segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row));
-            added.extend(rows.map(|row| (segment.id(row), segment.rows.view().row(row))));
-        }
-        added.sort_by_key(|&(id, _)| id);
+        let added = self.unlinked_rows(graph);
         let is_added = |id: u64| added.binary_search_by_key(&id, |&(id, _)| id).is_ok();
         let stays = Vec::from_iter(graph.ids().iter().map(|&id| self.contains(id) && !is_added(id)));
 
@@ -174,87 +203,4 @@ impl Index {
         });
         Ok(Arc::new(run?.value?))
     }
-
-    /// The structure with its recall on the user's queries, or else on rows.
-    ///
-    /// New rows may be of another kind, on which the structure does worse. So the rows with the highest ids, which are
-    /// usually the newest, are also measured by themselves, and the result that needs more effort counts.
-    fn measured(
-        &self,
-        kernels: &Kernels,
-        structure: &Structure,
-        options: &TrainOptions<'_>,
-    ) -> Result<Structure, KernelError> {
-        if options.queries.is_some() {
-            return self.measured_on(kernels, structure, options, &[]);
-        }
-
-        let ids = Vec::from_iter(self.segments.ascending().map(|(id, _)| id));
-        let most = CALIBRATION_ROWS.min(MAX_RANKS / options.max_k);
-        let of_all = self.measured_on(kernels, structure, options, &draw(&ids, most))?;
-
-        let newest = NEWEST_QUERIES.max(ids.len() / NEWEST_ONE_IN);
-        if 2 * newest > ids.len() {
-            return Ok(of_all);
-        }
-        let newest = draw(&ids[ids.len() - newest..], NEWEST_QUERIES.min(most));
-        let of_newest = self.measured_on(kernels, structure, options, &newest)?;
-
-        // Queries that are copies of each other have been dropped, and too few would measure mostly noise.
-        let has_enough_queries = 4 * of_newest.queries() >= newest.len();
-        let effort = typical_effort(&of_all);
-        let is_harder = typical_effort(&of_newest) > effort.saturating_add(effort / NOISE_ONE_IN);
-        Ok(if has_enough_queries && is_harder { of_newest } else { of_all })
-    }
-
-    /// The same on the user's queries, or else on the rows with these ids.
-    fn measured_on(
-        &self,
-        kernels: &Kernels,
-        structure: &Structure,
-        options: &TrainOptions<'_>,
-        ids: &[u64],
-    ) -> Result<Structure, KernelError> {
-        let queries = options.queries.map_or(ids.len(), |queries| queries.rows());
-        require_memory("the refresh", Calibration::working_bytes(self, options, queries))?;
-        let calibration = Calibration::new(kernels, self, options, ids)?;
-
-        Ok(match structure {
-            Structure::Lists(lists) => Structure::Lists(lists.measured(kernels, self, &calibration)?),
-            Structure::Graph(graph, _) => {
-                Structure::Graph(Arc::clone(graph), beam_recall(kernels, graph, &calibration)?)
-            }
-        })
-    }
-}
-
-/// A row that serves as a query is hidden from its walk, which understates the recall a little. Removing it would
-/// overstate it, since the repair links its neighbours with each other.
-fn beam_recall(
-    kernels: &Kernels,
-    graph: &Graph,
-    calibration: &Calibration<'_>,
-) -> Result<BeamRecall, KernelError> {
-    let answers = Vec::from_iter(calibration.queries.iter().map(CalibrationQuery::answer));
-    let run = kernels.run_watched(|engine, cancellation| {
-        BeamRecall::measure(engine.context(cancellation), graph, &answers, calibration.max_k)
-    });
-    run?.value
-}
-
-/// The lists or the beam of a typical search.
-fn typical_effort(structure: &Structure) -> usize {
-    let probing = structure.typical_probing();
-    if probing.is_exact { usize::MAX } else { probing.lists + probing.beam }
-}
-
-/// The ids with the greatest hashes. By default, lists were trained on those with the least, and suit them better.
-fn draw(ids: &[u64], count: usize) -> Vec<u64> {
-    let mut hashed = Vec::from_iter(ids.iter().map(|&id| (!mix(id ^ mix(DEFAULT_SEED)), id)));
-    if count < hashed.len() {
-        hashed.select_nth_unstable(count);
-    }
-    hashed.truncate(count);
-    hashed.sort_unstable();
-    hashed.into_iter().map(|(_, id)| id).collect()
 }

@@ -164,7 +164,7 @@ impl Index {
     fn write_training(&self, out: &mut BufWriter<&File>, header: &mut Header, ids: &[u64]) -> io::Result<()> {
         let mut parts: Vec<&[u8]> = Vec::new();
         if let Some(training) = self.training() {
-            header.metric = u32::from(training.metric() == METRICS[1]);
+            header.metric = METRICS.iter().take_while(|&&metric| metric != training.metric()).count() as u32;
             header.lists = training.lists() as u32;
             header.queries = training.queries() as u32;
             header.max_k = training.max_k() as u32;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::dense_rows::DenseSegmentRows;
 use super::graph_search::FEW_UNCOVERED;
 use super::merge::Merge;
-use super::segment::Segment;
+use super::segment::{Segment, SegmentRows};
 use super::{Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::graph::Graph;
@@ -45,7 +45,7 @@ pub struct Hit {
     pub score: f64,
 }
 
-impl Segment<DenseSegmentRows> {
+impl<R: SegmentRows> Segment<R> {
     pub(super) fn hits(&self, nearest: Vec<Neighbor>) -> Vec<Hit> {
         nearest.into_iter().map(|near| Hit { id: self.id(near.row as usize), score: near.score }).collect()
     }
@@ -80,7 +80,9 @@ impl Index {
                 let (run, probing) = self.approximate(kernels, vectors.into(), query, recall)?;
                 Ok(run.map(|answers| Answers { probing: Some(probing), ..answers }))
             }
-            None => Ok(self.exact(kernels, vectors.into(), query.spec(), &self.masks(query.filter))?),
+            None => {
+                Ok(self.exact(kernels, vectors.into(), query.spec(), &self.segments.masks(query.filter))?)
+            }
         }
     }
 
@@ -206,7 +208,7 @@ impl Index {
         only: Option<&[u64]>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::new(metric, k, threshold);
-        let masks = self.masks(only.map(Filter::Ids));
+        let masks = self.segments.masks(only.map(Filter::Ids));
         Ok(self.exact(kernels, queries.into(), spec, &masks)?.map(|answers| answers.nearest))
     }
 
@@ -256,26 +258,13 @@ impl Index {
         }
     }
 
-    /// The [`Masks`] of the live rows that pass a filter.
-    pub(super) fn masks(&self, filter: Option<Filter<'_>>) -> Vec<Option<Cow<'_, RowMask>>> {
-        let masks = self.segments.list.iter().map(|segment| match filter {
-            None => segment.live(),
-            Some(Filter::Ids(ids)) => Some(Cow::Owned(segment.mask_of(ids))),
-            Some(Filter::Except(ids)) => segment.mask_without(ids),
-            Some(Filter::Kept(filter)) => Some(Cow::Owned(segment.mask_by(filter))),
-            Some(Filter::Mask(mask)) => {
-                Some(Cow::Owned(segment.passing(&mut |id| id.try_into().is_ok_and(|id| mask.allows(id)))))
-            }
-        });
-        masks.collect()
-    }
-
     /// An exact search that leaves nothing in memory.
     pub(super) fn search_once(
         &self,
         kernels: &Kernels,
         queries: DenseView<'_>,
         spec: SearchSpec<'_>,
+        masks: &Masks<'_>,
     ) -> Result<Vec<Vec<Hit>>, KernelError> {
         let run = |rows: &DenseSegmentRows, job: SearchJob<'_>| {
             let corpus = Corpus::unpacked(rows.view());
@@ -285,7 +274,7 @@ impl Index {
                 &SearchJob { source: SearchSource { preparation, ..corpus.source() }, ..job },
             )
         };
-        Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &run)?.value.nearest)
+        Ok(self.search_segments(kernels, queries.into(), spec, masks, &run)?.value.nearest)
     }
 
     pub(super) fn exact(

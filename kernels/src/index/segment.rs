@@ -8,7 +8,7 @@ use crate::types::{IdFilter, RowMask};
 
 static NEXT_SERIAL: AtomicU64 = AtomicU64::new(0);
 
-/// The immutable rows of a segment: dense or sparse.
+/// The immutable rows of a segment: dense, sparse or bits.
 pub(super) trait SegmentRows: 'static {
     type Row<'a>: Copy;
 

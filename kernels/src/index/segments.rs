@@ -1,13 +1,14 @@
-//! The rows of an index by id, dense or sparse.
+//! The rows of an index by id: dense, sparse or bits.
 //!
 //! Rows are held in immutable segments, each more than twice as large as the next (the logarithmic method). A
 //! removal only clears a bit; a segment is rewritten when fewer than half of its rows are live.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use super::IndexError;
 use super::segment::{Segment, SegmentRows};
-use crate::types::KernelError;
+use crate::types::{Filter, KernelError, RowMask};
 
 /// Maximum number of rows, of components in a row, and of values in sparse rows: the limits of the input types.
 pub(super) const LIMIT: usize = u32::MAX as usize;
@@ -62,6 +63,20 @@ impl<R: SegmentRows> Segments<R> {
             let (_, lowest) = heads.min_by_key(|&(id, _)| id)?;
             lowest.next()
         })
+    }
+
+    /// By segment, the live rows that pass a filter; `None` for all its rows.
+    pub(super) fn masks(&self, filter: Option<Filter<'_>>) -> Vec<Option<Cow<'_, RowMask>>> {
+        let masks = self.list.iter().map(|segment| match filter {
+            None => segment.live(),
+            Some(Filter::Ids(ids)) => Some(Cow::Owned(segment.mask_of(ids))),
+            Some(Filter::Except(ids)) => segment.mask_without(ids),
+            Some(Filter::Kept(filter)) => Some(Cow::Owned(segment.mask_by(filter))),
+            Some(Filter::Mask(mask)) => {
+                Some(Cow::Owned(segment.passing(&mut |id| id.try_into().is_ok_and(|id| mask.allows(id)))))
+            }
+        });
+        masks.collect()
     }
 
     pub(super) fn require_new(&self, ids: &[u64]) -> Result<(), IndexError> {

@@ -88,13 +88,22 @@ impl Index {
     /// Today's rows and training, to train or refresh without access to the index. It copies only the ids.
     #[must_use]
     pub fn snapshot(&self) -> IndexSnapshot {
-        IndexSnapshot(Self {
-            segments: self.segments.shared(DenseSegmentRows::shared),
+        IndexSnapshot(self.without(&[]))
+    }
+
+    /// An index that shares the rows of this one, except those with these ids.
+    pub(super) fn without(&self, ids: &[u64]) -> Self {
+        let mut segments = self.segments.shared(DenseSegmentRows::shared);
+        for &id in ids {
+            segments.mark_removed(id);
+        }
+        Self {
+            segments,
             training: self.training.clone(),
             attachment: None,
             files: self.files.clone(),
             ..*self
-        })
+        }
     }
 
     /// Takes over what a [`snapshot`](Self::snapshot) of this index has computed. Changes since the snapshot stay, and

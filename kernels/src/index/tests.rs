@@ -1,5 +1,6 @@
 //! Tests that prepared and trained indexes match their definitions at every level, and that damaged files are detected.
 
+mod dot;
 mod graph;
 mod recall;
 mod refresh;

@@ -22,8 +22,8 @@ use crate::types::{DenseView, KernelError, Metric, Probing};
 const MAX_LISTS: usize = 1 << 18;
 /// Rows that calibrate an index whose user has no queries.
 pub(super) const CALIBRATION_ROWS: usize = 1_000;
-const TYPICAL_K: usize = 10;
-const TYPICAL_RECALL: f64 = 0.95;
+pub(super) const TYPICAL_K: usize = 10;
+pub(super) const TYPICAL_RECALL: f64 = 0.95;
 /// In fewer rows, exact search is about as fast as a graph.
 const MIN_WARNED_ROWS: usize = 4096;
 pub(super) const DEFAULT_SEED: u64 = 42;
@@ -57,7 +57,7 @@ impl fmt::Display for TrainMethod {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct TrainOptions<'a> {
-    /// `Cosine` or `L2`.
+    /// `Cosine` or `L2`; for a graph also `Dot`.
     pub metric: Metric,
     /// Lists by default.
     pub method: TrainMethod,
@@ -141,27 +141,35 @@ impl Structure {
     /// [`Training::probing`] for a valid recall.
     pub(super) fn probing(&self, k: usize, recall: f64) -> Probing {
         let exact = self.exact();
-        if !(1..=self.max_k()).contains(&k) || recall == 1.0 {
+        if recall == 1.0 {
             return exact;
         }
 
-        // One standard error.
-        let with_margin =
-            |trials: f64| recall + (recall * (1.0 - recall) / (self.queries() as f64 * trials)).sqrt();
-        let approximate = match self {
-            Self::Lists(lists) => lists
-                .probed_for(k, with_margin(lists.trials_per_query(k)))
-                .map(|(lists, recall)| Probing { lists, recall, ..exact }),
+        let trials_per_query = match self {
+            Self::Lists(lists) => lists.trials_per_query(k),
             // A walk that goes astray misses all neighbours.
-            Self::Graph(_, beams) => {
-                beams.beam_for(k, with_margin(1.0)).map(|(beam, recall)| Probing { beam, recall, ..exact })
-            }
+            Self::Graph(..) => 1.0,
         };
-        approximate.map_or(exact, |probing| Probing { is_exact: false, ..probing })
+        let standard_error = (recall * (1.0 - recall) / (self.queries() as f64 * trials_per_query)).sqrt();
+        match (self.least_effort(k, recall + standard_error), self) {
+            (None, _) => exact,
+            (Some((lists, recall)), Self::Lists(_)) => Probing { lists, recall, is_exact: false, ..exact },
+            (Some((beam, recall)), Self::Graph(..)) => Probing { beam, recall, is_exact: false, ..exact },
+        }
+    }
+
+    /// The fewest lists or the narrowest beam that have found this share of `k` neighbours, and the share that they
+    /// found. `None` where only an exact search will do.
+    pub(super) fn least_effort(&self, k: usize, share: f64) -> Option<(usize, f64)> {
+        match self {
+            _ if !(1..=self.max_k()).contains(&k) => None,
+            Self::Lists(lists) => lists.probed_for(k, share),
+            Self::Graph(_, beams) => beams.beam_for(k, share),
+        }
     }
 
     /// The search by which structures are judged.
-    pub(super) fn typical_probing(&self) -> Probing {
+    fn typical_probing(&self) -> Probing {
         self.probing(TYPICAL_K.min(self.max_k()), TYPICAL_RECALL)
     }
 
@@ -282,7 +290,7 @@ impl Index {
     /// ```
     ///
     /// # Errors
-    /// [`IndexError::Untrainable`] for an empty index, the dot product, or options out of range; queries of another
+    /// [`IndexError::Untrainable`] for an empty index, lists by dot product, or options out of range; queries of another
     /// dimension; [`KernelError::OutOfMemory`]; [`KernelError::Cancelled`]. The index is then as it was.
     pub fn train(&mut self, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<(), IndexError> {
         let trained = self.snapshot().train(kernels, options)?;
@@ -337,6 +345,11 @@ impl Index {
         let graph = self.training().filter(|training| training.as_graph().is_some())?;
         if self.len() < MIN_WARNED_ROWS || !graph.structure.typical_probing().is_exact {
             None
+        } else if graph.metric() == Metric::Dot {
+            Some(
+                "the graph cannot reach a recall of 0.95 on these rows, so such searches will be exact; by dot \
+                 product it needs thousands of rows, and positive scores among the nearest ones",
+            )
         } else if self.dim() <= kd_tree::MAX_DIM {
             Some(
                 "the graph cannot reach a recall of 0.95 on these rows, so such searches will be exact; in so few \
@@ -390,8 +403,8 @@ impl Index {
         let is_graph = options.method == TrainMethod::Graph;
         let reason = match options {
             _ if self.is_empty() => "it has no rows",
-            TrainOptions { metric: Metric::Dot, .. } => {
-                "it needs the metric cosine or l2; for rows of one length, cosine ranks as the dot product does"
+            TrainOptions { metric: Metric::Dot, .. } if !is_graph => {
+                "lists need the metric cosine or l2; for the dot product, choose the method `graph`"
             }
             TrainOptions { lists: Some(_), .. } if is_graph => {
                 "a graph has no lists, so give no number of them"

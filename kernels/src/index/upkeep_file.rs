@@ -12,6 +12,7 @@ use super::IndexError;
 use super::file::{damaged, read_array, read_part_header};
 use super::refresh::Upkeep;
 use super::training::Training;
+use crate::types::Metric;
 
 /// It is followed by the queries.
 #[derive(Clone, Copy, Zeroable, Pod)]
@@ -27,9 +28,9 @@ pub(super) struct UpkeepHeader {
 }
 
 impl Training {
-    /// Whether its file needs this part.
+    /// Whether its file needs version 4, and so this part.
     pub(super) fn has_upkeep(&self) -> bool {
-        self.upkeep != Upkeep::default()
+        self.upkeep != Upkeep::default() || self.metric() == Metric::Dot
     }
 }
 

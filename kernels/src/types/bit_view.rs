@@ -1,5 +1,6 @@
 //! Borrowed rows of packed bits, their metrics, and the pairs that a join compares.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
@@ -108,6 +109,14 @@ impl BitMetric {
         match self {
             Self::Hamming => (a + b - 2 * shared) as f64,
             Self::Jaccard => jaccard(shared, a, b),
+        }
+    }
+
+    /// Orders two scores.
+    pub(crate) fn nearer_first(self, a: f64, b: f64) -> Ordering {
+        match self {
+            Self::Hamming => a.total_cmp(&b),
+            Self::Jaccard => b.total_cmp(&a),
         }
     }
 }

@@ -64,6 +64,11 @@ fn a_graph_replaces_the_lists_and_their_codes() {
     assert_eq!((&info["method"], &info["recalls"][1]["beam"]), (&json!("graph"), &found["beam"]));
     assert!(dir.ok("index prepare grid.index").0.contains("graph    by l2"));
     dir.fails("index build grid.csv --method graph --lists 4 --out grid.index", 2, "a graph has none");
+
+    dir.fails("index build rows.npy --metric dot --out dot.index", 2, "needs --method graph");
+    dir.ok("index build rows.npy --metric dot --method graph --out dot.index");
+    let exact = dir.json("search rows.npy asked.npy -k 1 --metric dot");
+    assert_eq!(dir.json("search dot.index asked.npy -k 1")["results"][0]["row"], exact["results"][0]["row"]);
 }
 
 #[test]

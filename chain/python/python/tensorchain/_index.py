@@ -13,6 +13,7 @@ import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
 from . import _native
+from ._bits import as_bits, check_any_metric
 from ._engine import engine
 from ._filter import IdFilter, Ids, among
 from ._inputs import (
@@ -63,15 +64,18 @@ class Training(NamedTuple):
 
 
 class Index:
-    """An exact index that owns a float32 copy of its rows, each under an id from 0 to 2**63 - 1.
+    """An exact index that owns a copy of its rows, as float32 or as bits, each under an id from 0 to 2**63 - 1.
 
     Repeated searches are faster than with `search`, because the rows are checked and packed once. A change succeeds
     completely or not at all. Threads can share an index, and it can be pickled. Tables are matched by name with the
     first table that was added, or with the one that ``index build`` read. Files and pickles keep these names.
 
     Args:
-        dim: Columns of each row.
+        dim: Columns of each row; with `packed`, its bytes.
         sparse: Stores only values that are not zero, and allows the metric ``jaccard``.
+        packed: The rows are uint8 with eight bits each, as `numpy.packbits` gives them: fingerprints, hashes or binary
+            embeddings. Each search must then name the metric ``hamming`` or ``jaccard`` (Tanimoto). An int8 counts as
+            such a byte minus 128, as in signed binary embeddings; pass ``rows.view(np.uint8)`` if it is the bits.
 
     >>> import tensorchain as tc
     >>> index = tc.Index(2)
@@ -83,12 +87,18 @@ class Index:
     [[30]]
     >>> index.remove([20, 99]), len(index), 20 in index
     (1, 2, False)
+
+    >>> import numpy as np
+    >>> bits = tc.Index(1, packed=True)
+    >>> _ = bits.add(np.uint8([[0b1111], [0b0110]]))
+    >>> [array.tolist() for array in bits.search(np.uint8([0b0010]), 2, "jaccard")]
+    [[[1, 0]], [[0.5, 0.25]]]
     """
 
     _columns: Sequence[str] = ()
 
-    def __init__(self, dim: int, *, sparse: bool = False) -> None:
-        self._index = _native.Index(integer("dim", dim, 1), bool(sparse), 0)
+    def __init__(self, dim: int, *, sparse: bool = False, packed: bool = False) -> None:
+        self._index = _native.Index(integer("dim", dim, 1), bool(sparse), bool(packed), 0)
 
     @classmethod
     def open(cls, path: str | os.PathLike[str]) -> Index:
@@ -143,7 +153,7 @@ class Index:
         the index meanwhile.
 
         Args:
-            metric: ``cosine`` or ``l2``.
+            metric: ``cosine`` or ``l2``; for a graph also ``dot``.
             method: ``lists`` are quick to train, and speed up exact search too. A ``graph`` searches many times faster,
                 takes longer to build, and needs about two bytes of memory a component.
             lists: By default twice the square root of the number of rows.
@@ -166,7 +176,7 @@ class Index:
         """
         is_graph = choice("method", method, ("lists", "graph")) == "graph"
         settings: dict[str, object] = {
-            "metric": check_metric(metric, ("cosine", "l2")),
+            "metric": check_metric(metric, ("cosine", "dot", "l2")),
             "is_graph": is_graph,
             "lists": None if lists is None else integer("lists", lists, 1),
             "seed": integer("seed", seed, 0, 2**64 - 1),
@@ -183,8 +193,9 @@ class Index:
         """Brings a trained index up to date with its rows, in less time than `train` unless most have changed.
 
         A graph links the rows that were added or replaced, closes the gaps of removed ones, and erases their codes. Its
-        recall is measured again once a tenth of the rows has changed. Lists keep their centroids, and their recall is
-        measured again. Other threads can search and change the index meanwhile. A refresh that fails changes nothing.
+        recall is measured again once a tenth of the rows has changed, and for ``dot`` always. Lists keep their
+        centroids, and their recall is measured again. Other threads can search and change the index meanwhile. A
+        refresh that fails changes nothing.
 
         Args:
             queries: As in `train`. With them, the recall is measured in any case.
@@ -203,7 +214,7 @@ class Index:
 
     @property
     def prepared_bytes(self) -> int:
-        """Bytes that searching, preparing and a graph have added to dense rows."""
+        """Bytes that searching, preparing and a graph have added to dense or packed rows."""
         return self._index.prepared_bytes()
 
     @property
@@ -215,6 +226,11 @@ class Index:
     def sparse(self) -> bool:
         """Whether the rows are sparse."""
         return self._index.sparse
+
+    @property
+    def packed(self) -> bool:
+        """Whether the rows are bits, eight to a byte."""
+        return self._index.packed
 
     def ids(self) -> NDArray[np.int64]:
         """All ids, ascending."""
@@ -312,7 +328,9 @@ class Index:
         With `recall`, a trained index searches only so much of its lists or its graph that it finds that share of the
         true neighbours on average. The scores are exact, and the result says which recall was measured.
         """
-        k, metric, index = integer("k", k, 1), check_metric(metric), self._index
+        index = self._index
+        k = integer("k", k, 1)
+        metric = self._metric(metric)
         rows = queries if type(queries) is np.ndarray and index.takes(queries) else self._rows("queries", queries)
         if recall is None:
             self._check_exact(metric)
@@ -345,8 +363,9 @@ class Index:
         progress: Progress = False,
     ) -> Lists:
         """As `tensorchain.range_search`."""
-        metric = check_metric(metric)
-        wanted, rows = (metric, threshold_text(threshold, metric)), self._rows("queries", queries)
+        metric = self._metric(metric)
+        wanted = (metric, threshold_text(threshold, metric))
+        rows = self._rows("queries", queries)
         self._check_exact(metric)
         ids = among(only, exclude, filter)
         with reporting(progress, "range_search") as report:
@@ -359,11 +378,13 @@ class Index:
         return isinstance(id, numbers.Integral) and 0 <= int(id) <= MAX_ID and self._index.contains(int(id))
 
     def __repr__(self) -> str:
+        if self.packed:
+            return f"<tensorchain.Index of {len(self)} packed rows, {self.dim} bytes each>"
         return f"<tensorchain.Index of {len(self)} {'sparse' if self.sparse else 'dense'} rows, {self.dim} columns>"
 
     def __getstate__(self) -> dict[str, Any]:
         state = {"next_id": self._index.next_id(), "columns": list(self._columns)}
-        if self.training:
+        if self.training or self.packed:
             with tempfile.TemporaryDirectory() as folder:
                 self._index.save(None, str(path := Path(folder, "index")))
                 return {**state, "file": path.read_bytes()}
@@ -381,7 +402,7 @@ class Index:
                 warn(f"the temporary copy in {folder} could not be removed; delete it when this process has ended")
         else:
             rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
-            self._index = _native.Index(rows.dim, rows.is_sparse, state["next_id"])
+            self._index = _native.Index(rows.dim, rows.is_sparse, False, state["next_id"])
             self._index.add(rows, state["ids"], False)
         self._columns = self._index.columns()
         # Pickles of earlier releases have no names.
@@ -389,7 +410,7 @@ class Index:
 
     def _name_columns(self, names: list[str]) -> None:
         """The first names stay. That of a column of whole vectors names no component."""
-        if self._columns or not 1 < len(names) == self.dim:
+        if self._columns or self.packed or not 1 < len(names) == self.dim:
             return
         self._columns = names
         try:
@@ -398,13 +419,28 @@ class Index:
             warn(f"`save` will not keep the names of the columns: {error}")
 
     def _rows(self, name: str, data: Matrix) -> Rows:
+        if self.packed:
+            return self._packed_rows(name, data)
         data = in_order_of(list(self._columns), name, data)
         rows = as_rows(name, data, vector=True).to_sparse() if self.sparse else as_dense(name, data, vector=True)
         if rows.dim != self.dim:
             raise ValueError(f"{name}: got {rows.dim} columns, expected {self.dim} as in the index")
         return rows
 
+    def _packed_rows(self, name: str, data: Matrix) -> Rows:
+        # As for the Jaccard index, int8 rows are turned into the bits that they stand for.
+        rows, _ = as_bits(name, data, "jaccard", packed=True, vector=True)
+        if rows.dim != self.dim:
+            hint = "; `dim` counts bytes, not bits" if rows.dim == -(-self.dim // 8) else ""
+            raise ValueError(f"{name}: got a width of {rows.dim} bytes, expected {self.dim} as in the index{hint}")
+        return rows
+
+    def _metric(self, metric: str) -> str:
+        return check_any_metric(metric, packed=True) if self._index.packed else check_metric(metric)
+
     def _stored(self, ids: NDArray[np.uint64]) -> Rows:
+        if self.packed:
+            return Rows("rows", len(ids), self.dim, self._index.get_bits(ids).reshape(-1, self.dim), packed=True)
         arrays = self._index.get(ids)
         return Rows("rows", len(ids), self.dim, arrays if self.sparse else arrays[2].reshape(-1, self.dim))
 
@@ -426,8 +462,8 @@ class Index:
                 warn(f"the index was changed but not refreshed, which the next change will try again: {error}")
 
     def _check_exact(self, metric: str) -> None:
-        if metric == "jaccard" and not self.sparse:
-            raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True")
+        if metric == "jaccard" and not (self.sparse or self.packed):
+            raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True or packed=True")
         if metric is _COSINE and (training := self._index.training()) and training[0] != _COSINE:
             warn(f"this index was trained for {training[0]!r}, but the default metric is 'cosine'; pass metric=")
 

@@ -16,6 +16,8 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from . import _native
+
 Matrix: TypeAlias = Any
 """Rows of real numbers: an array, nested lists, a pandas, Polars or Arrow table or list column, or a SciPy matrix.
 An array is NumPy's, or any object with DLPack. `Int8Rows` count as the rows that they stand for."""
@@ -192,6 +194,8 @@ def from_dlpack(name: str, data: Any) -> Any:
 
 
 def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
+    if (plain := _native.plain_ids(ids)) is not None:
+        return plain
     array = np.atleast_1d(list(ids) if isinstance(ids, AbstractSet) else from_dlpack(name, ids))
     if array.ndim != 1:
         raise ValueError(f"{name}: got shape {array.shape}, expected one dimension")

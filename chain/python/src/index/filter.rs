@@ -2,8 +2,9 @@
 
 use std::collections::HashSet;
 
-use numpy::PyReadonlyArray1;
+use numpy::{IntoPyArray, PyArray1, PyArrayMethods, PyReadonlyArray1};
 use pyo3::prelude::*;
+use pyo3::types::{PyInt, PyList};
 use tensor_kernels::Filter;
 
 use crate::error::Result;
@@ -29,12 +30,39 @@ impl IdFilter {
     }
 }
 
+/// A copy of valid ids from a list of `int` or a contiguous int64 array; `None` for anything else. NumPy's conversions
+/// would add a fifth to the time of a query in a graph.
+#[pyfunction]
+pub(crate) fn plain_ids<'py>(ids: &Bound<'py, PyAny>) -> Option<Bound<'py, PyArray1<u64>>> {
+    let valid = |id: i64| u64::try_from(id).ok();
+    let copy: Option<Vec<u64>> = if let Ok(list) = ids.cast_exact::<PyList>() {
+        list.iter().map(|id| valid(id.cast_exact::<PyInt>().ok()?.extract().ok()?)).collect()
+    } else {
+        let array = ids.cast_exact::<PyArray1<i64>>().ok()?.try_readonly().ok()?;
+        let ids = array.as_slice().ok()?;
+        ids.iter().all(|&id| id >= 0).then(|| ids.iter().map(|id| id.cast_unsigned()).collect())
+    };
+    Some(copy?.into_pyarray(ids.py()))
+}
+
 /// A filter as Python passes it.
-#[derive(FromPyObject)]
 pub(super) enum PyAmong<'py> {
     Kept(Bound<'py, IdFilter>),
     /// Ids, and whether they are the excluded ones.
     Ids(PyReadonlyArray1<'py, u64>, bool),
+}
+
+/// A derived conversion would create an exception for each variant that does not fit.
+impl<'py> FromPyObject<'_, 'py> for PyAmong<'py> {
+    type Error = PyErr;
+
+    fn extract(among: Borrowed<'_, 'py, PyAny>) -> PyResult<Self> {
+        if let Ok(filter) = among.cast::<IdFilter>() {
+            return Ok(Self::Kept(filter.to_owned()));
+        }
+        let (ids, excludes) = among.extract()?;
+        Ok(Self::Ids(ids, excludes))
+    }
 }
 
 impl PyAmong<'_> {
@@ -56,7 +84,7 @@ pub(super) enum Among<'a> {
 }
 
 impl<'a> Among<'a> {
-    /// For a dense index.
+    /// For an index of dense rows or of bits.
     pub(super) const fn filter(self) -> Filter<'a> {
         match self {
             Self::Only(ids) => Filter::Ids(ids),

@@ -1,9 +1,12 @@
-//! The same operations on a dense and a sparse index.
+//! The same operations on an index of dense rows, of sparse rows and of bits.
 
+use std::path::Path;
 use std::time::Duration;
 
-use tensor_datasets::files::Origin;
-use tensor_kernels::{BackendKind, Kernels, Probing, Query, Run, SparseBatch, SparseIndex};
+use tensor_datasets::files::{Origin, fits_in_memory};
+use tensor_kernels::{
+    BackendKind, BitIndex, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex,
+};
 
 use super::filter::Among;
 use crate::error::{Error, Result};
@@ -11,24 +14,62 @@ use crate::progress::{Meter, gauges};
 use crate::rows::Rows;
 use crate::search::{Lists, in_batches};
 
+/// A slow search of bits reads this many bytes of rows in a nanosecond.
+const BIT_BYTES_PER_NS: u64 = 8;
+/// Making bit planes takes as long as this many such searches.
+const TRANSPOSING_QUERIES: usize = 8;
+
 #[derive(Debug)]
 pub(super) enum Kind {
     Dense(tensor_kernels::Index),
     Sparse(SparseIndex),
+    Bits(BitIndex),
 }
 
-/// The same expression for both kinds of index.
+/// The same expression for all kinds of index.
 macro_rules! either {
     ($kind:expr, $index:ident => $body:expr) => {
         match $kind {
             Kind::Dense($index) => $body,
             Kind::Sparse($index) => $body,
+            Kind::Bits($index) => $body,
         }
     };
 }
 pub(super) use either;
 
 impl Kind {
+    /// A temporary file is loaded whatever its size, unless memory is short.
+    pub(super) fn open(path: &Path, is_temporary: bool) -> Result<Self> {
+        // Mapped pages can be dropped under a memory limit. The factor leaves room for the codes.
+        let dense = match path.metadata().is_ok_and(|file| fits_in_memory(file.len().saturating_mul(2))) {
+            true if is_temporary => tensor_kernels::Index::open_loaded(path),
+            true => tensor_kernels::Index::open(path),
+            false => tensor_kernels::Index::open_mapped(path),
+        };
+        Ok(match dense {
+            Err(IndexError::WrongKind { kind: "BitIndex", .. }) => Self::Bits(BitIndex::open(path)?),
+            Err(IndexError::WrongKind { .. }) => Self::Sparse(SparseIndex::open(path)?),
+            dense => Self::Dense(dense?),
+        })
+    }
+
+    pub(super) const fn dim(&self) -> usize {
+        match self {
+            Self::Dense(index) => index.dim(),
+            Self::Sparse(index) => index.dim() as usize,
+            Self::Bits(index) => index.width(),
+        }
+    }
+
+    pub(super) fn prepared_bytes(&self) -> usize {
+        match self {
+            Self::Dense(index) => index.prepared_bytes(),
+            Self::Sparse(_) => 0,
+            Self::Bits(index) => index.prepared_bytes(),
+        }
+    }
+
     pub(super) fn dense(&self) -> Result<&tensor_kernels::Index> {
         if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
     }
@@ -51,7 +92,20 @@ impl Kind {
     }
 
     pub(super) fn attachment(&self) -> &[u8] {
-        either!(self, index => index.attachment())
+        match self {
+            Self::Dense(index) => index.attachment(),
+            Self::Sparse(index) => index.attachment(),
+            Self::Bits(_) => &[],
+        }
+    }
+
+    pub(super) fn attach(&mut self, bytes: &[u8]) -> Result<()> {
+        match self {
+            Self::Dense(index) => index.attach(bytes),
+            Self::Sparse(index) => index.attach(bytes),
+            Self::Bits(_) => return Err(Error::value("packed rows have no names of columns")),
+        }
+        Ok(())
     }
 
     /// The attachment with these names of the columns.
@@ -82,6 +136,13 @@ impl Kind {
             Self::Sparse(index) => Duration::from_nanos(
                 index.len().saturating_mul(queries.work() + 8 * queries.dim.min(4096)) as u64 / 5,
             ),
+            // The first search also transposes the rows.
+            Self::Bits(index) => {
+                let has_planes = 2 * index.prepared_bytes() > index.len() * index.width();
+                let passes = queries.count + if has_planes { 0 } else { TRANSPOSING_QUERIES };
+                let bytes = (index.len() * index.width()).saturating_mul(passes);
+                Duration::from_nanos(bytes as u64 / BIT_BYTES_PER_NS)
+            }
         })
     }
 
@@ -113,9 +174,26 @@ impl Kind {
                     Ok(Run { value: value.nearest, info })
                 })
             }
-            Self::Sparse(_) if recall.is_some() => Err(needs_dense()),
+            _ if recall.is_some() => Err(needs_dense()),
+            Self::Bits(index) => {
+                let metric = metric.parse().map_err(Error::value)?;
+                let threshold = threshold.map(str::parse).transpose()?;
+                let all = queries.bits()?;
+                in_batches(meter, queries.count, most, |range| {
+                    meter.read_by(search.gauge(range.len()));
+                    Ok(index.search(
+                        kernels,
+                        all.slice(range),
+                        metric,
+                        k,
+                        threshold,
+                        among.map(Among::filter),
+                    )?)
+                })
+            }
             Self::Sparse(index) => {
-                let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
+                let metric = metric.parse().map_err(Error::value)?;
+                let all = queries.sparse()?;
                 let threshold = threshold.map(str::parse).transpose()?;
                 let allows = among.map(Among::predicate);
                 in_batches(meter, queries.count, most, |range| {
@@ -123,7 +201,8 @@ impl Kind {
                     let indptr = &all.indptr()[range.start..=range.end];
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
-                    let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
+                    let indices = &all.indices()[span.clone()];
+                    let values = &all.values()[span];
                     let batch = SparseBatch::view(all.dim(), &indptr, indices, values)?;
                     Ok(match &allows {
                         None => index.search(kernels, &batch, metric, k, threshold)?,
@@ -137,7 +216,7 @@ impl Kind {
     }
 }
 
-/// What a search is asked for. Dense and sparse rows read the metric differently.
+/// What a search is asked for. Each kind of rows reads the metric differently.
 #[derive(Clone, Copy)]
 pub(super) struct Request<'a> {
     pub(super) metric: &'a str,
@@ -150,12 +229,14 @@ pub(super) struct Request<'a> {
 impl<'a> Request<'a> {
     fn query(self) -> Result<Query<'a>> {
         let mut query = Query::new(self.metric.parse().map_err(Error::value)?);
-        (query.k, query.recall, query.filter) = (self.k, self.recall, self.among.map(Among::filter));
+        query.k = self.k;
+        query.recall = self.recall;
+        query.filter = self.among.map(Among::filter);
         query.threshold = self.threshold.map(str::parse).transpose()?;
         Ok(query)
     }
 }
 
 fn needs_dense() -> Error {
-    Error::value("a sparse index cannot be prepared or trained, and its search is always exact")
+    Error::value("a packed or sparse index cannot be prepared or trained, and its search is always exact")
 }

@@ -1,4 +1,4 @@
-//! A dense or sparse index that Python threads can share.
+//! An index of dense rows, sparse rows or bits that Python threads can share.
 
 mod filter;
 mod kind;
@@ -10,11 +10,11 @@ use numpy::{IntoPyArray, PyArray1, PyArrayDyn, PyReadonlyArray1, PyUntypedArrayM
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
-use tensor_datasets::files::{Origin, fits_in_memory};
-use tensor_kernels::{IndexError, Kernels, Probing, SparseIndex};
+use tensor_datasets::files::Origin;
+use tensor_kernels::{BitIndex, Kernels, Probing, SparseIndex};
 
-pub(crate) use self::filter::IdFilter;
 use self::filter::PyAmong;
+pub(crate) use self::filter::{IdFilter, plain_ids};
 use self::kind::{Kind, Request, either};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -42,6 +42,8 @@ pub(crate) struct Index {
     dim: usize,
     #[pyo3(get)]
     sparse: bool,
+    #[pyo3(get)]
+    packed: bool,
     state: ForkLock<State>,
 }
 
@@ -57,11 +59,12 @@ impl Index {
             // It would do so under the lock, on other threads than the caller's, and deaf to Ctrl-C.
             index.set_refreshes_by_itself(false);
         }
-        let (dim, sparse) = match &kind {
-            Kind::Dense(index) => (index.dim(), false),
-            Kind::Sparse(index) => (index.dim() as usize, true),
-        };
-        Self { dim, sparse, state: ForkLock::new(State { kind, next_id }) }
+        Self {
+            dim: kind.dim(),
+            sparse: matches!(kind, Kind::Sparse(_)),
+            packed: matches!(kind, Kind::Bits(_)),
+            state: ForkLock::new(State { kind, next_id }),
+        }
     }
 
     fn read<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&State) -> T + Send) -> Result<T> {
@@ -85,7 +88,8 @@ impl Index {
         queries: Rows<'_>,
         request: Request<'_>,
     ) -> Result<(Lists, Option<Probing>)> {
-        let (state, mut probing) = (self.state.reader_in(py, engine.pools.process())?, None);
+        let state = self.state.reader_in(py, engine.pools.process())?;
+        let mut probing = None;
         // A search that has to wait for a change counts as a long one.
         let time = state
             .try_lock()
@@ -105,28 +109,20 @@ impl Index {
 #[pymethods]
 impl Index {
     #[new]
-    fn new(dim: u32, sparse: bool, next_id: u64) -> Result<Self> {
-        let kind = match sparse {
-            true => Kind::Sparse(SparseIndex::new(dim)?),
-            false => Kind::Dense(tensor_kernels::Index::new(dim as usize)?),
+    fn new(dim: u32, sparse: bool, packed: bool, next_id: u64) -> Result<Self> {
+        let kind = match (sparse, packed) {
+            (false, false) => Kind::Dense(tensor_kernels::Index::new(dim as usize)?),
+            (true, false) => Kind::Sparse(SparseIndex::new(dim)?),
+            (false, true) => Kind::Bits(BitIndex::new(dim as usize)?),
+            (true, true) => return Err(Error::value("an index is either sparse or packed, not both")),
         };
         Ok(Self::of(kind, next_id))
     }
 
-    /// A temporary file is loaded whatever its size, unless memory is short.
     #[staticmethod]
     fn open(py: Python<'_>, path: PathBuf, next_id: u64, is_temporary: bool) -> Result<Self> {
         py.detach(|| {
-            // Mapped pages can be dropped under a memory limit. The factor leaves room for the codes.
-            let dense = match path.metadata().is_ok_and(|file| fits_in_memory(file.len().saturating_mul(2))) {
-                true if is_temporary => tensor_kernels::Index::open_loaded(&path),
-                true => tensor_kernels::Index::open(&path),
-                false => tensor_kernels::Index::open_mapped(&path),
-            };
-            let kind = match dense {
-                Err(IndexError::WrongKind { .. }) => Kind::Sparse(SparseIndex::open(&path)?),
-                dense => Kind::Dense(dense?),
-            };
+            let kind = Kind::open(&path, is_temporary)?;
             let next_id = next_id.max(Origin::decode(kind.attachment()).named_rows());
             match kind.ids().into_iter().max() {
                 Some(id) if id > MAX_ID => Err(Error::value(format!(
@@ -154,7 +150,8 @@ impl Index {
     }
 
     fn prepare(&self, py: Python<'_>, engine: &Engine, metric: &str) -> Result<()> {
-        let (metric, state) = (metric.parse().map_err(Error::value)?, self.state.reader(py)?);
+        let metric = metric.parse().map_err(Error::value)?;
+        let state = self.state.reader(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
             let state = state.lock();
             let index = state.kind.dense()?;
@@ -165,7 +162,7 @@ impl Index {
     }
 
     fn prepared_bytes(&self, py: Python<'_>) -> Result<usize> {
-        self.read(py, |state| state.kind.dense().map_or(0, tensor_kernels::Index::prepared_bytes))
+        self.read(py, |state| state.kind.prepared_bytes())
     }
 
     fn train(
@@ -228,8 +225,7 @@ impl Index {
     fn name_columns(&self, py: Python<'_>, columns: Vec<String>) -> Result<()> {
         self.write(py, |State { kind, .. }| {
             let attachment = kind.guarded(|| kind.attachment_with(&columns))?;
-            either!(kind, index => index.attach(&attachment));
-            Ok(())
+            kind.attach(&attachment)
         })?
     }
 
@@ -266,12 +262,15 @@ impl Index {
         if !self.sparse {
             check_bytes(ids.len().saturating_mul(self.dim).saturating_mul(8), "the rows")?;
         }
-        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        let mut values = Vec::new();
         self.read_stored(py, |kind| {
             ids.iter().try_for_each(|&id| {
                 let row = match kind {
                     Kind::Dense(index) => index.get(id).map(|row| (&[][..], row)),
                     Kind::Sparse(index) => index.get(id),
+                    Kind::Bits(_) => return Err(Error::value("the rows of this index are packed")),
                 };
                 let row = row.ok_or_else(|| PyKeyError::new_err(id))?;
                 indices.extend_from_slice(row.0);
@@ -283,6 +282,27 @@ impl Index {
         Ok((indptr.into_pyarray(py), indices.into_pyarray(py), values.into_pyarray(py)))
     }
 
+    /// [`get`](Self::get) for packed rows: their bytes, end to end.
+    fn get_bits<'py>(
+        &self,
+        py: Python<'py>,
+        ids: PyReadonlyArray1<'py, u64>,
+    ) -> Result<Bound<'py, PyArray1<u8>>> {
+        let ids = ids.as_slice()?;
+        check_bytes(ids.len().saturating_mul(self.dim), "the rows")?;
+        let bytes = self.read_stored(py, |kind| {
+            let Kind::Bits(index) = kind else {
+                return Err(Error::value("the rows of this index are not packed"));
+            };
+            let mut bytes = Vec::with_capacity(ids.len() * self.dim);
+            for &id in ids {
+                bytes.extend_from_slice(index.get(id).ok_or_else(|| PyKeyError::new_err(id))?);
+            }
+            Ok(bytes)
+        })?;
+        Ok(bytes.into_pyarray(py))
+    }
+
     /// Returns the ids, which are the next free ones if none are given.
     fn add<'py>(
         &self,
@@ -291,8 +311,10 @@ impl Index {
         ids: Option<PyReadonlyArray1<'py, u64>>,
         replace: bool,
     ) -> Result<Bound<'py, PyArray1<u64>>> {
-        let (rows, ids) = (rows.borrow()?, ids.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
-        check_bytes(rows.work() * size_of::<f32>(), "the rows")?;
+        let rows = rows.borrow()?;
+        let ids = ids.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;
+        let word_bytes = if self.packed { size_of::<u64>() } else { size_of::<f32>() };
+        check_bytes(rows.work() * word_bytes, "the rows")?;
         let ids = self.write(py, |State { kind, next_id }| {
             let ids = ids.map_or_else(|| (*next_id..).take(rows.count).collect(), <[u64]>::to_vec);
             let end = ids.iter().max().map_or(0, |id| id.saturating_add(1));
@@ -304,6 +326,8 @@ impl Index {
                 (Kind::Dense(index), true) => index.upsert(&ids, rows.dense()?),
                 (Kind::Sparse(index), false) => index.add(&ids, &rows.sparse()?),
                 (Kind::Sparse(index), true) => index.upsert(&ids, &rows.sparse()?),
+                (Kind::Bits(index), false) => index.add(&ids, rows.bits()?),
+                (Kind::Bits(index), true) => index.upsert(&ids, rows.bits()?),
             }?;
             *next_id = end.max(*next_id);
             Ok(ids)
@@ -324,7 +348,7 @@ impl Index {
                 [rows, dim] => dim == self.dim && u32::try_from(rows).is_ok(),
                 _ => false,
             };
-            fits && !self.sparse && array.is_c_contiguous() && array.is_aligned()
+            fits && !self.sparse && !self.packed && array.is_c_contiguous() && array.is_aligned()
         })
     }
 
@@ -351,8 +375,10 @@ impl Index {
         wanted: (Bound<'py, PyString>, usize, Option<f64>),
         among: Option<PyAmong<'py>>,
     ) -> Result<(PyMatrices<'py>, Option<Probed>)> {
-        let (queries, (metric, k, recall)) = (PyRows::of_queries(queries, self.dim)?, wanted);
-        let (queries, among) = (queries.borrow()?, among.as_ref().map(PyAmong::borrow).transpose()?);
+        let (metric, k, recall) = wanted;
+        let queries = PyRows::of_queries(queries, self.dim)?;
+        let queries = queries.borrow()?;
+        let among = among.as_ref().map(PyAmong::borrow).transpose()?;
         check_results(queries.count.saturating_mul(k))?;
         let request = Request { metric: metric.to_str()?, k: Some(k), threshold: None, recall, among };
         let (lists, probing) = self.search(py, engine, queries, request)?;

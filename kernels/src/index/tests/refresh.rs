@@ -95,6 +95,19 @@ fn the_recall_holds_for_a_removed_topic_and_after_a_refresh_for_a_new_one() {
 }
 
 #[test]
+fn new_rows_that_are_easier_than_the_old_ones_do_not_narrow_the_beam() {
+    // The old rows vary in 24 columns alike, and the new ones mostly in three.
+    let hard = |count: usize, seed| {
+        let mut draws = Draws::new(seed);
+        Vec::from_iter((0..count * DIM).map(|at| if at % DIM < 24 { draws.unit() as f32 / 8.0 } else { 0.0 }))
+    };
+    let mut index = trained_by(TrainMethod::Graph, &hard(6_000, 1), 0);
+    add_from(&mut index, 6_000, &topic(2_000, 2, -0.5));
+    index.refresh(best(), None).unwrap();
+    assert_recall(&index, &hard(1_000, 3), "old rows");
+}
+
+#[test]
 fn the_same_calls_give_the_same_file_on_every_level_and_across_a_save() {
     for method in METHODS {
         let start = trained_by(method, &rows(2_000, 1), 0);
@@ -334,6 +347,21 @@ fn readers_never_see_a_removed_or_excluded_row_while_the_index_changes() {
         });
         let index = index.into_inner().unwrap();
         assert!(BTreeMap::from_iter(index.iter().map(|(id, row)| (id, row.to_vec()))) == model);
+    }
+}
+
+#[test]
+fn a_batch_in_bands_finds_the_same_rows_from_a_copy_of_those_that_pass() {
+    let index = trained(&rows(5_000, 1), Metric::L2);
+    let queries = rows(100, 2);
+    for kernels in &KERNELS[1..] {
+        for step in [2, 3, 100] {
+            let only = Vec::from_iter((0..5_000).step_by(step));
+            let query = Query::new(Metric::L2).top(10).among(Filter::Ids(&only));
+            let found =
+                |method| index.query(kernels, view(&queries), &query.by(method)).unwrap().value.nearest;
+            assert!(found(SearchMethod::Bands) == found(SearchMethod::Direct), "one row in {step}");
+        }
     }
 }
 

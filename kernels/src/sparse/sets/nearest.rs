@@ -21,7 +21,7 @@ impl SetGoal<'_> {
     }
 
     #[inline(always)]
-    pub(super) fn allows(&self, row: u32) -> bool {
+    pub(crate) fn allows(&self, row: u32) -> bool {
         self.only.is_none_or(|mask| mask.allows(row as usize))
     }
 }

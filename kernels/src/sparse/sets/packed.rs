@@ -46,9 +46,35 @@ pub(crate) fn is_small(corpus: BitView<'_>, queries: usize) -> bool {
 
 /// Whether this many queries are answered from bit planes, which are a copy of the corpus.
 pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize) -> bool {
-    queries >= PLANE_QUERIES
-        && corpus.rows() >= PLANE_ROWS
-        && memory::is_available(corpus.rows() * (corpus.width() + ROW_BYTES))
+    queries >= PLANE_QUERIES && suits_planes(corpus)
+}
+
+/// Whether the rows fill planes well enough, and there is memory for them.
+pub(crate) fn suits_planes(corpus: BitView<'_>) -> bool {
+    corpus.rows() >= PLANE_ROWS && memory::is_available(corpus.rows() * (corpus.width() + ROW_BYTES))
+}
+
+/// The result of each query, from the planes of the corpus if they have been made. The caller is in its pool, unless
+/// there are planes and one query, or no planes and the search [is small](is_small).
+pub(crate) fn search_kept(
+    level: Option<Level>,
+    corpus: BitView<'_>,
+    planes: Option<&Planes>,
+    queries: BitView<'_>,
+    goal: SetGoal<'_>,
+    cancellation: &Cancellation,
+) -> Vec<Vec<Neighbor>> {
+    let all = Vec::from_iter(0..queries.rows() as u32);
+    let finish = |nearest: NearestSets| {
+        cancellation.advance(1);
+        nearest.into_neighbors()
+    };
+
+    cancellation.begin(all.len() as u64);
+    match planes {
+        Some(planes) => planes.search(level, &queries, &all, goal, cancellation, finish),
+        None => PackedSearch { level, corpus, queries, goal, planes: None, cancellation }.run(&all, finish),
+    }
 }
 
 /// The result of each query.
@@ -66,7 +92,6 @@ pub(crate) fn search(
     };
     let all = Vec::from_iter(0..queries.rows() as u32);
     let mut results = vec![Vec::new(); queries.rows()];
-    let sign = if goal.threshold.metric() == BitMetric::Hamming { 1.0 } else { -1.0 };
 
     cancellation.begin(queries.rows() as u64 * corpus.rows().div_ceil(part_rows) as u64);
     for first in (0..corpus.rows()).step_by(part_rows).take_while(|_| !cancellation.is_cancelled()) {
@@ -79,7 +104,7 @@ pub(crate) fn search(
         for (result, found) in results.iter_mut().zip(found) {
             result.extend(found.iter().map(|near| Neighbor { row: first as u32 + near.row, ..*near }));
             // The stable sort merges the two runs, with ties in order of rows.
-            result.sort_by(|a, b| (sign * a.score).total_cmp(&(sign * b.score)));
+            result.sort_by(|a, b| goal.threshold.metric().nearer_first(a.score, b.score));
             result.truncate(goal.k);
         }
     }
@@ -169,7 +194,7 @@ impl<'a> PackedSearch<'a> {
             (self.queries.row(query as usize), nearest)
         };
         let mut queries: Vec<_> = chosen.iter().map(start).collect();
-        popcount::scan(self.level, self.goal.threshold.metric(), self.corpus, rows, &mut queries);
+        popcount::scan(self.level, self.goal, self.corpus, rows, &mut queries);
         queries
     }
 }

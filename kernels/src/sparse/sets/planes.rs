@@ -80,6 +80,14 @@ impl Planes {
         rows.div_ceil(Plane::ROWS) as f64 * (COUNT_BLOCK_NS + COUNT_PLANE_NS * len)
     }
 
+    /// Bytes in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        let bytes = |PlaneBlock { members, planes, slots, .. }: &PlaneBlock| {
+            size_of_val(&members[..]) + size_of_val(&planes[..]) + slots.as_deref().map_or(0, size_of_val)
+        };
+        self.blocks.iter().map(bytes).sum()
+    }
+
     /// The vocabulary must be within [`MAX_COLUMNS`](Self::MAX_COLUMNS).
     pub(crate) fn of_sparse(
         rows: &SparseBatch<'_>,
@@ -98,7 +106,7 @@ impl Planes {
         Self::new(rows.rows(), columns, triangle, &|at| row(at).len() as u32, &block, cancellation)
     }
 
-    pub(super) fn of_bits(
+    pub(crate) fn of_bits(
         level: Option<Level>,
         rows: BitView<'_>,
         triangle: bool,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::nearest::NearestSets;
+use super::nearest::{NearestSets, SetGoal};
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::prefetch::prefetch;
 use crate::simd::bit_count::{BitCounter, count, count_ones};
@@ -18,7 +18,7 @@ const PREFETCH_BYTES: usize = 2_048;
 /// Offers some rows of the corpus to each query.
 pub(super) fn scan(
     level: Option<Level>,
-    metric: BitMetric,
+    goal: SetGoal<'_>,
     corpus: BitView<'_>,
     rows: Range<usize>,
     queries: &mut [(&[u8], NearestSets)],
@@ -40,7 +40,7 @@ pub(super) fn scan(
         let end = rows.end.min(start + step);
         for (query, nearest) in &mut *queries {
             let first = (nearest.first_row as usize).clamp(start, end);
-            scan_tile(level, metric, corpus.slice(first..end).bytes(), first as u32, query, nearest);
+            scan_tile(level, &goal, corpus.slice(first..end).bytes(), first as u32, query, nearest);
         }
     }
 }
@@ -48,7 +48,7 @@ pub(super) fn scan(
 /// A `WIDTH` of 0 stands for any.
 fn scan_tile<const WIDTH: usize>(
     level: Option<Level>,
-    metric: BitMetric,
+    goal: &SetGoal<'_>,
     tile: &[u8],
     first: u32,
     query: &[u8],
@@ -59,7 +59,7 @@ fn scan_tile<const WIDTH: usize>(
         let fours = tile.chunks_exact(4 * query.len());
         let rest = fours.remainder();
 
-        let is_hamming = metric == BitMetric::Hamming;
+        let is_hamming = goal.threshold.metric() == BitMetric::Hamming;
         let mut limit = nearest.limit as u32;
         let mut row = first;
         for four in fours {
@@ -81,19 +81,26 @@ fn scan_tile<const WIDTH: usize>(
             }
 
             if any_is_near {
-                offer(level, four, row, query, nearest);
+                offer(level, goal, four, row, query, nearest);
                 limit = nearest.limit as u32;
             }
             row += 4;
         }
-        offer(level, rest, row, query, nearest);
+        offer(level, goal, rest, row, query, nearest);
     });
 }
 
 /// Offers consecutive rows, one at a time.
 #[cold]
 #[inline(never)]
-fn offer(level: Option<Level>, rows: &[u8], first: u32, query: &[u8], nearest: &mut NearestSets) {
+fn offer(
+    level: Option<Level>,
+    goal: &SetGoal<'_>,
+    rows: &[u8],
+    first: u32,
+    query: &[u8],
+    nearest: &mut NearestSets,
+) {
     compiled_for(
         level,
         #[inline(always)]
@@ -101,7 +108,7 @@ fn offer(level: Option<Level>, rows: &[u8], first: u32, query: &[u8], nearest: &
             for (bits, row) in rows.chunks_exact(query.len()).zip(first..) {
                 let size = count_ones(bits);
                 let shared = (nearest.size + size - count::<true>(bits, query)) / 2;
-                if shared >= nearest.needed(size) {
+                if shared >= nearest.needed(size) && goal.allows(row) {
                     nearest.offer(row, nearest.score(shared, size));
                 }
             }

@@ -52,7 +52,7 @@ struct PlaneQuery {
 }
 
 impl Planes {
-    /// What `finish` makes of the nearest rows of each chosen query.
+    /// What `finish` makes of the nearest rows of each chosen query. One query needs no thread pool.
     pub(crate) fn search<T: Send>(
         &self,
         level: Option<Level>,
@@ -63,6 +63,10 @@ impl Planes {
         finish: impl Fn(NearestSets) -> T + Sync,
     ) -> Vec<T> {
         let sized: Vec<_> = chosen.iter().map(|&query| (query, queries.size(query))).collect();
+        if sized.len() == 1 {
+            return self.task(level, queries, &sized, goal, cancellation).into_iter().map(finish).collect();
+        }
+
         let mean_size = sized.iter().map(|&(_, size)| size as usize).sum::<usize>() / sized.len().max(1);
         let most = (TASK_ELEMENTS / (mean_size + 1)).clamp(1, TASK_QUERIES);
 

@@ -26,13 +26,15 @@ use crate::staged::sync_result_dir;
 use crate::{device, output};
 
 /// The metrics of an index.
-#[derive(Debug, Clone, Copy, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum IndexMetric {
     /// Cosine similarity. For vectors of one length it ranks as the inner product does.
     Cosine,
     /// Euclidean distance.
     #[value(alias = "euclidean")]
     L2,
+    /// Inner product, for vectors of uneven length. It needs --method graph.
+    Dot,
 }
 
 /// What an index has for a search with a recall.
@@ -83,6 +85,9 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     }
     if args.method == IndexMethod::Graph && args.lists.is_some() {
         return Err(Failure::new(Exit::Usage, "--lists needs --method lists; a graph has none"));
+    }
+    if args.method == IndexMethod::Lists && args.metric == IndexMetric::Dot {
+        return Err(Failure::new(Exit::Usage, "--metric dot needs --method graph; lists need cosine or l2"));
     }
 
     let inputs: Vec<&Path> = std::iter::once(&*args.file).chain(args.queries.as_deref()).collect();
@@ -149,6 +154,7 @@ fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> Result<Tra
     let metric = match args.metric {
         IndexMetric::Cosine => Metric::Cosine,
         IndexMetric::L2 => Metric::L2,
+        IndexMetric::Dot => Metric::Dot,
     };
     input.warn_of_other_metric(config, metric);
 

@@ -59,10 +59,13 @@ fn resolve(path: &Path) -> PathBuf {
 fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
     let path = &resolve(path);
     let index = MappedIndex::open(path).map_err(|error| match error {
-        IndexError::WrongKind { .. } => Failure::new(
-            Exit::Failed,
-            format!("{} is a sparse index, which only Python and Rust search", path.display()),
-        ),
+        IndexError::WrongKind { kind, .. } => {
+            let kind = if kind == "BitIndex" { "an index of bits" } else { "a sparse index" };
+            Failure::new(
+                Exit::Failed,
+                format!("{} is {kind}, which only Python and Rust search", path.display()),
+            )
+        }
         error => error.into(),
     })?;
     if index.training().is_some_and(|training| training.lists() > 0)

@@ -91,10 +91,14 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         return usage("an index holds no bits, so --packed needs the data file");
     }
     let index = super::open(config, &args.corpus)?;
-    let (origin, training) = (Origin::decode(index.attachment()), index.training());
+    let origin = Origin::decode(index.attachment());
+    let training = index.training();
     let trained = training.map(|training| training.metric());
-    let named =
-        args.metric.unwrap_or(if trained == Some(Metric::L2) { MetricArg::L2 } else { MetricArg::Cosine });
+    let named = args.metric.unwrap_or(match trained {
+        Some(Metric::L2) => MetricArg::L2,
+        Some(Metric::Dot) => MetricArg::Dot,
+        _ => MetricArg::Cosine,
+    });
     let Some(metric) = RowMetric::from(named).dense() else {
         return usage(&format!("an index cannot be searched by {named}"));
     };
