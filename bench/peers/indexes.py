@@ -1,9 +1,10 @@
-"""The peers' approximate indexes, for the scoreboard and for lists.py.
+"""The peers' approximate indexes, for the scoreboard, lists.py and one_query.py.
 
 Each gets the least effort with which it reaches a recall on the queries that are timed.
 """
 
 import os
+import pickle
 import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -105,6 +106,32 @@ class Faiss:
         return lambda queries: index.search(queries, k)[1]
 
 
+@dataclass
+class Hnswlib:
+    """hnswlib with its default of 16 edges, and space for rows that come later. The effort is the width of the beam."""
+
+    metric: str
+    capacity: int
+
+    def build(self, rows: np.ndarray, threads: int) -> Any:
+        import hnswlib
+
+        index = hnswlib.Index("l2" if self.metric == "l2" else "ip", rows.shape[1])
+        index.init_index(self.capacity)
+        index.add_items(rows, num_threads=threads)
+        return index
+
+    def save(self, index: Any, path: str) -> None:
+        Path(path).write_bytes(pickle.dumps(index))
+
+    def load(self, path: str) -> Any:
+        return pickle.loads(Path(path).read_bytes())
+
+    def search(self, index: Any, k: int, effort: int, threads: int) -> Search:
+        index.set_ef(effort)
+        return lambda queries: index.knn_query(queries, k, num_threads=threads)[0]
+
+
 def fast_scan(dim: int) -> str:
     """FAISS's 4-bit product quantiser with two columns to a code, whose best rows are scored again in f32."""
     return f"PQ{dim // 2}x4fs,RFlat"
@@ -158,6 +185,15 @@ def least_effort(is_enough: Callable[[int], bool], least: int, most: int, precis
             high = middle
         else:
             low = middle
+    return high
+
+
+def least_target(recall_at: Callable[[float], float], recall: float) -> float:
+    """The lowest recall to ask our index for, so that some queries get `recall`."""
+    low, high = 0.0, 1.0
+    for _ in range(11):
+        middle = (low + high) / 2
+        low, high = (low, middle) if recall_at(middle) >= recall else (middle, high)
     return high
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import tensorchain as tc
-from indexes import Adapter, Faiss, Scann, Search, Symphony, fast_scan, least_effort
+from indexes import Adapter, Faiss, Scann, Search, Symphony, fast_scan, least_effort, least_target
 from timing import K, one_by_one, ours_of, race, recall_of, show, timed
 
 TARGETS = (0.95, 0.99)
@@ -65,12 +65,7 @@ class Race:
         return least_effort(lambda effort: self.recall(method.search(effort)) >= recall, 1, MOST_EFFORT, precision=32)
 
     def least_target(self, method: Method, recall: float) -> float:
-        """The lowest recall to ask ours for, so that these queries get `recall`."""
-        low, high = 0.0, 1.0
-        for _ in range(11):
-            middle = (low + high) / 2
-            low, high = (low, middle) if self.recall(method.search(middle)) >= recall else (middle, high)
-        return high
+        return least_target(lambda target: self.recall(method.search(target)), recall)
 
     def points(self, searches: list[Search]) -> list[Point]:
         count = len(self.queries)

@@ -1,4 +1,4 @@
-"""What lists.py, its parts and changes.py share: timing in CPU time, and searches that return the cosines of the top 10."""
+"""What lists.py, its parts and one_query.py share: CPU times, and searches that return the cosines of the top 10."""
 
 import time
 from collections.abc import Callable
