@@ -115,7 +115,7 @@ fn every_level_and_thread_count_measures_held_out_rows_alike() {
         index.refresh(kernels, None).unwrap();
 
         let digests = [digest(&file_of(&index)), answers_digest(kernels, &index)];
-        assert_eq!(digests, [2_221_929_510_248_837_056, 5_556_950_904_993_762_007], "{kernels:?}");
+        assert_eq!(digests, [9_416_190_047_834_598_372, 5_556_950_904_993_762_007], "{kernels:?}");
     }
 }
 

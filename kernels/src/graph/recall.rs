@@ -15,6 +15,8 @@ use crate::types::KernelError;
 const ROWS_PER_NODE: usize = 64;
 const MIN_BEAM: usize = 8;
 const MAX_BEAM: usize = 4_096;
+/// The share of a correction that is applied. The rest covers its own sampling error.
+const TRUSTED_SHARE: f64 = 0.7;
 
 /// The widest beam that is faster than an exact search of this many rows.
 pub(crate) fn widest_beam(rows: usize) -> usize {
@@ -79,8 +81,8 @@ impl BeamRecall {
 
     /// Corrects a measurement on linked rows, which understates the recall.
     ///
-    /// Some other rows have been measured twice: `held_out` before they were linked, and `linked` afterwards. What they
-    /// lost in between is added, but the result is never above their own recall.
+    /// Some other rows have been measured twice: `held_out` before they were linked, and `linked` afterwards. Most of
+    /// what they lost in between is added to this recall, or to their own if that is lower.
     pub(crate) fn corrected(mut self, held_out: &Self, linked: &Self) -> Self {
         if held_out.beams.is_empty()
             || linked.beams.is_empty()
@@ -91,10 +93,10 @@ impl BeamRecall {
 
         for at in 0..self.beams.len() {
             for k in 1..=self.max_k {
-                let of_held_out = held_out.mean_found(at, k);
-                let corrected = self.mean_found(at, k) + (of_held_out - linked.mean_found(at, k));
-                self.found[at * self.max_k + k - 1] =
-                    (corrected.min(of_held_out) * self.queries as f64) as u32;
+                let of_linked = linked.mean_found(at, k);
+                let lost = held_out.mean_found(at, k) - of_linked;
+                let corrected = self.mean_found(at, k).min(of_linked) + TRUSTED_SHARE * lost;
+                self.found[at * self.max_k + k - 1] = (corrected.min(k as f64) * self.queries as f64) as u32;
             }
         }
         self
@@ -198,11 +200,11 @@ mod tests {
     }
 
     #[test]
-    fn a_correction_adds_what_linking_has_cost_up_to_the_recall_of_the_held_out_rows() {
+    fn a_correction_adds_most_of_what_linking_has_cost_to_the_lower_recall() {
         // With the first beam those rows are easier than all, with the second alike, and with the third harder.
         let all = measured(256, [128, 192, 248]);
         let held_out = measured(128, [128, 104, 116]);
         let linked = measured(128, [126, 96, 112]);
-        assert_eq!(all.corrected(&held_out, &linked).found, [132, 208, 232]);
+        assert_eq!(all.corrected(&held_out, &linked).found, [130, 203, 229]);
     }
 }
