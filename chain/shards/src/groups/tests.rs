@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tensor_chain::replicated::two_phase::{Decision, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
 use tensor_chain::{ChainConfig, ChainId, Changeset, Identity, NodeId, Operation, Parameters, TensorStore};
-use tensor_cluster::api::{Peer, SessionRequest, SubmitError, Write, WriteResult};
+use tensor_cluster::api::{AdminError, Peer, SessionRequest, SubmitError, Write, WriteResult};
 use tensor_cluster::forward::{Caller, Denied};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tokio::time::timeout;
@@ -208,7 +208,10 @@ async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
     let voters = [host.peer.node, other.peer.node].map(|node| BTreeSet::from([node]));
     let moved = host.shards.map().unwrap().with_voters(voters.into()).unwrap();
     assert_eq!(host.shards.set_map(&moved).await, Ok(true));
-    old.remove(host.peer.node).await.unwrap();
+    // The sole voter that is left may take over before the old leader learns of the commit. The write below needs it to
+    // be alone, and so shows that the removal has happened.
+    let removal = old.remove(host.peer.node).await;
+    assert!(matches!(removal, Ok(()) | Err(AdminError::Unknown)), "{removal:?}");
     host.shards.delete(1).await.unwrap();
     assert!(shards_in(&host.machine.dir.path().join("data")).unwrap().is_empty());
     assert!(
