@@ -190,7 +190,7 @@ class Index:
             warn(warning)
 
     def refresh(self, *, queries: Matrix | None = None, threads: int | None = None, progress: Progress = False) -> None:
-        """Brings a trained index up to date with its rows, in less time than `train` unless most have changed.
+        """Brings a trained index up to date with its rows, in less time than `train` unless about half have changed.
 
         A graph links the rows that were added or replaced, closes the gaps of removed ones, and erases their codes. Its
         recall is measured again once a tenth of the rows has changed, and for ``dot`` always. Lists keep their
