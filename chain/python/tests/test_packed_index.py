@@ -89,6 +89,7 @@ def test_a_misuse_is_named():
         (lambda: index.search(rows), ValueError, "expected 'hamming' or 'jaccard'"),
         (lambda: index.search(rows, 1, "jaccard", recall=0.9), ValueError, "always exact"),
         (index.train, ValueError, "cannot be prepared or trained"),
+        (lambda: index.train("jaccard"), ValueError, "cannot be prepared or trained"),
         (lambda: index.get([10]), KeyError, "10"),
     ]:
         with pytest.raises(error, match=message):

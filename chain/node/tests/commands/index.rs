@@ -125,6 +125,7 @@ fn wrong_requests_are_refused_with_their_cause() {
     let dir = grid();
     dir.matrix("wide", &[[1.0, 2.0, 3.0]]);
     dir.write("text.index", "name\n");
+    dir.write("bits.index", include_bytes!("../../../../kernels/src/index/bits/v1.index"));
     for (command, code, cause) in [
         ("search grid.index asked.csv --recall 95", 2, "above 0 and at most 1, got 95"),
         ("search grid.index asked.csv --metric cosine", 2, "trained for the metric l2, not for cosine"),
@@ -144,8 +145,10 @@ fn wrong_requests_are_refused_with_their_cause() {
         ("index build wide.npz --out grid.index", 1, "needs dense rows"),
         ("index build grid.csv --queries wide.npy --out grid.index", 1, "the dimensions differ"),
         ("index info text.index", 1, "is not an index file"),
+        ("index info bits.index", 1, "is an index of bits, which only Python and Rust search"),
+        ("index prepare bits.index", 1, "is an index of bits, which only Python and Rust search"),
     ] {
         dir.fails(command, code, cause);
     }
-    assert_eq!(dir.names().len(), 7, "{:?}", dir.names());
+    assert_eq!(dir.names().len(), 8, "{:?}", dir.names());
 }

@@ -174,6 +174,8 @@ class Index:
         >>> found[0].tolist(), found.recall >= 0.95, found.exact
         ([[157]], True, False)
         """
+        if self.packed or self.sparse:  # before the metric, which may well be right for such rows
+            raise ValueError("a packed or sparse index cannot be prepared or trained, and its search is always exact")
         is_graph = choice("method", method, ("lists", "graph")) == "graph"
         settings: dict[str, object] = {
             "metric": check_metric(metric, ("cosine", "dot", "l2")),

@@ -55,11 +55,10 @@ fn resolve(path: &Path) -> PathBuf {
     std::fs::canonicalize(path).ok().filter(|_| path.is_symlink()).unwrap_or_else(|| path.to_owned())
 }
 
-/// Opens an index, and warns if it has lost its codes.
-fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
-    let path = &resolve(path);
-    let index = MappedIndex::open(path).map_err(|error| match error {
-        IndexError::WrongKind { kind, .. } => {
+/// The kernels name the Rust type that opens another kind of index, which is no help on the command line.
+fn explain(error: IndexError) -> Failure {
+    match error {
+        IndexError::WrongKind { path, kind } => {
             let kind = if kind == "BitIndex" { "an index of bits" } else { "a sparse index" };
             Failure::new(
                 Exit::Failed,
@@ -67,7 +66,13 @@ fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
             )
         }
         error => error.into(),
-    })?;
+    }
+}
+
+/// Opens an index, and warns if it has lost its codes.
+fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
+    let path = &resolve(path);
+    let index = MappedIndex::open(path).map_err(explain)?;
     if index.training().is_some_and(|training| training.lists() > 0)
         && !index.is_empty()
         && index.prepared_bytes() == 0

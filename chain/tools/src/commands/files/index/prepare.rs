@@ -23,7 +23,7 @@ pub(super) fn run(config: &Config, args: &PrepareArgs) -> Result<(), Failure> {
     let (path, control) = (super::resolve(&args.file), Control::new());
     let kernels = device::open(config)?.with_control(&control);
     let progress = Progress::of_kernel(config, "coding", &control);
-    MappedIndex::rewrite_codes(&kernels, &path)?;
+    MappedIndex::rewrite_codes(&kernels, &path).map_err(super::explain)?;
     drop(progress);
     let (index, codes) = (MappedIndex::open(&path)?, MappedIndex::codes_path(&path));
     if !index.is_empty() && index.training().is_some_and(|training| training.lists() > 0) {
