@@ -49,43 +49,43 @@ pub fn table(record: &Record, held: bool) -> String {
     out
 }
 
-/// The loads as Markdown: ours, those of the peer by its name and version where one was measured, and the ratio.
+/// The loads as Markdown: a row of ours for each, followed by the peer's if one was measured.
 #[must_use]
 pub fn markdown(record: &Record) -> String {
-    let ours = |case: &&Case| case.implementation == CLUSTER && case.params.contains_key("clients");
-    let peer = |case: &&Case| case.implementation != CLUSTER && case.params.contains_key("clients");
-    let peer = record.cases.iter().find(peer).map_or("no peer", |case| &case.implementation);
-    let mut out = format!(
-        "| | clients | a request | a second | p50, p99 | {peer}: a second | p50, p99 | ratio |\n|---|---:|---:|---:|---:|---:|---:|---:|\n",
+    let mut out = String::from(
+        "| load | clients | operations per request | system | operations per second | median latency \
+         | p99 latency | ratio |\n|---|---:|---:|---|---:|---:|---:|---:|\n",
     );
-    for case in record.cases.iter().filter(ours) {
-        let peer = record.cases.iter().find(|other| other.same_work(case) && other.implementation != CLUSTER);
-        let workload = case.workload.strip_prefix("cluster ").unwrap_or(&case.workload);
+
+    let is_ours = |case: &&Case| case.implementation == CLUSTER && case.params.contains_key("clients");
+    for case in record.cases.iter().filter(is_ours) {
         let number = |name: &str| case.params.get(name).copied().unwrap_or_default();
-        let _ = writeln!(
-            out,
-            "| {} | {} | {} | {} | {} | {} | {} | {} |",
-            if [DELTAS, WINDOWS, HOT_VECTOR, CRDT_WRITES, SHARD_COMMITS, SHARD_WRITES]
-                .contains(&case.workload.as_str())
-            {
-                case.variant.as_str()
-            } else {
-                workload
-            },
-            number("clients"),
-            number("per_request"),
-            rounded(case.throughput),
-            times(case),
-            peer.map_or_else(String::new, |peer| rounded(peer.throughput)),
-            peer.map_or_else(String::new, times),
-            peer.map_or_else(String::new, |peer| format!("{:.1}×", case.throughput / peer.throughput)),
-        );
+        let load = format!("{} | {} | {}", load_name(case), number("clients"), number("per_request"));
+        let _ = writeln!(out, "| {load} | Tensor Chain | {} | |", figures(case));
+
+        let is_peer = |other: &&Case| other.same_work(case) && other.implementation != CLUSTER;
+        if let Some(peer) = record.cases.iter().find(is_peer) {
+            let ratio = case.throughput / peer.throughput;
+            let _ = writeln!(out, "| | | | {} | {} | {ratio:.1}× |", peer.implementation, figures(peer));
+        }
     }
     out
 }
 
-fn times(case: &Case) -> String {
-    format!("{:.2}, {:.1} ms", median(&case.wall_s) * 1e3, quantile(&case.wall_s, 0.99) * 1e3)
+/// Some workloads have several loads, which only their variants tell apart.
+fn load_name(case: &Case) -> &str {
+    let with_variants = [DELTAS, WINDOWS, HOT_VECTOR, CRDT_WRITES, SHARD_COMMITS, SHARD_WRITES];
+    if with_variants.contains(&case.workload.as_str()) {
+        return &case.variant;
+    }
+    case.workload.strip_prefix("cluster ").unwrap_or(&case.workload)
+}
+
+/// Three cells: the rate and two latencies.
+fn figures(case: &Case) -> String {
+    let median_ms = median(&case.wall_s) * 1e3;
+    let p99_ms = quantile(&case.wall_s, 0.99) * 1e3;
+    format!("{} | {median_ms:.1} ms | {p99_ms:.1} ms", rounded(case.throughput))
 }
 
 /// Three digits are all that such measurements have.

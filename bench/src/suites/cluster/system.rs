@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn a_load_is_compared_by_what_it_came_to() {
         let text = markdown(&record(2_543));
-        assert!(text.contains("| etcd 3: a second |"), "{text}");
         let lines: Vec<&str> = text.lines().skip(2).collect();
-        assert_eq!(lines, ["| writes | 256 | 1 | 2,540 | 2.00, 2.0 ms | 1,000 | 3.00, 3.0 ms | 2.5× |"]);
+        let ours = "| writes | 256 | 1 | Tensor Chain | 2,540 | 2.0 ms | 2.0 ms | |";
+        assert_eq!(lines, [ours, "| | | | etcd 3 | 1,000 | 3.0 ms | 3.0 ms | 2.5× |"]);
     }
 
     #[test]
