@@ -187,7 +187,7 @@ fn with_gpu(py: Python<'_>, cpu: Kernels, number: usize) -> Result<Kernels> {
         let message = format!("device gpu:{number}: the self-test {fault}; the CPU computes instead");
         py.import("warnings")?.call_method1("warn", (message, py.get_type::<PyRuntimeWarning>()))?;
     }
-    Ok(cpu.with_accelerator(std::sync::Arc::new(gpu)))
+    Ok(cpu.with_accelerator(Arc::new(gpu)))
 }
 
 /// Loads no driver until there is enough work to repay that.
@@ -199,7 +199,7 @@ fn with_gpu_where_faster(cpu: Kernels) -> Kernels {
         Options::default(),
         std::env::var_os(ALLOW_SOFTWARE_ENV).is_some_and(|value| value == "1"),
     );
-    cpu.with_accelerator(std::sync::Arc::new(gpu)).with_selector(Selector::new(std::env::consts::ARCH, None))
+    cpu.with_accelerator(Arc::new(gpu)).with_selector(Selector::new(std::env::consts::ARCH, None))
 }
 
 #[cfg(not(feature = "gpu"))]
