@@ -141,7 +141,7 @@ class Ledger:
         return self._write([(as_key(key), as_vector(vector, self.dim))])
 
     def put_vectors(self, keys: Iterable[str], vectors: Matrix) -> list[Receipt]:
-        """Writes one row of `vectors` to each key, in as many blocks as it takes. Only each block is atomic."""
+        """Writes one row of `vectors` to each key, in blocks of up to 1,000. Only each block is atomic."""
         names, matrix = list(keys), as_dense("vectors", vectors)
         rows = matrix.values
         if isinstance(keys, str):
@@ -359,7 +359,8 @@ def connect(
         token: A bearer token. It is sent only over TLS or to a loopback address.
         ca_file: PEM certificates to trust for `https://`.
         timeout: Seconds for one request, with its retries.
-        shard: On a sharded cluster, the shard that heights and `public_keys` refer to.
+        shard: On a sharded cluster, the shard that heights and `public_keys` refer to. If it is given, `keys` and
+            `nearest` see only that shard, and the keys of other shards are refused.
 
     Raises:
         ConnectionError: No node responds.
