@@ -30,7 +30,7 @@ class Method(NamedTuple):
 
 
 class Point(NamedTuple):
-    """One setting of a method. The speeds are queries a second."""
+    """One setting of a method. The speeds are queries per second."""
 
     recall: float
     batch: float
@@ -152,6 +152,6 @@ def plot(curves: dict[str, list[Point]], title: str, out: Path) -> None:
             panel.plot([point.recall for point in curve], [getattr(point, mode) for point in curve], "o-", label=name)
         panel.set(title=f"{title}, {heading}", xlabel=f"recall of the top {K}", xlim=(0.78, 1), yscale="log")
         panel.grid(alpha=0.3)
-    panels[0].set_ylabel("queries a second")
+    panels[0].set_ylabel("queries per second")
     panels[0].legend(fontsize="small")
     figure.savefig(out, metadata={"Date": None})

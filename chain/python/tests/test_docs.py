@@ -1,4 +1,4 @@
-"""The Python examples of the manual print what they claim, and the analytics guide agrees with the measurements."""
+"""The Python examples of the manual print what they claim, and the README and the guide agree with the measurements."""
 
 import json
 import re
@@ -55,17 +55,33 @@ def test_the_guide_to_documents_runs_twice_as_in_a_notebook(tmp_path, monkeypatc
         assert capsys.readouterr().out.splitlines() == CLAIM.findall(cell) * 2
 
 
+def test_the_readme_and_its_chart_show_the_recorded_large_jobs():
+    headline = runpy.run_path(str(ROOT / "bench/headline.py"))
+    jobs = headline["read_jobs"](ROOT / "bench/record/large.json")
+    assert headline["table"](jobs) in (ROOT / "README.md").read_text("utf-8")
+
+    labels = re.findall(r">([^<]+ s)</text>", (DOCS / "images/large-jobs.svg").read_text("utf-8"))
+    assert labels == [entry.time for job in jobs for entry in (job.peer, job.ours)]
+
+
+def test_all_records_are_of_one_commit():
+    records = [path.read_text("utf-8") for path in (ROOT / "bench/record").glob("*.json")]
+    (commit,) = {commit for record in records for commit in re.findall(r'"commit": ?"([^"]+)"', record)}
+    assert re.fullmatch("[0-9a-f]{40}", commit)
+    for page in (ROOT / "README.md", DOCS / "performance.md"):
+        assert re.findall(r"commit\s([0-9a-f]{7})\b", page.read_text("utf-8")) == [commit[:7]]
+
+
 @pytest.mark.parametrize("job", CONTENDERS)
 def test_the_table_of_large_jobs_rounds_up_what_was_measured(job):
     guide = (DOCS / "guides/analytics.md").read_text("utf-8")
-    rows = re.findall(r"\| ([^|]+) \| (\d+) s \| ([\d.]+) GiB \| `(.+)` \|", guide)
+    rows = re.findall(r"\| (\d+) s \| ([\d.]+) GiB \| `(.+)` \|", guide)
     assert [row[-1] for row in rows] == list(CONTENDERS)
-    table, seconds, gib, _ = rows[list(CONTENDERS).index(job)]
+    seconds, gib, _ = rows[list(CONTENDERS).index(job)]
 
     record = json.loads((ROOT / "bench/record/large.json").read_text("utf-8"))
     runs = {run["scale"]: run for run in record["jobs"] if run["job"] == job and run["threads"] == 1}
-    run = runs["tenth" if table.startswith("100,000 ×") else "full"]
-    methods = [contender for contender in run["contenders"] if contender["ours"]]
+    methods = [contender for contender in runs["full"]["contenders"] if contender["ours"]]
     (ours,) = [method for method in methods if (method["settings"] or "").startswith(CONTENDERS[job])]
 
     assert float(seconds) / 3 < ours["usage"]["wall_s"] <= float(seconds)

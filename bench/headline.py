@@ -1,0 +1,147 @@
+"""Prints the README's table of large jobs, and draws its chart, from a record of `tensor-bench scoreboard --large`.
+
+    pip install matplotlib
+    python bench/headline.py bench/record/large.json --chart docs/images/large-jobs.svg
+
+Each job shows our first method beside the peer that took the least time, at full size and on one thread.
+"""
+
+import argparse
+import json
+from pathlib import Path
+from typing import Any, NamedTuple
+
+JOBS = {
+    "neighbours/8": "The 15 neighbours of a million rows in 8 columns",
+    "neighbours/50": "The 15 neighbours of a million rows in 50 columns",
+    "duplicates/embeddings": "The near-duplicate pairs among a million embeddings",
+    "codebook/1024": "1,024 k-means centroids of a million rows",
+    "matching/addresses": "The similar pairs among a million generated addresses",
+    "duplicates/documents": "The near-duplicate files in 1 GB of source code",
+}
+PEERS = {
+    "faiss-cpu": "FAISS",
+    "pynndescent": "PyNNDescent",
+    "rensa": "rensa (MinHash)",
+    "scipy": "SciPy",
+    "sp-matmul-rs": "sp_matmul_rs",
+    "superkmeans": "SuperKMeans",
+}
+APPROXIMATE_PEERS = {"faiss-cpu", "pynndescent", "rensa"}
+OUR_COLOUR = "#1f6feb"
+PEER_COLOUR = "#9aa4af"
+
+
+class Entry(NamedTuple):
+    """One contender of a job, with its figures as the table spells them."""
+
+    name: str
+    seconds: float
+    is_estimate: bool
+    time: str
+    memory: str
+    result: str
+
+
+class Job(NamedTuple):
+    title: str
+    ours: Entry
+    peer: Entry
+
+    @property
+    def speed_up(self) -> str:
+        ratio = self.peer.seconds / self.ours.seconds
+        return f"{spell(ratio, self.peer.is_estimate)}×"
+
+
+def spell(figure: float, is_estimate: bool) -> str:
+    """An estimate gets only two significant digits."""
+    if is_estimate:
+        return f"~{float(f'{figure:.2g}'):,g}"
+    return f"{figure:,.0f}" if figure >= 10 else f"{figure:.1f}"
+
+
+def result_of(contender: dict[str, Any]) -> str:
+    quality = contender.get("quality")
+    if quality is None:
+        return "stopped"
+    if quality["held_out_error"] is not None:
+        return f"error {quality['held_out_error']:,.0f}"
+
+    # A sample can give an approximate method a recall of 1, which does not make it exact.
+    is_approximate = contender["name"] in APPROXIMATE_PEERS or "approximate" in (contender["settings"] or "")
+    return f"recall {quality['recall']:.3f}" if is_approximate or quality["recall"] < 1 else "exact"
+
+
+def entry_of(contender: dict[str, Any]) -> Entry:
+    usage = contender["usage"]
+    seconds = usage["wall_s"] * contender.get("factor", 1)
+    is_estimate = contender["status"] == "scaled"
+    time = f"{spell(seconds, is_estimate)} s"
+    memory = f"{usage['peak_bytes'] / 2**20:,.0f} MiB"
+
+    if contender["status"] != "finished":
+        time = time if is_estimate else f"over {time}"
+        memory = f"≥ {memory}"
+    name = "Tensor Chain" if contender["ours"] else PEERS[contender["name"]]
+    return Entry(name, seconds, is_estimate, time, memory, result_of(contender))
+
+
+def read_jobs(record: Path) -> list[Job]:
+    runs = json.loads(record.read_text("utf-8"))["jobs"]
+    contenders = {run["job"]: run["contenders"] for run in runs if run["scale"] == "full" and run["threads"] == 1}
+
+    jobs = []
+    for name, title in JOBS.items():
+        timed = [contender for contender in contenders.get(name, []) if "usage" in contender]
+        ours = [entry_of(contender) for contender in timed if contender["ours"]]
+        peers = [entry_of(contender) for contender in timed if not contender["ours"]]
+        if not ours or not peers:
+            raise SystemExit(f"{record} lacks a run of {name} beside a peer, at full size and on one thread")
+        jobs.append(Job(title, ours[0], min(peers, key=lambda peer: peer.seconds)))
+    return jobs
+
+
+def table(jobs: list[Job]) -> str:
+    lines = ["| job | by | time | peak memory | result | speed-up |", "|---|---|---:|---:|---|---:|"]
+    for job in jobs:
+        ours, peer = job.ours, job.peer
+        lines.append(f"| {job.title} | **{ours.name}** | {ours.time} | {ours.memory} | {ours.result} | {job.speed_up} |")
+        lines.append(f"| | {peer.name} | {peer.time} | {peer.memory} | {peer.result} | |")
+    return "\n".join(lines)
+
+
+def draw(jobs: list[Job], out: Path) -> None:
+    """Each job has its own scale, because their times span three orders of magnitude."""
+    import matplotlib.pyplot as plt
+
+    # Text stays text, and the same record gives the same file.
+    plt.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "fixed", "font.size": 9})
+    figure, panels = plt.subplots(len(jobs) // 2, 2, figsize=(9.5, 3.4), layout="constrained")
+    figure.get_layout_engine().set(h_pad=0.08, w_pad=0.1)
+    for panel, job in zip(panels.flat, jobs, strict=True):
+        entries = (job.peer, job.ours)
+        bars = panel.barh(
+            [entry.name for entry in entries], [entry.seconds for entry in entries], color=(PEER_COLOUR, OUR_COLOUR)
+        )
+        panel.bar_label(bars, [entry.time for entry in entries], padding=4)
+        panel.set_title(job.title, loc="left", fontsize=9)
+        panel.set(xticks=[], xlim=(0, 1.25 * max(entry.seconds for entry in entries)), frame_on=False)
+        panel.tick_params(length=0)
+    figure.savefig(out, metadata={"Date": None} if out.suffix == ".svg" else None)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("record", type=Path, help="the file that --json named")
+    parser.add_argument("--chart", type=Path, help="the picture to write")
+    arguments = parser.parse_args()
+
+    jobs = read_jobs(arguments.record)
+    print(table(jobs))
+    if arguments.chart:
+        draw(jobs, arguments.chart)
+
+
+if __name__ == "__main__":
+    main()
