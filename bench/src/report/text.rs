@@ -108,7 +108,7 @@ fn row(record: &Record, case: &Case) -> [String; 12] {
         case.isa.clone(),
         case.threads.to_string(),
         duration(median(&case.wall_s)),
-        format!("{:.1} %", 100.0 * spread(&case.wall_s)),
+        if case.wall_s.len() > 1 { format!("{:.1} %", 100.0 * spread(&case.wall_s)) } else { dash() },
         duration(quantile(&case.wall_s, 0.99)),
         rate(case.throughput, &case.unit),
         share_of_roof(case).map_or_else(dash, |share| format!("{:.0} %", 100.0 * share)),
@@ -220,6 +220,19 @@ mod tests {
             line.starts_with("\"w1\",\"1 x 10, \"\"odd\"\"\",\"tensor-kernels\",\"avx2\",1,1,0.002"),
             "{line}"
         );
+    }
+
+    #[test]
+    fn a_single_sample_has_no_spread() {
+        let spread_of = |samples: Vec<f64>| {
+            let case =
+                Case::new("w1", "tensor-kernels", "rows").timed((samples.clone(), samples), 1.0, "rows");
+            let cells = rows(&Record { cases: vec![case], ..Record::new() });
+            let column = cells[0].iter().position(|name| name == "spread").unwrap();
+            cells[1][column].clone()
+        };
+        assert_eq!(spread_of(vec![1.0]), "-");
+        assert_eq!(spread_of(vec![1.0, 2.0, 3.0, 4.0]), "50.0 %");
     }
 
     #[test]
