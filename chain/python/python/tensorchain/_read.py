@@ -51,7 +51,8 @@ def read(
     Returns:
         A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,
         ``(rows, ids)``, where the ids are a list of strings. `skip_missing` appends the rows' numbers in the file:
-        ``(rows, numbers)`` or ``(rows, ids, numbers)``. Columns and rows that were left out are reported as warnings.
+        ``(rows, numbers)`` or ``(rows, ids, numbers)``. Columns and rows that were left out are reported as warnings,
+        except for columns of integers or text that are named like an id, such as ``id`` or ``row``.
 
     >>> import pathlib, tempfile, tensorchain as tc
     >>> with tempfile.TemporaryDirectory() as folder:
