@@ -21,7 +21,7 @@ const TRANSPOSING_QUERIES: usize = 8;
 
 #[derive(Debug)]
 pub(super) enum Kind {
-    Dense(tensor_kernels::Index),
+    Dense(Box<tensor_kernels::Index>),
     Sparse(SparseIndex),
     Bits(BitIndex),
 }
@@ -50,7 +50,7 @@ impl Kind {
         Ok(match dense {
             Err(IndexError::WrongKind { kind: "BitIndex", .. }) => Self::Bits(BitIndex::open(path)?),
             Err(IndexError::WrongKind { .. }) => Self::Sparse(SparseIndex::open(path)?),
-            dense => Self::Dense(dense?),
+            dense => Self::Dense(Box::new(dense?)),
         })
     }
 

@@ -111,7 +111,7 @@ impl Index {
     #[new]
     fn new(dim: u32, sparse: bool, packed: bool, next_id: u64) -> Result<Self> {
         let kind = match (sparse, packed) {
-            (false, false) => Kind::Dense(tensor_kernels::Index::new(dim as usize)?),
+            (false, false) => Kind::Dense(Box::new(tensor_kernels::Index::new(dim as usize)?)),
             (true, false) => Kind::Sparse(SparseIndex::new(dim)?),
             (false, true) => Kind::Bits(BitIndex::new(dim as usize)?),
             (true, true) => return Err(Error::value("an index is either sparse or packed, not both")),
