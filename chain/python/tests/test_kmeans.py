@@ -1,6 +1,5 @@
 """The local method and narrow rows, in the function, the estimator and the command."""
 
-import os
 import pickle
 import subprocess
 import tracemalloc
@@ -10,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 import scipy.sparse
+from nodes import TOOLS
 from sklearn.base import clone
 
 import tensorchain as tc
@@ -33,7 +33,7 @@ def narrowed(rows: Any, kind: str) -> tuple[Any, Any]:
 
 
 def command(folder: Path, arguments: str) -> None:
-    subprocess.run([os.environ["TENSORCHAIN_BIN"], *arguments.split()], cwd=folder, check=True)
+    subprocess.run([*TOOLS, *arguments.split()], cwd=folder, check=True)
 
 
 @pytest.mark.parametrize("metric", ["l2", "cosine"])

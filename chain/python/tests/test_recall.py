@@ -1,7 +1,6 @@
 """`recall=` and `--recall` on whole tables: few results are missed, none is false, and both frontends agree."""
 
 import json
-import os
 import pickle
 import subprocess
 from pathlib import Path
@@ -11,6 +10,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import scipy.sparse
+from nodes import TOOLS
 from numpy.typing import NDArray
 from sklearn.base import clone
 from sklearn.utils.estimator_checks import check_estimator
@@ -42,7 +42,7 @@ SMALL = ROWS[:60]
 
 
 def command(folder: Path, line: str) -> str:
-    program = [os.environ["TENSORCHAIN_BIN"], *line.split()]
+    program = [*TOOLS, *line.split()]
     done = subprocess.run(program, cwd=folder, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
