@@ -58,9 +58,9 @@ pub mod gpu;
 mod graph;
 mod index;
 mod kmeans;
+mod planner;
 mod platform;
 mod run;
-mod search;
 mod simd;
 mod sparse;
 mod types;
@@ -120,11 +120,11 @@ pub use kmeans::{
     KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows,
 };
+pub use planner::corpus::Corpus;
 pub use platform::aligned::AlignedBuf;
 pub use platform::cpu_level::CpuLevel;
 pub use platform::isa::{ISA_ENV, Isa};
 pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
-pub use search::corpus::Corpus;
 pub use sparse::search::SparseCorpus;
 pub use sparse::variant::{Explanation, Variant};
 pub use types::{Answers, Filter, IdFilter, Probing, Query, SearchMethod};

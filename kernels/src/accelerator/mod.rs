@@ -25,8 +25,8 @@ pub use self::task::Task;
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
+use crate::planner::corpus::Corpus;
 use crate::run::Fallback;
-use crate::search::corpus::Corpus;
 use crate::types::{
     Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
     Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,

@@ -6,8 +6,8 @@ use std::time::Instant;
 use super::Kernels;
 use crate::approximate::neighbors::{self, Request};
 use crate::approximate::pairs::{self, Outcome};
+use crate::planner::corpus::Corpus;
 use crate::run::Run;
-use crate::search::corpus::Corpus;
 use crate::types::{
     DensePairs, KernelError, Metric, Neighbor, RecallTarget, ScoredPair, SearchRows, Threshold, WithRecall,
 };

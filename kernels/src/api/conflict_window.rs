@@ -7,7 +7,7 @@ use super::Kernels;
 use crate::accelerator::{Accelerator, Request, Task};
 use crate::conflict::window_job::WindowJob;
 use crate::run::{Fallback, Run};
-use crate::types::delta_panels::DeltaPanels;
+use crate::types::deltas::delta_panels::DeltaPanels;
 use crate::types::{DeltaBatch, DeltaVector, DeltaWindow, KernelError, Segment, Thresholds, WindowConflicts};
 
 /// Dense pairs from which on other threads are worth waking: about a millisecond of work.

@@ -6,8 +6,8 @@ use super::Kernels;
 use super::kmeans::{Stopped, train_on};
 use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::{KMeans, KMeansFitOptions};
+use crate::planner::ivf::{Offload, fit_on_cpu};
 use crate::run::Fallback;
-use crate::search::ivf::{Offload, fit_on_cpu};
 use crate::types::{Codebook, DenseView, KernelError};
 
 // The callers are on the pool already.

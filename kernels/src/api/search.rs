@@ -6,10 +6,10 @@ use std::time::Instant;
 use super::{Kernels, same_dim, same_len};
 use crate::accelerator::Request;
 use crate::backend::Engine;
+use crate::planner::corpus::Corpus;
+use crate::planner::corpus::batching::BatchKey;
+use crate::planner::{Context, SearchJob};
 use crate::run::Run;
-use crate::search::corpus::Corpus;
-use crate::search::corpus::batching::BatchKey;
-use crate::search::{Context, SearchJob};
 use crate::types::{
     Answers, Cancellation, Filter, FloatSlice, Goal, IdFilter, KernelError, Metric, Neighbor, Query, RowMask,
     SearchMethod, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted,

@@ -5,9 +5,9 @@ use half::f16;
 use super::Kernels;
 use crate::index::{Index, SparseIndex};
 use crate::kmeans::draws::Draws;
+use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Threads;
-use crate::search::corpus::Corpus;
 use crate::types::{DenseView, FloatSlice, KernelError, Metric, SparseBatch, SparseMetric, Wanted};
 
 fn every_level() -> impl Iterator<Item = Kernels> {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use super::{Kernels, same_dim};
 use crate::backend::{Engine, Lookup};
 use crate::exact::{FloatPair, PositionCounts, SquaredNorm, classify, cosine_score};
-use crate::types::sparse_score::{cosine_of, intersect, jaccard};
+use crate::types::sparse::sparse_score::{cosine_of, intersect, jaccard};
 use crate::types::{
     Codebook, ConflictClass, DenseView, KernelError, KeyRelation, Metric, Neighbor, Rule, SparseVec,
     Thresholds, Wanted,

@@ -6,8 +6,8 @@ use super::job::Job;
 use crate::coding::PANEL;
 use crate::coding::canonical::{Codes, Encoder, Lanes, Line, Panels, Tile, sum_of_squares};
 use crate::simd::{LaneSimd, with_integers};
-use crate::types::groups::Groups;
-use crate::types::seed::Seed;
+use crate::types::helpers::groups::Groups;
+use crate::types::helpers::seed::Seed;
 
 /// The number of a centre replaces the last bits of its distance, so that one comparison finds both.
 pub(super) const MAX_CELLS: usize = 1 << 10;

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use crate::planner::{Cache, Context, SearchJob, SearchSource};
 use crate::platform::isa::Level;
 use crate::platform::memory;
-use crate::search::{Cache, Context, SearchJob, SearchSource};
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 use crate::types::{KernelError, Neighbor, RecallTarget, SearchRows, SearchSpec};
 
 /// The units of progress of a call.

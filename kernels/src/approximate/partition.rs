@@ -11,8 +11,8 @@ use super::points::Points;
 use crate::coding::PANEL;
 use crate::coding::canonical::Codes;
 use crate::types::KernelError;
-use crate::types::groups::Groups;
-use crate::types::seed::Seed;
+use crate::types::helpers::groups::Groups;
+use crate::types::helpers::seed::Seed;
 
 /// A leaf has at most this many times the mean size.
 const MAX_LEAF_FACTOR: usize = 3;

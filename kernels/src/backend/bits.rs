@@ -7,9 +7,9 @@ use rayon::ThreadPool;
 
 use super::Engine;
 use crate::exact::SetThreshold;
+use crate::planner::get_or_make;
 use crate::platform::pool::install;
 use crate::run::BackendKind;
-use crate::search::get_or_make;
 use crate::sparse;
 use crate::sparse::sets::packed::{self, is_small, suits_planes};
 use crate::sparse::sets::{Planes, SetGoal};

@@ -7,12 +7,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Backend;
+use crate::planner::corpus::Corpus;
+use crate::planner::{Context, SearchJob};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::search::corpus::Corpus;
-use crate::search::{Context, SearchJob};
 use crate::sparse::search::{SparseCorpus, SparseGoal};
-use crate::types::delta_panels::DeltaPanels;
+use crate::types::deltas::delta_panels::DeltaPanels;
 use crate::types::{
     Cancellation, DeltaVector, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
     SparseBatch, Thresholds,

@@ -8,10 +8,10 @@ use std::ops::ControlFlow;
 
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
 use crate::run::BackendKind;
-use crate::search::corpus::Corpus;
 use crate::sparse::variant::Explanation;
 use crate::types::{
     ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,

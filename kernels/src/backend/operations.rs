@@ -6,10 +6,10 @@ use super::Engine::{Custom, Portable, Scalar, Simd};
 use super::{Backend, Engine, ScalarBackend, SimdBackend};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
 use crate::run::BackendKind;
-use crate::search::corpus::Corpus;
 use crate::sparse::variant::Explanation;
 use crate::types::{
     Cancellation, ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook,

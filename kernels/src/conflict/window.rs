@@ -25,7 +25,7 @@ use crate::exact::{cosine_magnitude_below, jaccard_at_least};
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::pool::map_tasks;
 use crate::simd::{IntegerSimd, with_integers};
-use crate::types::delta_panels::{BAND, BandedDelta, DeltaPanels, LANES, Panel};
+use crate::types::deltas::delta_panels::{BAND, BandedDelta, DeltaPanels, LANES, Panel};
 use crate::types::{DeltaVector, Segment, Thresholds};
 
 /// The norm of a new delta's longest band after scaling.

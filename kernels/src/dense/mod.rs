@@ -2,7 +2,7 @@
 //!
 //! | operation | result | methods | chosen by |
 //! |---|---|---|---|
-//! | [`search`] | the nearest rows of each query | scans, [`bands`], [`kd_tree`] | the [planner](crate::search) |
+//! | [`search`] | the nearest rows of each query | scans, [`bands`], [`kd_tree`] | the [planner](crate::planner) |
 //! | [`join`] | all pairs within a threshold | an int8 scan, [`kd_tree`] | a trial, in `join/choice.rs` |
 //! | [`score_matrix`] | the score of every pair | sums in f64 | |
 //!

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use super::rank::measured_cosine;
 use super::{Dyadic, Sum};
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 use crate::types::{Neighbor, SparseBatch, SparseMetric, Threshold};
 
 /// Scores and ranks rows of a corpus for one query.

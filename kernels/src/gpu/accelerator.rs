@@ -1,22 +1,23 @@
 //! A device as an [`Accelerator`]. Each operation checks its shape, passes its known answers once, and runs.
 
 use super::accepts::{accepts, accepts_task};
-use super::adapters::Adapter;
 use super::device::Gpu;
+use super::device::adapters::Adapter;
+use super::device::link;
 use super::host_costs::host_costs;
 use super::level::host_level;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, first_use, int8, kmeans, link,
-    nearest, quantize, search, sparse_join,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, first_use, int8, kmeans, nearest,
+    quantize, search, sparse_join,
 };
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
+use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::search::corpus::Corpus;
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows,

@@ -1,7 +1,7 @@
 //! All pairs of sparse rows above a threshold: the chunks of a join, collected.
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::sparse_join::DeviceSparseJoin;
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity};
 

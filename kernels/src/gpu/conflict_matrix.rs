@@ -15,7 +15,7 @@ use tensor_shaders::conflict_matrix::MOST_DIMENSIONS;
 use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::verified;
 use crate::conflict::reference::matrix::ExactClassifier;
 use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, with_zero_rows};

@@ -6,7 +6,7 @@ use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
 use super::conflict_matrix::check_shape;
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use crate::exact::Directions;
 use crate::run::Fallback;
 use crate::types::{ClassShape, ConflictList, CosineRows, Thresholds};

@@ -13,7 +13,7 @@ use rayon::prelude::*;
 use tensor_shaders::dense_join::{ALWAYS_LISTED, MOST_NEED, MOST_NORM, NEED_UNIT, row_value};
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::pair_lists::{Chunk, PairLists, Rule, strips};
 use super::tile_rows::TileRows;
 use crate::accelerator::host::Phase;

@@ -3,11 +3,11 @@
 //! Like [`known_answers`](super::known_answers), they run the production kernels on extreme codes and partial tiles.
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::{all_pairs, dense_join, int8, kmeans, quantize, search};
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
+use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
-use crate::search::corpus::Corpus;
 use crate::types::{
     ByteView, Cancellation, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError,
     Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,

@@ -14,8 +14,8 @@ use tensor_shaders::int8::{BLOCK, ENCODE, Job, SHADER, Terms, fixed};
 use wgpu::BufferUsages;
 
 use super::device::Gpu;
-use super::fault::Fault;
-use super::submit::{Dispatch, Readback};
+use super::device::fault::Fault;
+use super::device::submit::{Dispatch, Readback};
 use crate::accelerator::host::Phase;
 use crate::convert::reference::int8::extremes;
 use crate::run::Fallback;

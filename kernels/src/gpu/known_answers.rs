@@ -6,7 +6,7 @@
 use super::candidates::{PairQuery, candidates, filter_terms, is_orthogonal, structural_factor};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::{conflict_matrix, cosine_classes};
 use crate::exact::Comparison;
 use crate::types::{ByteView, DeltaBatch, DeltaVector, KernelError, MIN_EXPONENT, Thresholds};

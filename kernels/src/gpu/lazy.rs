@@ -4,17 +4,17 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use super::accepts::{accepts, accepts_task};
-use super::adapters::{AdapterKind, adapters, are_drivers_inherited};
+use super::device::adapters::{AdapterKind, adapters, are_drivers_inherited};
+use super::device::options::Options;
 use super::device::{Gpu, OpenError};
 use super::host_costs::host_costs;
-use super::options::Options;
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
+use crate::planner::corpus::Corpus;
 use crate::run::Fallback;
-use crate::search::corpus::Corpus;
 use crate::types::{
     Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
     Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,

@@ -54,20 +54,11 @@
 //! | `kmeans` on codes | `tile_rows` | none | the same |
 //! | `int8` | none | none | every code is recomputed |
 //!
-//! # The device
-//!
-//! | modules | what they hold |
-//! |---|---|
-//! | `adapters`, `options`, `lazy` | finding, configuring and opening a device |
-//! | `device`, `fault` | an open device, its limits, and what disables it |
-//! | `memory`, `staged`, `pipelines` | buffers, rows that may not fit, compiled kernels |
-//! | `submit`, `in_flight`, `wait` | submissions, their readbacks, and timeouts |
-//! | `link`, `rate` | its measured latency, bandwidth and speed |
-//! | `level`, `host_costs` | the host's instruction set, and the time of its loops |
+//! The machinery that all operations share is in `device`. `lazy` opens a device on demand, `level` is the host's
+//! instruction set, and `host_costs` times the host's loops.
 
 mod accelerator;
 mod accepts;
-mod adapters;
 mod all_pairs;
 mod candidates;
 mod check_regions;
@@ -77,41 +68,30 @@ mod conflict_matrix;
 mod cosine_classes;
 mod dense_join;
 mod device;
-mod fault;
 mod first_use;
 mod host_costs;
-mod in_flight;
 mod int8;
 mod kmeans;
 mod known_answers;
 mod lazy;
 mod level;
-mod link;
-mod memory;
 mod nearest;
-mod options;
 mod pair_lists;
-mod passed;
-mod pipelines;
 mod quantize;
-mod rate;
 mod regions;
 mod resident_rows;
 mod search;
 mod secret;
 mod sparse_join;
-mod staged;
-mod submit;
 #[cfg(test)]
 mod tests;
 mod tile_rows;
 mod unit_rows;
 mod verified;
 mod verifier;
-mod wait;
 
-pub use adapters::{Adapter, AdapterKind, adapters};
+pub use device::adapters::{Adapter, AdapterKind, adapters};
+pub use device::fault::Fault;
+pub use device::options::Options;
 pub use device::{Gpu, OpenError};
-pub use fault::Fault;
 pub use lazy::{ALLOW_SOFTWARE_ENV, LazyGpu};
-pub use options::Options;

@@ -1,14 +1,14 @@
 //! The nearest codebook entry of f32 rows and of deltas: the device lists [candidates](super::nearest), and the CPU decides.
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::nearest::{NearestFilter, NearestInput, Shortlist};
 use super::secret::Secret;
 use crate::dense::search::listed::Listed;
 use crate::kmeans;
+use crate::planner::corpus::Corpus;
+use crate::planner::{Context, SearchJob};
 use crate::platform::isa::Level;
-use crate::search::corpus::Corpus;
-use crate::search::{Context, SearchJob};
 use crate::types::{
     Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions,
     SearchRows, Wanted,

@@ -8,10 +8,10 @@ use wgpu::BufferUsages;
 use super::candidates::{Upload, structural_factor};
 use super::coded_rows::Layout;
 use super::device::Gpu;
-use super::fault::Fault;
-use super::memory::Lease;
+use super::device::fault::Fault;
+use super::device::memory::Lease;
+use super::device::submit::{Dispatch, Readback};
 use super::resident_rows::STRIP_ROWS;
-use super::submit::{Dispatch, Readback};
 
 /// Pairs of a workgroup: a list with room for them never overflows for good.
 const MIN_ENTRIES: usize = SIDE * SIDE;

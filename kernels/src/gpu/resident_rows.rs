@@ -11,8 +11,8 @@ use wgpu::BufferUsages;
 use super::checksum::{DigitSums, draw_weights};
 use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
-use super::fault::Fault;
-use super::memory::{Lease, Reservation};
+use super::device::fault::Fault;
+use super::device::memory::{Lease, Reservation};
 use super::verifier::Verifier;
 use crate::accelerator::host::Phase;
 

@@ -8,7 +8,7 @@ use rayon::prelude::*;
 use tensor_shaders::sparse_join::MOST_COLUMNS;
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::level::host_level;
 use super::pair_lists::{Chunk, PairLists, Rule, TileStrip, strips};
 use super::tile_rows::TileRows;

@@ -3,7 +3,7 @@
 use tensor_shaders::sparse_join::{MOST_SCALE, row_value};
 
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::level::host_level;
 use super::pair_lists::{TileStrip, strips};
 use super::tile_rows::TileRows;

@@ -15,10 +15,10 @@ use wgpu::BufferUsages;
 use super::candidates::{PairQuery, filter_terms};
 use super::coded_rows::Layout;
 use super::device::Gpu;
-use super::fault::Fault;
-use super::memory::Lease;
+use super::device::fault::Fault;
+use super::device::memory::Lease;
+use super::device::submit::{Dispatch, Readback};
 use super::resident_rows::{ResidentRows, Strip};
-use super::submit::{Dispatch, Readback};
 use super::verifier::{RowOutcome, Verifier};
 use crate::accelerator::host::Phase;
 

@@ -10,10 +10,10 @@ use super::codes::{NodeCodes, allocate};
 use super::prune::{Pruner, used_edges};
 use super::walk::{GraphView, Walker};
 use super::{DEGREE, Graph};
+use crate::planner::Context;
 use crate::platform::aligned::AlignedBuf;
-use crate::search::Context;
 use crate::simd::byte_dots::ByteBlock;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 use crate::types::{Cancellation, EqualRows, KernelError, Metric, RowHash};
 
 /// With more, a product of two codes could overflow.

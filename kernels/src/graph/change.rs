@@ -12,10 +12,10 @@ use super::codes::{NodeCodes, NodeKey, allocate, swap_chunks};
 use super::prune::{Pruner, used_edges};
 use super::walk::entry_count;
 use super::{DEGREE, Graph};
+use crate::planner::Context;
 use crate::platform::aligned::AlignedBuf;
-use crate::search::Context;
 use crate::types::KernelError;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 
 /// In place of the new number of a node that has none.
 const GONE: u32 = u32::MAX;

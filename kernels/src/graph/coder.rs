@@ -7,7 +7,7 @@
 use crate::platform::isa::{Level, compiled_for};
 use crate::simd::byte_dots::{ByteBlock, MAX_BYTE};
 use crate::types::Metric;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 
 const BLOCK: usize = size_of::<ByteBlock>();
 /// Beyond these steps, squared distances could overflow or become subnormal. A typical step is near 1.

@@ -6,7 +6,7 @@ use super::Graph;
 use super::codes::NodeKey;
 use super::margins::Margins;
 use super::search::{Searcher, kth_distances, measure_by_bytes};
-use crate::search::Context;
+use crate::planner::Context;
 use crate::simd::with_narrow_integers;
 use crate::types::KernelError;
 

@@ -13,9 +13,9 @@ use super::checked_range::CheckedRange;
 use super::file::{Header, read_array};
 use super::open_file::{MappedFiles, OpenFile};
 use crate::dense::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
+use crate::planner::ivf::Centroids;
+use crate::planner::{Context, Prepared};
 use crate::platform::aligned::AlignedBuf;
-use crate::search::ivf::Centroids;
-use crate::search::{Context, Prepared};
 use crate::types::{Bytes, SearchRows};
 
 const MAGIC: [u8; 8] = *b"TCCODES\0";

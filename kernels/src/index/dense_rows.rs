@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 
 use super::checks::LazyChecks;
 use super::segment::SegmentRows;
+use crate::planner::corpus::Corpus;
+use crate::planner::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, SearchSource, get_or_make};
 use crate::platform::aligned::AlignedBuf;
-use crate::search::corpus::Corpus;
-use crate::search::{Cache, MIN_KEPT_ROWS, Preparation, Prepared, SearchSource, get_or_make};
 use crate::types::{Cancellation, DenseView, EqualRows, MappedRows, Metric, SearchRows};
 
 enum Storage {

@@ -13,10 +13,10 @@ use super::segment::Segment;
 use super::{Hit, Index};
 use crate::api::Kernels;
 use crate::graph::{BeamOptions, Graph, widest_beam};
+use crate::planner::{Preparation, SearchJob, costs};
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::run::Run;
-use crate::search::{Preparation, SearchJob, costs};
 use crate::types::{Answers, KernelError, RowMask, SearchRows, SearchSpec, SearchStats};
 
 /// So many uncovered rows of a segment are simply compared with each query. More are worth a search of their own,

@@ -8,9 +8,9 @@ use super::search::Masks;
 use super::{Hit, Index};
 use crate::api::Kernels;
 use crate::dense::bands::Members;
+use crate::planner::SearchJob;
+use crate::planner::ivf::NearestLists;
 use crate::run::{Run, RunInfo};
-use crate::search::SearchJob;
-use crate::search::ivf::NearestLists;
 use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 
 /// The most pairs of a query and a list that are held at once.

@@ -7,8 +7,8 @@ use super::calibration::{Calibration, CalibrationQuery};
 use super::{Index, TrainOptions};
 use crate::api::Kernels;
 use crate::kmeans::KMeansFitOptions;
-use crate::search::Context;
-use crate::search::ivf::Centroids;
+use crate::planner::Context;
+use crate::planner::ivf::Centroids;
 use crate::types::{DenseView, KernelError};
 
 /// Rows of the sample for each list, and rounds of k-means on it.

@@ -7,7 +7,7 @@
 //!
 //! # Exact search
 //! 1. [`search`] turns the filter into a mask for each segment, and searches the largest segment first. The method
-//!    is chosen for each segment by [`crate::search`].
+//!    is chosen for each segment by [`crate::planner`].
 //! 2. [`merge`] joins the results. Where rounded scores cannot order rows of different segments, it ranks them again
 //!    with the [reference](crate::dense::reference), so the answer does not depend on how the rows are divided.
 //!

@@ -22,7 +22,7 @@ use super::segment::Segment;
 use super::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use super::upkeep_file::UpkeepHeader;
 use super::{Index, IndexError, codes_file};
-use crate::search::ivf::Centroids;
+use crate::planner::ivf::Centroids;
 use crate::types::{Codebook, MappedRows, Metric};
 
 /// How an index file is opened.

@@ -9,7 +9,7 @@ use crate::api::Kernels;
 use crate::graph::{BeamRecall, Graph};
 use crate::kmeans::require_memory;
 use crate::types::KernelError;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 
 /// One row in this many counts as one of the newest. In a larger group, old rows would hide a poor recall.
 const NEWEST_ONE_IN: usize = 20;

@@ -10,10 +10,10 @@ use super::segment::{Segment, SegmentRows};
 use super::{Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::graph::Graph;
+use crate::planner::corpus::Corpus;
+use crate::planner::{Preparation, SearchJob, SearchSource, costs};
 use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
-use crate::search::corpus::Corpus;
-use crate::search::{Preparation, SearchJob, SearchSource, costs};
 use crate::types::{
     Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,
     SearchRows, SearchSpec, SearchStats, Threshold, Wanted,

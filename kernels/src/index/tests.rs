@@ -13,9 +13,9 @@ use std::sync::LazyLock;
 use super::{Approximate, Hit, Index, IndexError, MappedIndex, TrainMethod, TrainOptions};
 use crate::api::Kernels;
 use crate::kmeans::draws::Draws;
+use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Threads;
-use crate::search::corpus::Corpus;
 use crate::types::{Control, DenseView, Filter, KernelError, Metric, Query, SearchMethod, Wanted};
 
 const DIM: usize = 128;

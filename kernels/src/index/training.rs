@@ -15,7 +15,7 @@ use crate::backend::Engine;
 use crate::dense::kd_tree;
 use crate::graph::{self, BeamRecall, Graph};
 use crate::kmeans::require_memory;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 use crate::types::{DenseView, KernelError, Metric, Probing};
 
 /// Twice the default for the most rows that an index holds.

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use rayon::prelude::*;
 
 use crate::types::SparseBatch;
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 
 /// Numbers in the order of the columns.
 pub(crate) enum Columns {

@@ -4,7 +4,7 @@ use rayon::prelude::*;
 
 use super::intersect::{Matches, PositionTable, by_windows};
 use crate::platform::isa::Level;
-use crate::types::sparse_score::score;
+use crate::types::sparse::sparse_score::score;
 use crate::types::{Measure, SparseBatch};
 
 /// Pairs of one task. Fixed, so the work is cut the same for every number of threads.

@@ -6,7 +6,7 @@ use rayon::prelude::*;
 
 use super::intersect::windows_of_longer;
 use crate::platform::isa::Level;
-use crate::types::sparse_score::SharedSums;
+use crate::types::sparse::sparse_score::SharedSums;
 use crate::types::{GROUP, PairScores, PreparedSparse, scores};
 
 /// Pairs of one task. Fixed, so the work is cut the same for every number of threads.

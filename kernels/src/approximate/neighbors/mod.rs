@@ -28,7 +28,7 @@ use super::partition::{Partition, Region, Shape, sort_by_place};
 use super::points::Points;
 use crate::coding::PANEL;
 use crate::coding::canonical::Codes;
-use crate::search::Context;
+use crate::planner::Context;
 use crate::types::{
     DensePairs, ExactReason, KernelError, Metric, Neighbor, RecallTarget, SearchRows, Threshold, WithRecall,
 };

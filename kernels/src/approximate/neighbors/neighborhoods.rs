@@ -14,7 +14,7 @@ use crate::coding::canonical::Line;
 use crate::platform::prefetch::prefetch;
 use crate::simd::{LaneSimd, with_integers};
 use crate::types::KernelError;
-use crate::types::groups::Groups;
+use crate::types::helpers::groups::Groups;
 
 /// A power of two.
 pub(super) const STEPS_PER_CYCLE: usize = 4;

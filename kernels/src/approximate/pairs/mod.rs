@@ -17,7 +17,7 @@ use super::job::Job;
 use super::partition::{Partition, Shape};
 use super::points::Points;
 use crate::coding::canonical::Codes;
-use crate::search::Context;
+use crate::planner::Context;
 use crate::types::{DensePairs, ExactReason, KernelError, Metric, RecallTarget, Threshold};
 
 const FIRST_PARTITION: Shape = Shape { first_cells: 0.25, overlap: [2, 2], leaf: 112, later_rounds: 0 };

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::approximate::points::Points;
 use crate::dense::join::PairSink;
-use crate::types::groups::Groups;
+use crate::types::helpers::groups::Groups;
 use crate::types::{Cancellation, ScoredPair};
 
 /// The pairs from which on a batch is passed to the sink.

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::exact::{Comparison, ExactRows, PositionCounts, classify};
-use crate::types::sparse_score::intersect;
+use crate::types::sparse::sparse_score::intersect;
 use crate::types::{Cancellation, ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.

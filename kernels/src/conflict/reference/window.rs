@@ -1,6 +1,6 @@
 //! Conflicts of new deltas with dense rows of a window, and with each other: one pair at a time, by the nine rules.
 
-use crate::types::delta_panels::DeltaPanels;
+use crate::types::deltas::delta_panels::DeltaPanels;
 use crate::types::{DeltaVector, Segment, Thresholds};
 
 /// For each delta, the first row from its own start on that it conflicts with. Cost: pairs × nnz.

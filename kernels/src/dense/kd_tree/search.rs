@@ -11,7 +11,7 @@ use super::walk::Walk;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
 use crate::simd::{LaneSimd, with_integers};
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 use crate::types::{Cancellation, Goal, Neighbor, RowMask, SearchRows, SearchStats};
 
 /// The most queries that walk together: as many as a node of leaves has points.

@@ -1,6 +1,6 @@
 //! Exact search with SIMD: a scan with a proved error bound drops most rows, and the others are ranked exactly.
 //!
-//! The [planner](crate::search) calls one of these:
+//! The [planner](crate::planner) calls one of these:
 //!
 //! * [`int8`] scans byte codes, with sixteen queries in the SIMD lanes.
 //! * [`float`] scans the rows themselves in f32.

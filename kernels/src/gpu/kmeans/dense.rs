@@ -7,7 +7,7 @@ use rayon::prelude::*;
 
 use crate::exact::nearest::nearest;
 use crate::gpu::device::Gpu;
-use crate::gpu::fault::Fault;
+use crate::gpu::device::fault::Fault;
 use crate::gpu::nearest::{NearestFilter, NearestInput, NearestPart, Shortlist};
 use crate::gpu::quantize::on_cpu;
 use crate::gpu::secret::Secret;

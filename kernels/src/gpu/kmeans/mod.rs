@@ -19,11 +19,11 @@ use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
 use super::device::Gpu;
-use super::fault::Fault;
-use super::memory::{Lease, buffer_size};
-use super::rate::PRODUCT_BYTES;
+use super::device::fault::Fault;
+use super::device::memory::{Lease, buffer_size};
+use super::device::rate::PRODUCT_BYTES;
+use super::device::submit::{Dispatch, Readback};
 use super::secret::Secret;
-use super::submit::{Dispatch, Readback};
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::kmeans::simd::codes::SimdCodes;
 use crate::kmeans::{

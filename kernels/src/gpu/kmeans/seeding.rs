@@ -15,11 +15,11 @@ use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
 use super::{CodesPart, DeviceCodes, SAMPLE, row_bytes};
-use crate::gpu::fault::Fault;
-use crate::gpu::memory::Lease;
-use crate::gpu::rate::PRODUCT_BYTES;
+use crate::gpu::device::fault::Fault;
+use crate::gpu::device::memory::Lease;
+use crate::gpu::device::rate::PRODUCT_BYTES;
+use crate::gpu::device::submit::{Dispatch, Readback};
 use crate::gpu::secret::Secret;
-use crate::gpu::submit::{Dispatch, Readback};
 use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{Points, squared_distance, trials};

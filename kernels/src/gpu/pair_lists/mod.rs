@@ -19,7 +19,7 @@ use self::schedule::{Band, Budget, Schedule};
 pub(super) use self::strips::{TileStrip, strips};
 use self::submission::{Counted, Submission, Tally};
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use super::tile_rows::WORD_BYTES;
 use crate::accelerator::host::Phase;
 use crate::types::Cancellation;

@@ -5,7 +5,7 @@ use tensor_shaders::all_pairs::Job;
 use tensor_shaders::tile::SIDE;
 
 use super::strips::{Region, TileStrip};
-use crate::gpu::fault::Fault;
+use crate::gpu::device::fault::Fault;
 use crate::gpu::tile_rows::{add, multiply};
 use crate::types::Decimal;
 

@@ -6,8 +6,8 @@ use std::ops::Range;
 use tensor_shaders::tile::SIDE;
 
 use crate::gpu::device::Gpu;
-use crate::gpu::fault::Fault;
-use crate::gpu::staged::Staged;
+use crate::gpu::device::fault::Fault;
+use crate::gpu::device::staged::Staged;
 use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 
 /// Most tiles of a strip.

@@ -14,10 +14,10 @@ use wgpu::BufferUsages;
 use super::rule::Rule;
 use super::strips::{Region, TILE_PAIRS, TileStrip};
 use crate::gpu::device::Gpu;
-use crate::gpu::fault::Fault;
-use crate::gpu::in_flight::InFlight;
-use crate::gpu::memory::Lease;
-use crate::gpu::submit::{Dispatch, Readback, Stage};
+use crate::gpu::device::fault::Fault;
+use crate::gpu::device::in_flight::InFlight;
+use crate::gpu::device::memory::Lease;
+use crate::gpu::device::submit::{Dispatch, Readback, Stage};
 use crate::gpu::tile_rows::WORD_BYTES;
 
 /// Words of an entry: its left row and its right row.

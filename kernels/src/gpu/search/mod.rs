@@ -21,13 +21,13 @@ use self::coded::least_key;
 use self::resident::{ResidentCorpus, STRIP_TILES};
 use self::scan::DeviceScan;
 use super::device::Gpu;
-use super::fault::Fault;
+use super::device::fault::Fault;
 use crate::accelerator::host::Phase;
 use crate::dense::search::listed::Listed;
+use crate::planner::corpus::Corpus;
+use crate::planner::{Context, SearchJob};
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::search::corpus::Corpus;
-use crate::search::{Context, SearchJob};
 use crate::types::{Cancellation, Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// The greatest dimension: products stay within ±2³⁰.

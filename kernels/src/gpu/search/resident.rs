@@ -13,12 +13,12 @@ use super::heads::{CodedVectors, HeadSums, Heads};
 use crate::accelerator::host::Phase;
 use crate::coding::heads::MAX_DIRECTIONS;
 use crate::gpu::device::Gpu;
-use crate::gpu::fault::Fault;
-use crate::gpu::memory::{Lease, Reservation, buffer_size};
-use crate::gpu::rate::PRODUCT_BYTES;
+use crate::gpu::device::fault::Fault;
+use crate::gpu::device::memory::{Lease, Reservation, buffer_size};
+use crate::gpu::device::rate::PRODUCT_BYTES;
 use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
-use crate::search::corpus::Corpus;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are padded to whole ones.

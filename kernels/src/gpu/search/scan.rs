@@ -13,10 +13,10 @@ use super::{MAX_QUERIES, strip_tiles};
 use crate::accelerator::host::Phase;
 use crate::dense::search::listed::Listed;
 use crate::gpu::device::Gpu;
-use crate::gpu::fault::Fault;
-use crate::gpu::memory::Lease;
-use crate::gpu::rate::PRODUCT_BYTES;
-use crate::gpu::submit::{Dispatch, Readback};
+use crate::gpu::device::fault::Fault;
+use crate::gpu::device::memory::Lease;
+use crate::gpu::device::rate::PRODUCT_BYTES;
+use crate::gpu::device::submit::{Dispatch, Readback};
 use crate::gpu::tile_rows::{WORD_BYTES, add, multiply};
 use crate::types::{SearchOptions, SearchRows, Wanted};
 

@@ -2,7 +2,7 @@
 
 use super::resident::CorpusPart;
 use super::*;
-use crate::gpu::memory::Lease;
+use crate::gpu::device::memory::Lease;
 use crate::gpu::tests::open;
 use crate::platform::isa::Isa;
 use crate::types::{DenseView, Metric};

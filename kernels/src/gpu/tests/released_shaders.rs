@@ -6,7 +6,7 @@ use tensor_shaders::{Entry, SHADERS, Shader, all_pairs, conflict_matrix, kmeans,
 use wgpu::BufferUsages;
 
 use super::{Gpu, open};
-use crate::gpu::submit::{Dispatch, Readback};
+use crate::gpu::device::submit::{Dispatch, Readback};
 use crate::kmeans::draws::Draws;
 
 /// The words of each storage buffer, in the order of the bindings.

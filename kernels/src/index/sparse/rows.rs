@@ -6,7 +6,7 @@ use crate::api::Kernels;
 use crate::index::segment::SegmentRows;
 use crate::run::Run;
 use crate::sparse::search::{SparseCorpus, SparseGoal};
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch};
 
 type LazyCorpus<'a> = OnceLock<SparseCorpus<'a>>;

@@ -13,7 +13,7 @@ use crate::index::Hit;
 use crate::index::segment::{Segment, SegmentRows};
 use crate::run::{Run, RunInfo};
 use crate::sparse::search::SparseGoal;
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold};
 
 impl SparseIndex {

@@ -11,7 +11,7 @@ use super::points::CodedPoints;
 use super::scan::Choice;
 use super::sum::Sum;
 use crate::coding::canonical::Encoder;
-use crate::types::groups::Groups;
+use crate::types::helpers::groups::Groups;
 
 /// A cluster of this size overshoots by half its step. The steps of small clusters are mostly noise.
 const HALF_OVERSHOOT_SIZE: f32 = 30.0;

@@ -9,7 +9,7 @@ use super::scan::{Batch, Candidates, Choice, NOT_LISTED, Offer, Scanner};
 use super::sum::Sum;
 use crate::coding::canonical::Encoder;
 use crate::platform::aligned::AlignedBuf;
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 
 const SAMPLE_PER_PART: usize = 64;
 const SAMPLE_ROUNDS: usize = 4;

@@ -38,7 +38,7 @@ use super::{KMeans, KMeansFitOptions, KMeansJob, require_memory};
 use crate::coding::canonical::Codes;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 use crate::types::{Cancellation, Codebook, KernelError, SearchRows};
 
 /// What training holds for each row beside its codes.

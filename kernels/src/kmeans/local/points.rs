@@ -12,7 +12,7 @@ use crate::coding::{fetch, sample};
 use crate::kmeans::KMeansFitOptions;
 use crate::kmeans::fit::weight_of;
 use crate::platform::isa::Level;
-use crate::types::seed::mix;
+use crate::types::helpers::seed::mix;
 use crate::types::{Cancellation, KernelError, Metric, SearchRows};
 
 /// Rows from which the scale is taken.

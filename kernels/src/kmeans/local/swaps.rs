@@ -10,7 +10,7 @@ use super::points::CodedPoints;
 use super::pools::Pools;
 use super::scan::{Choice, Offer};
 use super::sum::Sum;
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 
 /// A split is tried for one cluster in this many.
 const CLUSTERS_PER_TRIAL: usize = 8;

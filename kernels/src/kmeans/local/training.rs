@@ -10,7 +10,7 @@ use super::pools::Pools;
 use super::{shortlist, swaps, tree};
 use crate::coding::canonical::Encoder;
 use crate::types::KernelError;
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 
 /// The rounds of an ordinary run.
 pub(super) const ROUNDS: usize = 12;

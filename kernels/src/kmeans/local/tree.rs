@@ -6,8 +6,8 @@ use super::cluster::Cluster;
 use super::divide::divide;
 use super::points::CodedPoints;
 use super::scan::Offer;
-use crate::types::groups::Groups;
-use crate::types::seed::Seed;
+use crate::types::helpers::groups::Groups;
+use crate::types::helpers::seed::Seed;
 
 const MAX_CHILDREN: usize = 32;
 /// The centroids that a child should get at least, unless it is a leaf.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::prefetch::prefetch;
 use crate::types::Cancellation;
-use crate::types::buckets::{Buckets, Scatter};
+use crate::types::helpers::buckets::{Buckets, Scatter};
 
 /// Postings that are read at once. Most lookups need no more, which makes their branches predictable.
 const WINDOW: usize = 8;

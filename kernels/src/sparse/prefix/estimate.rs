@@ -4,7 +4,7 @@
 
 use super::walk::{BlockJoin, ListMembers};
 use super::{CandidatePair, CandidateSink, FilterInput, least_probe_mass};
-use crate::types::seed::Seed;
+use crate::types::helpers::seed::Seed;
 use crate::types::{Cancellation, Decimal, PrefixFilterEstimate};
 
 /// Ranking, coding and sorting an entry.

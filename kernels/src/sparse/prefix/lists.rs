@@ -8,7 +8,7 @@ use super::ranks::UNSHARED;
 use super::rows::{CodedEntry, CodedRows, mass_of};
 use crate::platform::aligned::AlignedBuf;
 use crate::types::Cancellation;
-use crate::types::buckets::{Buckets, Scatter};
+use crate::types::helpers::buckets::{Buckets, Scatter};
 
 /// A part has at least this many entries for each rank, so that its directory stays small beside them.
 const MIN_ENTRIES_PER_RANK: usize = 4;

@@ -11,7 +11,7 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::vectors::count_lower;
 use crate::simd::{IntegerSimd, with_narrow_integers};
-use crate::types::sparse_score::magnitude;
+use crate::types::sparse::sparse_score::magnitude;
 use crate::types::{Cancellation, Similarity};
 
 /// More than any magnitude.

@@ -7,7 +7,7 @@ use super::rows::CodedEntry;
 use super::*;
 use crate::sparse::join::tests::rows;
 use crate::sparse::scan::Tasks;
-use crate::types::sparse_score::{cosine_of, magnitude};
+use crate::types::sparse::sparse_score::{cosine_of, magnitude};
 use crate::types::{PrefixFilterEstimate, SparseBatch};
 
 struct Collected<'a> {

@@ -10,7 +10,7 @@ use super::overlap::ScatteredProbe;
 use super::planes::{PREFETCH_DISTANCE, PlaneHit, TargetPlanes, block_len, prefetch_suffix};
 use super::{CandidatePair, CandidateSink, PrefixFilter, least_mass, least_probe_mass};
 use crate::sparse::buffer_pool::BufferPool;
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 
 /// A posting takes about as long as this many pairs in a list.
 const PAIRS_PER_POSTING: f64 = 1_000.0;

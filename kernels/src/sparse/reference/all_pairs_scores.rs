@@ -1,6 +1,6 @@
 //! Scores of all pairs of sparse rows: one merge of two index lists a pair.
 
-use crate::types::sparse_score::{intersect, score};
+use crate::types::sparse::sparse_score::{intersect, score};
 use crate::types::{Cancellation, Pairs, Similarity};
 
 /// Writes the score of every pair to its place. Cost: pairs × nnz.

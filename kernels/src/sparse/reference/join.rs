@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::exact::{FloatPair, PairView, SquaredNorm, jaccard_at_least};
-use crate::types::sparse_score::{intersect, score};
+use crate::types::sparse::sparse_score::{intersect, score};
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
 
 /// Passes the pairs that score `at_least` to `sink`, one left row at a time.

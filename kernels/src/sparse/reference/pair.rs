@@ -1,6 +1,6 @@
 //! Scores of pairs of sparse rows: one merge of two index lists a pair.
 
-use crate::types::sparse_score::{intersect, score};
+use crate::types::sparse::sparse_score::{intersect, score};
 use crate::types::{Measure, SparseBatch};
 
 /// The score of each listed pair of a row of `left` and a row of `right`.

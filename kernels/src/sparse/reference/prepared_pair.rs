@@ -1,6 +1,6 @@
 //! Scores of two prepared sparse vectors: one merge of two index lists.
 
-use crate::types::sparse_score::{SharedSums, intersect};
+use crate::types::sparse::sparse_score::{SharedSums, intersect};
 use crate::types::{PairScores, PreparedSparse, scores};
 
 /// The scores of a pair.

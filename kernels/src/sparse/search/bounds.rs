@@ -18,7 +18,7 @@
 //! Jaccard counts are exact and their quotient is correctly rounded. Rounding is monotonic, so it needs no margin.
 
 use super::corpus::{Norms, SparseCorpus};
-use crate::types::sparse_score::{Row, intersect, magnitude};
+use crate::types::sparse::sparse_score::{Row, intersect, magnitude};
 use crate::types::{SparseMetric, Threshold};
 
 /// The most values of a query.

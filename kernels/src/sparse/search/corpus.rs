@@ -12,7 +12,7 @@ use crate::sparse::buffer_pool::BufferPool;
 use crate::sparse::columns::Vocabulary;
 use crate::sparse::max_row_len;
 use crate::sparse::sets::Planes;
-use crate::types::sparse_score::{Row, magnitude};
+use crate::types::sparse::sparse_score::{Row, magnitude};
 use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
 
 /// Sparse rows prepared for search by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).

@@ -17,8 +17,8 @@ use crate::platform::prefetch::prefetch_all;
 use crate::sparse::prefix::{
     CandidatePair, CandidateSink, FilterInput, LeftSample, cutoff_of_cosine, may_pay,
 };
-use crate::types::seed::Seed;
-use crate::types::sparse_score::{cosine_of, magnitude};
+use crate::types::helpers::seed::Seed;
+use crate::types::sparse::sparse_score::{cosine_of, magnitude};
 use crate::types::{Cancellation, KernelError, SparseMetric, Threshold};
 
 const MAX_K: usize = 32;

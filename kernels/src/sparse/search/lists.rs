@@ -2,7 +2,7 @@
 
 use super::bounds::fixed;
 use super::corpus::SparseCorpus;
-use crate::types::buckets::{Buckets, Scatter};
+use crate::types::helpers::buckets::{Buckets, Scatter};
 use crate::types::{Cancellation, KernelError};
 
 /// Shorter lists are always read: skipping them would widen the bounds and save little.

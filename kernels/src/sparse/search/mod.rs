@@ -35,7 +35,7 @@ use crate::exact::{SetThreshold, SparseRefiner};
 use crate::platform::isa::Level;
 use crate::platform::prefetch::prefetch_all;
 use crate::simd::i16x16::WithI16x16;
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 use crate::types::{
     BitMetric, Cancellation, KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold,
 };

@@ -9,7 +9,7 @@ use super::bounds::{Bounds, INITIAL_BUDGET_SHARE};
 use super::sweep::is_common;
 use super::{SparseCorpus, SparseGoal};
 use crate::sparse::sets::Planes;
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 use crate::types::{Decimal, SparseBatch, SparseMetric};
 
 /// Putting a value into the inverted lists, or into the index of a sweep.

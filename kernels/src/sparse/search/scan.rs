@@ -13,7 +13,7 @@ use super::corpus::SparseCorpus;
 use super::lists::{InvertedLists, ListPosting, MIN_SKIPPED_LIST};
 use super::shortlist::SparseShortlist;
 use crate::types::SparseMetric;
-use crate::types::sparse_score::{Row, intersect};
+use crate::types::sparse::sparse_score::{Row, intersect};
 
 /// Reading a row to complete its sum takes about as long as this many postings.
 const POSTINGS_PER_ROW: usize = 32;

@@ -8,7 +8,7 @@ use crate::platform::prefetch::prefetch_all;
 use crate::simd::bit_count::{count_ones, word_of};
 use crate::simd::plane::Plane;
 use crate::sparse::columns::Vocabulary;
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 use crate::types::{BitView, Cancellation, SparseBatch};
 
 /// Rows are sorted by size within segments of at most this many blocks, which are gathered from the cache.

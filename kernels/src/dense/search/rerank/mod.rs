@@ -18,7 +18,7 @@ use super::{DenseSearch, QueryRow, count};
 use crate::platform::isa::Level;
 use crate::simd::bit_count::{counted_bits, mask_of};
 use crate::types::Neighbor;
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 
 /// Fewer pairs are not put in row order.
 const MIN_SORTED_PAIRS: usize = 16;

@@ -6,7 +6,7 @@ use crate::dense::search::shortlist::ordered;
 use crate::dense::search::{DenseSearch, QueryRow};
 use crate::exact::ScoreError;
 use crate::simd::short_sort::{SHORT, ShortSort};
-use crate::types::buckets::Buckets;
+use crate::types::helpers::buckets::Buckets;
 use crate::types::{Metric, Neighbor};
 
 /// Equal rows are remembered only from runs of at most this many rows, of at least this many columns.

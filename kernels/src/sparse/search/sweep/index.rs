@@ -9,7 +9,7 @@ use super::super::corpus::SparseCorpus;
 use super::lengths::RowLengths;
 use super::{GROUP, SEGMENT};
 use crate::platform::aligned::AlignedBuf;
-use crate::types::buckets::{Buckets, Scatter};
+use crate::types::helpers::buckets::{Buckets, Scatter};
 use crate::types::{Cancellation, KernelError};
 
 /// The code of a column's greatest magnitude in a posting.
@@ -27,7 +27,7 @@ const MIN_COMMON_ROWS: usize = SEGMENT / 32;
 const RARE_SEGMENTS_PER_ENTRY: usize = 4;
 
 /// Whether a column that this many rows have is faster as a byte for each row than as postings.
-pub(in super::super) const fn is_common(count: usize, rows: usize) -> bool {
+pub(in crate::sparse::search) const fn is_common(count: usize, rows: usize) -> bool {
     count > rows / COMMON_ONE_IN && count >= MIN_COMMON_ROWS
 }
 
@@ -110,7 +110,7 @@ pub(super) struct RarePosting {
     pub(super) posting: SweepPosting,
 }
 
-pub(in super::super) struct SweepIndex {
+pub(in crate::sparse::search) struct SweepIndex {
     /// Whether the rows are scaled to a norm of 1, for cosines.
     pub(super) is_normalised: bool,
     /// Whether any value is negative.
@@ -135,7 +135,7 @@ pub(super) fn round(value: f64) -> i16 {
 }
 
 impl SweepIndex {
-    pub(in super::super) fn new(
+    pub(in crate::sparse::search) fn new(
         corpus: &SparseCorpus<'_>,
         is_normalised: bool,
         cancellation: &Cancellation,

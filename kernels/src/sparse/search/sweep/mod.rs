@@ -22,7 +22,7 @@ use super::SparseGoal;
 use crate::simd::i16x16::{I16x16, WithI16x16};
 use crate::sparse::columns::Vocabulary;
 use crate::types::Cancellation;
-use crate::types::sparse_score::Row;
+use crate::types::sparse::sparse_score::Row;
 
 /// Rows whose sums stay in the first-level cache.
 const SEGMENT: usize = 8_192;

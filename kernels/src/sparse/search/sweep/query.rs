@@ -22,7 +22,7 @@ use super::super::SparseGoal;
 use super::index::{POSTING_STEPS, SweepIndex, SweepPosting, round};
 use crate::sparse::columns::Vocabulary;
 use crate::types::SparseMetric;
-use crate::types::sparse_score::{Row, magnitude};
+use crate::types::sparse::sparse_score::{Row, magnitude};
 
 /// The greatest magnitude of a true sum. The rest of an i16 is room for the error.
 const TOP: f64 = 30_000.0;

@@ -38,7 +38,7 @@ struct GroupSums([i16; GROUP]);
 
 /// The memory of one thread.
 #[derive(Clone, Copy, Zeroable)]
-pub(in super::super) struct SweepSums {
+pub(in crate::sparse::search) struct SweepSums {
     /// Zero between two queries.
     groups: [GroupSums; GROUPS],
     /// The first `len` are the groups that may still hold a wanted row.
@@ -49,7 +49,7 @@ pub(in super::super) struct SweepSums {
 }
 
 impl SweepSums {
-    pub(in super::super) fn new() -> Box<Self> {
+    pub(in crate::sparse::search) fn new() -> Box<Self> {
         Box::new(Self::zeroed())
     }
 

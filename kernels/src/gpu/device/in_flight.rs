@@ -1,0 +1,35 @@
+//! A submission whose readbacks are collected later, so that its caller can queue another first.
+
+use super::Gpu;
+use super::fault::Fault;
+use super::submit::{Download, Stage, copies};
+
+/// Work that the device may not have finished. Dropping it discards the results.
+pub(in crate::gpu) struct InFlight<'a> {
+    gpu: &'a Gpu,
+    download: Download,
+    submission: wgpu::SubmissionIndex,
+    is_awaited: bool,
+}
+
+impl<'a> InFlight<'a> {
+    pub(in crate::gpu) fn start(gpu: &'a Gpu, stages: &[Stage<'_>]) -> Result<Self, Fault> {
+        let download = Download::new(gpu, stages.iter().flat_map(|stage| stage.reads))?;
+        let submission = gpu.start(stages, Some(&download))?;
+        Ok(Self { gpu, download, submission, is_awaited: false })
+    }
+
+    /// Waits for the readbacks of all stages. Each has the length that was asked for.
+    pub(in crate::gpu) fn finish(mut self) -> Result<Vec<Vec<u32>>, Fault> {
+        self.is_awaited = true;
+        self.gpu.read(&self.download, self.submission.clone(), |readbacks| Ok(copies(readbacks)))
+    }
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        if !self.is_awaited {
+            self.gpu.drain(Some(&self.submission));
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Measures how fast a device multiplies, and sizes submissions by that.
+//!
+//! An operating system resets a device whose submission takes about two seconds, and each submission costs a round
+//! trip. Devices differ by a factor of several hundred, so no constant suits them all.
+
+use std::time::Duration;
+
+use tensor_shaders::conflict_matrix::{COALESCED, HEADER, Job, LIST, Row, SIDE, TALLIES};
+use wgpu::BufferUsages;
+
+use super::Gpu;
+use super::fault::Fault;
+use super::submit::Dispatch;
+
+/// The unit of a device's work is the product of this many bytes of one row with as many of another.
+pub(in crate::gpu) const PRODUCT_BYTES: usize = 16;
+/// How long a submission should take.
+const SUBMISSION: Duration = Duration::from_millis(30);
+/// Limits of a submission, in products of 16 bytes. The lower one also covers a measurement that was disturbed.
+const MIN_WORK: u64 = 1 << 25;
+const MAX_WORK: u64 = 1 << 34;
+/// Rows of the probes, and chunks of 16 bytes in a row.
+const ROWS: [usize; 8] = [32, 64, 128, 256, 512, 1_024, 2_048, 4_096];
+const CHUNKS: usize = 16;
+/// A probe is long enough if it takes this much more than the smallest, which is all latency.
+const LONG_ENOUGH: Duration = Duration::from_millis(2);
+/// A shorter probe counts as this many seconds, which keeps the rate finite.
+const MIN_PROBE_S: f64 = 1e-6;
+
+/// Products of 16 bytes in one submission, at a rate of so many per second.
+pub(in crate::gpu) fn work(rate: f64) -> u64 {
+    ((rate * SUBMISSION.as_secs_f64()) as u64).clamp(MIN_WORK, MAX_WORK)
+}
+
+/// Products of 16 bytes per second, from growing probes. Latency is included, so the result errs on the low side.
+pub(in crate::gpu) fn measure(gpu: &Gpu) -> Result<f64, Fault> {
+    let mut rate = 0f64;
+    let mut latency = None;
+    for rows in ROWS {
+        let time = match probe(gpu, rows) {
+            Ok(time) => time,
+            Err(Fault::OverCap { .. }) => break,
+            Err(fault) => return Err(fault),
+        };
+        let products = (rows * rows * CHUNKS) as f64;
+        rate = rate.max(products / time.as_secs_f64().max(MIN_PROBE_S));
+        if time > *latency.get_or_insert(time) + LONG_ENOUGH {
+            break;
+        }
+    }
+    Ok(rate)
+}
+
+/// The better of two times for all pairs of so many zero rows. It uses the conflict kernel, which opening has compiled.
+fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
+    let job = Job {
+        left_rows: rows as u32,
+        right_rows: rows as u32,
+        row_chunks: CHUNKS as u32,
+        planes: 1,
+        code_chunks: CHUNKS as u32,
+        ..Job::default()
+    };
+
+    let memory = gpu.memory();
+    let storage = BufferUsages::STORAGE;
+    let job = memory.upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
+    let codes = memory.upload(gpu, &vec![0; rows * CHUNKS * PRODUCT_BYTES], storage)?;
+    // Orthogonal to every row, so nothing is listed.
+    let row = Row { reach: 1, root: 1, positions: 1, weights: [0; 2] };
+    let table = memory.upload(gpu, bytemuck::cast_slice(&vec![row; rows]), storage)?;
+    let list = memory.lease(gpu, 4, storage)?;
+    let tallies = memory.lease(gpu, 4 * (HEADER + TALLIES * rows) as u64, storage)?;
+
+    let groups = (rows / SIDE) as u32;
+    let dispatch = Dispatch {
+        pipeline: &gpu.pipelines().get(gpu, &COALESCED, LIST)?,
+        bindings: &[&job, &codes, &codes, &table, &table, &list, &tallies],
+        workgroups: (groups, groups),
+        cleared: &[],
+    };
+    let first = gpu.time(&[dispatch])?;
+    let second = gpu.time(&[dispatch])?;
+    Ok(first.min(second))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_submission_grows_with_the_rate_within_its_limits() {
+        assert_eq!([0.0, 1e8, 1e10, 1e14].map(work), [MIN_WORK, MIN_WORK, 300_000_000, MAX_WORK]);
+    }
+}

@@ -1,0 +1,102 @@
+//! A corpus packed for repeated search.
+
+pub(crate) mod batching;
+
+use self::batching::SearchBatcher;
+use crate::dense::kd_tree;
+use crate::dense::search::int8::PackedRows;
+use crate::planner::{Cache, SearchSource, costs};
+use crate::platform::isa::Level;
+use crate::simd::tile::DIM_LIMIT;
+#[cfg(feature = "gpu")]
+use crate::types::Residence;
+use crate::types::{Cancellation, Metric, SearchRows};
+
+/// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
+///
+/// Packing adds an int8 copy of the rows, a quarter of their f32 size, which a search scans instead; only the nearest
+/// rows are read in full. Results are the same either way, and any [`Kernels`](crate::Kernels) may search a corpus that
+/// another one packed.
+///
+/// A packed row takes 68 bytes for every 64 components or part of them, plus 12, plus 16 for each metric that it is
+/// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
+/// bytes each, for each metric. The first search by a metric then reads all rows once more.
+///
+/// In up to 16 columns, many searches by distance or cosine add a k-d tree for that metric, of at most 4 · dim + 11
+/// bytes per row. From 65,536 such rows on, they are packed only once a search needs that. One call with
+/// tens of thousands of queries may [prepare](crate::Index::prepare) the rows for itself, and frees that memory again.
+#[derive(Debug)]
+pub struct Corpus<'a> {
+    rows: SearchRows<'a>,
+    pub(crate) cache: Cache,
+    batcher: SearchBatcher,
+    #[cfg(feature = "gpu")]
+    plain: Residence,
+    #[cfg(feature = "gpu")]
+    normalised: Residence,
+}
+
+impl<'a> Corpus<'a> {
+    /// The rows as they are: nothing is read or kept. For a corpus that is searched once, or too large for memory.
+    #[must_use]
+    pub fn unpacked(rows: impl Into<SearchRows<'a>>) -> Self {
+        Self::new(rows.into(), Cache::default())
+    }
+
+    /// Packs the rows for repeated search, unless a tree is likely to answer instead.
+    pub(crate) fn pack(level: Level, rows: SearchRows<'a>, cancellation: &Cancellation) -> Self {
+        let can_pack = (1..DIM_LIMIT).contains(&rows.dim());
+        let awaits_tree =
+            rows.rows() >= costs::MIN_LAZILY_PACKED_ROWS && kd_tree::serves(Metric::L2, rows.dim());
+        let packed = if can_pack && !awaits_tree {
+            PackedRows::new(level, rows, rayon::current_num_threads(), cancellation)
+        } else {
+            None
+        };
+        Self::new(rows, Cache::new(true, packed))
+    }
+
+    pub(crate) const fn new(rows: SearchRows<'a>, cache: Cache) -> Self {
+        Self {
+            rows,
+            cache,
+            batcher: SearchBatcher::new(),
+            #[cfg(feature = "gpu")]
+            plain: Residence::new(),
+            #[cfg(feature = "gpu")]
+            normalised: Residence::new(),
+        }
+    }
+
+    /// The original rows.
+    #[must_use]
+    pub const fn rows(&self) -> SearchRows<'a> {
+        self.rows
+    }
+
+    /// Bytes that packing, and searching since, have added.
+    #[must_use]
+    pub fn packed_bytes(&self) -> usize {
+        self.cache.bytes()
+    }
+
+    /// Whether it keeps what searches compute from its rows.
+    pub(crate) fn is_packed(&self) -> bool {
+        self.cache.keeps
+    }
+
+    pub(crate) const fn source(&self) -> SearchSource<'_> {
+        SearchSource::new(self.rows, &self.cache)
+    }
+
+    /// The searches that are in flight.
+    pub(crate) const fn batcher(&self) -> &SearchBatcher {
+        &self.batcher
+    }
+
+    /// The device copy of the rows, normalised or plain, cached from the first search there on.
+    #[cfg(feature = "gpu")]
+    pub(crate) const fn residence(&self, is_normalised: bool) -> &Residence {
+        if is_normalised { &self.normalised } else { &self.plain }
+    }
+}

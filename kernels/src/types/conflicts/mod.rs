@@ -1,0 +1,7 @@
+//! The inputs, the rules and the results of the conflict kernels.
+
+pub(super) mod class_matrix;
+pub(super) mod conflict;
+pub(super) mod key_sets;
+pub(super) mod thresholds;
+pub(super) mod vectors;

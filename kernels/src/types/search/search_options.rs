@@ -1,0 +1,97 @@
+//! The options of a search.
+
+use crate::types::{Metric, RowMask, SearchMethod, Threshold, Wanted};
+
+/// How near is measured, which rows are wanted, and among which.
+#[derive(Debug, Clone, Copy)]
+pub struct SearchOptions<'a> {
+    /// How near two vectors are.
+    pub metric: Metric,
+    /// Which rows are wanted for each query.
+    pub wanted: Wanted,
+    /// Restricts the search to these rows: one bit for every row of the corpus.
+    pub only: Option<&'a RowMask>,
+}
+
+impl<'a> SearchOptions<'a> {
+    /// A search among all rows.
+    #[must_use]
+    pub const fn new(metric: Metric, wanted: Wanted) -> Self {
+        Self { metric, wanted, only: None }
+    }
+
+    /// The same among some rows.
+    #[must_use]
+    pub const fn only(self, rows: &'a RowMask) -> Self {
+        Self { only: Some(rows), ..self }
+    }
+
+    /// Whether the row may be found.
+    #[cfg(any(test, feature = "gpu"))]
+    pub(crate) fn allows(&self, row: usize) -> bool {
+        self.only.is_none_or(|mask| mask.allows(row))
+    }
+}
+
+/// Which rows are wanted: the `k` nearest of those within the threshold. With neither, all rows.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Goal {
+    pub(crate) k: Option<usize>,
+    pub(crate) threshold: Option<Threshold>,
+}
+
+impl Goal {
+    /// The same goal as a [`Wanted`], if that can express it.
+    pub(crate) fn to_wanted(self) -> Option<Wanted> {
+        match (self.k, self.threshold) {
+            (k, None) => Some(Wanted::Top(k.unwrap_or(usize::MAX))),
+            (None, Some(threshold)) => threshold.to_decimal().map(Wanted::Within),
+            (Some(_), Some(_)) => None,
+        }
+    }
+}
+
+impl From<Wanted> for Goal {
+    fn from(wanted: Wanted) -> Self {
+        match wanted {
+            Wanted::Top(k) => Self { k: Some(k), threshold: None },
+            Wanted::Within(threshold) => Self { k: None, threshold: Some(threshold.into()) },
+        }
+    }
+}
+
+/// [`SearchOptions`] with any [`Goal`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SearchSpec<'a> {
+    pub(crate) metric: Metric,
+    pub(crate) goal: Goal,
+    pub(crate) only: Option<&'a RowMask>,
+    /// By query, or empty: a score that a row must reach to be of use to the caller. A search may leave out the others.
+    pub(crate) limits: &'a [Option<f64>],
+    /// Overrides the planner.
+    pub(crate) method: Option<SearchMethod>,
+}
+
+impl<'a> From<&SearchOptions<'a>> for SearchSpec<'a> {
+    fn from(options: &SearchOptions<'a>) -> Self {
+        Self {
+            metric: options.metric,
+            goal: options.wanted.into(),
+            only: options.only,
+            limits: &[],
+            method: None,
+        }
+    }
+}
+
+impl SearchSpec<'_> {
+    /// A search among all rows.
+    pub(crate) const fn new(metric: Metric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
+        Self { metric, goal: Goal { k, threshold }, only: None, limits: &[], method: None }
+    }
+
+    /// Whether the row may be found.
+    pub(crate) fn allows(&self, row: usize) -> bool {
+        self.only.is_none_or(|mask| mask.allows(row))
+    }
+}
