@@ -1,51 +1,30 @@
-//! Named data with provenance, the user's own files, and seeded generators.
+//! Everything between a user's data and the kernels: files, texts and sample data.
 //!
-//! [`EcbFx`] is 27 years of real exchange rates, embedded. [`open`] takes a file of the user's or one of
-//! the larger data sets of [`Source`], which [`fetch`](fetch::fetch) has put into a [`Cache`]. [`generate`] holds
-//! one small generator per shape of data that a kernel or the chain has to be good at: same seed, same
-//! bytes, on every machine. [`tfidf()`] and [`shingles()`] turn texts into sparse rows.
+//! * [`files`] reads and writes vectors and tables.
+//! * [`tfidf()`] and [`shingles()`] turn texts into sparse rows.
+//! * [`EcbFx`] is 27 years of real exchange rates, embedded. [`open`] takes a file of the user's or one of the larger
+//!   data sets of [`Source`], which [`fetch`](fetch::fetch) has put into a [`Cache`].
+//! * [`generate`] has one small generator for each shape of data that a kernel or the chain has to be good at. A seed
+//!   gives the same bytes on every machine.
+//!
+//! The crate also holds the tasks behind the commands and the Python package: search, pairs, duplicates, k-means, and
+//! the deduplication of corpora. Those are hidden, and no part of the stable API.
 #![forbid(unsafe_code)]
 
-mod cache;
-#[doc(hidden)]
-pub mod corpus;
-mod date;
-mod ecb_fx;
-pub mod fetch;
 pub mod files;
-mod fixed_point;
-pub mod generate;
-mod kmeans_memory;
-// For the program and the Python module only; no part of the stable API.
-mod json_text;
-#[doc(hidden)]
-pub mod matching;
-mod numbers;
-mod open;
-mod sha256;
-mod shingles;
-mod sources;
-mod stop_words;
-#[doc(hidden)]
-pub mod text_warnings;
-mod tfidf;
-mod words;
+mod memory;
+mod samples;
+mod tasks;
+mod text;
 mod workers;
 
-pub use cache::{CACHE_ENV, Cache, CacheError, State};
-pub use date::{BadDate, Date};
-pub use ecb_fx::{ECB_FX_ZIP, EcbFx, EcbFxError, Rate};
+pub use samples::{
+    BadDate, BadSha256, CACHE_ENV, Cache, CacheError, Client, Dataset, Date, ECB_FX_ZIP, EcbFx, EcbFxError,
+    Format, Name, OpenError, Package, PackageFile, Provenance, Rate, Sha256, Source, SourcesError, State,
+    UnknownName, fetch, generate, open, open_mapped,
+};
 #[doc(hidden)]
-pub use fixed_point::fixed_point_warnings;
+pub use tasks::{corpus, fixed_point_warnings, kmeans_working_bytes, matching};
+pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};
 #[doc(hidden)]
-pub use kmeans_memory::kmeans_working_bytes;
-pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
-pub use sha256::{BadSha256, Sha256};
-pub use shingles::{ShingleOptions, shingles};
-#[doc(hidden)]
-pub use shingles::{shingles_to_compare, shingles_with_progress};
-pub use sources::{Client, Format, Name, Package, PackageFile, Source, SourcesError, UnknownName};
-pub use stop_words::ENGLISH_STOP_WORDS;
-#[doc(hidden)]
-pub use tfidf::Vectorizer;
-pub use tfidf::{TermOptions, Terms, TextRows, tfidf};
+pub use text::{Vectorizer, shingles_to_compare, shingles_with_progress, warnings as text_warnings};

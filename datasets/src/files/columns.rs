@@ -2,9 +2,9 @@
 //!
 //! All tables share these rules. Where they leave more than one reading, the file is refused.
 
-use super::dense::squeeze;
 use super::error::Fault;
-use super::matrix::Labels;
+use super::rows::dense::squeeze;
+use super::rows::matrix::Labels;
 use super::{Arrays, Context};
 
 /// A list of at most this length, such as a bounding box, is not assumed to be the vector by its length alone.
@@ -14,7 +14,7 @@ const MAX_LISTED: usize = 12;
 
 /// What a column holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// A list of numbers in each row; `len` is that of the first.
     Vector { integer: bool, len: usize },
     /// A number or a boolean in each row.
@@ -24,40 +24,40 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Column {
-    pub(super) name: String,
-    pub(super) kind: Kind,
+pub(crate) struct Column {
+    pub(crate) name: String,
+    pub(crate) kind: Kind,
     /// Read only if an option names it: a pandas index, or one field of a struct.
-    pub(super) on_request: bool,
+    pub(crate) on_request: bool,
     /// Its vectors might be mere text: Parquet or Arrow strings, or cells in round brackets.
-    pub(super) is_text: bool,
+    pub(crate) is_text: bool,
 }
 
 impl Column {
-    pub(super) const fn new(name: String, kind: Kind) -> Self {
+    pub(crate) const fn new(name: String, kind: Kind) -> Self {
         Self { name, kind, on_request: false, is_text: false }
     }
 }
 
 /// The chosen columns, by position.
 #[derive(Debug)]
-pub(super) struct Choice {
+pub(crate) struct Choice {
     /// One vector column, or one column for each component.
-    pub(super) components: Vec<usize>,
-    pub(super) is_vector: bool,
-    pub(super) id: Option<usize>,
-    pub(super) value: Option<usize>,
+    pub(crate) components: Vec<usize>,
+    pub(crate) is_vector: bool,
+    pub(crate) id: Option<usize>,
+    pub(crate) value: Option<usize>,
 }
 
 impl Choice {
-    pub(super) fn labels(&self, columns: &[Column]) -> Labels {
+    pub(crate) fn labels(&self, columns: &[Column]) -> Labels {
         let mut names: Vec<String> = self.components.iter().map(|&at| columns[at].name.clone()).collect();
         if self.is_vector { Labels::Vector(names.swap_remove(0)) } else { Labels::Columns(names) }
     }
 }
 
 /// Follows the options, or else the rules in `docs/reference/datasets.md`, and records the choice in the context.
-pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Choice, Fault> {
+pub(crate) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Choice, Fault> {
     let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
     let options = context.options;
     let id =
@@ -254,7 +254,7 @@ fn words(name: &str) -> Vec<String> {
 }
 
 /// Whether a name is that of an id or a row number. `heat_index` is not.
-pub(super) fn is_id(name: &str) -> bool {
+pub(crate) fn is_id(name: &str) -> bool {
     let words = words(name);
     let whole = words.join(" ");
     matches!(&*whole, "" | "index" | "idx" | "key" | "row" | "row number" | "no" | "nr" | "level 0")
@@ -280,7 +280,7 @@ fn is_vector_name(name: &str) -> bool {
 }
 
 /// The position of the name that a flag gives: an exact match, or else the only one in another case.
-pub(super) fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, Fault> {
+pub(crate) fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, Fault> {
     let positions =
         |matches: &dyn Fn(&str) -> bool| (0..names.len()).filter(|&at| matches(names[at])).collect();
     let mut found: Vec<usize> = positions(&|name| name == wanted);
@@ -304,7 +304,7 @@ pub(super) fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Resu
 }
 
 /// Names separated by commas; of many, the first ones and the last.
-pub(super) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<String> =
         names.map(|name| name.chars().take(60).filter(|c| !c.is_control()).collect()).collect();
     match names.last() {
@@ -317,14 +317,14 @@ pub(super) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
 
 /// An array of an `.npz` or a `.safetensors`.
 #[derive(Debug)]
-pub(super) struct NamedArray {
-    pub(super) name: String,
-    pub(super) shape: Vec<u64>,
-    pub(super) numeric: bool,
+pub(crate) struct NamedArray {
+    pub(crate) name: String,
+    pub(crate) shape: Vec<u64>,
+    pub(crate) numeric: bool,
 }
 
 /// The array that `--column` names, or else the only matrix, or else the only array.
-pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> Result<usize, Fault> {
+pub(crate) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> Result<usize, Fault> {
     let names: Vec<&str> = arrays.iter().map(|array| &*array.name).collect();
     if !context.options.columns.is_empty() {
         return Err(Fault::usage(
@@ -357,7 +357,7 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
 }
 
 /// Quantised rows are codes and scales; the codes alone are other vectors.
-pub(super) fn warn_of_unused_scales(context: &mut Context<'_>) {
+pub(crate) fn warn_of_unused_scales(context: &mut Context<'_>) {
     if let Some(scales) = context.arrays.others.iter().find(|name| name.starts_with("scale")) {
         context.warnings.push(format!("array `{scales}` is not applied to the rows"));
     }
@@ -365,7 +365,7 @@ pub(super) fn warn_of_unused_scales(context: &mut Context<'_>) {
 
 /// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position, which
 /// has this many elements.
-pub(super) fn read_row_arrays(
+pub(crate) fn read_row_arrays(
     arrays: &[NamedArray],
     rows: usize,
     context: &mut Context<'_>,

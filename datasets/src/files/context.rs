@@ -1,45 +1,45 @@
 //! What the decoders share while they read the files of one path.
 
+use super::cells::id_spelling::Respelling;
 use super::columns::Column;
-use super::encoding::Encoding;
 use super::error::Fault;
-use super::id_spelling::Respelling;
-use super::matrix::{Labels, Matrix};
 use super::memory::Meter;
+use super::rows::matrix::{Labels, Matrix};
 use super::source::Source;
-use super::table::Part;
+use super::tables::encoding::Encoding;
+use super::tables::table::Part;
 use super::{Arrays, Mode, ReadOptions, Scaling};
 
 /// What a decoder is asked for, and what it reports beside the rows.
 #[derive(Debug)]
-pub(super) struct Context<'a> {
-    pub(super) options: &'a ReadOptions,
-    pub(super) mode: Mode,
+pub(crate) struct Context<'a> {
+    pub(crate) options: &'a ReadOptions,
+    pub(crate) mode: Mode,
     /// The path is a folder or a pattern.
-    pub(super) has_parts: bool,
+    pub(crate) has_parts: bool,
     /// The rows of the parts so far.
-    pub(super) matrix: Option<Matrix>,
-    pub(super) parts: Vec<Part>,
-    pub(super) arrays: Arrays,
-    pub(super) distance: Option<String>,
+    pub(crate) matrix: Option<Matrix>,
+    pub(crate) parts: Vec<Part>,
+    pub(crate) arrays: Arrays,
+    pub(crate) distance: Option<String>,
     /// The columns that the first part chose.
-    pub(super) chosen: Vec<Column>,
-    pub(super) element_type: String,
-    pub(super) source: Option<String>,
-    pub(super) columns: Vec<String>,
+    pub(crate) chosen: Vec<Column>,
+    pub(crate) element_type: String,
+    pub(crate) source: Option<String>,
+    pub(crate) columns: Vec<String>,
     /// Like `values`, with an entry for each skipped row too.
-    pub(super) ids: Option<Vec<String>>,
-    pub(super) values: Option<Vec<Vec<u8>>>,
-    pub(super) id_column: Option<String>,
-    pub(super) respelling: Respelling,
-    pub(super) skipped: Vec<usize>,
-    pub(super) scaling: Option<Scaling>,
-    pub(super) warnings: Vec<String>,
+    pub(crate) ids: Option<Vec<String>>,
+    pub(crate) values: Option<Vec<Vec<u8>>>,
+    pub(crate) id_column: Option<String>,
+    pub(crate) respelling: Respelling,
+    pub(crate) skipped: Vec<usize>,
+    pub(crate) scaling: Option<Scaling>,
+    pub(crate) warnings: Vec<String>,
     meter: Meter,
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(options: &'a ReadOptions, mode: Mode) -> Self {
+    pub(crate) fn new(options: &'a ReadOptions, mode: Mode) -> Self {
         Self {
             options,
             mode,
@@ -64,7 +64,7 @@ impl<'a> Context<'a> {
     }
 
     /// Whether an array of a narrow type stays in it.
-    pub(super) const fn keeps_narrow(&self) -> bool {
+    pub(crate) const fn keeps_narrow(&self) -> bool {
         self.options.narrow
             && !self.options.needs_all_rows()
             && self.options.bits.is_none()
@@ -72,7 +72,7 @@ impl<'a> Context<'a> {
     }
 
     /// Refuses options that a file without named columns cannot follow.
-    pub(super) fn refuse_options(&self, ids_too: bool) -> Result<(), Fault> {
+    pub(crate) fn refuse_options(&self, ids_too: bool) -> Result<(), Fault> {
         let given = [
             ("--column", self.options.column.is_some()),
             ("--columns", !self.options.columns.is_empty()),
@@ -86,26 +86,26 @@ impl<'a> Context<'a> {
     }
 
     /// The rows so far, to append to. [`add_part`](Self::add_part) takes them back.
-    pub(super) fn take_matrix(&mut self, labels: Labels) -> Matrix {
+    pub(crate) fn take_matrix(&mut self, labels: Labels) -> Matrix {
         self.matrix.take().unwrap_or_else(|| Matrix::new(labels, self))
     }
 
-    pub(super) fn add_part(&mut self, source: Source, encoding: Encoding, matrix: Matrix) {
+    pub(crate) fn add_part(&mut self, source: Source, encoding: Encoding, matrix: Matrix) {
         self.parts.push(Part { source, encoding });
         self.matrix = Some(matrix);
     }
 
-    pub(super) fn set_element_types(&mut self, mut types: Vec<String>) {
+    pub(crate) fn set_element_types(&mut self, mut types: Vec<String>) {
         types.sort_unstable();
         types.dedup();
         self.element_type = types.join(", ");
     }
 
-    pub(super) fn push_id(&mut self, id: String) -> Result<(), Fault> {
+    pub(crate) fn push_id(&mut self, id: String) -> Result<(), Fault> {
         self.meter.push(self.ids.get_or_insert_default(), id.len(), id)
     }
 
-    pub(super) fn push_value(&mut self, value: Vec<u8>) -> Result<(), Fault> {
+    pub(crate) fn push_value(&mut self, value: Vec<u8>) -> Result<(), Fault> {
         self.meter.push(self.values.get_or_insert_default(), value.len(), value)
     }
 }

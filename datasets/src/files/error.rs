@@ -147,8 +147,8 @@ const fn expected_extensions() -> &'static str {
 /// Why [`load`](super::load) refused a file. The text names the file, the row and column, and the remedy.
 #[derive(Debug)]
 pub struct LoadError {
-    pub(super) path: PathBuf,
-    pub(super) fault: Fault,
+    pub(crate) path: PathBuf,
+    pub(crate) fault: Fault,
 }
 
 impl LoadError {
@@ -192,7 +192,7 @@ impl std::error::Error for LoadError {}
 /// What the decoders fail with: the typed error that `read` and `map` return, and the fuller text of `load`.
 /// Boxed, because a result is returned for every value.
 #[derive(Debug)]
-pub(super) struct Fault(Box<Details>);
+pub(crate) struct Fault(Box<Details>);
 
 #[derive(Debug)]
 struct Details {
@@ -203,7 +203,7 @@ struct Details {
 }
 
 impl Fault {
-    pub(super) fn new(error: impl Into<FileError>, message: impl Into<String>) -> Self {
+    pub(crate) fn new(error: impl Into<FileError>, message: impl Into<String>) -> Self {
         Self(Box::new(Details {
             error: error.into(),
             message: message.into(),
@@ -213,45 +213,45 @@ impl Fault {
     }
 
     /// A fault in the file that no other variant of [`FileError`] describes.
-    pub(super) fn content(message: impl Into<String>) -> Self {
+    pub(crate) fn content(message: impl Into<String>) -> Self {
         let message = message.into();
         Self::new(FileError::Content { message: message.clone() }, message)
     }
 
     /// An option is wrong or missing.
-    pub(super) fn usage(message: impl Into<String>) -> Self {
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
         let mut fault = Self::content(message);
         fault.0.usage = true;
         fault
     }
 
-    pub(super) fn column_missing_in_part(name: &str) -> Self {
+    pub(crate) fn column_missing_in_part(name: &str) -> Self {
         Self::content(format!("column `{name}` is missing; all parts must have the same columns"))
     }
 
-    pub(super) fn column_only_in_part(name: &str) -> Self {
+    pub(crate) fn column_only_in_part(name: &str) -> Self {
         Self::content(format!("the first part has no column `{name}`; all parts must have the same columns"))
     }
 
-    pub(super) fn column_differs_in_part(name: &str) -> Self {
+    pub(crate) fn column_differs_in_part(name: &str) -> Self {
         Self::content(format!("column `{name}` has another type in the parts before; write another format"))
     }
 
     /// Rows that were read could not be written to their temporary file.
-    pub(super) fn spill(error: io::Error) -> Self {
+    pub(crate) fn spill(error: io::Error) -> Self {
         let mut fault = Self::from(error);
         fault.0.in_spill = true;
         fault
     }
 
     /// Puts a place, such as a line, before the message.
-    pub(super) fn at(self, place: impl fmt::Display) -> Self {
+    pub(crate) fn at(self, place: impl fmt::Display) -> Self {
         let message = format!("{place}: {}", self.0.message);
         self.with_message(message)
     }
 
     /// Names the part of a folder or pattern, and the number of its first row.
-    pub(super) fn in_part(self, part: &Path, whole: &Path, first_row: Option<usize>) -> Self {
+    pub(crate) fn in_part(self, part: &Path, whole: &Path, first_row: Option<usize>) -> Self {
         let name = part.strip_prefix(whole).unwrap_or(part).display();
         match first_row {
             _ if part == whole => self,
@@ -260,20 +260,20 @@ impl Fault {
         }
     }
 
-    pub(super) fn is(&self, message: &str) -> bool {
+    pub(crate) fn is(&self, message: &str) -> bool {
         self.0.message == message
     }
 
-    pub(super) fn is_usage(&self) -> bool {
+    pub(crate) fn is_usage(&self) -> bool {
         self.0.usage
     }
 
-    pub(super) fn is_shortage(&self) -> bool {
+    pub(crate) fn is_shortage(&self) -> bool {
         matches!(&self.0.error, FileError::Io(error) if error.kind() == io::ErrorKind::OutOfMemory)
     }
 
     /// For work that reads `input` and writes. An error of the system keeps its kind, which shows a full disk.
-    pub(super) fn into_io_error(self, input: &Path) -> io::Error {
+    pub(crate) fn into_io_error(self, input: &Path) -> io::Error {
         let is_full = |error: &io::Error| {
             matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
         };
@@ -284,12 +284,12 @@ impl Fault {
     }
 
     /// Puts a remedy after the message.
-    pub(super) fn remedy(self, remedy: &str) -> Self {
+    pub(crate) fn remedy(self, remedy: &str) -> Self {
         let message = format!("{}; {remedy}", self.0.message);
         self.with_message(message)
     }
 
-    pub(super) fn with_message(mut self, message: String) -> Self {
+    pub(crate) fn with_message(mut self, message: String) -> Self {
         if let FileError::Content { message: inner } = &mut self.0.error {
             inner.clone_from(&message);
         }
@@ -297,21 +297,21 @@ impl Fault {
         self
     }
 
-    pub(super) fn with_error(mut self, error: FileError) -> Self {
+    pub(crate) fn with_error(mut self, error: FileError) -> Self {
         self.0.error = error;
         self
     }
 
-    pub(super) fn into_error(self) -> FileError {
+    pub(crate) fn into_error(self) -> FileError {
         self.0.error
     }
 }
 
 /// The remedy for a file that is shorter than it says, or fails a checksum.
-pub(super) const DAMAGED: &str = "the file is truncated or damaged: copy or save it again";
+pub(crate) const DAMAGED: &str = "the file is truncated or damaged: copy or save it again";
 
 /// Some damaged files make the libraries panic.
-pub(super) fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+pub(crate) fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(decode))
         .unwrap_or_else(|_| Err(Fault::content(format!("damaged data; {DAMAGED}"))))
 }

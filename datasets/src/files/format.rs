@@ -4,15 +4,17 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
-use super::elements::{Class, Element};
+use super::arrays::{bin, hdf5, npy, npz, safetensors};
 use super::error::Fault;
-use super::matrix::Labels;
-use super::parts::Listing;
-use super::source::{Dialect, Source, extension};
-use super::spool::Spool;
-use super::{
-    Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, hdf5, npy, npz, parts, safetensors, text,
-};
+use super::input::extension::extension;
+use super::input::parts;
+use super::input::parts::Listing;
+use super::input::spool::Spool;
+use super::rows::elements::{Class, Element};
+use super::rows::matrix::Labels;
+use super::source::{Dialect, Source};
+use super::tables::{arrow_file, text};
+use super::{Context, FileError, Mode, NO_ROWS, Rows};
 
 #[derive(Clone, Copy)]
 enum Decoder {
@@ -46,7 +48,7 @@ impl Format {
             "tsv" | "tab" => ("tsv", Table(text::read_tsv)),
             "jsonl" | "ndjson" => ("jsonl", Table(text::read_jsonl)),
             #[cfg(feature = "parquet")]
-            "parquet" | "parq" | "pq" => ("parquet", Table(super::parquet_file::read)),
+            "parquet" | "parq" | "pq" => ("parquet", Table(super::tables::parquet_file::read)),
             "arrow" | "arrows" | "feather" | "ipc" => ("arrow", Table(arrow_file::read)),
             _ => return None,
         };
@@ -60,7 +62,7 @@ impl Format {
 
 /// Calls `take` with each file of a path, and whether that is a part of a folder or pattern. `take` returns the number
 /// of rows so far. A part may be empty.
-pub(super) fn for_each_part(
+pub(crate) fn for_each_part(
     path: &Path,
     dialect: &Dialect,
     warnings: &mut Vec<String>,
@@ -120,7 +122,7 @@ pub(super) fn for_each_part(
 }
 
 /// The name of the format, and the rows.
-pub(super) fn decode(path: &Path, context: &mut Context<'_>) -> Result<(&'static str, Rows), Fault> {
+pub(crate) fn decode(path: &Path, context: &mut Context<'_>) -> Result<(&'static str, Rows), Fault> {
     if context.mode == Mode::Map {
         let extension = if path.metadata()?.is_dir() { "parquet".to_owned() } else { extension(path) };
         if !matches!(&*extension, "npy" | "fbin" | "safetensors") {

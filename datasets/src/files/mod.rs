@@ -4,80 +4,49 @@
 //! before anything is allocated, and every value is checked. (`npyz` was considered for `.npy`; it allocates
 //! whatever length a header declares.) The exception is the `parquet` library, which trusts the lengths in a
 //! file: a crafted one can exhaust memory or the stack, which ends the process.
+//!
+//! `format` picks a decoder from `arrays` or `tables` for each `source`. The decoders share `input`, `rows` and `cells`.
 
 mod arrays;
-mod arrow_file;
-mod bin;
-mod bits;
-mod changes;
-mod columnar;
+mod cells;
 mod columns;
-mod compression;
 mod context;
-mod dense;
-mod elements;
-mod encoding;
 mod error;
-mod error_codes;
-mod field;
 mod format;
-mod gaps;
-mod hdf5;
-mod id_spelling;
-mod left_out;
-mod matrix;
+mod input;
 mod memory;
-mod narrow;
-mod non_finite;
-mod npy;
-mod npy_header;
-mod npz;
 mod origin;
-#[cfg(feature = "parquet")]
-mod parquet_file;
-mod parts;
-mod quantized;
-mod rounding;
-mod safetensors;
-mod scaling;
-pub(crate) mod shards;
+mod rows;
 mod source;
-mod sparse;
-mod spelling;
-mod spool;
-mod table;
-mod text;
-mod texts;
-mod workbook;
+pub(crate) mod tables;
 pub mod write;
-mod zip_output;
 
 use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, NarrowRows, SparseBatch};
 
-pub use arrays::Arrays;
-pub use bits::{BitLayout, BitRows};
-pub use compression::{Compression, Compressor};
+pub use arrays::npy::{copy_npy, write_npy};
+pub use arrays::npz::write_npz;
+pub use arrays::other_arrays::Arrays;
+use cells::error_codes::is_error_code;
+pub use cells::field::Heading;
+pub use cells::gaps::Gaps;
+pub(crate) use cells::gaps::{Placeholders, Tally};
+pub use cells::id_spelling::IdSpelling;
+pub use cells::spelling::CellType;
 use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
-use error_codes::is_error_code;
-pub use field::Heading;
-pub use gaps::Gaps;
-pub(crate) use gaps::{Placeholders, Tally};
-pub use id_spelling::IdSpelling;
-pub use memory::fits_in_memory;
-pub(crate) use memory::{available_memory, check_io as check_memory};
-pub use npy::{copy_npy, write_npy};
-pub use npz::write_npz;
+pub use input::compression::{Compression, Compressor};
+pub use input::parts::{PartOrder, files_of};
 pub use origin::Origin;
-pub use parts::{PartOrder, files_of};
-pub use scaling::Scaling;
+pub use rows::bits::{BitLayout, BitRows};
+pub use rows::scaling::Scaling;
 pub use source::Dialect;
-pub use spelling::CellType;
-pub use table::{Cells, Keys, Table};
-pub use texts::{TextOptions, Texts, load_texts};
+pub use tables::table::{Cells, Keys, Table};
+pub use tables::texts::{TextOptions, Texts, load_texts};
+
+pub use crate::memory::fits_in_memory;
 
 /// Rows out of a file.
 #[derive(Debug)]
@@ -215,7 +184,7 @@ pub struct Loaded {
 
 /// The public call that a decoder works for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
+pub(crate) enum Mode {
     /// [`load`]: rounds with a warning, and maps large files.
     Load,
     /// [`read`]: cannot warn, so refuses integers that f32 does not hold exactly.

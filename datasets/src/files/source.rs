@@ -11,9 +11,11 @@ use std::sync::Arc;
 use encoding_rs::Encoding;
 
 use super::error::Fault;
-use super::spool::{self, Segment, Spool};
-use super::workbook::{self, Sheet};
-use super::{Compression, IdSpelling, PartOrder, text};
+use super::input::extension::{format_extension, is_compressed};
+use super::input::spool::{self, Segment, Spool};
+use super::tables::text;
+use super::tables::workbook::{self, Sheet};
+use super::{IdSpelling, PartOrder};
 
 /// What a file does not say about itself. By default the readers find it out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,34 +43,34 @@ pub struct Dialect {
 
 /// One file.
 #[derive(Debug, Clone)]
-pub(super) struct Source {
-    pub(super) path: PathBuf,
+pub(crate) struct Source {
+    pub(crate) path: PathBuf,
     /// An open file that is read in place of the path, such as the copy of standard input.
     handle: Option<Arc<File>>,
     /// A workbook as CSV, or JSON as JSON Lines.
     converted: Option<Segment>,
     /// The extension of the format that [`reader`](Self::reader) gives, in lower case and without that of a compression.
-    pub(super) extension: String,
-    pub(super) is_compressed: bool,
+    pub(crate) extension: String,
+    pub(crate) is_compressed: bool,
     /// The format that the copy was converted from.
-    pub(super) converted_from: Option<&'static str>,
-    pub(super) encoding: Option<&'static Encoding>,
-    pub(super) no_quotes: bool,
+    pub(crate) converted_from: Option<&'static str>,
+    pub(crate) encoding: Option<&'static Encoding>,
+    pub(crate) no_quotes: bool,
     /// The delimiter that the user named.
-    pub(super) given_delimiter: Option<u8>,
+    pub(crate) given_delimiter: Option<u8>,
     /// The cells of a workbook. The copy has a record for each of their rows.
-    pub(super) sheet: Option<Arc<Sheet>>,
+    pub(crate) sheet: Option<Arc<Sheet>>,
     /// A struct of Parquet or Arrow is one column, and not a column for each field.
-    pub(super) keeps_nesting: bool,
+    pub(crate) keeps_nesting: bool,
 }
 
 impl Source {
-    pub(super) fn new(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Result<Self, Fault> {
+    pub(crate) fn new(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Result<Self, Fault> {
         Self::with_spool(path, dialect, &mut Spool::default(), warnings)
     }
 
     /// Like [`new`](Self::new), for one of several files.
-    pub(super) fn with_spool(
+    pub(crate) fn with_spool(
         path: &Path,
         dialect: &Dialect,
         spool: &mut Spool,
@@ -78,7 +80,7 @@ impl Source {
     }
 
     /// A file as it is, even if it is a workbook or JSON.
-    pub(super) fn unconverted(path: &Path, dialect: &Dialect) -> Result<Self, Fault> {
+    pub(crate) fn unconverted(path: &Path, dialect: &Dialect) -> Result<Self, Fault> {
         let mut source = Self { no_quotes: dialect.no_quotes, ..Self::named(path) };
         if let Some(label) = &dialect.encoding {
             source.encoding = Some(text::encoding(label)?);
@@ -96,7 +98,7 @@ impl Source {
     }
 
     /// Copies a workbook as CSV, and JSON as JSON Lines. Any other file stays as it is.
-    pub(super) fn convert(
+    pub(crate) fn convert(
         self,
         dialect: &Dialect,
         spool: &mut Spool,
@@ -119,15 +121,13 @@ impl Source {
     }
 
     /// A file that is read as it is.
-    pub(super) fn named(path: &Path) -> Self {
-        let outer = extension(path);
-        let is_compressed = Compression::of_path(path) != Compression::None;
+    pub(crate) fn named(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
             handle: None,
             converted: None,
-            extension: if is_compressed { extension(&path.with_extension("")) } else { outer },
-            is_compressed,
+            extension: format_extension(path),
+            is_compressed: is_compressed(path),
             converted_from: None,
             encoding: None,
             no_quotes: false,
@@ -139,7 +139,7 @@ impl Source {
 
     /// A file that was not converted, at its start. The handles of standard input share their position, so use one
     /// at a time.
-    pub(super) fn open(&self) -> io::Result<File> {
+    pub(crate) fn open(&self) -> io::Result<File> {
         let Some(copy) = &self.handle else { return File::open(&self.path) };
         let mut file = copy.try_clone()?;
         file.rewind()?;
@@ -147,13 +147,13 @@ impl Source {
     }
 
     /// The same source for one reader, and a handle whose position shows how far that has come.
-    pub(super) fn held_open(&self) -> io::Result<(Self, Arc<File>)> {
+    pub(crate) fn held_open(&self) -> io::Result<(Self, Arc<File>)> {
         let file = Arc::new(self.open()?);
         Ok((Self { handle: Some(Arc::clone(&file)), ..self.clone() }, file))
     }
 
     /// The content of any file, after its conversion.
-    pub(super) fn reader(&self) -> io::Result<Box<dyn Read + Send>> {
+    pub(crate) fn reader(&self) -> io::Result<Box<dyn Read + Send>> {
         match &self.converted {
             Some(segment) => Ok(Box::new(segment.clone())),
             None => Ok(Box::new(self.open()?)),
@@ -161,18 +161,18 @@ impl Source {
     }
 
     /// The first 64 bytes, or all of a shorter file.
-    pub(super) fn start(&self) -> io::Result<Vec<u8>> {
+    pub(crate) fn start(&self) -> io::Result<Vec<u8>> {
         let mut start = Vec::new();
         self.reader()?.take(64).read_to_end(&mut start)?;
         Ok(start)
     }
 
-    pub(super) fn without_quotes(&self) -> Self {
+    pub(crate) fn without_quotes(&self) -> Self {
         Self { no_quotes: true, ..self.clone() }
     }
 
     /// The delimiter, where it need not be guessed.
-    pub(super) fn delimiter(&self) -> Option<u8> {
+    pub(crate) fn delimiter(&self) -> Option<u8> {
         self.converted_from
             .map(|_| b',')
             .or(self.given_delimiter)
@@ -221,8 +221,4 @@ fn delimiter(name: &str) -> Result<u8, Fault> {
             "--delimiter: got {name:?}, expected `tab`, or one ASCII character other than a quote or a line break"
         ))),
     }
-}
-
-pub(super) fn extension(path: &Path) -> String {
-    path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase()
 }

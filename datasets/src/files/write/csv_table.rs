@@ -6,7 +6,7 @@ use std::io;
 
 use super::record::{Cell, Column, ColumnType};
 use crate::files::Heading;
-use crate::files::changes::Mark;
+use crate::files::cells::marks::Mark;
 
 pub(super) struct CsvTable {
     writer: csv::Writer<File>,

@@ -7,12 +7,12 @@ use std::io::{self, BufWriter, ErrorKind};
 use rust_xlsxwriter::{Format, Formula, Workbook, Worksheet, XlsxError};
 
 use super::record::{Cell, Column, ColumnType};
-use crate::files::changes::Mark;
-use crate::files::field::{
+use crate::files::cells::field::{
     Field, Heading, NumberFormat, Original, Scalar, Type, parse_time, significant_digits,
 };
-use crate::files::spool::temporary_file_error;
-use crate::files::zip_output::write_zip;
+use crate::files::cells::marks::Mark;
+use crate::files::input::spool::temporary_file_error;
+use crate::files::write::zip_output::write_zip;
 
 const MAX_ROWS: usize = 1 << 20;
 const MAX_COLUMNS: usize = 1 << 14;
@@ -27,7 +27,7 @@ const GENERAL: NumberFormat = NumberFormat::BuiltIn(0);
 const INTEGER: NumberFormat = NumberFormat::BuiltIn(1);
 
 /// Whether Excel has a type other than text that holds this value exactly.
-pub(in crate::files) fn fits_excel(kind: Type, text: &str) -> bool {
+pub(super) fn fits_excel(kind: Type, text: &str) -> bool {
     let is_finite = || text.parse().is_ok_and(f64::is_finite);
     match kind.scalar {
         _ if kind.is_list => false,

@@ -10,9 +10,9 @@ use zip::{CompressionMethod, ZipWriter};
 use super::format::FileFormat;
 use super::record::{Cell, Column, ColumnType};
 use super::table::TableWriter;
-use crate::files::npy_header::Header;
+use crate::files::rows::npy_header::Header;
+use crate::files::write::zip_output::{ZipOutput, write_zip};
 use crate::files::write_npy;
-use crate::files::zip_output::{ZipOutput, write_zip};
 
 /// Writes a matrix of f32.
 ///

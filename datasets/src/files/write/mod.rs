@@ -15,6 +15,7 @@
 //! # Ok::<(), std::io::Error>(())
 //! ```
 
+pub(super) mod changes;
 mod csv_table;
 mod excel_table;
 mod format;
@@ -25,9 +26,9 @@ mod parquet_fields;
 mod parquet_table;
 mod record;
 mod table;
+pub(super) mod zip_output;
 
 pub use csv_table::looks_like_formula;
-pub(super) use excel_table::fits_excel;
 pub use format::FileFormat;
 pub use matrix::{write_int8, write_matrix};
 #[cfg(feature = "parquet")]

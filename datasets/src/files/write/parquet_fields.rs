@@ -10,7 +10,7 @@ use ::parquet::errors::ParquetError;
 use ::parquet::file::writer::SerializedColumnWriter;
 use ::parquet::schema::types::{Type as Schema, TypePtr};
 
-use crate::files::field::{Field, Heading, Scalar, Type, items, parse_time};
+use crate::files::cells::field::{Field, Heading, Scalar, Type, items, parse_time};
 
 pub(super) fn schema(Heading { name, kind, .. }: &Heading) -> Result<TypePtr, ParquetError> {
     let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));

@@ -15,8 +15,8 @@ use ::parquet::schema::types::Type as Schema;
 
 use super::parquet_fields;
 use super::record::{Cell, Column, ColumnType};
-use crate::files::check_memory;
-use crate::files::field::{Heading, Type};
+use crate::files::cells::field::{Heading, Type};
+use crate::memory::check_memory;
 
 /// The most that the library allocates to write a column, beside its pages.
 const BYTES_PER_COLUMN: u64 = 4 << 10;
@@ -152,7 +152,7 @@ fn schema_field(Column { name, kind }: &Column) -> String {
 }
 
 /// Unwraps an I/O error, by whose kind callers recognise a full disk.
-pub(in crate::files) fn io_error(error: ParquetError) -> io::Error {
+pub(crate) fn io_error(error: ParquetError) -> io::Error {
     match error {
         ParquetError::External(cause) => cause.downcast().map_or_else(io::Error::other, |cause| *cause),
         other => io::Error::other(other),

@@ -3,7 +3,7 @@
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-use crate::files::field::{Heading, Typed};
+use crate::files::cells::field::{Heading, Typed};
 
 /// The type of the cells in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use super::format::FileFormat;
 #[cfg(feature = "parquet")]
 use super::parquet_table::ParquetTable;
 use super::record::{Cell, Column, Record};
-use crate::files::field::{Field, Heading};
+use crate::files::cells::field::{Field, Heading};
 
 /// A streaming table writer. The file is complete only after [`finish`](Self::finish).
 pub struct TableWriter {
@@ -105,7 +105,7 @@ impl TableWriter {
     }
 
     /// In a copy of a whole table to a workbook, hides the columns that were hidden in the input.
-    pub(in crate::files) fn keep_columns_hidden(&mut self) -> io::Result<()> {
+    pub(crate) fn keep_columns_hidden(&mut self) -> io::Result<()> {
         match &mut self.encoder {
             Encoder::Excel(table) => table.keep_columns_hidden(&self.headings),
             _ => Ok(()),
@@ -113,7 +113,7 @@ impl TableWriter {
     }
 
     /// Appends a whole row of an input table.
-    pub(in crate::files) fn copy_row(&mut self, fields: &[Field]) -> io::Result<()> {
+    pub(crate) fn copy_row(&mut self, fields: &[Field]) -> io::Result<()> {
         match &mut self.encoder {
             Encoder::Excel(table) => table.copy_row(&self.headings, fields),
             _ => self.row_with(&[], &fields.iter().map(|field| field.text.as_deref()).collect::<Vec<_>>()),

@@ -1,0 +1,7 @@
+//! From a path to bytes: the parts of a folder or a pattern, compression, and temporary copies.
+
+pub(super) mod compression;
+pub(super) mod extension;
+mod left_out;
+pub(super) mod parts;
+pub(super) mod spool;

@@ -1,0 +1,14 @@
+//! Files of named columns: CSV, JSON, Excel, Parquet and Arrow, and the shards of a corpus.
+//!
+//! `files/format.rs` picks the decoder. It reads the vectors or `texts`, and a `table` serves the other columns later.
+
+pub(super) mod arrow_file;
+pub(super) mod columnar;
+pub(super) mod encoding;
+#[cfg(feature = "parquet")]
+pub(super) mod parquet_file;
+pub(crate) mod shards;
+pub(super) mod table;
+pub(super) mod text;
+pub(super) mod texts;
+pub(super) mod workbook;

@@ -1,0 +1,199 @@
+//! `.parquet`: a column of lists, or one column for each component.
+//!
+//! The library decodes the chosen columns into Arrow batches, and verifies page checksums. It trusts the lengths that a
+//! file declares, and some damaged files make it panic; a panic becomes an error.
+
+mod common_schema;
+mod copy;
+mod copy_column;
+mod footprint;
+mod schema;
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+
+use ::parquet::arrow::ProjectionMask;
+use ::parquet::arrow::arrow_reader::{
+    ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+};
+use ::parquet::errors::ParquetError;
+use ::parquet::file::metadata::RowGroupMetaData;
+use ::parquet::file::reader::{FileReader, SerializedFileReader};
+use arrow_array::ArrayRef;
+use arrow_schema::{ArrowError, SchemaRef};
+
+pub(crate) use self::copy::{check_copy, copy};
+pub(crate) use self::footprint::Footprint;
+use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
+use super::encoding::Encoding;
+use crate::files::columns::{Choice, Column, Kind, choose, list};
+use crate::files::error::{Fault, without_panic};
+use crate::files::source::Source;
+use crate::files::{Context, FileError, Mode, NO_ROWS, memory};
+
+/// A batch has about this many bytes, but at least this many rows.
+const BATCH_BYTES: u64 = 1 << 20;
+const MIN_BATCH_ROWS: u64 = 16;
+/// The most that the library allocates for the metadata, and to read or write a column beside its pages.
+const BYTES_PER_FOOTER_BYTE: u64 = 16;
+const BYTES_PER_COLUMN: u64 = 8 << 10;
+
+type Reader = SerializedFileReader<File>;
+
+fn open(source: &Source) -> Result<Reader, Fault> {
+    let (mut file, mut footer) = (source.open()?, [0; 4]);
+    // The library says what is wrong with a file that has no such footer.
+    let end = file.seek(SeekFrom::End(-8)).and_then(|end| file.read_exact(&mut footer).map(|()| end));
+    let footer = u64::from(u32::from_le_bytes(footer));
+    if end.is_ok_and(|end| footer <= end) {
+        memory::check(footer * BYTES_PER_FOOTER_BYTE)?;
+    }
+    Ok(Reader::new(file)?)
+}
+
+/// Refuses a row group whose number of rows is one that memory cannot hold anything for.
+fn check_size(group: &RowGroupMetaData) -> Result<(), Fault> {
+    memory::check(
+        group.num_rows().cast_unsigned().saturating_add(group.num_columns() as u64 * BYTES_PER_COLUMN),
+    )
+}
+
+pub(crate) struct ParquetFile {
+    file: File,
+    metadata: ArrowReaderMetadata,
+    leaves: Vec<Leaf>,
+    /// The top-level column of each stored column.
+    roots: Vec<usize>,
+}
+
+impl ParquetFile {
+    pub(crate) fn open(source: &Source) -> Result<Self, Fault> {
+        without_panic(|| {
+            let metadata = schema::for_arrow(open(source)?.metadata())?;
+            let stored = schema::leaves(&metadata);
+            let roots = stored.iter().map(|leaf| leaf.root).collect();
+            let leaves =
+                if source.keeps_nesting { Leaf::all(metadata.schema(), Split::Nothing) } else { stored };
+            Ok(Self { file: source.open()?, metadata, leaves, roots })
+        })
+    }
+
+    /// For each stored column, the names of the structs around it, and its own.
+    pub(crate) fn paths(&self) -> Vec<Option<Vec<String>>> {
+        self.metadata.parquet_schema().columns().iter().map(|leaf| schema::path(leaf)).collect()
+    }
+
+    /// The row groups that have rows.
+    fn row_groups(&self) -> impl Iterator<Item = (usize, &RowGroupMetaData)> {
+        self.metadata.metadata().row_groups().iter().enumerate().filter(|(_, group)| group.num_rows() != 0)
+    }
+
+    /// Reads top-level columns of one row group, in batches of about `bytes`.
+    fn batches(
+        &self,
+        position: usize,
+        roots: &[usize],
+        bytes: u64,
+    ) -> Result<ParquetRecordBatchReader, Fault> {
+        let group = self.metadata.metadata().row_group(position);
+        check_size(group)?;
+        let stored = || (0..self.roots.len()).filter(|&at| roots.binary_search(&self.roots[at]).is_ok());
+        let size =
+            |at| group.column(at).uncompressed_size().max(group.column(at).num_values().saturating_mul(8));
+        let rows = group.num_rows().cast_unsigned();
+        let row_bytes = stored().map(size).fold(0, i64::saturating_add).cast_unsigned() / rows + 1;
+        let batch_rows = (bytes / row_bytes).max(MIN_BATCH_ROWS).min(rows);
+        memory::check(row_bytes.saturating_mul(2 * batch_rows))?;
+        Ok(ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.try_clone()?, self.metadata.clone())
+            .with_projection(ProjectionMask::leaves(self.metadata.parquet_schema(), stored()))
+            .with_row_groups(vec![position])
+            .with_batch_size(batch_rows as usize)
+            .build()?)
+    }
+
+    fn damaged(&self, roots: &[usize], error: ArrowError) -> Fault {
+        let cause = if let ArrowError::ParquetError(cause) = error { cause } else { error.to_string() };
+        let fault =
+            Fault::from(ParquetError::General(cause.trim_start_matches("Parquet error: ").to_owned()));
+        let name = |root: &usize| &**self.metadata.schema().field(*root).name();
+        match roots {
+            [only] => fault.at(format_args!("column `{}`", name(only))),
+            _ => fault.at(format_args!("one of the columns {}", list(roots.iter().map(name)))),
+        }
+    }
+
+    /// The columns that [`read`](crate::files::read) takes whatever their names are, since it can neither warn nor be told:
+    /// the only list of floats, or all columns but a pandas index if they hold nothing but floats.
+    fn plain_floats(&self, columns: &[Column]) -> Option<Vec<usize>> {
+        let floats = || (0..columns.len()).filter(|&at| self.leaves[at].value_type().is_floating());
+        let is_list = |at: usize| matches!(columns[at].kind, Kind::Vector { .. }) && !columns[at].on_request;
+        if floats().filter(|&at| matches!(columns[at].kind, Kind::Number { .. })).count() < columns.len() {
+            return Some(Vec::from_iter(floats().filter(|&at| is_list(at)))).filter(|lists| lists.len() == 1);
+        }
+        let is_index = |at: usize| columns[at].on_request && !self.leaves[at].has_siblings;
+        Some(Vec::from_iter(floats().filter(|&at| !is_index(at)))).filter(|all| !all.is_empty())
+    }
+
+    fn choose(&self, columns: &[Column], context: &mut Context<'_>) -> Result<Choice, Fault> {
+        if context.mode == Mode::Load {
+            return choose(columns, context);
+        }
+        if let Some(components) = self.plain_floats(columns).filter(|_| context.chosen.is_empty()) {
+            context.chosen = components.iter().map(|&at| columns[at].clone()).collect();
+        }
+        choose(columns, context).map_err(|fault| {
+            let stored = self.metadata.parquet_schema().columns().iter();
+            let got: Vec<_> =
+                stored.map(|leaf| format!("{} {}", leaf.path().string(), leaf.physical_type())).collect();
+            let expected = "one column of lists of numbers, or one column for each component";
+            fault.with_error(FileError::UnsupportedType { got: got.join(", "), expected })
+        })
+    }
+}
+
+impl Columnar for ParquetFile {
+    const SPELLS_VALUES_AS_IDS: bool = true;
+
+    fn schema(&self) -> SchemaRef {
+        self.metadata.schema().clone()
+    }
+
+    fn leaves(&self) -> &[Leaf] {
+        &self.leaves
+    }
+
+    fn head(&mut self, root: usize) -> Option<ArrayRef> {
+        let (first, _) = self.row_groups().next()?;
+        Some(self.batches(first, &[root], 0).ok()?.next()?.ok()?.column(0).clone())
+    }
+
+    fn for_each_batch(self, roots: &[usize], take: &mut TakeBatch<'_>) -> Result<(), Fault> {
+        without_panic(|| {
+            for (position, group) in self.row_groups() {
+                let (mut got, expected) = (0, group.num_rows().cast_unsigned());
+                for batch in self.batches(position, roots, BATCH_BYTES)? {
+                    let batch = batch.map_err(|error| self.damaged(roots, error))?;
+                    got += batch.num_rows() as u64;
+                    take(&batch)?;
+                }
+                if got != expected {
+                    return Err(FileError::Length { what: "rows of a column", got, expected }.into());
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+pub(crate) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {
+    let mut file = ParquetFile::open(&source)?;
+    // An empty part may have no types to choose by.
+    if context.has_parts && file.row_groups().next().is_none() {
+        return Err(Fault::content(NO_ROWS));
+    }
+    let columns = without_panic(|| Ok(columnar::columns(&mut file)))?;
+    let choice = file.choose(&columns, context)?;
+    let matrix = columnar::read(file, &columns, &choice, context)?;
+    context.add_part(source, Encoding::Parquet, matrix);
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! Consecutive rows of a shard as its reader hands them on, and their texts.
+
+use super::{Lines, Shard, TextColumns};
+use crate::files::LoadError;
+use crate::files::cells::field::Field;
+use crate::files::error::Fault;
+use crate::files::tables::text::{NOT_UTF_8, RowParser, as_utf8};
+use crate::files::tables::texts;
+
+/// Takes the batches of one shard, in order.
+pub(crate) trait BatchSink {
+    type Error: From<LoadError>;
+
+    /// The size at which a batch ends, with the row that reaches it.
+    fn batch_bytes(&self) -> usize;
+
+    /// Waits until the reader may hold a line that is far longer than a batch.
+    fn admit_long_line(&mut self) -> Result<(), Self::Error>;
+
+    /// `bytes_read` says how far the reader has come in the file.
+    fn push(&mut self, batch: Batch, bytes_read: u64) -> Result<(), Self::Error>;
+}
+
+pub(crate) struct Batch {
+    /// Counted within the shard.
+    pub(crate) first_row: usize,
+    pub(crate) rows: usize,
+    /// The bytes that it holds.
+    pub(crate) memory: usize,
+    pub(super) content: Content,
+}
+
+pub(super) enum Content {
+    Lines(Lines),
+    /// The cells of the [`TextColumns`], row by row.
+    #[cfg(feature = "parquet")]
+    Cells(Vec<Field>),
+}
+
+/// What is compared of a row, and its id.
+#[derive(Default)]
+pub(crate) struct TextRow {
+    /// Counted within the shard.
+    pub(crate) number: usize,
+    pub(crate) cells: Vec<String>,
+    /// See [`Gaps::add_row`](crate::files::Gaps::add_row).
+    pub(crate) is_unknown: bool,
+    pub(crate) id: Option<String>,
+}
+
+impl TextRow {
+    fn fill(&mut self, number: usize, fields: &mut [Field], columns: &TextColumns) {
+        let (fields, id) = fields.split_at_mut(columns.text_count);
+        self.number = number;
+        self.id = id.first_mut().map(|id| id.take_text(false));
+        self.is_unknown = texts::has_unknown(fields);
+
+        self.cells.clear();
+        for field in fields {
+            texts::clear_if_missing(field);
+            field.spell();
+            self.cells.push(field.take_text(false));
+        }
+    }
+
+    /// Makes one text of the cells.
+    pub(crate) fn take_text(&mut self) -> String {
+        texts::join(&mut self.cells)
+    }
+}
+
+impl Batch {
+    /// `None` for Parquet.
+    pub(crate) const fn lines(&self) -> Option<&Lines> {
+        match &self.content {
+            Content::Lines(lines) => Some(lines),
+            #[cfg(feature = "parquet")]
+            Content::Cells(_) => None,
+        }
+    }
+}
+
+impl Shard {
+    /// Reads all rows, and returns their number.
+    #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "lines are read whole"))]
+    pub(crate) fn read<S: BatchSink>(&self, columns: &TextColumns, sink: &mut S) -> Result<usize, S::Error> {
+        #[cfg(feature = "parquet")]
+        if !self.has_lines() {
+            return self.read_cells(columns, sink);
+        }
+        self.read_lines(sink)
+    }
+
+    /// Refuses the lines of a `.json` that are no whole rows. The reader of whole files accepts those.
+    pub(crate) fn check_one_row_a_line(&self, batch: Batch) -> Result<(), LoadError> {
+        let columns = TextColumns { names: Vec::new(), text_count: 0, holds_arrays: false };
+        self.decode(batch, &columns, |_| self.is_presumed_lines, |_| Ok(()))
+    }
+
+    /// Decodes those rows of one of its batches whose numbers are wanted.
+    pub(crate) fn decode<E: From<LoadError>>(
+        &self,
+        batch: Batch,
+        columns: &TextColumns,
+        is_wanted: impl Fn(usize) -> bool,
+        mut take: impl FnMut(&mut TextRow) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let names: Vec<&str> = columns.names.iter().map(String::as_str).collect();
+        let mut parser = RowParser::new(&names);
+        let mut parse = |line: &[u8]| {
+            let line = as_utf8(line).ok_or_else(|| Fault::content(NOT_UTF_8))?.trim();
+            if columns.holds_arrays {
+                Ok(vec![Field::of_json(line); names.len()])
+            } else {
+                parser.fields(line)
+            }
+        };
+
+        let Batch { first_row, rows, mut content, .. } = batch;
+        let mut row = TextRow::default();
+        for at in (0..rows).filter(|at| is_wanted(first_row + at)) {
+            let fields: &mut [Field] = match &mut content {
+                Content::Lines(lines) => {
+                    &mut parse(lines.row(at)).map_err(|fault| self.error_in_line(lines.line_of(at), fault))?
+                }
+                #[cfg(feature = "parquet")]
+                Content::Cells(cells) => &mut cells[at * names.len()..][..names.len()],
+            };
+            row.fill(first_row + at, fields, columns);
+            take(&mut row)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! Chooses the columns of texts and ids in a shard.
+
+use super::Shard;
+use crate::files::error::Fault;
+use crate::files::tables::text;
+use crate::files::{LoadError, TextOptions};
+
+/// The columns that are read from one shard.
+#[derive(Debug)]
+pub(crate) struct TextColumns {
+    /// Those of the text, and then that of the ids.
+    pub(super) names: Vec<String>,
+    pub(super) text_count: usize,
+    /// Each line is an array, which is the only column.
+    pub(super) holds_arrays: bool,
+}
+
+impl TextColumns {
+    fn choose(names: &[String], options: &TextOptions) -> Result<Self, Fault> {
+        let (texts, id) = options.choose(names)?;
+        let names = texts.iter().chain(&id).map(|&at| names[at].clone()).collect();
+        Ok(Self { names, text_count: texts.len(), holds_arrays: false })
+    }
+
+    pub(crate) fn texts(&self) -> &[String] {
+        &self.names[..self.text_count]
+    }
+
+    pub(crate) fn id(&self) -> Option<&String> {
+        self.names.get(self.text_count)
+    }
+
+    fn are_spelled_as(&self, options: &TextOptions) -> bool {
+        options.column == Some(self.texts().join(",")) && options.id_column.as_ref() == self.id()
+    }
+}
+
+impl Shard {
+    /// `None` if the shard has no columns at all, and so no rows.
+    /// For `admit_long_line`, see [`BatchSink`](super::BatchSink::admit_long_line).
+    pub(crate) fn text_columns<E: From<LoadError>>(
+        &self,
+        options: &TextOptions,
+        admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<Option<TextColumns>, E> {
+        // The usual sample can be most of a shard. An exact name wins whatever else that holds.
+        if let Ok(columns) = TextColumns::choose(&self.names_in_first_line(admit_long_line)?, options)
+            && columns.are_spelled_as(options)
+        {
+            return Ok(Some(columns));
+        }
+        Ok(self.choose_from_sample(options).map_err(|fault| self.error(fault))?)
+    }
+
+    /// Whether [`text_columns`](Self::text_columns) has any to choose from.
+    pub(crate) fn has_columns<E: From<LoadError>>(
+        &self,
+        admit_long_line: impl FnMut() -> Result<(), E>,
+    ) -> Result<bool, E> {
+        if self.bytes() == 0 {
+            return Ok(false);
+        }
+        if !self.names_in_first_line(admit_long_line)?.is_empty() {
+            return Ok(true);
+        }
+        Ok(!self.part.names(false).map_err(|fault| self.error(fault))?.is_empty())
+    }
+
+    fn choose_from_sample(&self, options: &TextOptions) -> Result<Option<TextColumns>, Fault> {
+        let names = self.part.names(false)?;
+        if names.is_empty() {
+            return Ok(None);
+        }
+        let holds_arrays = self.has_lines() && text::holds_arrays(&self.part.source)? == Some(true);
+        Ok(Some(TextColumns { holds_arrays, ..TextColumns::choose(&names, options)? }))
+    }
+}

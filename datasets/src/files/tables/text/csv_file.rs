@@ -1,0 +1,161 @@
+//! `.csv`, `.tsv` and `.txt`: streams the records of a file into rows.
+
+use std::borrow::Cow;
+
+use csv::ByteRecord;
+
+use super::cell::{Notation, push_number, push_vector};
+use super::csv_layout::{Layout, Record, ends_in_vector, notation, score, word_count};
+use super::decode::{recoded, text};
+use super::records::Records;
+use super::shape::{Shape, detect_quoting};
+use super::{SAMPLE_BYTES, SAMPLE_ROWS};
+use crate::files::columns::{Choice, choose};
+use crate::files::error::Fault;
+use crate::files::rows::matrix::Matrix;
+use crate::files::source::Source;
+use crate::files::tables::encoding::Encoding;
+use crate::files::{Context, memory};
+
+pub(crate) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {
+    read_table(source, None, context)
+}
+
+pub(crate) fn read_tsv(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {
+    read_table(source, Some(b'\t'), context)
+}
+
+fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_>) -> Result<(), Fault> {
+    let delimiter = source.delimiter().unwrap_or_else(|| sniff(&source, expected));
+    detect_quoting(&mut source, delimiter, &mut context.warnings)?;
+    let sample = sample(&source, delimiter, SAMPLE_BYTES)?;
+    let declared_rows = word_count(&sample).filter(|_| delimiter == b' ');
+    let top = usize::from(declared_rows.is_some());
+    let layout = Layout::find(&sample[top..], source.sheet.is_some(), context)?;
+    let choice = choose(&layout.columns, context)?;
+    if layout.header.is_none() {
+        context.columns.clear();
+    }
+    let notation =
+        notation(&sample[top + layout.skip..], &choice.components, delimiter, &mut context.warnings)?;
+    drop(sample);
+
+    let mut matrix = context.take_matrix(choice.labels(&layout.columns));
+    let shape = Shape {
+        delimiter,
+        skip: top + layout.skip,
+        width: layout.width,
+        has_header: layout.header.is_some(),
+        names: layout
+            .header
+            .unwrap_or_else(|| layout.columns.into_iter().map(|column| column.name).collect()),
+        has_comments: true,
+        has_empty_rows: context.options.skip_missing,
+    };
+    let (mut warnings, before) = (Vec::new(), matrix.position());
+    let (mut recoded_ids, mut recoded_values) = (false, false);
+    shape.for_each_row(&source, &mut warnings, |record, line| {
+        let pushed = record.map_or(Ok(()), |record| push_row(record, &shape, &choice, notation, &mut matrix));
+        pushed.and_then(|()| matrix.end_row()).map_err(|fault| fault.at(format_args!("line {line}")))?;
+        let cell = |at: usize| record.and_then(|record| record.get(at)).unwrap_or_default();
+        let in_sheet = |at: usize| source.sheet.as_ref().map(|sheet| sheet.cell(line - 1, at));
+        if let Some(at) = choice.id {
+            let id = text(cell(at));
+            recoded_ids |= matches!(id, Cow::Owned(_));
+            let id =
+                context.respelling.choose_for(&shape.names[at], id.trim().to_owned(), in_sheet(at).as_ref());
+            context.push_id(id)?;
+        }
+        if let Some(at) = choice.value {
+            let value = text(cell(at));
+            recoded_values |= matches!(value, Cow::Owned(_));
+            let value =
+                context.respelling.choose_for(&shape.names[at], value.into_owned(), in_sheet(at).as_ref());
+            context.push_value(value.into_bytes())?;
+        }
+        Ok(())
+    })?;
+    let rows = matrix.position() - before;
+    warnings.extend(recoded_ids.then(|| recoded("the ids", "are")));
+    warnings.extend(recoded_values.then(|| recoded("the values", "are")));
+    warnings.extend(
+        declared_rows
+            .filter(|&count| count != rows)
+            .map(|count| format!("line 1 announces {count} rows, but the file has {rows}")),
+    );
+    context.warnings.append(&mut warnings);
+    "text".clone_into(&mut context.element_type);
+    context.add_part(source, Encoding::Csv(shape), matrix);
+    Ok(())
+}
+
+fn push_row(
+    record: &ByteRecord,
+    shape: &Shape,
+    choice: &Choice,
+    notation: Notation,
+    matrix: &mut Matrix,
+) -> Result<(), Fault> {
+    if shape.is_too_wide(record) || record.len() < shape.width {
+        return Err(Fault::content(format!(
+            "row {} has {} cells, but the table has {} columns; correct the row, and quote cells that contain the \
+             delimiter",
+            matrix.position(),
+            record.len(),
+            shape.names.len()
+        )));
+    }
+    // One check of the whole row is much faster than one for each cell.
+    let whole = str::from_utf8(record.as_slice()).ok();
+    for &at in &choice.components {
+        let checked = whole.zip(record.range(at)).and_then(|(whole, range)| whole.get(range));
+        let cell = checked.map_or_else(|| text(record.get(at).unwrap_or_default()), Cow::Borrowed);
+        if choice.is_vector {
+            push_vector(matrix, cell.trim())?;
+        } else {
+            push_number(matrix, &cell, notation)?;
+        }
+    }
+    Ok(())
+}
+
+/// The delimiter that splits the start of the file best. The one that the extension implies is taken if it splits the
+/// file at all.
+fn sniff(source: &Source, expected: Option<u8>) -> u8 {
+    // Under a wrong delimiter a quote may open that never closes, so only the chosen one may fail. Between tabs and
+    // spaces, a quote may be an ordinary character.
+    let short = |source: &Source, delimiter| sample(source, delimiter, SAMPLE_BYTES / 16).unwrap_or_default();
+    let score_of = |delimiter| match delimiter {
+        b'\t' | b' ' => {
+            score(&short(source, delimiter)).max(score(&short(&source.without_quotes(), delimiter)))
+        }
+        _ => score(&short(source, delimiter)),
+    };
+    let by_comma = short(source, b',');
+    let declared = by_comma.first().and_then(Record::declared_delimiter);
+    declared.or_else(|| expected.filter(|&delimiter| score_of(delimiter) > 0)).unwrap_or_else(|| {
+        // The last of equal scores wins: a comma is the likeliest to stand inside cells.
+        let others = [b'|', b';', b'\t'].map(|delimiter| (score_of(delimiter), delimiter));
+        match [(score(&by_comma), b',')].into_iter().chain(others).max_by_key(|&(score, _)| score) {
+            _ if word_count(&short(&source.without_quotes(), b' ')).is_some() => b' ',
+            Some((1.., delimiter)) => delimiter,
+            _ if !ends_in_vector(&by_comma) && score_of(b' ') > 0 => b' ',
+            _ => b',',
+        }
+    })
+}
+
+pub(super) fn sample(source: &Source, delimiter: u8, max_bytes: usize) -> Result<Vec<Record>, Fault> {
+    let (mut records, mut sample, mut bytes) = (Records::open(source, delimiter)?, Vec::new(), 0);
+    // A header and a few rows are needed however wide they are.
+    while sample.len() < SAMPLE_ROWS && (bytes < max_bytes || sample.len() < 4) && records.advance()? {
+        let record = &records.record;
+        bytes += record.as_slice().len() + record.len();
+        memory::check(record.len() as u64 * 256 + record.as_slice().len() as u64 * 3)?;
+        sample.push(Record::new(
+            records.line(),
+            record.iter().map(|cell| text(cell).trim().to_owned()).collect(),
+        ));
+    }
+    Ok(sample)
+}

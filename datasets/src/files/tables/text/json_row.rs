@@ -1,0 +1,68 @@
+//! Finds the wanted cells in one line of JSON Lines, and validates all of it.
+
+use super::jsonl::{MAX_DEPTH, each_member};
+use super::long_strings::{LONG_STRING_BYTES, LongStrings};
+use crate::files::cells::field::{Field, Scalar};
+use crate::files::error::Fault;
+
+/// Parses objects, one after another.
+pub(crate) struct RowParser<'a> {
+    positions: foldhash::HashMap<&'a str, usize>,
+    /// For each wanted name, its last position. A name may be wanted twice.
+    slots: Vec<usize>,
+    depth: usize,
+    long_strings: LongStrings,
+}
+
+impl<'a> RowParser<'a> {
+    pub(crate) fn new(wanted: &[&'a str]) -> Self {
+        let positions: foldhash::HashMap<&str, usize> = wanted.iter().copied().zip(0..).collect();
+        Self {
+            slots: wanted.iter().map(|name| positions[name]).collect(),
+            positions,
+            depth: if wanted.iter().any(|name| name.contains('.')) { MAX_DEPTH } else { 0 },
+            long_strings: LongStrings::default(),
+        }
+    }
+
+    /// The JSON of the wanted values; one that is missing is empty.
+    pub(super) fn values<'l>(&self, line: &'l str) -> Result<Vec<&'l str>, Fault> {
+        let mut values = vec![""; self.slots.len()];
+        each_member(line, "", self.depth, &mut |key, value, _| match self.positions.get(key) {
+            Some(&at) if !std::mem::replace(&mut values[at], value).is_empty() => {
+                Err(Fault::content(format!("the key `{key}` appears twice; remove one")))
+            }
+            _ => Ok(()),
+        })?;
+
+        for (at, &slot) in self.slots.iter().enumerate() {
+            values[at] = values[slot];
+        }
+        Ok(values)
+    }
+
+    pub(crate) fn fields(&mut self, line: &str) -> Result<Vec<Field>, Fault> {
+        if line.len() > LONG_STRING_BYTES
+            && let Some(fields) = self.fields_by_skeleton(line)
+        {
+            return Ok(fields);
+        }
+        Ok(self.values(line)?.into_iter().map(Field::of_json).collect())
+    }
+
+    /// `None` for anything unusual, so that an error comes from the whole line and has its position in that.
+    fn fields_by_skeleton(&mut self, line: &str) -> Option<Vec<Field>> {
+        self.long_strings.extract(line)?;
+        let strings = &self.long_strings;
+        let field = |value: &str| {
+            if value.is_empty() {
+                return Field::default();
+            }
+            match strings.text_of(value) {
+                Some(text) => Field::new(Scalar::Text, text),
+                None => Field::of_json(&line[strings.range_in_line(value)]),
+            }
+        };
+        Some(self.values(strings.skeleton()).ok()?.into_iter().map(field).collect())
+    }
+}

@@ -1,0 +1,111 @@
+//! Refuses an allocation that would abort the process or get it killed.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// Smaller allocations are not checked.
+pub(crate) const SMALL: u64 = 1 << 20;
+/// Left free for decoding and for the error message.
+const HEADROOM: u64 = 32 << 20;
+
+/// Whether `bytes` more can be allocated and used. Ask before a large allocation, whose failure ends the process.
+///
+/// On Linux this checks available memory and cgroup limits; elsewhere, only that the system grants the allocation.
+#[must_use]
+pub fn fits_in_memory(bytes: u64) -> bool {
+    if bytes < SMALL {
+        return true;
+    }
+    available().is_none_or(|free| bytes.saturating_add(HEADROOM) <= free) && fits_in_address_space(bytes)
+}
+
+/// The most bytes that [`fits_in_memory`] would allow; `None` where the system does not tell.
+pub(crate) fn available_memory() -> Option<u64> {
+    let free = available().into_iter().chain(below_ulimit()).min()?;
+    Some(free.saturating_sub(HEADROOM))
+}
+
+/// Whether the system grants `bytes` more, which a `ulimit` can prevent. No page is touched.
+pub(crate) fn fits_in_address_space(bytes: u64) -> bool {
+    if bytes < SMALL {
+        return true;
+    }
+    if let Some(free) = below_ulimit() {
+        // An allocator can keep a probe's addresses for the next probe, and deny them to small allocations.
+        return bytes.saturating_add(HEADROOM) <= free;
+    }
+    let mut probe = Vec::<u8>::new();
+    let granted =
+        usize::try_from(bytes.saturating_add(HEADROOM)).is_ok_and(|n| probe.try_reserve_exact(n).is_ok());
+    // Without a use, the optimiser may remove the allocation and assume that it succeeded.
+    std::hint::black_box(&probe);
+    granted
+}
+
+/// [`fits_in_memory`], for code that returns I/O errors.
+pub(crate) fn check_memory(bytes: u64) -> io::Result<()> {
+    if fits_in_memory(bytes) {
+        return Ok(());
+    }
+    Err(io::Error::new(io::ErrorKind::OutOfMemory, shortage(bytes, "split the file")))
+}
+
+pub(crate) fn shortage(bytes: u64, remedy: &str) -> String {
+    format!(
+        "too large for memory: another {} MiB are needed and not available; {remedy}",
+        bytes.div_ceil(1 << 20)
+    )
+}
+
+/// Bytes that Linux can still provide within the limits of this process's cgroups; `None` on other systems.
+fn available() -> Option<u64> {
+    let system = field(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")?.saturating_mul(1_024);
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let path = |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1)).unwrap_or("");
+    let (v2, v1) = (Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/memory"));
+    let v2 = Path::new(path("0::/"))
+        .ancestors()
+        .map(|group| room(&v2.join(group), "memory.max", ["anon", "shmem"]));
+    let v1 = Path::new(path(":memory:/"))
+        .ancestors()
+        .map(|group| room(&v1.join(group), "memory.limit_in_bytes", ["total_rss", "total_shmem"]));
+    Some(v2.chain(v1).flatten().fold(system, u64::min))
+}
+
+/// Bytes that this process may still map under `ulimit -v` and `-d`; `None` without these limits, or without Linux.
+fn below_ulimit() -> Option<u64> {
+    let limits = fs::read_to_string("/proc/self/limits").ok()?;
+    let room = |&(limit, used): &(&str, &str)| {
+        let limit = field(&limits, limit)?;
+        Some(limit.saturating_sub(1_024 * field(&fs::read_to_string("/proc/self/status").ok()?, used)?))
+    };
+    [("Max address space", "VmSize:"), ("Max data size", "VmData:")].iter().filter_map(room).min()
+}
+
+/// A cgroup's limit less its anonymous memory and its files on a tmpfs. The page cache does not count, because it is
+/// reclaimed.
+fn room(group: &Path, limit: &str, [anonymous, shared]: [&str; 2]) -> Option<u64> {
+    let limit: u64 = fs::read_to_string(group.join(limit)).ok()?.trim().parse().ok()?;
+    let used = fs::read_to_string(group.join("memory.stat")).ok()?;
+    Some(limit.saturating_sub(field(&used, anonymous)?).saturating_sub(field(&used, shared).unwrap_or(0)))
+}
+
+fn field(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| {
+        line.strip_prefix(name)?.strip_prefix([' ', '\t'])?.split_whitespace().next()?.parse().ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_on_a_tmpfs_count_against_a_cgroup() {
+        let group = tempfile::tempdir().unwrap();
+        fs::write(group.path().join("memory.max"), "1000\n").unwrap();
+        fs::write(group.path().join("memory.stat"), "anon 100\nfile 700\nshmem_thp 0\nshmem 300\n").unwrap();
+        assert_eq!(room(group.path(), "memory.max", ["anon", "shmem"]), Some(600));
+    }
+}

@@ -1,0 +1,95 @@
+//! Removes the near-duplicates of a corpus that need not fit in memory, for the command and for Python.
+//!
+//! 1. [`Corpus::find_duplicates`] reads the shards, and stores each row's set of shingles in scratch files. No text
+//!    stays in memory.
+//! 2. `sets` finds the rows to drop, which are those that a comparison in memory would drop.
+//! 3. The [`Deduplication`] reads the shards again, and writes the kept rows as shards or as one file.
+//!
+//! Neither the budget nor the threads change the answer, the output's bytes, or which bad line is reported.
+
+mod deduplication;
+mod error;
+mod hashing;
+mod labels;
+mod numbering;
+mod observer;
+mod options;
+mod output_folder;
+mod pass;
+mod scheduler;
+mod sets;
+mod write_file;
+mod write_shards;
+
+use std::path::{Path, PathBuf};
+
+pub use self::deduplication::{Deduplication, Duplicate};
+pub use self::error::CorpusError;
+pub use self::hashing::Summary;
+pub use self::numbering::{NumberedCorpus, Row};
+pub use self::observer::Observer;
+pub use self::options::{DedupeOptions, Labels, Resources};
+pub use self::output_folder::OutputFolder;
+pub use self::sets::{BudgetWarning, DroppedRow, DroppedRows};
+pub use self::write_file::OutputFile;
+use crate::files::Dialect;
+use crate::files::tables::shards::{Listing, Shard};
+use crate::files::write::FileFormat;
+
+/// Shards of JSON Lines or Parquet, whose rows are numbered through all of them.
+#[derive(Debug)]
+pub struct Corpus {
+    listing: Listing,
+    resources: Resources,
+}
+
+impl Corpus {
+    /// Lists the shards of some files, folders or patterns. From now on, a change to one of them is an error.
+    pub fn open(paths: &[PathBuf], dialect: &Dialect, resources: Resources) -> Result<Self, CorpusError> {
+        let [first, others @ ..] = paths else {
+            return Err(CorpusError::Usage("name at least one file or folder".to_owned()));
+        };
+        let dialect = Dialect { more_paths: others.to_vec(), ..dialect.clone() };
+        Ok(Self { listing: Listing::new(first, &dialect)?, resources })
+    }
+
+    /// The size of all files, which is where [`Observer::progress`] ends.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.shards().iter().map(Shard::bytes).sum()
+    }
+
+    /// A name for messages: the first path that was given.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.listing.path
+    }
+
+    /// The shards, in the order of their rows.
+    pub fn files(&self) -> impl Iterator<Item = &Path> {
+        self.shards().iter().map(Shard::path)
+    }
+
+    /// Whether all shards are JSON.
+    #[must_use]
+    pub fn has_only_lines(&self) -> bool {
+        self.shards().iter().all(Shard::has_lines)
+    }
+
+    /// Refuses, before any work is done, shards whose columns do not fit into one file of this format.
+    pub fn check_copy(&self, format: FileFormat) -> Result<(), CorpusError> {
+        Ok(self.listing.table(0..self.shards().len(), 0)?.check_copy(format)?)
+    }
+
+    fn shards(&self) -> &[Shard] {
+        &self.listing.shards
+    }
+
+    fn check_unchanged(&self) -> Result<(), CorpusError> {
+        Ok(self.shards().iter().try_for_each(Shard::check_unchanged)?)
+    }
+
+    fn scratch_error(&self, error: std::io::Error) -> CorpusError {
+        CorpusError::Scratch { folder: self.resources.scratch.clone(), error }
+    }
+}

@@ -1,0 +1,203 @@
+//! Finds the first kept row that a row matches, among its direct partners and in an index.
+
+use std::ops::Range;
+
+use super::index::Index;
+use super::verify::Verifier;
+use super::window::Window;
+use crate::tasks::corpus::sets::candidates::Candidate;
+use crate::tasks::corpus::sets::dropped::{DropLog, Match};
+use crate::tasks::corpus::sets::job::Job;
+use crate::tasks::corpus::sets::observer::SetError;
+use crate::tasks::corpus::sets::signature::Signature;
+
+/// Windows start narrow and widen, because a row that matches many others finds the first of them early.
+const FIRST_WINDOW_SLOTS: u32 = 64;
+const WINDOW_GROWTH: u32 = 8;
+/// Up to this length of a prefix, a match differs in so few columns that the signature alone is a good filter.
+const SHORT_PREFIX: u32 = 20;
+
+/// One worker's buffers.
+pub(super) struct Prober<'a> {
+    job: &'a Job<'a>,
+    log: &'a DropLog,
+    verifier: Verifier<'a>,
+    window: Window,
+}
+
+/// The posting lists of a row's columns.
+struct Lists<'a> {
+    /// The column is in the core of at least one of the two rows. Every match occurs in one of these.
+    leading: Vec<&'a [u32]>,
+    /// The column is in neither core. These only complete the counts, so pages that share boilerplate, but too little
+    /// of it, never meet.
+    trailing: Vec<&'a [u32]>,
+}
+
+impl<'a> Lists<'a> {
+    fn new(candidate: &Candidate<'_>, index: &'a Index) -> Self {
+        let mut leading = Vec::with_capacity(2 * candidate.core.len() + candidate.rest.len() + 1);
+        for lists in candidate.core.iter().filter_map(|&column| index.lists(column)) {
+            leading.extend([lists.core, lists.rest]);
+        }
+
+        let mut trailing = Vec::with_capacity(candidate.rest.len());
+        for lists in candidate.rest.iter().filter_map(|&column| index.lists(column)) {
+            leading.push(lists.core);
+            if !lists.rest.is_empty() {
+                trailing.push(lists.rest);
+            }
+        }
+        Self { leading, trailing }
+    }
+
+    /// Discards the leading lists that are used up, and gives the lowest slot in the others.
+    fn next_slot(&mut self) -> Option<u32> {
+        self.leading.retain(|list| !list.is_empty());
+        self.leading.iter().map(|list| list[0]).min()
+    }
+}
+
+impl<'a> Prober<'a> {
+    pub(super) fn new(job: &'a Job<'a>, log: &'a DropLog, verifier: Verifier<'a>) -> Self {
+        Self { job, log, verifier, window: Window::new(job.limits.window_slots) }
+    }
+
+    /// Searches the kept rows of a range. The index must hold all of them that have indexed columns.
+    pub(super) fn first_match(
+        &mut self,
+        candidate: &Candidate<'_>,
+        index: &Index,
+        mut rows: Range<u32>,
+    ) -> Result<Option<Match>, SetError> {
+        let jaccard = self.job.jaccard;
+        let shape = jaccard.shape(candidate.size);
+        let mut direct_match = None;
+        // The slot of each indexed partner, once for each link, to be counted like a posting list.
+        let mut linked_slots = Vec::new();
+        for partner in candidate.partners {
+            if !rows.contains(&partner.row) || !self.log.is_kept(partner.row) {
+                continue;
+            }
+
+            if candidate.has_indexed_columns()
+                && let Some(slot) = index.slot_of(partner.row)
+            {
+                linked_slots.extend(std::iter::repeat_n(slot, partner.links as usize));
+            } else if jaccard.prefixes_allow(partner.links, shape, jaccard.shape(partner.size))
+                && let Some(found) = self.verifier.compare(candidate.row, partner.row)?
+            {
+                direct_match = Some(found);
+                rows.end = partner.row;
+                break;
+            }
+        }
+        if !candidate.has_indexed_columns() {
+            return Ok(direct_match);
+        }
+
+        let mut lists = Lists::new(candidate, index);
+        lists.leading.push(&linked_slots);
+        let postings: usize = lists.leading.iter().map(|list| list.len()).sum();
+        let has_sharp_signature =
+            shape.size <= Signature::MAX_SIZE && shape.size - shape.after_prefix <= SHORT_PREFIX;
+        let found = if has_sharp_signature && postings > index.slots_before(u32::MAX) as usize {
+            self.first_by_signature(candidate, index, rows)?
+        } else {
+            self.first_in_lists(candidate, index, lists, rows)?
+        };
+        Ok(found.or(direct_match))
+    }
+
+    /// Tests every indexed row. Texts from one template have no rare columns, so their lists would take longer.
+    fn first_by_signature(
+        &mut self,
+        candidate: &Candidate<'_>,
+        index: &Index,
+        rows: Range<u32>,
+    ) -> Result<Option<Match>, SetError> {
+        self.job.check_cancelled()?;
+        let jaccard = self.job.jaccard;
+        let max_difference = jaccard.max_difference(candidate.size);
+        for slot in index.slots_before(rows.start)..index.slots_before(rows.end) {
+            #[cfg(test)]
+            self.job.count_steps(1);
+            let other = index.at(slot);
+            let difference = candidate.signature.least_difference(other.signature);
+            if difference > max_difference {
+                continue;
+            }
+
+            let sizes = candidate.size + other.shape.size;
+            let most_shared = ((sizes - difference) / 2).min(candidate.size);
+            if jaccard.is_reached(most_shared, sizes)
+                && self.log.is_kept(index.row_at(slot))
+                && let Some(found) = self.verifier.compare(candidate.row, index.row_at(slot))?
+            {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    fn first_in_lists(
+        &mut self,
+        candidate: &Candidate<'_>,
+        index: &Index,
+        mut lists: Lists<'_>,
+        rows: Range<u32>,
+    ) -> Result<Option<Match>, SetError> {
+        let end = index.slots_before(rows.end);
+        let mut width = FIRST_WINDOW_SLOTS;
+        while let Some(start) = lists.next_slot()
+            && start < end
+        {
+            self.job.check_cancelled()?;
+            width = width.min(self.job.limits.window_slots as u32).min(end - start);
+            self.window.move_to(start..start + width);
+            self.filter_window(candidate, index, &mut lists);
+
+            for &slot in self.window.sorted_open_slots() {
+                let earlier = index.row_at(slot);
+                if earlier >= rows.start
+                    && self.log.is_kept(earlier)
+                    && let Some(found) = self.verifier.compare(candidate.row, earlier)?
+                {
+                    return Ok(Some(found));
+                }
+            }
+            width *= WINDOW_GROWTH;
+        }
+        Ok(None)
+    }
+
+    /// Leaves the slots open that no bound rules out.
+    fn filter_window(&mut self, candidate: &Candidate<'_>, index: &Index, lists: &mut Lists<'_>) {
+        for list in &mut lists.leading {
+            *list = self.window.count_all(list);
+        }
+        #[cfg(test)]
+        self.job.count_steps(std::mem::take(&mut self.window.steps));
+
+        let jaccard = self.job.jaccard;
+        let shape = jaccard.shape(candidate.size);
+        let uncounted = lists.trailing.len() as u32;
+        self.window.retain(|slot, count| {
+            let other = index.at(slot);
+            let sizes = shape.size + other.shape.size;
+            let difference = candidate.signature.least_difference(other.signature);
+            // The signature rules out nearly all short sets. Its branch is predictable, so the cache misses overlap.
+            jaccard.is_reached((sizes - difference) / 2, sizes)
+                && jaccard.prefixes_allow(count + uncounted, shape, other.shape)
+                && jaccard.cores_allow(count, shape, other.shape)
+        });
+        if self.window.is_empty() {
+            return;
+        }
+
+        for list in &lists.trailing {
+            self.window.count_open(list);
+        }
+        self.window.retain(|slot, count| jaccard.prefixes_allow(count, shape, index.at(slot).shape));
+    }
+}

@@ -1,0 +1,116 @@
+//! Runs the search on generated sets, with limits so small that every path is taken.
+
+mod answers;
+mod resources;
+
+use std::sync::Mutex;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+
+use super::*;
+use crate::text::shingles::{SMALL_SET, ShingleSet};
+
+const BATCH_ROWS: usize = 37;
+
+/// The whole hashes of a row's shingles.
+type Row = Vec<u64>;
+
+struct Random(ChaCha8Rng);
+
+impl Random {
+    fn new(seed: u64) -> Self {
+        Self(ChaCha8Rng::seed_from_u64(seed))
+    }
+
+    fn below(&mut self, end: usize) -> usize {
+        self.0.next_u32() as usize % end
+    }
+
+    fn pick<T: Clone>(&mut self, items: &[T]) -> T {
+        items[self.below(items.len())].clone()
+    }
+
+    fn row(&mut self, size: usize) -> Row {
+        (0..size).map(|_| self.0.next_u64()).collect()
+    }
+}
+
+fn distinct<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut items: Vec<T> = items.collect();
+    items.sort_unstable();
+    items.dedup();
+    items
+}
+
+/// The column of a hash is its high half, so hashes that differ only in low bits collide.
+fn set_of(row: &Row) -> disk::OwnedSet {
+    let columns = distinct(row.iter().map(|hash| (hash >> 32) as u32 % u32::MAX));
+    let hashes = distinct(row.iter().copied());
+    disk::OwnedSet { columns, hashes: if hashes.len() <= SMALL_SET { hashes } else { Vec::new() } }
+}
+
+/// Appends the batches backwards, with empty ones between them.
+fn store_of(rows: &[Row], folder: &std::path::Path) -> SetStore {
+    let store = SetStore::new(folder, 0).unwrap();
+    let mut sets = SetBatch::default();
+    for (shard, rows) in rows.chunks(BATCH_ROWS).enumerate().rev() {
+        sets.clear();
+        store.append(BatchPosition { shard: shard as u32, batch: 5 }, &sets).unwrap();
+        for mut set in rows.iter().map(set_of) {
+            set.columns.sort_unstable_by_key(|column| column.reverse_bits());
+            sets.push(ShingleSet { columns: &set.columns, hashes: &set.hashes });
+        }
+        store.append(BatchPosition { shard: shard as u32, batch: 2 }, &sets).unwrap();
+    }
+    store
+}
+
+#[derive(Default)]
+struct Recorder {
+    cancels_from: Option<f64>,
+    fraction: Mutex<f64>,
+    warnings: Mutex<Vec<BudgetWarning>>,
+}
+
+impl SetObserver for Recorder {
+    fn is_cancelled(&self) -> bool {
+        self.cancels_from.is_some_and(|from| *self.fraction.lock().unwrap() >= from)
+    }
+
+    fn progress(&self, fraction: f64) {
+        let mut last = self.fraction.lock().unwrap();
+        assert!((*last..=1.0).contains(&fraction), "{fraction} after {last}");
+        *last = fraction;
+    }
+
+    fn warn(&self, warning: BudgetWarning) {
+        self.warnings.lock().unwrap().push(warning);
+    }
+}
+
+struct Outcome {
+    dropped: Vec<DroppedRow>,
+    steps: usize,
+    warnings: Vec<BudgetWarning>,
+}
+
+fn roomy_limits() -> Limits {
+    Limits::new(8 << 20, 2)
+}
+
+fn search(rows: &[Row], threshold: &str, limits: Limits) -> Outcome {
+    let recorder = Recorder::default();
+    let sets = store_of(rows, &std::env::temp_dir()).finish().unwrap();
+    let job = Job::new(sets, threshold.parse().unwrap(), limits, &recorder);
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(limits.workers).build().unwrap();
+    let found = pool.install(|| run_passes(&job)).unwrap();
+
+    let dropped: Vec<_> = found.iter().map(Result::unwrap).collect();
+    assert_eq!(found.rows(), rows.len());
+    assert_eq!(found.count(), dropped.len());
+    assert!((0..rows.len()).filter(|&row| !found.is_kept(row)).eq(dropped.iter().map(|dropped| dropped.row)));
+    assert_eq!(*recorder.fraction.lock().unwrap(), 1.0);
+    let warnings = recorder.warnings.lock().unwrap().clone();
+    Outcome { dropped, steps: job.steps.into_inner(), warnings }
+}

@@ -1,0 +1,205 @@
+//! Writes the kept rows of each shard to a file with the same name, format and compression.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+
+use tensor_kernels::files::{ignore_unsupported, sync_file};
+
+use super::CorpusError::{self, Output};
+use super::observer::{Phase, WHOLE, WRITING};
+use super::pass::{COPYING_GROWTH, MAX_READERS, Pass, Reader};
+use super::{Deduplication, NumberedCorpus, Observer, OutputFolder};
+use crate::files::Compression;
+use crate::files::tables::shards::{Batch, Shard};
+
+/// A shard that is a large part of its corpus is compressed by all threads, in independent frames of so much text.
+pub(super) const FRAME_BYTES: usize = 2 << 20;
+/// A smaller file is always one frame.
+const MIN_FRAMED_BYTES: u64 = 4 << 20;
+/// Bytes of an unchanged shard that are copied between two reports of progress.
+const COPY_BYTES: u64 = 16 << 20;
+
+type ShardReader<'r, 's, 'a> = Reader<'r, 's, 'a, (), Vec<u8>>;
+
+impl NumberedCorpus<'_> {
+    /// Writes the rows that `is_kept` chooses, and returns warnings about shards whose form changes.
+    pub fn write_shards(
+        &self,
+        is_kept: &(dyn Fn(usize) -> bool + Sync),
+        folder: &OutputFolder,
+        observer: &dyn Observer,
+    ) -> Result<Vec<String>, CorpusError> {
+        ShardWriter::new(self, is_kept, None).run(folder, &Phase::new(self.corpus, WHOLE, observer))
+    }
+}
+
+impl Deduplication<'_> {
+    /// Writes the kept rows, and returns warnings about shards whose form changes.
+    pub fn write_shards(
+        &self,
+        folder: &OutputFolder,
+        observer: &dyn Observer,
+    ) -> Result<Vec<String>, CorpusError> {
+        let phase = Phase::new(self.numbered.corpus, WRITING, observer);
+        ShardWriter::new(&self.numbered, &|row| self.dropped().is_kept(row), Some(self)).run(folder, &phase)
+    }
+}
+
+/// How a written shard differs from its original, beside the dropped rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Encoding,
+    Layout,
+}
+
+impl Change {
+    fn of(shard: &Shard, loses_rows: bool) -> Result<Option<Self>, CorpusError> {
+        if shard.is_document() {
+            return Ok(loses_rows.then_some(Self::Layout));
+        }
+        // Also if it loses no row, so that the whole output has one encoding.
+        Ok((shard.has_lines() && shard.is_recoded()?).then_some(Self::Encoding))
+    }
+
+    fn warning(self, shards: &[Shard], changes: &[Option<Self>]) -> Option<String> {
+        let first = shards[changes.iter().position(|&change| change == Some(self))?].name.display();
+        let count = changes.iter().filter(|&&change| change == Some(self)).count();
+        let what = match self {
+            Self::Encoding => "shards in another encoding are written as UTF-8",
+            Self::Layout => "JSON documents that lose rows are written with one row on each line",
+        };
+        Some(format!("{what} ({count} in all, first: {first})"))
+    }
+}
+
+struct ShardWriter<'a> {
+    numbered: &'a NumberedCorpus<'a>,
+    is_kept: &'a (dyn Fn(usize) -> bool + Sync),
+    /// It collects its labels from the batches that pass by.
+    deduplication: Option<&'a Deduplication<'a>>,
+    /// It does not depend on the threads, so neither does the output.
+    min_framed_bytes: u64,
+}
+
+impl<'a> ShardWriter<'a> {
+    fn new(
+        numbered: &'a NumberedCorpus<'a>,
+        is_kept: &'a (dyn Fn(usize) -> bool + Sync),
+        deduplication: Option<&'a Deduplication<'a>>,
+    ) -> Self {
+        let min_framed_bytes = MIN_FRAMED_BYTES.max(numbered.corpus.bytes() / MAX_READERS as u64);
+        Self { numbered, is_kept, deduplication, min_framed_bytes }
+    }
+
+    fn run(&'a self, folder: &OutputFolder, phase: &'a Phase<'a>) -> Result<Vec<String>, CorpusError> {
+        let corpus = self.numbered.corpus;
+        corpus.check_unchanged()?;
+        let changes = Pass::new(corpus, phase, COPYING_GROWTH).run(|reader| self.write(reader, folder))?;
+
+        let kinds = [Change::Encoding, Change::Layout];
+        Ok(kinds.iter().filter_map(|kind| kind.warning(corpus.shards(), &changes)).collect())
+    }
+
+    fn write(
+        &'a self,
+        reader: &mut ShardReader<'_, '_, 'a>,
+        folder: &OutputFolder,
+    ) -> Result<Option<Change>, CorpusError> {
+        let shard = reader.shard;
+        let rows = self.numbered.rows_of(reader.index);
+        let loses_rows = !rows.clone().all(self.is_kept);
+        let change = if rows.is_empty() { None } else { Change::of(shard, loses_rows)? };
+
+        let file = folder.create_file(&shard.name).map_err(Output)?;
+        if !loses_rows && change.is_none() {
+            copy_whole(reader, &file)?;
+        } else if shard.has_lines() {
+            self.write_lines(reader, &file)?;
+        } else {
+            #[cfg(feature = "parquet")]
+            self.write_parquet(reader, &file)?;
+        }
+        ignore_unsupported(sync_file(&file)).map_err(Output)?;
+        Ok(change)
+    }
+
+    fn write_lines(&'a self, reader: &mut ShardReader<'_, '_, 'a>, file: &File) -> Result<(), CorpusError> {
+        let index = reader.index;
+        let shard = reader.shard;
+        let mut of_file = shard.compression;
+        let mut of_batch = Compression::None;
+        if of_file != Compression::None && shard.bytes() >= self.min_framed_bytes {
+            std::mem::swap(&mut of_file, &mut of_batch);
+            reader.batch_bytes = FRAME_BYTES;
+        }
+
+        let mut out = of_file.writer(file).map_err(Output)?;
+        let mark = shard.byte_order_mark()?;
+        if !mark.is_empty() {
+            out.write_all(&compress(mark, of_batch).map_err(Output)?).map_err(Output)?;
+        }
+
+        let select =
+            move |(): &mut (), batch| compress(self.kept_lines(index, batch)?, of_batch).map_err(Output);
+        let rows = reader.read(None, select, |bytes| out.write_all(&bytes).map_err(Output))?;
+        out.finish().map_err(Output)?;
+        self.numbered.check_rows(index, rows)
+    }
+
+    fn kept_lines(&self, index: usize, batch: Batch) -> Result<Vec<u8>, CorpusError> {
+        let first_row = self.numbered.rows_of(index).start + batch.first_row;
+        let dropped = (0..batch.rows).filter(|at| !(self.is_kept)(first_row + at));
+        let kept = self.numbered.lines_of(index, &batch)?.without(dropped);
+
+        if let Some(deduplication) = self.deduplication {
+            deduplication.collect_labels(index, batch)?;
+        }
+        Ok(kept)
+    }
+
+    #[cfg(feature = "parquet")]
+    fn write_parquet(&self, reader: &mut ShardReader<'_, '_, 'a>, file: &File) -> Result<(), CorpusError> {
+        const ROWS_PER_REPORT: usize = 256;
+
+        let shard = reader.shard;
+        let rows = self.numbered.rows_of(reader.index);
+        let bytes_per_row = shard.bytes() as f64 / rows.len() as f64;
+        let mut seen = 0_usize;
+        let mut status = Ok(());
+        // A copy cannot be stopped, but it skips row groups without a kept row.
+        let mut keep = || {
+            if status.is_ok() && seen.is_multiple_of(ROWS_PER_REPORT) {
+                status = reader.advance_to((seen as f64 * bytes_per_row) as u64);
+            }
+            let row = rows.start + seen;
+            seen += 1;
+            status.is_ok() && rows.contains(&row) && (self.is_kept)(row)
+        };
+        shard.copy_parquet(&mut keep, file.try_clone().map_err(Output)?).map_err(Output)?;
+
+        status?;
+        self.numbered.check_rows(reader.index, seen)
+    }
+}
+
+fn copy_whole(reader: &mut ShardReader<'_, '_, '_>, mut to: &File) -> Result<(), CorpusError> {
+    let from = reader.shard.open()?;
+    let mut copied = 0;
+    loop {
+        match io::copy(&mut (&from).take(COPY_BYTES), &mut to).map_err(Output)? {
+            0 => return Ok(()),
+            bytes => copied += bytes,
+        }
+        reader.advance_to(copied)?;
+    }
+}
+
+/// One whole frame of Zstandard, or member of gzip.
+pub(super) fn compress(bytes: Vec<u8>, compression: Compression) -> io::Result<Vec<u8>> {
+    if compression == Compression::None {
+        return Ok(bytes);
+    }
+    let mut frame = compression.writer(Vec::new())?;
+    frame.write_all(&bytes)?;
+    frame.finish()
+}

@@ -1,0 +1,361 @@
+//! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
+
+use std::borrow::Cow;
+use std::hash::BuildHasher;
+use std::io;
+
+use foldhash::fast::FixedState;
+use tensor_kernels::equal_rows::{EqualRows, RowHash};
+use tensor_kernels::{
+    AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
+};
+
+use crate::files::{BitLayout, BitRows, Rows};
+use crate::memory::check_memory;
+use crate::workers::{Workers, take_front};
+
+/// Rows that one task reads.
+const TASK_ROWS: usize = if cfg!(test) { 4 } else { 1 << 12 };
+
+/// Rows of any kind.
+#[derive(Debug, Clone, Copy)]
+pub enum RowsView<'a> {
+    /// Dense f32 rows.
+    Dense(DenseView<'a>),
+    /// Dense rows of halves, bytes or quantised codes.
+    Narrow(SearchRows<'a>),
+    /// Sparse rows.
+    Sparse(&'a SparseBatch<'a>),
+    /// Rows of packed bits. They have no [`entries`](Self::entries).
+    Bits(BitView<'a>),
+}
+
+impl<'a> From<&'a Rows> for RowsView<'a> {
+    fn from(rows: &'a Rows) -> Self {
+        match rows {
+            Rows::Dense(rows) => Self::Dense(rows.view()),
+            Rows::Mapped(rows) => Self::Dense(rows.view()),
+            Rows::Narrow(rows) => Self::Narrow(rows.view()),
+            Rows::Sparse(rows) => Self::Sparse(rows),
+            Rows::Bits(rows) => Self::Bits(rows.view()),
+        }
+    }
+}
+
+impl<'a> From<SearchRows<'a>> for RowsView<'a> {
+    fn from(rows: SearchRows<'a>) -> Self {
+        match rows {
+            SearchRows::F32(rows) => Self::Dense(rows),
+            narrow => Self::Narrow(narrow),
+        }
+    }
+}
+
+impl<'a> RowsView<'a> {
+    /// The rows, if they are dense, in whatever type.
+    #[must_use]
+    pub const fn dense(self) -> Option<SearchRows<'a>> {
+        match self {
+            Self::Dense(rows) => Some(SearchRows::F32(rows)),
+            Self::Narrow(rows) => Some(rows),
+            Self::Sparse(_) | Self::Bits(_) => None,
+        }
+    }
+
+    /// Number of rows.
+    #[must_use]
+    pub fn rows(self) -> usize {
+        match self {
+            Self::Dense(rows) => rows.rows(),
+            Self::Narrow(rows) => rows.rows(),
+            Self::Sparse(rows) => rows.rows(),
+            Self::Bits(rows) => rows.rows(),
+        }
+    }
+
+    /// Components of each row.
+    #[must_use]
+    pub const fn dim(self) -> usize {
+        match self {
+            Self::Dense(rows) => rows.dim(),
+            Self::Narrow(rows) => rows.dim(),
+            Self::Sparse(rows) => rows.dim() as usize,
+            Self::Bits(rows) => 8 * rows.width(),
+        }
+    }
+
+    /// The columns, the values and the packed bits of a row, as far as its kind has them.
+    pub(crate) fn stored(self, row: usize) -> (&'a [u32], Cow<'a, [f32]>, &'a [u8]) {
+        match self {
+            Self::Dense(rows) => (&[], rows.row(row).into(), &[]),
+            Self::Narrow(rows) => {
+                let mut values = vec![0.0; rows.dim()];
+                rows.write_row(row, &mut values);
+                (&[], values.into(), &[])
+            }
+            Self::Sparse(rows) => (rows.row(row).0, rows.row(row).1.into(), &[]),
+            Self::Bits(rows) => (&[], Cow::default(), rows.row(row)),
+        }
+    }
+
+    /// The column and the value of each stored component of a row, ascending.
+    pub fn entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> + use<'a> {
+        let (columns, values, _) = self.stored(row);
+        (0..values.len()).map(move |at| (columns.get(at).map_or(at, |&column| column as usize), values[at]))
+    }
+
+    /// Whether all [`entries`](Self::entries) of a row are 0. It reads only as far as the first that is not.
+    #[must_use]
+    pub fn is_zero(self, row: usize) -> bool {
+        match self {
+            Self::Narrow(rows) => (0..rows.dim()).all(|column| rows.value(row, column) == 0.0),
+            Self::Sparse(rows) => rows.indptr()[row] == rows.indptr()[row + 1],
+            _ => self.entries(row).all(|(_, value)| value == 0.0),
+        }
+    }
+
+    /// A copy of some rows, given in ascending order; `None` if they are all.
+    pub fn select(self, rows: &[u32]) -> io::Result<Option<Rows>> {
+        self.select_on(rows, Threads::from_count(1))
+    }
+
+    /// As [`select`](Self::select). Up to so many `threads` copy sparse rows.
+    pub(super) fn select_on(self, rows: &[u32], threads: Threads) -> io::Result<Option<Rows>> {
+        if rows.len() == self.rows() {
+            return Ok(None);
+        }
+        let stored = || rows.iter().map(|&row| self.stored(row as usize));
+        let selected = match self {
+            Self::Dense(all) | Self::Narrow(SearchRows::F32(all)) => {
+                let count = rows.len() * all.dim();
+                check_memory(4 * count as u64)?;
+                let mut values = AlignedBuf::zeroed(count);
+                values
+                    .chunks_exact_mut(all.dim())
+                    .zip(stored())
+                    .for_each(|(to, (_, row, _))| to.copy_from_slice(&row));
+                DenseRows::new(values, rows.len(), all.dim()).map(Rows::Dense)
+            }
+            Self::Narrow(all) => {
+                check_memory((rows.len() * (all.row_bytes() + size_of::<Int8Scale>())) as u64)?;
+                return Ok(NarrowRows::select(all, rows).map(Rows::Narrow));
+            }
+            Self::Sparse(all) => Ok(Rows::Sparse(select_sparse(all, rows, threads)?)),
+            Self::Bits(all) => {
+                let mut bits = BitRows::with_capacity(BitLayout::Packed, rows.len(), all.width())?;
+                stored().for_each(|(.., row)| bits.push(row));
+                Ok(Rows::Bits(bits))
+            }
+        };
+        selected.map(Some).map_err(io::Error::other)
+    }
+
+    /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
+    /// each other takes quadratic time. Returns each removed row with the last equal row that stays.
+    pub fn set_copies_aside(
+        self,
+        rows: &mut Vec<u32>,
+        keep: usize,
+        threads: Threads,
+    ) -> io::Result<Vec<(u32, u32)>> {
+        if rows.len() <= keep {
+            return Ok(Vec::new());
+        }
+        check_memory(40 * rows.len() as u64)?;
+
+        let copies = match self {
+            Self::Sparse(all) => find_sparse_copies(all, rows, keep, threads),
+            _ => self.find_copies(rows, keep),
+        };
+        let mut removed = copies.iter().peekable();
+        rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
+        Ok(copies)
+    }
+
+    fn find_copies(self, rows: &[u32], keep: usize) -> Vec<(u32, u32)> {
+        let stored = |at: usize| self.stored(rows[at] as usize);
+        let hash = |at| {
+            let (columns, values, packed) = stored(at);
+            RowHash::default().columns(columns).floats(&values).bytes(packed)
+        };
+        let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
+
+        let mut copies = Vec::new();
+        for (at, &row) in rows.iter().enumerate() {
+            if let Some(&[.., last_kept, first_removed]) = equal.group(at).get(..=keep)
+                && at >= first_removed as usize
+            {
+                copies.push((row, rows[last_kept as usize]));
+            }
+        }
+        copies
+    }
+}
+
+/// Equal rows have equal columns, so a hash of those divides the rows into a partition for each thread.
+fn find_sparse_copies(all: &SparseBatch<'_>, rows: &[u32], keep: usize, threads: Threads) -> Vec<(u32, u32)> {
+    let workers = Workers::new(threads, rows.len() / TASK_ROWS);
+    let partitions = workers.count();
+    if partitions == 1 {
+        return RowsView::Sparse(all).find_copies(rows, keep);
+    }
+
+    let divided = workers.map(rows.chunks(TASK_ROWS), |rows| {
+        let mut lists = vec![Vec::new(); partitions];
+        for &row in rows {
+            let hash = FixedState::default().hash_one(all.row(row as usize).0);
+            lists[hash as u32 as usize % partitions].push(row);
+        }
+        lists
+    });
+    let found = workers.map(0..partitions, |partition| {
+        let rows = Vec::from_iter(divided.iter().map(|lists| &*lists[partition])).concat();
+        RowsView::Sparse(all).find_copies(&rows, keep)
+    });
+
+    let mut copies = found.concat();
+    copies.sort_unstable();
+    copies
+}
+
+/// A copy of some sparse rows.
+pub fn select_sparse(
+    all: &SparseBatch<'_>,
+    rows: &[u32],
+    threads: Threads,
+) -> io::Result<SparseBatch<'static>> {
+    let pointers = all.indptr();
+    let span = |row: u32| pointers[row as usize]..pointers[row as usize + 1];
+    let count = |rows: &[u32]| rows.iter().map(|&row| span(row).len()).sum::<usize>();
+    let entries = count(rows);
+    check_memory(8 * (entries + rows.len()) as u64)?;
+
+    let workers = Workers::new(threads, rows.len() / TASK_ROWS);
+    let mut indptr = vec![0];
+    let mut indices = Vec::new();
+    let mut values = Vec::new();
+    let ends = workers.grow(&mut indptr, rows.len());
+    let mut free_indices = workers.grow(&mut indices, entries);
+    let mut free_values = workers.grow(&mut values, entries);
+    let tasks = rows.chunks(TASK_ROWS).zip(ends.chunks_mut(TASK_ROWS)).map(|(rows, ends)| CopyTask {
+        rows,
+        start: entries - free_indices.len(),
+        ends,
+        indices: take_front(&mut free_indices, count(rows)),
+        values: take_front(&mut free_values, count(rows)),
+    });
+
+    workers.map(tasks, |task| task.copy_from(all));
+    SparseBatch::new(all.dim(), indptr, indices, values).map_err(io::Error::other)
+}
+
+/// Some rows, and their part of a copy's CSR arrays.
+struct CopyTask<'a> {
+    rows: &'a [u32],
+    /// The entries before this part.
+    start: usize,
+    ends: &'a mut [usize],
+    indices: &'a mut [u32],
+    values: &'a mut [f32],
+}
+
+impl CopyTask<'_> {
+    fn copy_from(self, all: &SparseBatch<'_>) {
+        let mut filled = 0;
+        for (&row, end) in self.rows.iter().zip(self.ends) {
+            let (indices, values) = all.row(row as usize);
+            self.indices[filled..][..indices.len()].copy_from_slice(indices);
+            self.values[filled..][..values.len()].copy_from_slice(values);
+            filled += indices.len();
+            *end = self.start + filled;
+        }
+    }
+}
+
+/// The rows of one or two tables that have the same key, ascending.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Block {
+    /// Rows of the first table.
+    pub first: Vec<u32>,
+    /// Rows of the second.
+    pub second: Vec<u32>,
+}
+
+impl Block {
+    /// Leaves out some rows of each table, given in ascending order.
+    pub fn remove(&mut self, first: &[usize], second: &[usize]) {
+        self.first.retain(|&row| first.binary_search(&(row as usize)).is_err());
+        self.second.retain(|&row| second.binary_search(&(row as usize)).is_err());
+    }
+
+    /// One block of all rows.
+    pub fn whole(first: usize, second: usize) -> io::Result<Self> {
+        check_memory(4 * (first + second) as u64)?;
+        let all = |rows: usize| u32::try_from(rows).map(|rows| (0..rows).collect()).map_err(io::Error::other);
+        Ok(Self { first: all(first)?, second: all(second)? })
+    }
+}
+
+/// The blocks of two tables with a key for each row, in the order of their first rows. Rows of the second table whose
+/// key the first lacks are in none.
+pub fn blocks<K: AsRef<str>>(first: &[K], second: &[K]) -> io::Result<Vec<Block>> {
+    check_memory(160 * first.len() as u64 + 8 * second.len() as u64)?;
+    let mut numbers = foldhash::HashMap::<&str, usize>::default();
+    let mut blocks = Vec::<Block>::new();
+    for (row, key) in (0..).zip(first) {
+        let number = *numbers.entry(key.as_ref()).or_insert(blocks.len());
+        if number == blocks.len() {
+            blocks.push(Block::default());
+        }
+        blocks[number].first.push(row);
+    }
+    for (row, key) in (0..).zip(second) {
+        if let Some(&number) = numbers.get(key.as_ref()) {
+            blocks[number].second.push(row);
+        }
+    }
+    Ok(blocks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_follow_the_last_equal_row_that_stays() {
+        let values = [0.0, 7.0, 0.0, 7.0, -0.0, 3.0, 0.0, 7.0, -0.0];
+        let table = RowsView::Dense(DenseView::new(&values, values.len(), 1).unwrap());
+        let mut rows: Vec<u32> = (1..9).collect();
+
+        assert_eq!(table.set_copies_aside(&mut rows, 2, Threads::Auto).unwrap(), [(6, 4), (7, 3), (8, 4)]);
+        assert_eq!(rows, [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn threads_find_the_copies_among_sparse_rows() {
+        let indices = (0..300).map(|row| row % 20).collect();
+        let all = SparseBatch::new(20, (0..=300).collect(), indices, vec![1.0; 300]).unwrap();
+        let mut rows: Vec<u32> = (0..300).collect();
+
+        let copies = RowsView::Sparse(&all).set_copies_aside(&mut rows, 2, Threads::from_count(3)).unwrap();
+        assert_eq!(copies, Vec::from_iter((40..300).map(|row| (row, 20 + row % 20))));
+        assert_eq!(rows, Vec::from_iter(0..40));
+    }
+
+    #[test]
+    fn threads_copy_sparse_rows_in_order() {
+        let mut indptr = vec![0];
+        let mut indices = Vec::new();
+        for row in 0..300 {
+            indices.extend(row..row + row % 5);
+            indptr.push(indices.len());
+        }
+        let values = (1..=indices.len()).map(|at| at as f32).collect();
+        let all = SparseBatch::new(400, indptr, indices, values).unwrap();
+        let rows: Vec<u32> = (0..300).filter(|row| row % 7 != 0).collect();
+
+        let copy = select_sparse(&all, &rows, Threads::from_count(3)).unwrap();
+        assert!((0..copy.rows()).map(|at| copy.row(at)).eq(rows.iter().map(|&row| all.row(row as usize))));
+    }
+}

@@ -1,0 +1,17 @@
+//! Turns texts into sparse rows, whose cosine or Jaccard index is then the score of two texts.
+//!
+//! `words` folds a text and splits it. `tfidf` weighs its terms, and `shingles` hashes its runs of words. `warnings`
+//! finds the texts on which either score misleads.
+
+pub(crate) mod json_text;
+mod numbers;
+pub(crate) mod shingles;
+mod stop_words;
+mod tfidf;
+#[doc(hidden)]
+pub mod warnings;
+pub(crate) mod words;
+
+pub use shingles::{ShingleOptions, shingles, shingles_to_compare, shingles_with_progress};
+pub use stop_words::ENGLISH_STOP_WORDS;
+pub use tfidf::{TermOptions, Terms, TextRows, Vectorizer, tfidf};
