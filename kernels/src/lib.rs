@@ -84,6 +84,16 @@ pub mod equal_rows {
     pub use crate::types::{EqualRows, RowHash};
 }
 
+/// The memory that is available, and upper bounds of the kernels' needs, by which the tasks choose between kernels and
+/// size their batches.
+#[doc(hidden)]
+pub mod working_memory {
+    pub use crate::dense::join::dense_join_bytes;
+    pub use crate::planner::corpus::{dense_search_bytes, packed_corpus_bytes};
+    pub use crate::sparse::{sparse_index_bytes, sparse_queries_bytes};
+    pub use crate::types::AvailableMemory;
+}
+
 /// The steps of k-means that the Python package runs on Dask.
 #[doc(hidden)]
 pub mod partitioned_kmeans {

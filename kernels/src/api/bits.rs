@@ -65,7 +65,7 @@ impl Kernels {
     /// "popcount scan".
     #[must_use]
     pub fn bit_method(&self, corpus: BitView<'_>, queries: usize) -> &'static str {
-        if self.kind() != BackendKind::Scalar && uses_planes(corpus, queries) {
+        if self.kind() != BackendKind::Scalar && uses_planes(corpus, queries, self.budget()) {
             "bit planes"
         } else {
             "popcount scan"

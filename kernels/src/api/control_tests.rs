@@ -84,7 +84,7 @@ fn a_control_affects_only_its_own_handle_and_ends_at_its_total() {
             assert_eq!(call(kernels), Ok(()), "{name}");
             let control = Control::new();
             assert_eq!(call(&kernels.with_control(&control)), Ok(()), "{name}");
-            assert_eq!(control.progress().fraction(), 1.0, "{name}");
+            assert_eq!((control.progress().fraction(), control.fraction()), (1.0, 1.0), "{name}");
         }
     });
 }

@@ -6,6 +6,7 @@ use super::Kernels;
 use super::kmeans::{Stopped, train_on};
 use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::{KMeans, KMeansFitOptions};
+use crate::planner::Context;
 use crate::planner::ivf::{Offload, fit_on_cpu};
 use crate::run::Fallback;
 use crate::types::{Codebook, DenseView, KernelError};
@@ -14,6 +15,7 @@ use crate::types::{Codebook, DenseView, KernelError};
 impl Offload for Kernels {
     fn fit(
         &self,
+        context: Context<'_>,
         sample: &mut [f32],
         dim: usize,
         options: &KMeansFitOptions<'_>,
@@ -23,9 +25,9 @@ impl Offload for Kernels {
         let on_device = |accelerator: &dyn Accelerator| {
             let sample = sample.borrow();
             let view = DenseView::from_checked(&sample, rows, dim);
-            Stopped::split(train_on(accelerator, &self.cancellation, view, options))
+            Stopped::split(train_on(accelerator, context.cancellation, view, options))
         };
-        let on_cpu = || self.run_here(|| fit_on_cpu(self.context(), &mut sample.borrow_mut(), dim, options));
+        let on_cpu = || self.run_here(|| fit_on_cpu(context, &mut sample.borrow_mut(), dim, options));
         let task = Task::KMeans { rows, dim, k: options.k, max_iterations: options.max_iterations };
         self.run_task_here(&task, on_device, on_cpu).value
     }

@@ -6,10 +6,13 @@ use super::{Kernels, same_len};
 use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{
-    KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, PointRows, require_memory,
+    KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, PointRows,
 };
 use crate::run::{Fallback, Run};
 use crate::types::{Cancellation, Codebook, DenseView, KernelError};
+
+/// The usual share of seeding on a sample in a run.
+const SAMPLE_SEEDING_SHARE: f64 = 0.05;
 
 impl Kernels {
     /// [`kmeans`](Self::kmeans) with weights, restarts, a tolerance and a choice of first centroids, on f32, f16 or
@@ -42,7 +45,7 @@ impl Kernels {
     ) -> Result<Run<KMeans>, KernelError> {
         options.check(rows.rows())?;
         // The list of the rows that take part, their weights, and the keys by which a sample is drawn.
-        require_memory("k-means", rows.rows().saturating_mul(32))?;
+        self.budget().require_address_space("k-means", rows.rows().saturating_mul(32))?;
         if matches!(options.init, KMeansInit::Sampled) && options.k > 0 {
             return self.kmeans_from_samples(rows, options);
         }
@@ -74,9 +77,10 @@ impl Kernels {
     ) -> Result<Run<KMeans>, KernelError> {
         let start = Instant::now();
         let mut seeds = Draws::new(options.seed);
-        let run = |seed| {
+        let run = |seed, runs_left: usize| {
+            let kernels = self.part(1.0 / runs_left as f64);
             let options = KMeansFitOptions { seed, runs: 1, ..*options };
-            let seeded = self.run_watched(|engine, cancellation| {
+            let seeded = kernels.part(SAMPLE_SEEDING_SHARE).run_watched(|engine, cancellation| {
                 let job = KMeansJob::new(engine.level(), cancellation, rows, options.metric, None)?;
                 job.seed_on_sample(&options)
             })?;
@@ -85,12 +89,12 @@ impl Kernels {
                 Some(book) => KMeansInit::Given(book.view()),
                 None => KMeansInit::PlusPlus,
             };
-            self.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
+            kernels.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
         };
 
-        let mut best = run(options.seed)?;
-        for _ in 1..options.runs {
-            let other = run(seeds.bits())?;
+        let mut best = run(options.seed, options.runs)?;
+        for runs_left in (1..options.runs).rev() {
+            let other = run(seeds.bits(), runs_left)?;
             if other.value.inertia < best.value.inertia {
                 best = other;
             }

@@ -64,9 +64,15 @@ impl Kernels {
         }
         let KMeansRows::Dense(rows) = rows else { return Err(Stopped::Unsuited(LloydReason::SparseRows)) };
 
-        let run = self.run_watched(|engine, cancellation| {
-            LocalJob { level: engine.level(), cancellation, rows, options, local }.fit()
-        })?;
-        Ok(Run { value: run.value?, info: run.info })
+        // Only a success completes the progress. Otherwise Lloyd's method takes what is left of it.
+        let cancellation = &self.cancellation;
+        cancellation.check()?;
+        cancellation.begin(0);
+        let run =
+            self.run(|engine| LocalJob { level: engine.level(), cancellation, rows, options, local }.fit());
+        cancellation.check()?;
+        let value = run.value?;
+        cancellation.finish()?;
+        Ok(Run { value, info: run.info })
     }
 }

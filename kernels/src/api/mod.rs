@@ -23,7 +23,11 @@ mod ivf;
 mod join_stream;
 mod kmeans;
 mod local_kmeans;
+#[cfg(test)]
+mod memory_tests;
 mod pairs;
+#[cfg(test)]
+mod progress_tests;
 mod search;
 #[cfg(test)]
 mod search_tests;
@@ -32,6 +36,7 @@ pub(crate) mod single;
 mod sparse_join;
 mod sparse_search;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -47,7 +52,7 @@ use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
 use crate::sparse::scan::is_small;
-use crate::types::{Cancellation, Control, KernelError};
+use crate::types::{AvailableMemory, Cancellation, Control, KernelError, MemoryBudget};
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.
 ///
@@ -152,7 +157,34 @@ impl Kernels {
     /// searches, joins, `quantize` and k-means on f32 rows.
     #[must_use]
     pub fn with_control(&self, control: &Control) -> Self {
-        Self { cancellation: Cancellation::of(control), ..self.clone() }
+        let mut cancellation = Cancellation::of(control);
+        cancellation.budget = self.cancellation.budget;
+        Self { cancellation, ..self.clone() }
+    }
+
+    /// A handle for the next step of some work, with a [`part`](Control::part) of the control if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn part(&self, share: f64) -> Cow<'_, Self> {
+        match self.control() {
+            Some(control) if share < 1.0 => Cow::Owned(self.with_control(&control.part(share))),
+            _ => Cow::Borrowed(self),
+        }
+    }
+
+    /// Makes calls check their memory against what is `available`.
+    ///
+    /// They do without what only saves time, and return [`KernelError::OverBudget`] before work that cannot fit. No
+    /// answer changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_memory_budget(mut self, available: fn() -> AvailableMemory) -> Self {
+        self.cancellation.budget = MemoryBudget::new(available);
+        self
+    }
+
+    pub(crate) const fn budget(&self) -> MemoryBudget {
+        self.cancellation.budget
     }
 
     /// The control, if there is one.
@@ -315,6 +347,13 @@ impl Kernels {
         let value = call(&self.cancellation);
         self.cancellation.finish()?;
         Ok(value)
+    }
+
+    /// For a call that succeeded, but whose last steps may not have been needed.
+    pub(crate) fn complete_progress(&self) {
+        if let Some(control) = self.control() {
+            control.finish();
+        }
     }
 
     pub(crate) fn ran<T>(&self, value: T, start: Instant) -> Run<T> {

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use crate::planner::{Cache, Context, SearchJob, SearchSource};
 use crate::platform::isa::Level;
-use crate::platform::memory;
 use crate::types::helpers::seed::Seed;
 use crate::types::{KernelError, Neighbor, RecallTarget, SearchRows, SearchSpec};
 
@@ -24,6 +23,8 @@ pub(super) struct Job<'a> {
     progress_left: AtomicU64,
     /// The bytes that have been reserved.
     memory: AtomicU64,
+    /// The bytes that the budget allowed when the call began.
+    usable_memory: u64,
 }
 
 /// A part of a call, which reports its progress in items of its own.
@@ -48,6 +49,7 @@ impl<'a> Job<'a> {
             work: AtomicU64::new(0),
             progress_left: AtomicU64::new(PROGRESS_UNITS),
             memory: AtomicU64::new(0),
+            usable_memory: context.cancellation.budget.usable(),
         }
     }
 
@@ -85,13 +87,17 @@ impl<'a> Job<'a> {
         if total as u64 > self.target.memory_limit {
             return Err(KernelError::OutOfMemory { what, bytes: total - self.target.memory_limit as usize });
         }
+        // Computing exactly instead would let the answer depend on the machine.
+        if total as u64 > self.usable_memory {
+            return Err(KernelError::OverBudget {
+                what,
+                needed: total as u64,
+                available: self.usable_memory,
+            });
+        }
 
         let before = self.memory.fetch_max(total as u64, Relaxed) as usize;
-        let bytes = total.saturating_sub(before);
-        if !memory::is_available(bytes) {
-            return Err(KernelError::OutOfMemory { what, bytes });
-        }
-        Ok(())
+        self.context.cancellation.budget.require_address_space(what, total.saturating_sub(before))
     }
 
     /// An exact search for some of the rows of `queries`, which leaves the progress alone.

@@ -60,7 +60,7 @@ impl Engine {
         }
 
         let planes = get_or_make(slot, || {
-            if !suits_planes(corpus) {
+            if !suits_planes(corpus, cancellation.budget) {
                 return None;
             }
             let planes = install(pool, || Planes::of_bits(self.simd(), corpus, false, cancellation));

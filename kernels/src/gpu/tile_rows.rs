@@ -11,7 +11,7 @@
 //! places above v with probability 2^−t at most, and over that row's weight the total vanishes with 2^−(m − 1 − t). Both
 //! are right with the square of that: below 2⁻⁵¹ where some error is odd.
 //!
-//! Where rows meet themselves, both sides have the same weights: there, errors that mirror each other cancel.
+//! In a self-join both sides have the same weights, so errors that mirror each other cancel.
 //!
 //! They cover the products, and what a kernel adds to them; not what is decided from them.
 

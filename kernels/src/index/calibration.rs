@@ -106,8 +106,9 @@ impl<'a> Calibration<'a> {
         samples.retain(|sample| options.metric == Metric::L2 || sample.vector.iter().any(|&x| x != 0.0));
 
         let mut all = Vec::with_capacity(samples.len());
-        for samples in samples.chunks(SEARCHED_AT_ONCE) {
-            all.extend(NearestIds::search(kernels, index, options, samples, &masks)?);
+        for batch in samples.chunks(SEARCHED_AT_ONCE) {
+            let kernels = kernels.part(batch.len() as f64 / (samples.len() - all.len()) as f64);
+            all.extend(NearestIds::search(&kernels, index, options, batch, &masks)?);
         }
 
         let rule = (0..GAPS.len()).find(|&rule| {
@@ -171,14 +172,16 @@ impl NearestIds {
     ) -> Result<Vec<Self>, KernelError> {
         let values = Vec::from_iter(samples.iter().flat_map(|sample| sample.vector).copied());
         let queries = DenseView::from_checked(&values, samples.len(), index.dim());
-        let search =
-            |metric, k| index.search_once(kernels, queries, SearchSpec::new(metric, Some(k), None), masks);
+        let search = |share, metric, k| {
+            index.search_once(&kernels.part(share), queries, SearchSpec::new(metric, Some(k), None), masks)
+        };
+        let first_share = if options.metric == Metric::Dot { 0.5 } else { 1.0 };
 
         let metric = if options.metric == Metric::Cosine { Metric::Cosine } else { Metric::L2 };
         let own_score = if metric == Metric::Cosine { 1.0 } else { 0.0 };
         let mut all = Vec::with_capacity(samples.len());
         for (sample, mut hits) in
-            samples.iter().zip(search(metric, options.max_k.saturating_add(MAX_COPIES + 1))?)
+            samples.iter().zip(search(first_share, metric, options.max_k.saturating_add(MAX_COPIES + 1))?)
         {
             if let Some(id) = sample.held_out_id {
                 hits.insert(0, Hit { id, score: own_score });
@@ -188,7 +191,7 @@ impl NearestIds {
 
         if options.metric == Metric::Dot {
             let most = all.iter().map(|nearest| nearest.ids.len()).max().unwrap_or(0);
-            for (nearest, hits) in all.iter_mut().zip(search(Metric::Dot, most)?) {
+            for (nearest, hits) in all.iter_mut().zip(search(1.0, Metric::Dot, most)?) {
                 nearest.by_dot = Some(hits.iter().take(nearest.ids.len()).map(|hit| hit.id).collect());
             }
         }

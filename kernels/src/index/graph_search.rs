@@ -27,6 +27,10 @@ const FEW_UNCOVERED_PAIRS: usize = 256;
 const CROWDED_NODE: usize = 64;
 /// Queries of one task.
 const TASK_QUERIES: usize = 16;
+/// The share of the progress for the walks, if many uncovered rows are searched after them.
+const WALK_SHARE: f64 = 0.5;
+/// The share of the progress that comes before the exact search for queries whose walks gave up. Those are rare.
+const ANSWERED_SHARE: f64 = 0.95;
 
 /// The rows that one call may return, as the graph sees them.
 pub(super) struct GraphSearch<'a> {
@@ -101,8 +105,11 @@ impl<'a> GraphSearch<'a> {
             widest_beam: widest_beam(self.passing),
             counted: (self.covered < self.graph.ids().len()).then_some(&counted),
         };
+        let answering = kernels.part(ANSWERED_SHARE);
+        let is_walk_enough = self.uncovered.iter().all(|rows| are_few(rows, queries.rows()));
+        let walking = answering.part(if is_walk_enough { 1.0 } else { WALK_SHARE });
         let WalkResults { mut nearest, unanswered, mut stats } =
-            self.walk(kernels, queries, spec, &options)?;
+            self.walk(&walking, queries, spec, &options)?;
 
         // Where a segment has many uncovered rows, they are searched exactly.
         let mut masks = Vec::new();
@@ -114,8 +121,10 @@ impl<'a> GraphSearch<'a> {
         }
         if !masks.is_empty() {
             let parts = Vec::from_iter(masks.iter().map(|(segment, mask)| (*segment, Some(mask))));
-            let answer = |rows: &DenseSegmentRows, job: SearchJob<'_>| kernels.answer(rows.corpus(), &job);
-            let joined = self.index.search_parts(kernels, queries, spec, nearest, &parts, &answer)?.value;
+            let answer = |kernels: &Kernels, rows: &DenseSegmentRows, job: SearchJob<'_>| {
+                kernels.answer(rows.corpus(), &job)
+            };
+            let joined = self.index.search_parts(&answering, queries, spec, nearest, &parts, &answer)?.value;
             nearest = joined.nearest;
             stats += joined.stats;
         }
@@ -128,6 +137,7 @@ impl<'a> GraphSearch<'a> {
             }
             stats += exact.stats;
         }
+        kernels.complete_progress();
 
         // A scan of the other rows must not pass for the method of the search.
         stats.method = None;

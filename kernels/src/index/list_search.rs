@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::lists::IvfLists;
 use super::search::Masks;
+use super::segment::Segment;
 use super::{Hit, Index};
 use crate::api::Kernels;
 use crate::dense::bands::Members;
@@ -17,6 +18,8 @@ use crate::types::{Answers, KernelError, Metric, Query, RowMask, SearchRows};
 const LISTS_AT_ONCE: usize = 1 << 22;
 /// Lists may have lost a topic once more than one row in this many has left them.
 const DEPLETED_ONE_IN: usize = 100;
+/// The share of the progress for sorting all rows into their lists, if a search has to do that first.
+const PREPARING_SHARE: f64 = 0.8;
 
 impl Index {
     /// Probes at least `probed` of the lists for each query. The masks are those of its filter.
@@ -33,7 +36,11 @@ impl Index {
         let metric = query.metric;
         let k = query.k.unwrap_or(usize::MAX);
         if queries.rows() > 0 {
-            self.prepare(kernels, metric)?;
+            let unsorted =
+                self.segments.list.iter().filter(|segment| segment.rows.prepared(metric).is_none());
+            let unsorted_rows: usize = unsorted.map(Segment::stored_rows).sum();
+            let share = PREPARING_SHARE * unsorted_rows as f64 / self.segments.stored_rows().max(1) as f64;
+            self.prepare(&kernels.part(share), metric)?;
         }
 
         // A query takes further lists until they hold k rows, and with a filter as many as it would read without.
@@ -60,14 +67,16 @@ impl Index {
         let mut all = kernels.ran(Answers::exact(0, Vec::new()), start);
         let batch = LISTS_AT_ONCE / ivf.len().max(self.dim()) + 1;
         for first in (0..queries.rows()).step_by(batch) {
+            let kernels = &kernels.part(batch as f64 / (queries.rows() - first) as f64);
             let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
             let vectors = queries.view_of(&values);
             let probes = ivf.centroids.probe(kernels.context(), vectors, &choose);
-            let run = self.search_segments(kernels, vectors.into(), query.spec(), masks, &|rows, job| {
-                // Only damaged rows are without lists.
-                let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
-                kernels.answer(rows.corpus(), &SearchJob { within, ..job })
-            })?;
+            let run =
+                self.search_segments(kernels, vectors.into(), query.spec(), masks, &|kernels, rows, job| {
+                    // Only damaged rows are without lists.
+                    let within = rows.prepared(metric).map(|prepared| (&prepared.members, &probes[..]));
+                    kernels.answer(rows.corpus(), &SearchJob { within, ..job })
+                })?;
 
             all.value.nearest.extend(run.value.nearest);
             all.value.stats += run.value.stats;

@@ -14,6 +14,8 @@ use crate::types::{DenseView, KernelError};
 /// Rows of the sample for each list, and rounds of k-means on it.
 pub(super) const SAMPLE_PER_LIST: usize = 32;
 const ROUNDS: usize = 10;
+/// The usual share of k-means, in finding the centroids and measuring their recall.
+const KMEANS_SHARE: f64 = 0.8;
 /// Queries whose lists are put in order at a time.
 const RANKED_AT_ONCE: usize = 64;
 /// The most independent measurements that the neighbours of one query count as, and their number if rows have copies.
@@ -79,10 +81,10 @@ impl IvfLists {
         let TrainOptions { metric, seed, .. } = *options;
         let means = KMeansFitOptions { metric, seed, max_iterations: ROUNDS, ..KMeansFitOptions::new(count) };
         let train = || {
-            let context = kernels.context();
+            let fitting = kernels.part(KMEANS_SHARE);
             let copy = |at: usize, out: &mut [f32]| out.copy_from_slice(sample[at]);
-            let centroids = Centroids::train(context, sample.len(), index.dim(), copy, means)?;
-            let ranks = ranks(context, index, &centroids, &queries)?;
+            let centroids = Centroids::train(fitting.context(), sample.len(), index.dim(), copy, means)?;
+            let ranks = ranks(kernels.context(), index, &centroids, &queries)?;
             Ok(Self::new(centroids, ranks, if queries.is_empty() { 0 } else { max_k }, has_copies))
         };
         kernels.run_watched(|_, _| train())?.value

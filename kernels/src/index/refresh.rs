@@ -7,11 +7,11 @@ use std::collections::HashSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use super::training::{DEFAULT_MAX_K, DEFAULT_SEED, MAX_RANKS, Structure};
+use super::remeasure::HELD_OUT_STEP_SHARE;
+use super::training::{DEFAULT_MAX_K, DEFAULT_SEED, LINKING_SHARE, MAX_RANKS, Structure};
 use super::{Index, IndexError, TrainOptions, Training};
 use crate::api::Kernels;
 use crate::graph::{self, BeamRecall, Graph};
-use crate::kmeans::require_memory;
 use crate::types::{DenseView, KernelError, Metric};
 
 /// The recall of a graph is measured again once more than one row in this many has changed.
@@ -159,15 +159,16 @@ impl Index {
         let mut held_out = self.unlinked_rows(graph);
         let ids = self.draw_held_out(&Vec::from_iter(held_out.iter().map(|&(id, _)| id)), options);
         if ids.is_empty() {
-            let unmeasured = Structure::Graph(self.refreshed_graph(kernels, graph)?, BeamRecall::default());
+            let linked = self.refreshed_graph(&kernels.part(LINKING_SHARE), graph)?;
+            let unmeasured = Structure::Graph(linked, BeamRecall::default());
             return self.measured(kernels, &unmeasured, options);
         }
         held_out.retain(|(id, _)| ids.binary_search(id).is_ok());
 
-        let partial = self.without(&ids).refreshed_graph(kernels, graph)?;
-        let recall = self.held_out_recall(kernels, &partial, options, &ids)?;
+        let partial = self.without(&ids).refreshed_graph(&kernels.part(LINKING_SHARE), graph)?;
+        let recall = self.held_out_recall(&kernels.part(HELD_OUT_STEP_SHARE), &partial, options, &ids)?;
         let stays = vec![true; partial.ids().len()];
-        let whole = kernels.run_watched(|engine, cancellation| {
+        let whole = kernels.part(HELD_OUT_STEP_SHARE).run_watched(|engine, cancellation| {
             partial.changed(engine.context(cancellation), &stays, &held_out)
         });
         drop(partial);
@@ -183,7 +184,9 @@ impl Index {
                 limit: graph::MAX_ROWS,
             });
         }
-        require_memory("the refresh", graph::building_bytes(self.len(), self.dim()))?;
+        kernels
+            .budget()
+            .require_address_space("the refresh", graph::building_bytes(self.len(), self.dim()))?;
 
         let added = self.unlinked_rows(graph);
         let is_added = |id: u64| added.binary_search_by_key(&id, |&(id, _)| id).is_ok();

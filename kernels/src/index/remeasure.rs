@@ -7,7 +7,6 @@ use super::training::{CALIBRATION_ROWS, DEFAULT_SEED, MAX_RANKS, Structure, TYPI
 use super::{Index, TrainOptions};
 use crate::api::Kernels;
 use crate::graph::{BeamRecall, Graph};
-use crate::kmeans::require_memory;
 use crate::types::KernelError;
 use crate::types::helpers::seed::mix;
 
@@ -21,6 +20,12 @@ const HELD_OUT_OF_NEW_ONE_IN: usize = 4;
 const HELD_OUT_OF_ALL_ONE_IN: usize = 16;
 /// With fewer queries, chance would outweigh the correction.
 const MIN_HELD_OUT: usize = 400;
+/// Each step on the held-out rows takes this share of the progress that is left.
+pub(super) const HELD_OUT_STEP_SHARE: f64 = 0.25;
+/// Each measurement takes this share of the progress that is left, since it is not known whether another follows.
+const MEASUREMENT_SHARE: f64 = 0.6;
+/// The usual share of the exact search in a measurement.
+const CALIBRATION_SHARE: f64 = 0.5;
 
 impl Index {
     /// The structure with its recall on the user's queries, or else on rows.
@@ -39,7 +44,8 @@ impl Index {
 
         let ids = Vec::from_iter(self.segments.ascending().map(|(id, _)| id));
         let most = most_queries(options);
-        let of_all = self.measured_on(kernels, structure, options, &draw(&ids, most))?;
+        let of_all =
+            self.measured_on(&kernels.part(MEASUREMENT_SHARE), structure, options, &draw(&ids, most))?;
 
         let newest = NEWEST_QUERIES.max(ids.len() / NEWEST_ONE_IN);
         if 2 * newest > ids.len() {
@@ -48,7 +54,7 @@ impl Index {
         let newest = draw(&ids[ids.len() - newest..], NEWEST_QUERIES.min(most));
         // Few neighbours are measured quickly, and suffice to compare.
         let typical = TrainOptions { max_k: TYPICAL_K.min(options.max_k), ..*options };
-        let of_newest = self.measured_on(kernels, structure, &typical, &newest)?;
+        let of_newest = self.measured_on(&kernels.part(MEASUREMENT_SHARE), structure, &typical, &newest)?;
 
         // Queries that are copies of each other have been dropped, and too few would measure mostly noise.
         let has_enough_queries = 4 * of_newest.queries() >= newest.len();
@@ -80,8 +86,11 @@ impl Index {
         options: &TrainOptions<'_>,
         ids: &[u64],
     ) -> Result<BeamRecall, KernelError> {
-        require_memory("the refresh", Calibration::working_bytes(self, options, ids.len()))?;
-        beam_recall(kernels, graph, &Calibration::held_out(kernels, self, options, ids)?)
+        kernels
+            .budget()
+            .require_address_space("the refresh", Calibration::working_bytes(self, options, ids.len()))?;
+        let calibration = Calibration::held_out(&kernels.part(CALIBRATION_SHARE), self, options, ids)?;
+        beam_recall(kernels, graph, &calibration)
     }
 
     /// The graph with its recall on all rows, corrected by that of the rows with these ids before they were linked.
@@ -95,7 +104,11 @@ impl Index {
         ids: &[u64],
         held_out: &BeamRecall,
     ) -> Result<Structure, KernelError> {
-        let linked = beam_recall(kernels, &graph, &Calibration::new(kernels, self, options, ids)?)?;
+        let step = kernels.part(HELD_OUT_STEP_SHARE);
+        let calibration = Calibration::new(&step.part(CALIBRATION_SHARE), self, options, ids)?;
+        let linked = beam_recall(&step, &graph, &calibration)?;
+        drop(calibration);
+
         // Queries that are copies of each other have been dropped.
         let has_enough_queries = 2 * held_out.queries >= ids.len();
         Ok(match self.measured(kernels, &Structure::Graph(graph, BeamRecall::default()), options)? {
@@ -115,8 +128,10 @@ impl Index {
         ids: &[u64],
     ) -> Result<Structure, KernelError> {
         let queries = options.queries.map_or(ids.len(), |queries| queries.rows());
-        require_memory("the refresh", Calibration::working_bytes(self, options, queries))?;
-        let calibration = Calibration::new(kernels, self, options, ids)?;
+        kernels
+            .budget()
+            .require_address_space("the refresh", Calibration::working_bytes(self, options, queries))?;
+        let calibration = Calibration::new(&kernels.part(CALIBRATION_SHARE), self, options, ids)?;
 
         Ok(match structure {
             Structure::Lists(lists) => Structure::Lists(lists.measured(kernels, self, &calibration)?),

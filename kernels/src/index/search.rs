@@ -7,6 +7,7 @@ use super::dense_rows::DenseSegmentRows;
 use super::graph_search::FEW_UNCOVERED;
 use super::merge::Merge;
 use super::segment::{Segment, SegmentRows};
+use super::segments::take_share;
 use super::{Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::graph::Graph;
@@ -24,7 +25,7 @@ pub(super) type Masks<'a> = [Option<Cow<'a, RowMask>>];
 
 /// Runs the job of one segment.
 type RunJob<'a> =
-    dyn Fn(&DenseSegmentRows, SearchJob<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
+    dyn Fn(&Kernels, &DenseSegmentRows, SearchJob<'_>) -> Result<Run<Answers<Neighbor>>, KernelError> + 'a;
 
 /// A segment, and the rows of it that are searched; `None` for all.
 pub(super) type MaskedSegment<'a> = (&'a Segment<DenseSegmentRows>, Option<&'a RowMask>);
@@ -225,10 +226,14 @@ impl Index {
     /// # Errors
     /// [`KernelError::Cancelled`].
     pub fn prepare(&self, kernels: &Kernels, metric: Metric) -> Result<(), KernelError> {
-        let prepare = |segment: &Segment<DenseSegmentRows>| {
-            segment.rows.source(self.preparation(metric)).prepare(kernels.context(), metric)
+        let prepare = |_: &_| {
+            let mut rows_left = self.segments.stored_rows();
+            for segment in &self.segments.list {
+                let kernels = kernels.part(take_share(segment.stored_rows(), &mut rows_left));
+                segment.rows.source(self.preparation(metric)).prepare(kernels.context(), metric);
+            }
         };
-        self.guarded(|| kernels.watched(|_| self.segments.list.iter().for_each(prepare)))
+        self.guarded(|| kernels.watched(prepare))
     }
 
     /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then
@@ -266,7 +271,7 @@ impl Index {
         spec: SearchSpec<'_>,
         masks: &Masks<'_>,
     ) -> Result<Vec<Vec<Hit>>, KernelError> {
-        let run = |rows: &DenseSegmentRows, job: SearchJob<'_>| {
+        let run = |kernels: &Kernels, rows: &DenseSegmentRows, job: SearchJob<'_>| {
             let corpus = Corpus::unpacked(rows.view());
             let preparation = Some(Preparation::default());
             kernels.answer(
@@ -285,7 +290,7 @@ impl Index {
         masks: &Masks<'_>,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         self.guarded(|| {
-            self.search_segments(kernels, queries, spec, masks, &|rows, job| {
+            self.search_segments(kernels, queries, spec, masks, &|kernels, rows, job| {
                 kernels.answer(rows.corpus(), &job)
             })
         })
@@ -330,12 +335,14 @@ impl Index {
 
         let mut stats = SearchStats::default();
         let mut info = None;
+        let mut rows_left = parts.iter().map(|(segment, _)| segment.stored_rows()).sum();
         for &(segment, only) in parts {
+            let kernels = kernels.part(take_share(segment.stored_rows(), &mut rows_left));
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
             let source = segment.rows.source(self.preparation(spec.metric));
-            let job = SearchJob::new(context, source, queries, SearchSpec { only, limits, ..spec });
-            let found = run(&segment.rows, job)?;
+            let job = SearchJob::new(kernels.context(), source, queries, SearchSpec { only, limits, ..spec });
+            let found = run(&kernels, &segment.rows, job)?;
 
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
                 let found = segment.hits(found);

@@ -133,6 +133,11 @@ impl<R: SegmentRows> Segments<R> {
         removed
     }
 
+    /// The rows of all segments, removed ones included.
+    pub(super) fn stored_rows(&self) -> usize {
+        self.list.iter().map(Segment::stored_rows).sum()
+    }
+
     pub(super) fn check_dim(&self, got: usize) -> Result<(), KernelError> {
         if got == self.dim { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected: self.dim }) }
     }
@@ -176,4 +181,11 @@ impl<R> fmt::Debug for Segments<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} of dimension {}", self.list, self.dim)
     }
+}
+
+/// The share of the next segment in the progress that is left, which goes by rows.
+pub(super) fn take_share(rows: usize, rows_left: &mut usize) -> f64 {
+    let share = rows as f64 / (*rows_left).max(1) as f64;
+    *rows_left -= rows;
+    share
 }

@@ -46,6 +46,7 @@ impl NewTraining {
         if self.training.as_lists().is_some() {
             self.snapshot.prepare(kernels, self.training.metric())
         } else {
+            kernels.complete_progress();
             Ok(())
         }
     }
@@ -80,6 +81,7 @@ impl IndexSnapshot {
         queries: Option<DenseView<'_>>,
     ) -> Result<NewTraining, IndexError> {
         let training = self.0.guarded(|| self.0.refreshed_training(kernels, queries))?;
+        kernels.complete_progress();
         Ok(NewTraining::new(training, self.0))
     }
 }

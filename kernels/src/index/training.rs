@@ -14,9 +14,8 @@ use crate::api::Kernels;
 use crate::backend::Engine;
 use crate::dense::kd_tree;
 use crate::graph::{self, BeamRecall, Graph};
-use crate::kmeans::require_memory;
 use crate::types::helpers::seed::mix;
-use crate::types::{DenseView, KernelError, Metric, Probing};
+use crate::types::{Cancellation, DenseView, KernelError, Metric, Probing};
 
 /// Twice the default for the most rows that an index holds.
 const MAX_LISTS: usize = 1 << 18;
@@ -26,6 +25,12 @@ pub(super) const TYPICAL_K: usize = 10;
 pub(super) const TYPICAL_RECALL: f64 = 0.95;
 /// In fewer rows, exact search is about as fast as a graph.
 const MIN_WARNED_ROWS: usize = 4096;
+/// The usual share of the exact search for the calibration queries in training lists.
+const CALIBRATION_SHARE_OF_LISTS: f64 = 0.3;
+/// The usual share of that search in training a graph.
+const CALIBRATION_SHARE_OF_GRAPH: f64 = 0.05;
+/// The usual share of linking a graph, in linking it and measuring its recall.
+pub(super) const LINKING_SHARE: f64 = 0.75;
 pub(super) const DEFAULT_SEED: u64 = 42;
 pub(super) const DEFAULT_MAX_K: usize = 100;
 /// The most neighbours of all calibration queries together.
@@ -310,17 +315,19 @@ impl Index {
         let sampled = lists.saturating_mul(SAMPLE_PER_LIST).min(self.len());
 
         // The steps follow each other, and allocate too many small parts to check each.
-        let steps = [
-            options.graph_bytes(self.len(), self.dim()),
-            sampled.saturating_mul(self.dim() * size_of::<f32>()),
-            Calibration::working_bytes(self, options, options.calibration_queries()),
-        ];
-        require_memory("training", steps.into_iter().fold(0, usize::max))?;
+        let graph_bytes = options.graph_bytes(self.len(), self.dim());
+        let sample_bytes = sampled.saturating_mul(self.dim() * size_of::<f32>());
+        let calibration_bytes = Calibration::working_bytes(self, options, options.calibration_queries());
+        let budget = kernels.budget();
+        budget.require("the graph", graph_bytes)?;
+        budget.require("the sample of the lists", sample_bytes)?;
+        budget.require_address_space("training", graph_bytes.max(sample_bytes).max(calibration_bytes))?;
 
         // The first rows of the draw are the sample of the lists. They are nearer to the centroids than others.
         let drawn = self.draw(options.seed, sampled + CALIBRATION_ROWS);
         let query_ids = &drawn[drawn.len().saturating_sub(CALIBRATION_ROWS)..];
-        let calibration = Calibration::new(kernels, self, options, query_ids)?;
+        let share = if lists > 0 { CALIBRATION_SHARE_OF_LISTS } else { CALIBRATION_SHARE_OF_GRAPH };
+        let calibration = Calibration::new(&kernels.part(share), self, options, query_ids)?;
 
         let structure = match options.method {
             TrainMethod::Lists => Structure::Lists(IvfLists::train(
@@ -379,10 +386,18 @@ impl Index {
         let answers = Vec::from_iter(calibration.queries.iter().map(CalibrationQuery::answer));
         let copies = answers.iter().flat_map(|answer| answer.copies).copied().collect();
 
-        let build = |engine: &Engine, cancellation: &_| {
-            let context = engine.context(cancellation);
-            let graph = Graph::build(context, options.metric, self.dim(), &rows, &copies, options.seed)?;
-            let recall = BeamRecall::measure(context, &graph, &answers, calibration.max_k)?;
+        let build = |engine: &Engine, cancellation: &Cancellation| {
+            let linking = cancellation.part(LINKING_SHARE);
+            let graph = Graph::build(
+                engine.context(&linking),
+                options.metric,
+                self.dim(),
+                &rows,
+                &copies,
+                options.seed,
+            )?;
+            let recall =
+                BeamRecall::measure(engine.context(cancellation), &graph, &answers, calibration.max_k)?;
             Ok(Structure::Graph(Arc::new(graph), recall))
         };
         kernels.run_watched(build)?.value

@@ -10,9 +10,8 @@ use super::rows::PointRows;
 use crate::coding::MAX_DIM;
 use crate::exact::nearest::squared_distance;
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::memory::is_available;
 use crate::simd::vectors::greatest_magnitude;
-use crate::types::{DenseView, KernelError, Metric};
+use crate::types::{DenseView, KernelError, MemoryBudget, Metric};
 
 /// Where scaling takes the greatest component.
 const SCALED_EXPONENT: i32 = 40;
@@ -24,7 +23,8 @@ const MIN_PARALLEL_VALUES: usize = 1 << 18;
 const VALUES_PER_TASK: usize = 1 << 16;
 /// Rows that need a conversion are copied if they have at most this many values: 4 MiB.
 const MAX_COPIED_VALUES: usize = if cfg!(test) { 1 } else { 1 << 20 };
-/// So are rows of fewer columns than this. They are read in every round, and training keeps as much for each anyway.
+/// Rows that need a conversion are also copied if they have fewer columns than this. They are read in every round, and
+/// training keeps as much for each anyway.
 const MIN_UNCOPIED_COLUMNS: usize = 32;
 
 /// The rows of one training run: as given for `L2`, normalised for `Cosine`.
@@ -52,24 +52,35 @@ impl<'a> DensePoints<'a> {
         }
         let rows = rows.into();
         let source = rows.for_metric(metric);
-        let is_copied = rows.level().is_none()
-            || rows.rows() * rows.dim() <= MAX_COPIED_VALUES
-            || !(MIN_UNCOPIED_COLUMNS..=MAX_DIM).contains(&rows.dim());
 
         let mut copy = None;
         let mut inverse_norms = Vec::new();
         let factors = if let Some(view) = source.direct() {
             factors_of(view)
-        } else if is_copied {
+        } else if is_copied(&rows) {
             factors_of(DenseView::from_checked(copy.insert(source.copy()?), rows.rows(), rows.dim()))
         } else if metric == Metric::Cosine {
-            require_memory("the norms of the rows", rows.rows() * size_of::<InverseNorm>())?;
+            let bytes = rows.rows() * size_of::<InverseNorm>();
+            MemoryBudget::NONE.require_address_space("the norms of the rows", bytes)?;
             inverse_norms.resize(rows.rows(), InverseNorm::UNUSABLE);
             factors_of_directions(rows, &mut inverse_norms)
         } else {
             factors_of_blocks(rows)
         };
         Ok(Self { source, copy, inverse_norms, metric, weights: None, factors })
+    }
+
+    /// The memory that [`new`](Self::new) takes.
+    pub(super) fn bytes(rows: PointRows<'_>, metric: Metric) -> usize {
+        if rows.for_metric(metric).direct().is_some() {
+            0
+        } else if is_copied(&rows) {
+            rows.rows() * rows.dim() * size_of::<f32>()
+        } else if metric == Metric::Cosine {
+            rows.rows() * size_of::<InverseNorm>()
+        } else {
+            0
+        }
     }
 
     /// As [`new`](Self::new) for `Cosine` or `L2`, but normalises finite `values` in place instead of copying them.
@@ -204,6 +215,13 @@ impl<'a> DensePoints<'a> {
     }
 }
 
+/// Whether rows that need a conversion are converted once, and not whenever they are read.
+fn is_copied(rows: &PointRows<'_>) -> bool {
+    rows.level().is_none()
+        || rows.rows() * rows.dim() <= MAX_COPIED_VALUES
+        || !(MIN_UNCOPIED_COLUMNS..=MAX_DIM).contains(&rows.dim())
+}
+
 /// The centroid of rows with these weighted `sums` and total weight.
 #[inline(always)]
 pub(super) fn round_mean(metric: Metric, sums: &mut [f64], mass: f64, centroid: &mut [f32]) {
@@ -224,11 +242,6 @@ fn round(metric: Metric, mean: &[f64], centroid: &mut [f32]) {
         // A mean lies between its greatest and least member; a rounded sum of billions of rows might not.
         *c = (mean as f32).clamp(f32::MIN, f32::MAX);
     }
-}
-
-/// Refuses a call that would end the process for lack of memory.
-pub(crate) fn require_memory(what: &'static str, bytes: usize) -> Result<(), KernelError> {
-    if is_available(bytes) { Ok(()) } else { Err(KernelError::OutOfMemory { what, bytes }) }
 }
 
 /// Whether a pass over this many values is shared out. Outside a pool that would start rayon's global one.

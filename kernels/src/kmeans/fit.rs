@@ -2,14 +2,15 @@
 
 use super::draws::Draws;
 use super::lloyd::{self, Trained};
-use super::{Clusters, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, require_memory};
+use super::progress::RunProgress;
+use super::{Clusters, FloatPoints, KMeans, KMeansFitOptions, KMeansInit};
 use crate::exact::nearest::squared_distance;
 use crate::types::{Codebook, KernelError};
 
 /// What training holds for each row on any backend: labels, moves and deviations.
 pub(super) const DRIVER_BYTES_PER_ROW: usize = 48;
-/// The same for each component of the centroids, of which there are up to four copies.
-const DRIVER_BYTES_PER_CENTROID_VALUE: usize = 4 * size_of::<f32>();
+/// What training holds for each component of the centroids, of which there are up to four copies.
+pub(super) const DRIVER_BYTES_PER_CENTROID_VALUE: usize = 4 * size_of::<f32>();
 
 /// An element of a list of centroids during training. The dense form of the list is row-major.
 pub(crate) trait CentroidStorage: Clone + PartialEq {
@@ -66,10 +67,10 @@ pub(crate) fn fit<V: CentroidStorage>(
     if k == 0 || points.rows() == 0 {
         return Ok(best);
     }
-    require_memory("k-means", training_bytes(points, dim, k))?;
+    let cancellation = points.cancellation();
+    cancellation.budget.require_address_space("k-means", training_bytes(points, dim, k))?;
 
     // A unit of progress is one centroid that is chosen or moved.
-    let cancellation = points.cancellation();
     let units = (k as u64).saturating_mul((options.max_iterations as u64).saturating_add(1));
     cancellation.begin(units.saturating_mul(runs as u64));
 
@@ -83,12 +84,14 @@ pub(crate) fn fit<V: CentroidStorage>(
     let mut seeds = Draws::new(options.seed);
     for run in 0..runs {
         let seed = if run == 0 { options.seed } else { seeds.bits() };
+        let progress =
+            RunProgress::begin(cancellation.part(1.0 / (runs - run) as f64), k, options.max_iterations);
         let (first, assignments) = first_centroids(points, dim, options, given, k, seed);
         let found = V::count(&first, dim);
-        let trained = lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled);
+        let trained =
+            lloyd::iterate(points, first, assignments, found, options.max_iterations, is_settled, &progress);
         cancellation.check()?;
-        let skipped_iterations = options.max_iterations - trained.iterations;
-        cancellation.advance((k as u64).saturating_mul(skipped_iterations as u64));
+        progress.end(trained.iterations);
 
         let deviations = points.deviations(&trained.centroids, &trained.assignments);
         let inertia = weighted_sum(&deviations, options.weights);
@@ -107,7 +110,7 @@ pub(crate) fn fit<V: CentroidStorage>(
     Ok(best)
 }
 
-/// The memory that the driver and the backend need for `k` centroids.
+/// The most memory that the driver and the backend allocate for `k` centroids.
 fn training_bytes<V: CentroidStorage>(points: &FloatPoints<'_, V>, dim: usize, k: usize) -> usize {
     let row_bytes = points.rows().saturating_mul(DRIVER_BYTES_PER_ROW);
     let centroid_bytes = k.saturating_mul(dim).saturating_mul(DRIVER_BYTES_PER_CENTROID_VALUE);

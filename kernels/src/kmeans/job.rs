@@ -6,11 +6,13 @@ use super::predict::Predictor;
 use super::sparse::{SparsePoints, SparsePredictor};
 use super::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
-    KMeansRows, PointRows, fit, for_metric, random_rows, require_memory, simd,
+    KMeansRows, PointRows, fit, for_metric, memory, random_rows, simd,
 };
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows, SparseBatch};
+use crate::types::{
+    Cancellation, Codebook, DenseView, KernelError, MemoryBudget, Metric, SearchRows, SparseBatch,
+};
 
 /// Dense rows that a prediction prepares at a time if there is no SIMD level, which bounds its copies.
 const BATCH: usize = 1 << 16;
@@ -86,7 +88,7 @@ impl<'a> KMeansJob<'a> {
         Ok(trained)
     }
 
-    /// The rows that have a weight and a direction, if their centroids are within the limit.
+    /// The rows that have a weight and a direction. Refuses a training on them that exceeds a limit or the budget.
     fn training_rows(
         &self,
         options: &KMeansFitOptions<'_>,
@@ -101,6 +103,9 @@ impl<'a> KMeansJob<'a> {
             let what = "values in the centroids of sparse rows (k × dimension)";
             return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES });
         }
+
+        let bytes = memory::least_bytes(Level::open(self.level), self.rows, &kept, options);
+        self.cancellation.budget.require("k-means", bytes)?;
         Ok(kept)
     }
 
@@ -283,7 +288,7 @@ pub(crate) fn on_directions<E: From<KernelError>>(
         return train(PointRows::new(level, rows.into()));
     }
 
-    require_memory("k-means", rows.rows() * size_of::<usize>())?;
+    MemoryBudget::NONE.require_address_space("k-means", rows.rows() * size_of::<usize>())?;
     let mut kept = Vec::with_capacity(rows.rows());
     kept.extend((0..rows.rows()).filter(|&row| has_direction(row)));
 

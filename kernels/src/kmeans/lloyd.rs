@@ -3,6 +3,7 @@
 
 use std::cmp::Ordering;
 
+use super::progress::RunProgress;
 use super::{Clusters, Points};
 
 /// What training found. `centroids` and `assignments` belong together: each row is assigned to the
@@ -21,7 +22,15 @@ pub(crate) fn train<P: Points>(points: &P, k: usize, max_iterations: usize, seed
     let seeds = points.seeds(k, seed);
     let centroids = points.gather(&seeds.rows);
     let never_settled = |_: &[P::Value], _: &[P::Value]| false;
-    iterate(points, centroids, seeds.assignments, seeds.rows.len(), max_iterations, never_settled)
+    iterate(
+        points,
+        centroids,
+        seeds.assignments,
+        seeds.rows.len(),
+        max_iterations,
+        never_settled,
+        &RunProgress::default(),
+    )
 }
 
 /// Iterates from `k` centroids, and from the nearest one of each row if that is known. It has converged when no row
@@ -34,6 +43,7 @@ pub(crate) fn iterate<P: Points + ?Sized>(
     k: usize,
     max_iterations: usize,
     is_settled: impl Fn(&[P::Value], &[P::Value]) -> bool,
+    progress: &RunProgress,
 ) -> Trained<P::Value> {
     let mut trained =
         Trained { centroids, assignments: Vec::new(), sizes: Vec::new(), iterations: 0, converged: k == 0 };
@@ -49,6 +59,7 @@ pub(crate) fn iterate<P: Points + ?Sized>(
     let mut checkpoint = Vec::new();
 
     while !trained.converged && trained.iterations < max_iterations && !cancellation.is_cancelled() {
+        progress.begin_iteration(trained.iterations);
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
         let refills = fill_empty(&mut sizes, &mut trained.assignments, deviations);
 

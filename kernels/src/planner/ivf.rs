@@ -36,6 +36,7 @@ pub(crate) trait Offload: Sync {
     /// As [`fit_on_cpu`].
     fn fit(
         &self,
+        context: Context<'_>,
         sample: &mut [f32],
         dim: usize,
         options: &KMeansFitOptions<'_>,
@@ -181,7 +182,7 @@ impl Centroids {
 
         let options = KMeansFitOptions { init: KMeansInit::Random, ..options };
         let trained = match context.offload {
-            Some(offload) => offload.fit(&mut sample[..len], dim, &options),
+            Some(offload) => offload.fit(context, &mut sample[..len], dim, &options),
             None => fit_on_cpu(context, &mut sample[..len], dim, &options),
         };
         Ok(Self::new(trained?.codebook))

@@ -67,6 +67,11 @@ impl Plan {
         Self { method, time: building + costs::searching(shape, method), building, forgone: 0.0 }
     }
 
+    /// The share of its time that goes to building.
+    pub(super) fn building_share(self) -> f64 {
+        if self.building > 0.0 { self.building / self.time } else { 0.0 }
+    }
+
     /// The plan with a given method, if that can answer such a search.
     pub(super) fn forced(shape: &Shape, method: SearchMethod) -> Result<Self, KernelError> {
         match lacks(shape, method) {

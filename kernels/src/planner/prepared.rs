@@ -17,6 +17,10 @@ use crate::types::{Bytes, Cancellation, Metric, SearchMethod, SearchRows, Search
 
 /// Packed rows are dropped if bands are faster even for a batch of this many queries.
 const LARGE_BATCH: usize = 256;
+/// The usual share of k-means in preparing rows without trained lists.
+const ROUGH_LISTS_SHARE: f64 = 0.2;
+/// The usual share of sorting rows into lists, in sorting and coding them.
+const SORTING_SHARE: f64 = 0.4;
 
 /// How a segment of an index is prepared for one metric.
 #[derive(Clone, Copy, Default)]
@@ -55,7 +59,9 @@ impl Prepared {
             SearchRows::F32(rows) => out.extend_from_slice(rows.row(unknown[at] as usize)),
             _ => out.extend(rows.gather(std::iter::once(unknown[at] as usize))),
         };
-        let mut assigned = centroids.assign(context, unknown.len(), copy).ok()?.into_iter();
+        let cancellation = &context.cancellation.part(SORTING_SHARE);
+        let mut assigned =
+            centroids.assign(Context { cancellation, ..context }, unknown.len(), copy).ok()?.into_iter();
         let lists =
             Vec::from_iter((0..rows.rows()).filter_map(|row| known_list(row).or_else(|| assigned.next())));
 
@@ -111,7 +117,8 @@ impl<'a> SearchSource<'a> {
         self.preparation?.centroids
     }
 
-    /// Sorts the rows into the lists of a trained index. `None` if that is cancelled, or a row is damaged.
+    /// Sorts the rows into the lists of a trained index. `None` if that is cancelled, or a row is damaged. It leaves
+    /// some of the progress for coding them.
     pub(crate) fn sort(&self, context: Context<'_>, centroids: &Arc<Centroids>) -> Option<&'a Prepared> {
         let slot = self.cache.slot(centroids.book.metric());
         let sort = || {
@@ -187,7 +194,8 @@ impl<'a> SearchSource<'a> {
         is_forced: bool,
     ) -> Option<&'a Codes> {
         let rows = self.rows.for_metric(metric);
-        let centroids = Centroids::rough(context, rows, metric).ok()?;
+        let cancellation = &context.cancellation.part(ROUGH_LISTS_SHARE);
+        let centroids = Centroids::rough(Context { cancellation, ..context }, rows, metric).ok()?;
         let mut prepared = Prepared::new(context, rows, centroids, false, &[])?;
         let codes = self.encode_in_memory(context, metric, &prepared)?;
         if !is_forced && !self.would_choose_bands(context, metric, codes.profile, 1) {
@@ -203,6 +211,9 @@ impl<'a> SearchSource<'a> {
         let rows = self.rows.for_metric(metric);
         let cancellation = context.cancellation;
         let bytes = Codes::blocks_for(&prepared.members) * Codes::block_bytes(rows.dim());
+        if !cancellation.budget.allows(bytes) {
+            return None;
+        }
         let mut blocks = AlignedBuf::try_zeroed(bytes)?;
         let level = context.simd?;
 

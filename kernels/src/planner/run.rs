@@ -18,7 +18,6 @@ use crate::dense::search::int8::{PackedRows, WithinLists, symmetric_bytes};
 use crate::dense::search::listed::Listed;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::platform::memory;
 use crate::platform::pool::map_tasks;
 use crate::types::SearchMethod::{self, Bands, Direct, Float, Int8, Tree};
 use crate::types::{
@@ -70,7 +69,7 @@ impl<'a> SearchJob<'a> {
             && self.source.guard.is_none()
             && costs::suits_symmetry(rows.rows(), rows.dim(), k)
             && rows.is_same_table(self.queries)
-            && memory::is_available(2 * symmetric_bytes(rows.rows(), rows.dim(), k))
+            && self.context.cancellation.budget.allows(2 * symmetric_bytes(rows.rows(), rows.dim(), k))
     }
 
     /// What the planner would choose.
@@ -92,7 +91,7 @@ impl<'a> SearchJob<'a> {
         let shape = self.shape();
         let plan = Plan::forced(&shape, method)?;
         if method == Tree && shape.tree != Ready {
-            kd_tree::Tree::check_memory(shape.allowed, shape.dim)?;
+            kd_tree::Tree::check_memory(shape.allowed, shape.dim, self.context.cancellation.budget)?;
         }
         Ok(self.execute(&shape, plan))
     }
@@ -135,7 +134,7 @@ impl<'a> SearchJob<'a> {
             return Answers::exact(shape.rows, vec![Vec::new(); shape.queries]);
         }
         if plan.method == Bands && shape.bands != Ready {
-            return self.prepare_and_run();
+            return self.prepare_and_run(plan);
         }
         if plan.method == Tree {
             return match self.source.cache.tree(shape.metric).get() {
@@ -152,7 +151,7 @@ impl<'a> SearchJob<'a> {
         let found = self.context.on_threads(time, |threads| {
             let thinned = self.without_copies(shape, plan);
             let spec = SearchSpec { only: thinned.as_ref().or(self.spec.only), ..self.spec };
-            SearchJob { spec, ..*self }.by(plan.method, threads)
+            SearchJob { spec, ..*self }.by(plan.method, plan.building_share(), threads)
         });
         Self::answers(shape, plan, found)
     }
@@ -177,7 +176,7 @@ impl<'a> SearchJob<'a> {
 
     /// Takes one step toward bands, and plans again with what that has shown: first a look at the spectrum, then the
     /// codes.
-    fn prepare_and_run(&self) -> Answers<Neighbor> {
+    fn prepare_and_run(&self, first_plan: Plan) -> Answers<Neighbor> {
         let metric = self.spec.metric;
         let is_forced = self.spec.method.is_some();
         let slot = self.source.cache.slot(metric);
@@ -194,7 +193,8 @@ impl<'a> SearchJob<'a> {
         } else {
             SearchSource::new(self.source.rows, &own)
         };
-        source.build_bands(self.context, metric, is_forced);
+        let cancellation = &self.context.cancellation.part(first_plan.building_share());
+        source.build_bands(Context { cancellation, ..self.context }, metric, is_forced);
 
         let job = SearchJob { source, ..*self };
         let shape = job.shape();
@@ -222,8 +222,9 @@ impl<'a> SearchJob<'a> {
         copies.thinned(shape.rows, &self.spec)
     }
 
-    /// Calls the kernel of a method other than the tree.
-    fn by(&self, method: SearchMethod, threads: usize) -> Found {
+    /// Calls the kernel of a method other than the tree. Packing the rows, if that is needed, takes `packing_share` of
+    /// the progress.
+    fn by(&self, method: SearchMethod, packing_share: f64, threads: usize) -> Found {
         let Self { context, source, queries, spec, within } = *self;
         let with = |level, kernel: &dyn Fn(&DenseSearch<'_>) -> Vec<Vec<Neighbor>>| {
             let search = self.search(level, threads);
@@ -236,7 +237,9 @@ impl<'a> SearchJob<'a> {
                 let probes = within.map(|(_, probes)| probes);
                 with(level, &|search| search.by_bands(queries, banded, probes))
             }
-            (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => self.by_int8(level, threads),
+            (Int8, Some(level), _) if within.is_none() || queries.rows() > 1 => {
+                self.by_int8(level, packing_share, threads)
+            }
             (_, _, Some((members, probes))) => self.one_by_one(method, members, probes, threads),
             (Direct, Some(level), _) => with(level, &|search| search.by_scores(queries)),
             (Direct, None, _) => {
@@ -294,12 +297,12 @@ impl<'a> SearchJob<'a> {
         }
     }
 
-    fn by_int8(&self, level: Level, threads: usize) -> Found {
+    fn by_int8(&self, level: Level, packing_share: f64, threads: usize) -> Found {
         let is_symmetric = self.is_symmetric();
-        let mut packed = self.packed(level, threads);
+        let packing = &self.context.cancellation.part(packing_share);
+        let mut packed = self.packed(level, threads, packing);
         if is_symmetric && packed.is_none() {
-            packed =
-                PackedRows::new(level, self.source.rows, threads, self.context.cancellation).map(Arc::new);
+            packed = PackedRows::new(level, self.source.rows, threads, packing).map(Arc::new);
         }
 
         let probes = self.within.iter().flat_map(|&(_, probes)| probes);
@@ -334,14 +337,14 @@ impl<'a> SearchJob<'a> {
     }
 
     /// The packed rows, if they are to be kept.
-    fn packed(&self, level: Level, threads: usize) -> Option<Arc<PackedRows>> {
+    fn packed(&self, level: Level, threads: usize, cancellation: &Cancellation) -> Option<Arc<PackedRows>> {
         let SearchSource { rows, cache, .. } = self.source;
         let kept = cache.packed().clone();
         if kept.is_some() || !cache.keeps {
             return kept;
         }
 
-        let packed = PackedRows::new(level, rows, threads, self.context.cancellation)?;
+        let packed = PackedRows::new(level, rows, threads, cancellation)?;
         Some(cache.packed().get_or_insert(Arc::new(packed)).clone())
     }
 
@@ -362,7 +365,7 @@ impl<'a> SearchJob<'a> {
                 ..self.spec
             };
             let job = SearchJob::new(context, self.source, self.queries.view_of(&values).into(), spec);
-            job.by(method, threads.div_ceil(probes.len()))
+            job.by(method, 0.0, threads.div_ceil(probes.len()))
         });
 
         let mut answers = Vec::new();

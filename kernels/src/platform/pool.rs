@@ -1,6 +1,7 @@
 //! Runs work on the thread pool without deadlocking callers from other pools.
 
 use std::panic::resume_unwind;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use rayon::ThreadPool;
@@ -17,7 +18,18 @@ pub(crate) fn map_tasks<T: Send, R: Send>(
     if threads == 1 || tasks.len() <= 1 {
         return tasks.into_iter().map(work).collect();
     }
-    tasks.into_par_iter().with_max_len(1).map(&work).collect()
+
+    let slots = Vec::from_iter(tasks.into_iter().map(|task| Mutex::new((Some(task), None))));
+    for_each_index(slots.len(), &|index| {
+        let (task, result) = &mut *slots[index].lock().unwrap_or_else(PoisonError::into_inner);
+        *result = task.take().map(&work);
+    });
+    slots.into_iter().filter_map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner).1).collect()
+}
+
+/// Not generic, so that rayon's splitter is compiled once and not for each kind of task.
+fn for_each_index(count: usize, work: &(dyn Fn(usize) + Sync)) {
+    (0..count).into_par_iter().with_max_len(1).for_each(work);
 }
 
 /// Runs something on the worker threads and returns when it is done.
@@ -43,9 +55,15 @@ fn install_dyn(pool: &ThreadPool, work: &mut (dyn FnMut() + Send)) {
 #[cfg(test)]
 mod tests {
     use std::hint::black_box;
-    use std::sync::Mutex;
 
     use super::*;
+
+    #[test]
+    fn results_come_in_the_order_of_their_tasks() {
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(3).build().unwrap();
+        let squares = install(&pool, || map_tasks(3, 0..100, |task| task * task));
+        assert!(squares.into_iter().eq((0..100).map(|task| task * task)));
+    }
 
     #[test]
     fn who_waits_runs_no_other_job_under_its_locks() {

@@ -39,6 +39,21 @@ pub(crate) mod variant;
 
 use crate::types::SparseBatch;
 
+/// The most memory that a search or a join takes to index rows with so many stored `values` in all.
+#[must_use]
+pub const fn sparse_index_bytes(rows: usize, values: usize) -> u64 {
+    const ROW_BYTES: u64 = 160;
+    const VALUE_BYTES: u64 = 48;
+
+    rows as u64 * ROW_BYTES + values as u64 * VALUE_BYTES
+}
+
+/// The most memory that one search takes for its queries: a shortlist and `k` results for each.
+#[must_use]
+pub const fn sparse_queries_bytes(queries: usize, k: usize) -> u64 {
+    queries as u64 * (64 * k as u64 + 256)
+}
+
 /// The most entries in any row.
 fn max_row_len(rows: &SparseBatch<'_>) -> usize {
     rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0)

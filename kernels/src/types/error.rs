@@ -224,13 +224,21 @@ pub enum KernelError {
         got: f64,
     },
     /// The system refused memory that the call needs. Nothing was changed.
-    #[error("not enough memory for {what}: {bytes} more bytes are needed")]
+    #[error("not enough memory for {what}: it needs another {}", in_binary_units(*bytes as u64, f64::ceil))]
     OutOfMemory {
         /// What the memory was for.
         what: &'static str,
         /// How much was requested.
         bytes: usize,
     },
+    /// The call needs more memory than the budget of its [`Kernels`](crate::Kernels) allows. Nothing was changed.
+    #[doc(hidden)]
+    #[error(
+        "not enough memory for {what}: it needs {}, and {} are available",
+        in_binary_units(*needed, f64::ceil),
+        in_binary_units(*available, f64::floor)
+    )]
+    OverBudget { what: &'static str, needed: u64, available: u64 },
     /// A file that an index has mapped was written to. Every later call that needs its rows fails in the same way.
     #[error(
         "{} was modified while the index was open; open it again, and replace an open file only by renaming another over it",
@@ -248,6 +256,16 @@ pub enum KernelError {
         /// What this search lacks.
         needs: &'static str,
     },
+}
+
+/// Whole MiB, or tenths of GiB.
+fn in_binary_units(bytes: u64, round: fn(f64) -> f64) -> String {
+    let mebibytes = bytes as f64 / f64::from(1 << 20);
+    if mebibytes < 1_024.0 {
+        format!("{} MiB", round(mebibytes))
+    } else {
+        format!("{:.1} GiB", round(10.0 * mebibytes / 1_024.0) / 10.0)
+    }
 }
 
 fn list(levels: &[impl ToString]) -> String {

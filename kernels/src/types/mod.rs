@@ -24,6 +24,7 @@ mod dense;
 mod error;
 pub(crate) mod helpers;
 mod joins;
+mod memory_budget;
 mod search;
 pub(crate) mod sparse;
 
@@ -71,6 +72,8 @@ pub use joins::pairs::{Pairs, ScoredPair, Similarity};
 pub use joins::sparse_join::{
     PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions,
 };
+pub use memory_budget::AvailableMemory;
+pub(crate) use memory_budget::MemoryBudget;
 pub use search::id_filter::IdFilter;
 pub use search::neighbor::{Metric, Neighbor, Wanted};
 pub use search::query::{Answers, Filter, Probing, Query, SearchMethod};

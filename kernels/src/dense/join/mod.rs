@@ -44,6 +44,15 @@ const SCORING_COST: usize = 64;
 /// Bytes of panels that stay in the second-level cache while the left rows of a task pass over them.
 const CACHED_BYTES: usize = 128 << 10;
 
+/// The most memory that a join of this many rows takes, those of both tables together.
+#[must_use]
+pub const fn dense_join_bytes(rows: usize, dim: usize) -> u64 {
+    const ROW_BYTES: u64 = 100;
+    const COMPONENT_BYTES: u64 = 2;
+
+    (ROW_BYTES + COMPONENT_BYTES * dim as u64).saturating_mul(rows as u64)
+}
+
 /// A join whose rows are coded.
 pub(crate) struct CodedJoin<'a> {
     pairs: DensePairs<'a>,

@@ -11,8 +11,9 @@ use super::MAX_DIM;
 use super::points::{lacks_direction, write_point};
 use super::tree::{BoxColumn, FAN, LEAF, LeafColumn, Tree};
 use crate::coding::sample;
-use crate::platform::memory;
-use crate::types::{Cancellation, EqualRows, KernelError, Metric, RowHash, RowMask, SearchRows};
+use crate::types::{
+    Cancellation, EqualRows, KernelError, MemoryBudget, Metric, RowHash, RowMask, SearchRows,
+};
 
 /// Fewer points are not worth a second thread.
 const TASK_POINTS: usize = 4_096;
@@ -50,7 +51,7 @@ impl Tree {
         only: Option<&RowMask>,
         cancellation: &Cancellation,
     ) -> Result<Self, KernelError> {
-        Self::check_memory(only.map_or(rows.rows(), RowMask::count), rows.dim())?;
+        Self::check_memory(only.map_or(rows.rows(), RowMask::count), rows.dim(), cancellation.budget)?;
 
         let allowed = only.map(RowMask::to_rows);
         let source = Source { rows: rows.for_metric(metric), metric, allowed, cancellation };
@@ -64,11 +65,11 @@ impl Tree {
 
     /// # Errors
     /// [`KernelError::OutOfMemory`] if a tree of this size cannot be built at present.
-    pub(crate) fn check_memory(rows: usize, dim: usize) -> Result<(), KernelError> {
+    pub(crate) fn check_memory(rows: usize, dim: usize, budget: MemoryBudget) -> Result<(), KernelError> {
         // An entry, a lane of a leaf, and less than one value for the boxes.
         let row_bytes = size_of::<f32>() * (entry_width(dim) + dim + 1) + BOOKKEEPING_BYTES;
         let bytes = rows.saturating_mul(row_bytes);
-        if memory::is_available(bytes) {
+        if budget.allows(bytes) {
             Ok(())
         } else {
             Err(KernelError::OutOfMemory { what: "a k-d tree", bytes })

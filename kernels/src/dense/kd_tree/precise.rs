@@ -18,7 +18,7 @@ pub(super) struct PreciseWalk<'a> {
 }
 
 impl<'a> PreciseWalk<'a> {
-    /// `found` is empty.
+    /// `found` must be empty.
     pub(super) fn new(
         search: TreeSearch<'a>,
         query: &'a [f64],

@@ -394,7 +394,10 @@ fn a_search_reports_progress_and_stops_when_it_is_cancelled() {
 
 #[test]
 fn a_tree_beyond_the_memory_is_refused() {
-    assert!(matches!(Tree::check_memory(usize::MAX / 64, 8), Err(KernelError::OutOfMemory { .. })));
+    assert!(matches!(
+        Tree::check_memory(usize::MAX / 64, 8, Cancellation::NONE.budget),
+        Err(KernelError::OutOfMemory { .. })
+    ));
 }
 
 #[test]

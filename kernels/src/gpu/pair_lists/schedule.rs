@@ -32,7 +32,7 @@ pub(super) struct Band {
 
 impl Band {
     fn new(left: Span, right_strips: &Range<usize>) -> Self {
-        // Where rows meet themselves, the strips before this one have no pair i < j.
+        // In a self-join, earlier strips hold no pair with i < j.
         let unvisited = right_strips.start.max(left.strip)..right_strips.end;
         Self { left, pairs: Vec::new(), unvisited, deferred: Vec::new(), in_flight: 0 }
     }

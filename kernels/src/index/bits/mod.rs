@@ -10,7 +10,7 @@ mod tests;
 use std::time::Instant;
 
 use self::rows::BitSegmentRows;
-use super::segments::Segments;
+use super::segments::{Segments, take_share};
 use super::{Hit, IndexError};
 use crate::api::Kernels;
 use crate::exact::SetThreshold;
@@ -146,15 +146,18 @@ impl BitIndex {
         let threshold = SetThreshold::new(metric, threshold);
 
         let mut nearest = vec![Vec::new(); queries.rows()];
+        let mut rows_left = self.segments.stored_rows();
         for (segment, mask) in self.segments.list.iter().zip(self.segments.masks(filter)) {
+            let kernels = kernels.part(take_share(segment.stored_rows(), &mut rows_left));
             let goal = SetGoal { k, threshold, only: mask.as_deref(), triangle: false };
-            for (hits, found) in nearest.iter_mut().zip(segment.rows.search(kernels, queries, goal)?) {
+            for (hits, found) in nearest.iter_mut().zip(segment.rows.search(&kernels, queries, goal)?) {
                 hits.extend(segment.hits(found));
                 // Scores of bits are in exact order. The stable sort merges the two runs.
                 hits.sort_by(|a: &Hit, b| metric.nearer_first(a.score, b.score).then(a.id.cmp(&b.id)));
                 hits.truncate(k);
             }
         }
+        kernels.complete_progress();
         Ok(kernels.ran(nearest, start))
     }
 }

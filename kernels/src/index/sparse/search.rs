@@ -11,10 +11,14 @@ use crate::api::Kernels;
 use crate::exact::SparseRefiner;
 use crate::index::Hit;
 use crate::index::segment::{Segment, SegmentRows};
+use crate::index::segments::take_share;
 use crate::run::{Run, RunInfo};
 use crate::sparse::search::SparseGoal;
 use crate::types::sparse::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold};
+
+/// The usual share of the segments' searches in a call. Merging their results takes the rest.
+const SEARCHING_SHARE: f64 = 0.95;
 
 impl SparseIndex {
     /// For each query the `k` nearest rows that meet the threshold, nearest first, ties by the lower id.
@@ -66,9 +70,16 @@ impl SparseIndex {
         }
 
         let mut runs = Vec::with_capacity(self.segments.list.len());
+        let searching = kernels.part(SEARCHING_SHARE);
+        let mut rows_left = self.segments.stored_rows();
         for segment in &self.segments.list {
+            let kernels = searching.part(take_share(segment.stored_rows(), &mut rows_left));
             let mask = mask(segment);
-            runs.push(segment.rows.search(kernels, queries, SparseGoal { only: mask.as_deref(), ..goal })?);
+            runs.push(segment.rows.search(
+                &kernels,
+                queries,
+                SparseGoal { only: mask.as_deref(), ..goal },
+            )?);
         }
 
         merge_runs(kernels, &runs, queries.rows(), start, |query, found| {

@@ -34,7 +34,7 @@ pub use options::{LloydReason, LocalKMeans, LocalKMeansOptions};
 use self::points::{CodedPoints, Points};
 use self::training::{ROUNDS, Schedule};
 use super::fit::weight_of;
-use super::{KMeans, KMeansFitOptions, KMeansJob, require_memory};
+use super::{KMeans, KMeansFitOptions, KMeansJob};
 use crate::coding::canonical::Codes;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
@@ -43,9 +43,9 @@ use crate::types::{Cancellation, Codebook, KernelError, SearchRows};
 
 /// What training holds for each row beside its codes.
 const BYTES_PER_ROW: usize = 40;
-/// The same for each centroid: mostly its pool.
+/// What training holds for each centroid: mostly its pool.
 const BYTES_PER_CENTROID: usize = 1_400;
-/// The same for each of its components: sums, means and codes.
+/// What training holds for each component of a centroid: sums, means and codes.
 const BYTES_PER_CENTROID_VALUE: usize = 20;
 /// A round takes about as long as exact labels among this many centroids.
 const CENTROIDS_PER_ROUND: usize = 128;
@@ -83,7 +83,9 @@ impl LocalJob<'_> {
         if !points.has_more_distinct_than(k) {
             return Err(Stopped::Unsuited(LloydReason::FewDistinctRows));
         }
-        require_memory("k-means", self.working_bytes())?;
+        let budget = self.cancellation.budget;
+        budget.require("k-means", self.working_bytes(points.rows().len()))?;
+        budget.require_address_space("k-means", self.working_bytes(self.rows.rows()))?;
 
         let schedule = self.begin_progress();
         let run = |run| self.run(&points, schedule, Seed::new(seed).part(run));
@@ -103,9 +105,9 @@ impl LocalJob<'_> {
         Ok(best)
     }
 
-    fn working_bytes(&self) -> usize {
+    fn working_bytes(&self, rows: usize) -> usize {
         let dim = self.rows.dim();
-        let of_rows = self.rows.rows() * (Codes::row_bytes(dim) + BYTES_PER_ROW);
+        let of_rows = rows * (Codes::row_bytes(dim) + BYTES_PER_ROW);
         of_rows + self.options.k * (BYTES_PER_CENTROID + dim * BYTES_PER_CENTROID_VALUE)
     }
 
@@ -171,7 +173,7 @@ impl LocalJob<'_> {
         Ok(())
     }
 
-    /// The same for the rows without a weight or a direction, which took no part.
+    /// Gives the nearest centroid to each row without a weight or a direction. Those took no part in training.
     fn label_other_rows(&self, points: &Points<'_>, trained: &mut KMeans) -> Result<(), KernelError> {
         /// Values that are copied at a time.
         const BATCH_VALUES: usize = 1 << 21;

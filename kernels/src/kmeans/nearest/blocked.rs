@@ -18,9 +18,10 @@ const BLOCK_BYTES: usize = if cfg!(test) { 1 } else { 1 << 17 };
 const CAPACITY: usize = 32;
 /// The reach of a row that is left to the general search. No bound is within it.
 const ABANDONED: f32 = f32::NAN;
-/// A row is abandoned once it has needed f32 for one in this many of the centroids so far,
+/// A row is abandoned only if it has needed f32 for one in this many of the centroids scanned so far.
 const SCANNED_PER_REFINED: usize = 4;
-/// and for one in this many of all, which takes about as long as its whole scan.
+/// A row is abandoned only if it has needed f32 for one in this many of all centroids. That takes about as long as its
+/// whole scan.
 const CENTROIDS_PER_REFINED: usize = 32;
 
 /// Writes the nearest centroid of each row, or [`UNDECIDED`].

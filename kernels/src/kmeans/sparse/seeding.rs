@@ -16,7 +16,6 @@ use super::index::InvertedIndex;
 use super::shard::{Candidate, Improvement, ScaledRows, Shard};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{BLOCK, Points, TASK, draw_by_mass, draw_rows, potential, trials};
-use crate::platform::memory::is_available;
 use crate::simd::with_narrow_integers;
 
 /// Rows whose keys and common columns stay in the cache from one candidate to the next.
@@ -39,7 +38,10 @@ impl Plan {
         let shards = points.rows().div_ceil(SHARD_ROWS).next_multiple_of(threads).min(most_shards);
         Self {
             shard_rows: points.rows().div_ceil(shards).next_multiple_of(TASK),
-            keeps_indexes: is_available(points.entries * InvertedIndex::MAX_BYTES_PER_ENTRY),
+            keeps_indexes: points
+                .cancellation
+                .budget
+                .allows(points.entries * InvertedIndex::MAX_BYTES_PER_ENTRY),
         }
     }
 }

@@ -12,6 +12,20 @@ use crate::simd::tile::DIM_LIMIT;
 use crate::types::Residence;
 use crate::types::{Cancellation, Metric, SearchRows};
 
+/// The memory that packing adds to a [`Corpus`]: 68 bytes for 64 columns, and up to 60 more for each row.
+#[must_use]
+pub const fn packed_corpus_bytes(rows: usize, dim: usize) -> u64 {
+    (rows as u64).saturating_mul(68 * (dim as u64).div_ceil(64) + 60)
+}
+
+/// The most memory that one search with many queries takes: packed and prepared rows, and for each query a copy or a
+/// shortlist, and its `k` results.
+#[must_use]
+pub const fn dense_search_bytes(rows: usize, queries: usize, dim: usize, k: usize) -> u64 {
+    let copies = (size_of::<f32>() as u64 * dim as u64).saturating_mul(rows as u64 + queries as u64);
+    copies.saturating_add(queries as u64 * (64 * k as u64 + 1_024))
+}
+
 /// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
 ///
 /// Packing adds an int8 copy of the rows, a quarter of their f32 size, which a search scans instead; only the nearest

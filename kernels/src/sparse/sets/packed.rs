@@ -9,9 +9,8 @@ use super::planes::Planes;
 use super::popcount;
 use super::search::SetQueries;
 use crate::platform::isa::Level;
-use crate::platform::memory;
 use crate::simd::bit_count::{count_ones, word_of};
-use crate::types::{BitMetric, BitView, Cancellation, Neighbor, ScoredPair};
+use crate::types::{BitMetric, BitView, Cancellation, MemoryBudget, Neighbor, ScoredPair};
 
 /// The fewest queries that repay making planes.
 const PLANE_QUERIES: usize = 40;
@@ -45,13 +44,13 @@ pub(crate) fn is_small(corpus: BitView<'_>, queries: usize) -> bool {
 }
 
 /// Whether this many queries are answered from bit planes, which are a copy of the corpus.
-pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize) -> bool {
-    queries >= PLANE_QUERIES && suits_planes(corpus)
+pub(crate) fn uses_planes(corpus: BitView<'_>, queries: usize, budget: MemoryBudget) -> bool {
+    queries >= PLANE_QUERIES && suits_planes(corpus, budget)
 }
 
 /// Whether the rows fill planes well enough, and there is memory for them.
-pub(crate) fn suits_planes(corpus: BitView<'_>) -> bool {
-    corpus.rows() >= PLANE_ROWS && memory::is_available(corpus.rows() * (corpus.width() + ROW_BYTES))
+pub(crate) fn suits_planes(corpus: BitView<'_>, budget: MemoryBudget) -> bool {
+    corpus.rows() >= PLANE_ROWS && budget.allows(corpus.rows() * (corpus.width() + ROW_BYTES))
 }
 
 /// The result of each query, from the planes of the corpus if they have been made. The caller is in its pool, unless
@@ -129,7 +128,7 @@ impl<'a> PackedSearch<'a> {
         goal: SetGoal<'a>,
         cancellation: &'a Cancellation,
     ) -> Self {
-        let planes = if uses_planes(corpus, queries.rows()) {
+        let planes = if uses_planes(corpus, queries.rows(), cancellation.budget) {
             Some(Planes::of_bits(level, corpus, goal.triangle, cancellation))
         } else {
             None

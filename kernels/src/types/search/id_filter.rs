@@ -7,7 +7,7 @@ use crate::types::RowMask;
 
 /// The masks that are kept. An index has fewer segments than this.
 const MAX_MASKS: usize = 32;
-/// The mask of fewer rows is made again as quickly as it is found.
+/// Masks of smaller segments are not cached, because rebuilding one is as fast as looking it up.
 const MIN_KEPT_ROWS: usize = 64;
 
 /// A filter that is built once and used for many queries, as [`Filter::Kept`](crate::types::Filter::Kept).

@@ -102,7 +102,8 @@ impl<'a> FilteredSeeder<'a> {
         let shards = (count * view.dim() / MIN_SHARD_VALUES).clamp(1, rayon::current_num_threads());
         let shard_rows = count.div_ceil(shards).next_multiple_of(TASK);
 
-        let is_narrow = view.direct().is_some_and(|view| narrow::is_preferred(view, k));
+        let is_narrow =
+            view.direct().is_some_and(|view| narrow::is_preferred(view, k, rows.cancellation.budget));
         let shard = |first: usize| {
             let view = view.slice(first, shard_rows.min(count - first));
             let weights = rows.points.weights().map(|weights| &weights[first..][..view.rows()]);

@@ -13,9 +13,8 @@ use crate::kmeans::fit::DRIVER_BYTES_PER_ROW;
 use crate::kmeans::nearest::costs;
 use crate::kmeans::simd::SimdPoints;
 use crate::platform::aligned::AlignedBuf;
-use crate::platform::memory::is_available;
 use crate::simd::f32x8::{Cpu, EightRows, F32x8, append, bits};
-use crate::types::DenseView;
+use crate::types::{DenseView, MemoryBudget};
 
 /// Rows of a block.
 const BLOCK: usize = 32;
@@ -32,9 +31,9 @@ const BYTES_PER_VALUE: usize = 5;
 type Lanes = [[f32; 8]; BLOCK / 8];
 
 /// Whether this filter is faster than the codes, and there is memory for its copy of the rows.
-pub(super) fn is_preferred(rows: DenseView<'_>, k: usize) -> bool {
+pub(super) fn is_preferred(rows: DenseView<'_>, k: usize, budget: MemoryBudget) -> bool {
     let bytes_per_row = BYTES_PER_VALUE * rows.dim() + DRIVER_BYTES_PER_ROW;
-    costs::seeding_in_f32(rows.dim(), k) && is_available(rows.rows() * bytes_per_row)
+    costs::seeding_in_f32(rows.dim(), k) && budget.allows(rows.rows() * bytes_per_row)
 }
 
 /// A transposed copy of a shard's rows, in blocks with bounding boxes.

@@ -35,8 +35,8 @@ use crate::kmeans::nearest::costs;
 use crate::kmeans::nearest::narrow::FloatCentroids;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::platform::memory::is_available;
 use crate::simd::f32x8::Cpu;
+use crate::types::MemoryBudget;
 
 /// The most memory for the lower bounds of all rows.
 const MAX_BOUND_BYTES: usize = 1 << 30;
@@ -93,7 +93,8 @@ impl<'a> Yinyang<'a> {
         };
 
         let unit = if codes.is_some() && Panels::suit_tiles(rows.level, k, dim) { 2 * PANEL } else { PANEL };
-        let width = k.div_ceil(affordable_groups(count, dim, k)).next_multiple_of(unit);
+        let width =
+            k.div_ceil(affordable_groups(count, dim, k, rows.cancellation.budget)).next_multiple_of(unit);
         let groups = Groups::new(&rows.frame, centroids, width);
 
         let task_rows = rows_per_task(count, dim);
@@ -164,9 +165,9 @@ fn rows_per_task(rows: usize, dim: usize) -> usize {
 }
 
 /// The most groups of `k` centroids whose bounds leave enough memory for the lists of moves and the deviations.
-fn affordable_groups(rows: usize, dim: usize, k: usize) -> usize {
+fn affordable_groups(rows: usize, dim: usize, k: usize, budget: MemoryBudget) -> usize {
     let mut groups = max_groups(rows, dim).min(k.div_ceil(PANEL));
-    while groups > 1 && !is_available(rows * (size_of::<f32>() * groups + DRIVER_BYTES_PER_ROW)) {
+    while groups > 1 && !budget.allows(rows * (size_of::<f32>() * groups + DRIVER_BYTES_PER_ROW)) {
         groups /= 2;
     }
     groups
