@@ -14,17 +14,18 @@
 pub mod files;
 mod memory;
 mod samples;
-mod tasks;
+#[doc(hidden)]
+pub mod tasks;
 mod text;
 mod workers;
 
+#[doc(hidden)]
+pub use memory::describe_shortage;
 pub use samples::{
     BadDate, BadSha256, CACHE_ENV, Cache, CacheError, Client, Dataset, Date, ECB_FX_ZIP, EcbFx, EcbFxError,
     Format, Name, OpenError, Package, PackageFile, Provenance, Rate, Sha256, Source, SourcesError, State,
     UnknownName, fetch, generate, open, open_mapped,
 };
-#[doc(hidden)]
-pub use tasks::{corpus, fixed_point_warnings, kmeans_working_bytes, matching};
 pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};
 #[doc(hidden)]
-pub use text::{Vectorizer, shingles_to_compare, shingles_with_progress, warnings as text_warnings};
+pub use text::{Vectorizer, shingles_to_compare, warnings as text_warnings};

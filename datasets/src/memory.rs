@@ -4,6 +4,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use tensor_kernels::working_memory::AvailableMemory;
+
 /// Smaller allocations are not checked.
 pub(crate) const SMALL: u64 = 1 << 20;
 /// Left free for decoding and for the error message.
@@ -17,13 +19,27 @@ pub fn fits_in_memory(bytes: u64) -> bool {
     if bytes < SMALL {
         return true;
     }
-    available().is_none_or(|free| bytes.saturating_add(HEADROOM) <= free) && fits_in_address_space(bytes)
+    available_without_swap().is_none_or(|free| bytes.saturating_add(HEADROOM) <= free)
+        && fits_in_address_space(bytes)
 }
 
-/// The most bytes that [`fits_in_memory`] would allow; `None` where the system does not tell.
-pub(crate) fn available_memory() -> Option<u64> {
-    let free = available().into_iter().chain(below_ulimit()).min()?;
-    Some(free.saturating_sub(HEADROOM))
+/// The kernels' memory budget. It counts swap, because a kernel refuses only what cannot run at all.
+pub(crate) fn available_memory() -> AvailableMemory {
+    AvailableMemory {
+        physical: available(&["MemAvailable:", "SwapFree:"]).unwrap_or(u64::MAX),
+        address_space: below_ulimit().unwrap_or(u64::MAX),
+    }
+}
+
+/// A clause for a refusal, which names a need that [does not fit](fits_in_memory) and what is available.
+#[must_use]
+pub fn describe_shortage(bytes: u64) -> String {
+    let needed = format!("another {} MiB are needed", bytes.div_ceil(1 << 20));
+    let free = available_without_swap().into_iter().chain(below_ulimit()).min();
+    match free.map(|free| free.saturating_sub(HEADROOM)) {
+        Some(usable) if usable < bytes => format!("{needed}, and {} MiB are available", usable >> 20),
+        _ => format!("{needed} and not available"),
+    }
 }
 
 /// Whether the system grants `bytes` more, which a `ulimit` can prevent. No page is touched.
@@ -52,15 +68,19 @@ pub(crate) fn check_memory(bytes: u64) -> io::Result<()> {
 }
 
 pub(crate) fn shortage(bytes: u64, remedy: &str) -> String {
-    format!(
-        "too large for memory: another {} MiB are needed and not available; {remedy}",
-        bytes.div_ceil(1 << 20)
-    )
+    format!("too large for memory: {}; {remedy}", describe_shortage(bytes))
 }
 
-/// Bytes that Linux can still provide within the limits of this process's cgroups; `None` on other systems.
-fn available() -> Option<u64> {
-    let system = field(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")?.saturating_mul(1_024);
+fn available_without_swap() -> Option<u64> {
+    available(&["MemAvailable:"])
+}
+
+/// The sum of these fields of Linux's memory statistics, within the limits of this process's cgroups; `None` on other
+/// systems.
+fn available(fields: &[&str]) -> Option<u64> {
+    let statistics = fs::read_to_string("/proc/meminfo").ok()?;
+    let kibibytes: u64 = fields.iter().map(|name| field(&statistics, name)).sum::<Option<_>>()?;
+    let system = kibibytes.saturating_mul(1_024);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let path = |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1)).unwrap_or("");
     let (v2, v1) = (Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/memory"));

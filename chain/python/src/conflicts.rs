@@ -46,7 +46,7 @@ pub(crate) fn conflicts<'py>(
         ..ThresholdsBuilder::default()
     };
     let thresholds = thresholds.build()?;
-    engine.meter.begin_step(1.0);
+
     let (found, count) = engine.run(py, rows.work_with(&rows), |kernels| {
         if !rows.is_sparse() {
             let (rows, mut matrix) = (rows.dense()?, ClassMatrix::orthogonal(rows.count)?);

@@ -10,29 +10,27 @@ use pyo3::exceptions::{PyKeyboardInterrupt, PyOSError};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use tensor_datasets::ShingleOptions;
-use tensor_datasets::corpus::{
-    BudgetWarning, Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, Labels, Observer,
-    OutputFolder, Row,
-};
 use tensor_datasets::files::Dialect;
 use tensor_datasets::files::write::FileFormat;
+use tensor_datasets::tasks::corpus::{
+    Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, FINDING_SHARE, Labels, OutputFolder, Row,
+};
 use tensor_kernels::{Control, Kernels, Threads};
 use tensor_tools::commands::files::Destination;
 use tensor_tools::commands::files::input::empty_texts_warning;
 use tensor_tools::exit::{Exit, Failure};
 use tensor_tools::resources::{ResourceRequest, parse_budget};
 
-use crate::engine::Engine;
+use crate::engine::{Engine, control_of};
 use crate::error::{Error, Result};
 use crate::memory::check_bytes;
-use crate::progress::{Counter, Meter};
 use crate::read::{PyDialect, as_arguments, as_dialect, unreadable};
 
 /// What the result takes for each dropped row, here and in Python, without and with short ids.
 const BYTES_PER_DUPLICATE: usize = 96;
 const BYTES_PER_DUPLICATE_WITH_IDS: usize = 512;
-/// The share of the corpus's progress that comes before the kept rows are written.
-const SHARE_WITHOUT_OUTPUT: f64 = 0.75;
+/// Without an output, all that follows the comparison is to read the ids of the dropped rows.
+const FINDING_SHARE_WITHOUT_OUTPUT: f64 = 0.9;
 
 /// The arguments of [`dedupe_files`], from a dictionary.
 #[derive(FromPyObject)]
@@ -63,9 +61,8 @@ pub(crate) fn dedupe_files<'py>(
 ) -> Result<Bound<'py, PyDict>> {
     let dialect = as_dialect(dialect);
     let listing = engine.run_any(py, usize::MAX, |kernels| {
-        let control = kernels.control().cloned().unwrap_or_default();
-        let mut monitor = Monitor { control, warn: &warn, position: Counter::default() };
-        Ok((request.run(kernels, &engine.meter, &dialect, &mut monitor)?, None))
+        let monitor = Monitor { control: control_of(kernels), warn: &warn };
+        Ok((request.run(kernels, &dialect, &monitor)?, None))
     })?;
 
     let result = PyDict::new(py);
@@ -84,24 +81,17 @@ enum Output {
 }
 
 impl Request {
-    fn run(
-        &self,
-        kernels: &Kernels,
-        meter: &Meter,
-        dialect: &Dialect,
-        monitor: &mut Monitor<'_>,
-    ) -> Result<Listing> {
+    fn run(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Listing> {
         let failed = |error| self.exception(error);
         let options = self.options()?;
         let corpus = self.open_corpus(kernels, dialect, monitor)?;
         let output = self.out.as_deref().map(|path| self.open_output(path, &corpus)).transpose()?;
 
-        let end = if output.is_some() { 1.0 } else { SHARE_WITHOUT_OUTPUT };
-        meter.begin_step(1.0);
-        monitor.position = meter.counter((end * corpus.bytes() as f64) as u64);
-        let monitor = &*monitor;
-
-        let found = corpus.find_duplicates(&options, monitor).map_err(failed)?;
+        let control = &monitor.control;
+        let finding =
+            control.part(if output.is_some() { FINDING_SHARE } else { FINDING_SHARE_WITHOUT_OUTPUT });
+        let warn = |warning| monitor.report(format!("memory: {warning}"));
+        let found = corpus.find_duplicates(&options, &finding, &warn).map_err(failed)?;
         let summary = found.summary();
         let mut warnings = [&summary.warnings[..], &summary.gap_warnings].concat();
         warnings.extend(summary.first_empty_row.map(|first| empty_texts_warning(summary.empty_rows, first)));
@@ -110,8 +100,8 @@ impl Request {
         check_bytes(summary.rows + row_bytes * found.dropped().count(), "the list of dropped rows")?;
 
         let written = match &output {
-            Some(Output::File(out)) => out.write_corpus(&corpus, &found, false, monitor),
-            Some(Output::Shards(folder)) => found.write_shards(folder, monitor),
+            Some(Output::File(out)) => out.write_corpus(&corpus, &found, false, control),
+            Some(Output::Shards(folder)) => found.write_shards(folder, control),
             None => Ok(Vec::new()),
         };
         warnings.extend(written.map_err(failed)?);
@@ -119,8 +109,8 @@ impl Request {
             monitor.report(format!("{}: {}", corpus.path().display(), as_arguments(&warning)));
         }
 
-        let listing = Listing::of(&found, monitor).map_err(failed)?;
-        if monitor.is_cancelled() {
+        let listing = Listing::of(&found, control).map_err(failed)?;
+        if control.is_cancelled() {
             return Err(failed(CorpusError::Cancelled));
         }
         match output {
@@ -202,11 +192,10 @@ fn unwritable(failure: Failure) -> Error {
     }
 }
 
-/// Passes Ctrl-C to the job, and its warnings and progress to Python.
+/// Passes the warnings of the job to Python.
 struct Monitor<'a> {
     control: Control,
     warn: &'a Py<PyAny>,
-    position: Counter,
 }
 
 impl Monitor<'_> {
@@ -215,20 +204,6 @@ impl Monitor<'_> {
         if Python::try_attach(|py| self.warn.call1(py, (warning,)).is_err()) == Some(true) {
             self.control.cancel();
         }
-    }
-}
-
-impl Observer for Monitor<'_> {
-    fn is_cancelled(&self) -> bool {
-        self.control.is_cancelled()
-    }
-
-    fn progress(&self, bytes: u64) {
-        self.position.set(bytes);
-    }
-
-    fn warn(&self, warning: BudgetWarning) {
-        self.report(format!("memory: {warning}"));
     }
 }
 
@@ -244,10 +219,10 @@ struct Listing {
 }
 
 impl Listing {
-    fn of(found: &Deduplication<'_>, monitor: &Monitor<'_>) -> std::result::Result<Self, CorpusError> {
+    fn of(found: &Deduplication<'_>, control: &Control) -> std::result::Result<Self, CorpusError> {
         let mut listing = Self { rows: found.summary().rows, ..Self::default() };
         let mut shard_numbers = HashMap::new();
-        for duplicate in found.dropped_rows(monitor)? {
+        for duplicate in found.dropped_rows(control)? {
             let Duplicate { dropped, kept, score } = duplicate?;
             for (side, row) in [(&mut listing.dropped, dropped), (&mut listing.kept, kept)] {
                 let shard = *shard_numbers.entry(row.shard).or_insert_with(|| {

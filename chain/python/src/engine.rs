@@ -7,15 +7,15 @@ use std::time::Duration;
 use std::{io, panic, thread};
 
 use pyo3::prelude::*;
+use tensor_datasets::tasks::Device;
 use tensor_kernels::{Control, CpuLevel, Kernels, Run, RunInfo, Threads};
 
 use crate::error::{Error, Result};
 use crate::pools::Pools;
-use crate::progress::Meter;
 
 /// Calls of fewer multiply-adds end too soon to need interrupting, so they do not pay for starting a thread.
 const SHORT: usize = 1 << 27;
-/// The same for a call whose time is known.
+/// A call that is expected to take less time than this does not pay for that either.
 const SHORT_TIME: Duration = Duration::from_millis(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -27,12 +27,13 @@ thread_local! {
 #[pyclass(frozen, module = "tensorchain._native")]
 pub(crate) struct Engine {
     pub(crate) pools: Arc<Pools>,
-    pub(crate) meter: Meter,
+    /// The Python function that receives the fraction of a long call.
+    report: Option<Py<PyAny>>,
 }
 
 #[pymethods]
 impl Engine {
-    /// `threads` is 0 for all cores. `gpu` is the number of the adapter for the device `gpu`.
+    /// `threads` is 0 for all cores. `device` and `gpu` are those of [`parse_device`].
     #[new]
     fn new(py: Python<'_>, threads: usize, device: &str, gpu: usize) -> Result<Self> {
         let level = if device == "scalar" { CpuLevel::Scalar } else { default_level()? };
@@ -42,12 +43,12 @@ impl Engine {
             "auto" => with_gpu_where_faster(cpu),
             _ => cpu,
         };
-        Ok(Self { pools: Arc::new(Pools::new(kernels)), meter: Meter::default() })
+        Ok(Self { pools: Arc::new(Pools::new(kernels)), report: None })
     }
 
     /// The same pools for one call, which passes its fraction to `report` while it runs, unless it is short.
     fn reporting_to(&self, report: Py<PyAny>) -> Self {
-        Self { pools: Arc::clone(&self.pools), meter: Meter::new(report) }
+        Self { pools: Arc::clone(&self.pools), report: Some(report) }
     }
 }
 
@@ -82,35 +83,14 @@ impl Engine {
         Ok(value)
     }
 
-    /// As [`run`](Self::run), for a call whose `time` can be estimated. `None` stands for a long one.
+    /// As [`run_any`](Self::run_any), for a call whose `time` can be estimated. `None` stands for a long one.
     pub(crate) fn run_estimated<T: Send>(
         &self,
         py: Python<'_>,
         time: Option<Duration>,
-        call: impl FnOnce(&Kernels) -> Result<Run<T>> + Send,
+        call: impl FnOnce(&Kernels) -> Result<(T, Option<RunInfo>)> + Send,
     ) -> Result<T> {
-        self.run(py, if time.is_some_and(|time| time < SHORT_TIME) { 0 } else { usize::MAX }, call)
-    }
-
-    /// Runs a step of a call that reads so many `texts` without a kernel, and is this `share` of the call. It passes on
-    /// a function that counts finished texts, and fails once the call is cancelled.
-    pub(crate) fn read_texts<T>(
-        &self,
-        kernels: &Kernels,
-        texts: usize,
-        share: f64,
-        call: impl FnOnce(&dyn Fn(usize) -> io::Result<()>) -> T,
-    ) -> T {
-        self.meter.begin_step(share);
-        let counter = self.meter.counter(texts as u64);
-        call(&|done| {
-            counter.add(done);
-            if kernels.control().is_some_and(Control::is_cancelled) {
-                Err(io::ErrorKind::Interrupted.into())
-            } else {
-                Ok(())
-            }
-        })
+        self.run_any(py, if time.is_some_and(|time| time < SHORT_TIME) { 0 } else { usize::MAX }, call)
     }
 
     /// Python runs signal handlers only on its main thread, so the call moves to another and the caller polls.
@@ -119,7 +99,7 @@ impl Engine {
         kernels: &Kernels,
         call: impl FnOnce(&Kernels) -> Result<T> + Send,
     ) -> Result<T> {
-        let control = self.meter.control();
+        let control = Control::new();
         let kernels = kernels.with_control(&control);
         let (running, finished) = mpsc::channel::<()>();
         thread::scope(|scope| {
@@ -128,7 +108,10 @@ impl Engine {
                 call(&kernels)
             });
             let worker = worker.map_err(no_thread)?;
-            let signal = wait(&finished, &self.meter);
+            let signal = wait(&finished, |py| match &self.report {
+                Some(report) => report.call1(py, (control.fraction(),)).map(drop),
+                None => Ok(()),
+            });
             if signal.is_err() {
                 control.cancel();
             }
@@ -151,16 +134,16 @@ pub(crate) fn abandonable<T: Send + 'static>(
             call()
         });
         let worker = worker.map_err(no_thread)?;
-        wait(&finished, &Meter::default())?;
+        wait(&finished, |_| Ok(()))?;
         Ok(worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload)))
     })
 }
 
-/// Waits until the sender is dropped, or a signal handler or the meter's function raises an exception.
-fn wait(finished: &Receiver<()>, meter: &Meter) -> PyResult<()> {
+/// Waits until the sender is dropped, or a signal handler or `report` raises an exception.
+fn wait(finished: &Receiver<()>, report: impl Fn(Python<'_>) -> PyResult<()>) -> PyResult<()> {
     while finished.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         // There is no interpreter to ask if it is shutting down under a daemon thread.
-        Python::try_attach(|py| py.check_signals().and_then(|()| meter.report(py))).transpose()?;
+        Python::try_attach(|py| py.check_signals().and_then(|()| report(py))).transpose()?;
     }
     Ok(())
 }
@@ -213,6 +196,22 @@ fn with_gpu(_: Python<'_>, _: Kernels, number: usize) -> Result<Kernels> {
         "device gpu:{number}: this build has no GPU backend; use device=\"cpu\", or install from source with \
          MATURIN_PEP517_ARGS=\"--features gpu\""
     )))
+}
+
+/// The kind of the device with this name, and the number of its adapter; `None` if there is no such name.
+#[pyfunction]
+pub(crate) fn parse_device(name: &str) -> Option<(&'static str, u32)> {
+    Some(match name.parse().ok()? {
+        Device::Auto => ("auto", 0),
+        Device::Scalar => ("scalar", 0),
+        Device::Simd => ("cpu", 0),
+        Device::Gpu(number) => ("gpu", number),
+    })
+}
+
+/// The control of a long call. A short one has none, and gets one that nobody reads.
+pub(crate) fn control_of(kernels: &Kernels) -> Control {
+    kernels.control().cloned().unwrap_or_default()
 }
 
 /// The default level, the available levels, and whether the build has a GPU backend and is optimised.

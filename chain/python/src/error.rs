@@ -63,7 +63,9 @@ impl From<KernelError> for Error {
     fn from(error: KernelError) -> Self {
         match error {
             KernelError::Threads { .. } | KernelError::IsaUnavailable { .. } => Self::runtime(error),
-            KernelError::OutOfMemory { .. } => Self::from(PyMemoryError::new_err(error.to_string())),
+            KernelError::OutOfMemory { .. } | KernelError::OverBudget { .. } => {
+                Self::from(PyMemoryError::new_err(error.to_string()))
+            }
             KernelError::FileChanged { .. } => Self::from(PyOSError::new_err(error.to_string())),
             _ => Self::value(error),
         }

@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use pyo3::exceptions::PyMemoryError;
 use pyo3::pyfunction;
+use tensor_datasets::describe_shortage;
 use tensor_datasets::files::fits_in_memory;
 
 use crate::error::Result;
@@ -18,7 +19,7 @@ pub(crate) fn check_bytes(bytes: usize, what: &str) -> Result<()> {
     if fits_in_memory(bytes as u64) {
         return Ok(());
     }
-    Err(PyMemoryError::new_err(format!("{what} need {} MiB, which is more than is available", bytes >> 20))
+    Err(PyMemoryError::new_err(format!("not enough memory for {what}: {}", describe_shortage(bytes as u64)))
         .into())
 }
 
@@ -35,6 +36,16 @@ pub(crate) fn check_results(count: usize) -> Result<()> {
     Err(PyMemoryError::new_err(message).into())
 }
 
+/// Appends results, and checks the memory before the list grows.
+pub(crate) fn append<T: Copy>(all: &mut Vec<T>, more: &[T]) -> Result<()> {
+    let needed = all.len() + more.len();
+    if needed > all.capacity() {
+        check_results(needed)?;
+    }
+    all.extend_from_slice(more);
+    Ok(())
+}
+
 /// Collects what a kernel streams from its threads, and stops it when memory runs out.
 pub(crate) struct Collector<T>(Mutex<Result<Vec<T>>>);
 
@@ -46,14 +57,10 @@ impl<T: Copy> Collector<T> {
     pub(crate) fn push(&self, chunk: &[T]) -> ControlFlow<()> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Ok(all) = &mut *state else { return ControlFlow::Break(()) };
-        let needed = all.len() + chunk.len();
-        if needed > all.capacity()
-            && let Err(error) = check_results(needed)
-        {
+        if let Err(error) = append(all, chunk) {
             *state = Err(error);
             return ControlFlow::Break(());
         }
-        all.extend_from_slice(chunk);
         ControlFlow::Continue(())
     }
 

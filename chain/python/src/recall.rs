@@ -1,7 +1,7 @@
 //! Recall targets and their reports, as they pass between Python and Rust.
 
 use pyo3::prelude::*;
-use tensor_datasets::matching::RecallReport;
+use tensor_datasets::tasks::RecallReport;
 use tensor_kernels::RecallTarget;
 
 use crate::error::Result;

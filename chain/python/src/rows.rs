@@ -6,7 +6,7 @@ use numpy::{
     PyArrayDyn, PyArrayMethods, PyReadonlyArray1, PyReadonlyArray2, PyReadonlyArrayDyn, PyUntypedArrayMethods,
 };
 use pyo3::prelude::*;
-use tensor_datasets::matching::RowsView;
+use tensor_datasets::tasks::RowsView;
 use tensor_kernels::{
     BitView, ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16,
 };
@@ -67,7 +67,7 @@ impl<'py> PyRows<'py> {
 /// The columns of dense rows that a ledger would store coarsely.
 #[pyfunction]
 pub(crate) fn fixed_point_warnings(rows: PyRows<'_>, names: Vec<String>) -> Result<Vec<String>> {
-    Ok(tensor_datasets::fixed_point_warnings(RowsView::Dense(rows.borrow()?.dense()?), &names))
+    Ok(tensor_datasets::tasks::fixed_point_warnings(RowsView::Dense(rows.borrow()?.dense()?), &names))
 }
 
 /// Rows that are not validated yet.
@@ -92,10 +92,6 @@ enum Values<'a> {
 impl<'a> Rows<'a> {
     pub(crate) const fn is_sparse(&self) -> bool {
         matches!(self.values, Values::Csr(..))
-    }
-
-    pub(crate) const fn is_bits(&self) -> bool {
-        matches!(self.values, Values::Bits(_))
     }
 
     /// An upper estimate of the work to read the rows once.
@@ -163,6 +159,15 @@ impl<'a> Rows<'a> {
             .map_err(|error| self.locate(error, 0))
     }
 
+    /// The validated rows, of whichever kind they are.
+    pub(crate) fn table(&self) -> Result<Table<'a>> {
+        Ok(match self.values {
+            Values::Csr(..) => Table::Sparse(self.sparse()?),
+            Values::Bits(_) => Table::Borrowed(RowsView::Bits(self.bits()?)),
+            _ => Table::Borrowed(self.searchable()?.into()),
+        })
+    }
+
     fn expected(&self, kind: &str) -> Error {
         Error::value(format!("{}: expected {kind} rows", self.name))
     }
@@ -187,5 +192,20 @@ impl<'a> Rows<'a> {
             "{}: row {row}, column {column}: got {got}, expected a finite number",
             self.name
         ))
+    }
+}
+
+/// Validated rows. Sparse ones may be a sorted copy, which needs an owner.
+pub(crate) enum Table<'a> {
+    Sparse(SparseBatch<'a>),
+    Borrowed(RowsView<'a>),
+}
+
+impl Table<'_> {
+    pub(crate) fn view(&self) -> RowsView<'_> {
+        match self {
+            Self::Sparse(rows) => RowsView::Sparse(rows),
+            Self::Borrowed(rows) => *rows,
+        }
     }
 }

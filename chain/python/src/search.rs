@@ -1,22 +1,21 @@
 //! Top-k and range search in dense rows, sparse rows or bits.
 
+use std::cell::RefCell;
 use std::ops::Range;
 use std::time::Instant;
 
 use numpy::ndarray::Array2;
 use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
-use tensor_kernels::{BackendKind, Corpus, Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threshold};
+use tensor_datasets::tasks::{self, Batches, FEW_QUERIES, SearchOptions, Tables};
+use tensor_kernels::{Hit, KernelError, Kernels, Neighbor, Run, RunInfo};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::frontend::PythonFrontend;
 use crate::memory::check_results;
-use crate::progress::Meter;
-use crate::progress::gauges::Search;
-use crate::rows::{PyRows, Rows};
-
-/// Results that one batch of queries should not exceed.
-const BATCH_RESULTS: usize = 1 << 24;
+use crate::recall::{PyReport, PyTarget};
+use crate::rows::{PyRows, Rows, Table};
 
 /// Offsets, ids and scores, laid out as in a CSR matrix.
 pub(crate) type PyLists<'py> =
@@ -33,18 +32,19 @@ pub(crate) struct Lists {
 }
 
 impl Lists {
-    pub(crate) fn new() -> Self {
-        Self { offsets: vec![0], ids: Vec::new(), scores: Vec::new() }
+    pub(crate) fn with_capacity(queries: usize, results: usize) -> Self {
+        let mut offsets = Vec::with_capacity(queries + 1);
+        offsets.push(0);
+        Self { offsets, ids: Vec::with_capacity(results), scores: Vec::with_capacity(results) }
     }
 
-    /// Appends the lists of a kernel, and frees each as soon as it is copied.
-    pub(crate) fn extend<T: Found>(&mut self, lists: Vec<Vec<T>>) {
-        let results = lists.iter().map(Vec::len).sum();
+    fn reserve(&mut self, results: usize) {
         self.ids.reserve(results);
         self.scores.reserve(results);
-        for list in lists {
-            self.push(list.iter().map(T::id_and_score));
-        }
+    }
+
+    fn push_found(&mut self, list: &[impl Found]) {
+        self.push(list.iter().map(Found::id_and_score));
     }
 
     pub(crate) fn push(&mut self, list: impl Iterator<Item = (u64, f64)> + Clone) {
@@ -68,7 +68,7 @@ impl Lists {
 }
 
 /// One result of a search.
-pub(crate) trait Found {
+trait Found {
     fn id_and_score(&self) -> (u64, f64);
 }
 
@@ -84,100 +84,118 @@ impl Found for Hit {
     }
 }
 
-/// Queries in the first batch, if each can have `most` results.
-const fn first_batch(most: usize) -> usize {
-    BATCH_RESULTS / (most + 1) + 1
+/// The batches of a search among so many rows, all of whose results are kept.
+fn batches(queries: usize, rows: usize, k: Option<usize>) -> Batches {
+    let mut batches = Batches::new(queries, rows, k);
+    batches.keeps_results = true;
+    batches
 }
 
-/// Searches in batches, so that memory is checked before the results outgrow it. A query has at most `most` results.
-///
-/// Each batch is a step of the `meter`.
-pub(crate) fn in_batches<T: Found>(
-    meter: &Meter,
+/// Searches an index of so many `rows` in batches, so that memory is checked before the results outgrow it.
+pub(crate) fn in_batches(
+    kernels: &Kernels,
     queries: usize,
-    most: usize,
-    mut search: impl FnMut(Range<usize>) -> Result<Run<Vec<Vec<T>>>>,
-) -> Result<Run<Lists>> {
-    let (start, mut lists) = (Instant::now(), Lists::new());
-    let (mut done, mut batch) = (0, first_batch(most));
-    loop {
-        let (end, before) = (queries.min(done + batch), lists.ids.len());
-        meter.begin_step((end - done) as f64 / queries.max(1) as f64);
-        let Run { value, info } = search(done..end)?;
-        lists.extend(value);
-        if end == queries {
-            return Ok(Run { value: lists, info: RunInfo { elapsed: start.elapsed(), ..info } });
-        }
+    rows: usize,
+    k: Option<usize>,
+    mut search: impl FnMut(&Kernels, Range<usize>) -> Result<Run<Vec<Vec<Hit>>>>,
+) -> Result<(Lists, Option<RunInfo>)> {
+    let start = Instant::now();
+    let lists = RefCell::new(Lists::with_capacity(queries, 0));
+    let mut info = None;
+
+    let search_batch = |kernels: &Kernels, batch: Range<usize>, _| {
+        let mut lists = lists.borrow_mut();
         check_results(lists.ids.len())?;
-        done = end;
-        // Most thresholds leave few rows, and large batches are faster.
-        if (lists.ids.len() - before) * 8 <= BATCH_RESULTS {
-            batch *= 8;
-        }
-    }
+        let run = search(kernels, batch)?;
+        info = Some(run.info);
+        lists.reserve(run.value.iter().map(Vec::len).sum());
+        Ok(run.value)
+    };
+    batches(queries, rows, k).for_each_query(kernels, search_batch, |_, hits| {
+        lists.borrow_mut().push_found(&hits);
+        Ok::<_, Error>(())
+    })?;
+    Ok((lists.into_inner(), info.map(|info| RunInfo { elapsed: start.elapsed(), ..info })))
 }
 
-/// For each query the `k` nearest rows among those within `threshold`.
+/// For each query the `k` nearest rows among those within `threshold`. Without `queries`, each row gets its nearest other
+/// rows, and may have a recall `target`.
 #[pyfunction]
+#[pyo3(signature = (engine, corpus, queries, metric, k, threshold, target = None))]
+#[expect(clippy::too_many_arguments, reason = "they are those of the Python function")]
 pub(crate) fn search<'py>(
     py: Python<'py>,
     engine: &Engine,
     corpus: PyRows<'py>,
-    queries: PyRows<'py>,
+    queries: Option<PyRows<'py>>,
     metric: &str,
     k: Option<usize>,
     threshold: Option<&str>,
-) -> Result<PyLists<'py>> {
-    let (corpus, queries) = (corpus.borrow()?, queries.borrow()?);
-    let threshold = threshold.map(str::parse).transpose()?;
-    let work = corpus.work_with(&queries);
-    Ok(engine
-        .run(py, work, |kernels| nearest(kernels, &engine.meter, corpus, queries, metric, k, threshold))?
-        .into_arrays(py))
+    target: Option<PyTarget>,
+) -> Result<(PyLists<'py>, Option<PyReport>)> {
+    let corpus = corpus.borrow()?;
+    let queries = queries.as_ref().map(PyRows::borrow).transpose()?;
+    let mut options = SearchOptions::new(metric.parse().map_err(Error::value)?);
+    options.k = k;
+    options.threshold = threshold.map(str::parse).transpose()?;
+    options.recall = target.map(PyTarget::checked).transpose()?;
+    options.keeps_results = true;
+
+    let (lists, report) = engine.run_any(py, corpus.work_with(&queries.unwrap_or(corpus)), |kernels| {
+        if let Some(queries) = queries
+            && let Some(run) = search_unchecked(kernels, corpus, queries, &options)?
+        {
+            let mut lists = Lists::with_capacity(queries.count, run.value.iter().map(Vec::len).sum());
+            run.value.iter().for_each(|neighbors| lists.push_found(neighbors));
+            return Ok(((lists, None), Some(run.info)));
+        }
+
+        let query_table = queries.as_ref().map(Rows::table).transpose()?;
+        let corpus_table = corpus.table()?;
+        let tables = Tables {
+            first: corpus_table.view(),
+            second: query_table.as_ref().map(Table::view),
+            blocks: None,
+        };
+
+        let mut lists = lists_for(queries.unwrap_or(corpus).count, corpus.count, &options);
+        let outcome = tasks::search(kernels, &PythonFrontend, tables, &options, &mut |_, neighbors| {
+            lists.push_found(&neighbors);
+            Ok(())
+        })?;
+        Ok(((lists, outcome.recall), outcome.info))
+    })?;
+    Ok((lists.into_arrays(py), report.map(PyReport::from)))
 }
 
-fn nearest(
+/// Empty lists with room for the results, if their number is known and they fit in memory.
+fn lists_for(queries: usize, rows: usize, options: &SearchOptions) -> Lists {
+    let most = queries.saturating_mul(options.k.unwrap_or(rows).min(rows));
+    let is_known = options.threshold.is_none() && check_results(most).is_ok();
+    Lists::with_capacity(queries, if is_known { most } else { 0 })
+}
+
+/// A shortcut for a few queries in an array of floats; `None` for any other search.
+///
+/// Validating the array would take as long as searching it, so the kernel does both in one pass.
+fn search_unchecked(
     kernels: &Kernels,
-    meter: &Meter,
     corpus: Rows<'_>,
     queries: Rows<'_>,
-    metric: &str,
-    k: Option<usize>,
-    threshold: Option<Threshold>,
-) -> Result<Run<Lists>> {
-    let most = k.unwrap_or(usize::MAX).min(corpus.count);
-    if corpus.is_bits() {
-        let (metric, rows, batch) = (metric.parse().map_err(Error::value)?, corpus.bits()?, queries.bits()?);
-        return in_batches(meter, queries.count, most, |range| {
-            Ok(kernels.search_bits(rows, batch.slice(range), metric, k, threshold)?)
-        });
+    options: &SearchOptions,
+) -> Result<Option<Run<Vec<Vec<Neighbor>>>>> {
+    let SearchOptions { metric, k, threshold, .. } = *options;
+    let (Some(values), Some(metric)) = (corpus.floats(), metric.dense()) else { return Ok(None) };
+    if queries.count > FEW_QUERIES || !batches(queries.count, corpus.count, k).is_single() {
+        return Ok(None);
     }
-    if corpus.is_sparse() {
-        let (metric, rows, batch) =
-            (metric.parse().map_err(Error::value)?, corpus.sparse()?, queries.sparse()?);
-        let corpus = kernels.sparse_corpus(&rows)?.value;
-        return in_batches(meter, queries.count, most, |range| {
-            Ok(kernels.search_sparse(&corpus, &batch, range, metric, k, threshold)?)
-        });
+
+    let shape = (corpus.count, corpus.dim);
+    match kernels.search_slice(values, shape, queries.searchable()?, metric, k, threshold) {
+        Ok(run) => Ok(Some(run)),
+        Err(error @ (KernelError::NonFinite { .. } | KernelError::ZeroDimension)) => {
+            Err(corpus.locate(error, 0))
+        }
+        Err(error) => Err(error.into()),
     }
-    let metric = metric.parse().map_err(Error::value)?;
-    let one_batch = queries.count <= first_batch(most);
-    let preparable_dim = (kernels.kind() != BackendKind::Scalar).then_some(corpus.dim);
-    let search = Search { rows: corpus.count, preparable_dim, is_index: false };
-    if let Some(values) = corpus.floats().filter(|_| one_batch) {
-        return in_batches(meter, queries.count, most, |range| {
-            meter.read_by(search.gauge(range.len()));
-            let (shape, batch) = ((corpus.count, corpus.dim), queries.searchable_part(range)?);
-            kernels.search_slice(values, shape, batch, metric, k, threshold).map_err(|error| match error {
-                KernelError::NonFinite { .. } | KernelError::ZeroDimension => corpus.locate(error, 0),
-                other => other.into(),
-            })
-        });
-    }
-    let rows = corpus.searchable()?;
-    let corpus = if one_batch { Corpus::unpacked(rows) } else { kernels.try_corpus(rows)?.value };
-    in_batches(meter, queries.count, most, |range| {
-        meter.read_by(search.gauge(range.len()));
-        Ok(kernels.search_with_stats(&corpus, queries.searchable_part(range)?, metric, k, threshold)?.0)
-    })
 }

@@ -2,22 +2,21 @@
 
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
-use tensor_datasets::matching::{RowsView, select_sparse};
+use tensor_datasets::tasks::{RowsView, select_sparse};
 use tensor_datasets::{Terms, Vectorizer};
+use tensor_kernels::working_memory::sparse_index_bytes;
 use tensor_kernels::{SparseIndex, SparseMetric};
 
-use crate::engine::Engine;
+use crate::engine::{Engine, control_of};
 use crate::error::Result;
-use crate::matching::{Csr, PyTermOptions, arrays, terms_error, text_work};
 use crate::memory::check_bytes;
-use crate::progress::gauges::Search;
 use crate::search::{PyLists, in_batches};
+use crate::texts::{Csr, PyTermOptions, arrays, terms_error, text_work};
 
-/// The most that the index and its searches allocate for each row, and for each of its values.
-const ROW_BYTES: usize = 160;
-const VALUE_BYTES: usize = 56;
-/// The usual share of counting terms in the time of building.
-const COUNTING_SHARE: f64 = 0.6;
+/// The index's own copy of a value and its column.
+const STORED_VALUE_BYTES: usize = size_of::<f32>() + size_of::<u32>();
+/// The usual share of turning the texts into rows in the time of building.
+const VECTORIZING_SHARE: f64 = 0.75;
 
 /// It never changes, so threads share it without a lock.
 #[derive(Debug)]
@@ -45,11 +44,10 @@ impl TextIndex {
         let options = options.on(engine);
         let metric = if options.terms == Terms::Items { SparseMetric::Jaccard } else { SparseMetric::Cosine };
         engine.run_any(py, text_work(&cells), |kernels| {
-            let fitted = engine.read_texts(kernels, cells.len(), COUNTING_SHARE, |on_texts| {
-                Vectorizer::fit_with_progress(&cells, &options, on_texts)
-            });
-            let (vectorizer, rows) = fitted.map_err(terms_error)?;
-            check_bytes(ROW_BYTES * rows.rows() + VALUE_BYTES * rows.nnz(), "the indexed texts")?;
+            let control = control_of(kernels).part(VECTORIZING_SHARE);
+            let (vectorizer, rows) = Vectorizer::fit(&cells, &options, &control).map_err(terms_error)?;
+            let index_bytes = sparse_index_bytes(rows.rows(), rows.nnz()) as usize;
+            check_bytes(index_bytes + STORED_VALUE_BYTES * rows.nnz(), "the indexed texts")?;
             let query_work = rows.nnz() + rows.rows();
 
             // Two empty sets would have a Jaccard index of 1.
@@ -78,12 +76,9 @@ impl TextIndex {
         let threshold = threshold.parse()?;
         let width = self.vectorizer.width();
         let queries = cells.len() / width;
-        let most_results = self.index.len().min(k.unwrap_or(usize::MAX));
-        let search = Search { rows: self.index.len(), preparable_dim: None, is_index: false };
 
-        let lists = engine.run(py, self.query_work.saturating_mul(queries), |kernels| {
-            in_batches(&engine.meter, queries, most_results, |batch| {
-                engine.meter.read_by(search.gauge(batch.len()));
+        let lists = engine.run_any(py, self.query_work.saturating_mul(queries), |kernels| {
+            in_batches(kernels, queries, self.index.len(), k, |kernels, batch| {
                 let cells = &cells[batch.start * width..batch.end * width];
                 let rows = self.vectorizer.transform(cells, engine.threads()).map_err(terms_error)?;
                 let mut run = self.index.search(kernels, &rows, self.metric, k, Some(threshold))?;

@@ -1,13 +1,20 @@
 //! Progress bars on stderr, shown only on a terminal.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
+use indicatif::{
+    HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar,
+};
 use tensor_kernels::Control;
 
 use crate::config::Config;
+
+/// The width of the bar of a fraction, in characters.
+const BAR_CELLS: usize = 24;
+/// Before this fraction is done, the pace says little about the time that is left.
+const MIN_FRACTION_FOR_TIME: f64 = 0.01;
 
 /// The latest visible bar.
 static VISIBLE: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
@@ -33,38 +40,32 @@ impl Progress {
         Self::start(config, what, Some(total as u64), "{msg:<9} {bar:40} {pos}/{len}  {elapsed}, {eta} left")
     }
 
-    /// Starts a bar for work on `total` bytes.
-    pub(crate) fn of_bytes(config: &Config, what: &'static str, total: u64) -> Self {
-        Self::start(
-            config,
-            what,
-            Some(total),
-            "{msg:<9} {bar:24} {bytes}/{total_bytes}  {elapsed}, {eta} left",
-        )
-    }
-
     /// Starts a spinner, for work whose length is not known.
     pub fn spinner(config: &Config, what: &'static str) -> Self {
         Self::start(config, what, None, "{msg:<9} {spinner} {elapsed}")
     }
 
-    /// Starts a spinner with the percentage that the kernel call under `control` has done.
-    pub fn of_kernel(config: &Config, what: &'static str, control: &Control) -> Self {
-        let control = control.clone();
-        Self::of_fraction(config, what, move || control.progress().fraction())
+    /// Shows the fraction of the work under `control`, and the time that is left.
+    pub fn of_control(config: &Config, what: &'static str, control: &Control) -> Self {
+        Self::following(config, what, control, "{msg:<9} {fraction}  {elapsed}{time_left}")
     }
 
-    fn of_fraction(
-        config: &Config,
-        what: &'static str,
-        fraction: impl Fn() -> f64 + Clone + Send + Sync + 'static,
-    ) -> Self {
-        let done = move |_: &ProgressState, out: &mut dyn fmt::Write| {
-            // It writes to a string.
-            let _ = write!(out, "{:.0} %", 100.0 * fraction());
+    /// As [`of_control`](Self::of_control), for work that may end at any fraction.
+    pub(crate) fn without_time_left(config: &Config, what: &'static str, control: &Control) -> Self {
+        Self::following(config, what, control, "{msg:<9} {fraction}  {elapsed}")
+    }
+
+    fn following(config: &Config, what: &'static str, control: &Control, template: &str) -> Self {
+        let key = |describe: fn(f64, Duration) -> String| {
+            let control = control.clone();
+            move |state: &ProgressState, out: &mut dyn fmt::Write| {
+                // It writes to a string.
+                let _ = out.write_str(&describe(control.fraction(), state.elapsed()));
+            }
         };
-        let progress = Self::start(config, what, None, "{msg:<9} {spinner} {done}  {elapsed}");
-        progress.0.set_style(progress.0.style().with_key("done", done));
+        let progress = Self::start(config, what, None, template);
+        let style = progress.0.style().with_key("fraction", key(|fraction, _| bar_with_percentage(fraction)));
+        progress.0.set_style(style.with_key("time_left", key(time_left)));
         progress
     }
 
@@ -97,11 +98,6 @@ impl Progress {
         self.0.inc(1);
     }
 
-    /// So many steps or bytes are done in all.
-    pub(crate) fn set_position(&self, position: u64) {
-        self.0.set_position(position);
-    }
-
     /// Several steps are done.
     pub fn advance(&self, steps: usize) {
         self.0.inc(steps as u64);
@@ -115,68 +111,17 @@ impl Drop for Progress {
     }
 }
 
-/// One percentage for several passes, each of which counts its own progress from zero.
-pub(crate) struct Passes {
-    state: Arc<Mutex<PassState>>,
-    _bar: Progress,
+fn bar_with_percentage(fraction: f64) -> String {
+    let filled = "█".repeat((fraction * BAR_CELLS as f64) as usize);
+    format!("{filled:░<BAR_CELLS$} {:.0} %", (100.0 * fraction).floor())
 }
 
-#[derive(Default)]
-struct PassState {
-    /// The shares of the passes that have ended.
-    finished: f64,
-    /// The share of the current pass.
-    share: f64,
-    /// How much of the current pass is done.
-    fraction: Option<Box<dyn Fn() -> f64 + Send>>,
-    /// The most that was shown, since a kernel may count again for its next stage.
-    shown: f64,
-}
-
-impl PassState {
-    fn begin(&mut self, share: f64) {
-        self.finished += self.share;
-        self.share = share;
-        self.fraction = None;
+/// A clause that follows the elapsed time; empty while nothing can be said.
+fn time_left(fraction: f64, elapsed: Duration) -> String {
+    if fraction < MIN_FRACTION_FOR_TIME {
+        return String::new();
     }
-
-    fn done(&mut self) -> f64 {
-        let fraction = self.fraction.as_ref().map_or(0.0, |fraction| fraction());
-        self.shown = self.shown.max(self.finished + self.share * fraction);
-        self.shown
-    }
-}
-
-impl Passes {
-    /// Starts the display. The shares of all passes add up to `total`.
-    pub(crate) fn new(config: &Config, what: &'static str, total: f64) -> Self {
-        let state = Arc::default();
-        let shared = Arc::clone(&state);
-        Self { state, _bar: Progress::of_fraction(config, what, move || lock(&shared).done() / total) }
-    }
-
-    /// Ends the current pass, and begins one with this share of the work.
-    pub(crate) fn begin(&self, share: f64) {
-        lock(&self.state).begin(share);
-    }
-
-    /// The current pass is the kernel call under `control`.
-    pub(crate) fn follow_kernel(&self, control: &Control) {
-        let control = control.clone();
-        lock(&self.state).fraction = Some(Box::new(move || control.progress().fraction()));
-    }
-
-    /// The current pass has so many steps, which the caller counts on the returned, hidden bar.
-    pub(crate) fn follow_steps(&self, steps: usize) -> Progress {
-        let counter = Progress::hidden();
-        let bar = counter.0.clone();
-        lock(&self.state).fraction = Some(Box::new(move || bar.position() as f64 / steps.max(1) as f64));
-        counter
-    }
-}
-
-fn lock(state: &Mutex<PassState>) -> MutexGuard<'_, PassState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+    format!(", {:#} left", HumanDuration(elapsed.mul_f64((1.0 - fraction) / fraction)))
 }
 
 #[cfg(test)]
@@ -184,21 +129,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passes_add_up_and_never_go_back() {
-        let passes = Passes { state: Arc::default(), _bar: Progress::hidden() };
-        let percent = || (100.0 * lock(&passes.state).done()) as u32;
-
-        passes.begin(0.25);
-        passes.begin(0.5);
-        assert_eq!(percent(), 25);
-
-        let steps = passes.follow_steps(10);
-        steps.advance(5);
-        assert_eq!(percent(), 50);
-        steps.set_position(0);
-        assert_eq!(percent(), 50);
-
-        passes.begin(0.25);
-        assert_eq!(percent(), 75);
+    fn a_fraction_is_shown_with_the_time_that_is_left() {
+        assert_eq!(bar_with_percentage(0.259), format!("{}{} 25 %", "█".repeat(6), "░".repeat(18)));
+        assert_eq!(time_left(0.25, Duration::from_secs(10)), ", 30s left");
+        assert_eq!(time_left(0.0, Duration::from_secs(10)), "");
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use tensor_datasets::corpus::Resources;
 use tensor_datasets::files::{files_of, fits_in_memory};
+use tensor_datasets::tasks::corpus::Resources;
 use tensor_kernels::Threads;
 
 use crate::platform::{is_in_memory, refuses_writes};

@@ -2,7 +2,7 @@
 
 use tensor_kernels::{DeltaVector, SparseVec};
 
-use crate::tasks::matching::RowsView;
+use crate::tasks::RowsView;
 
 /// A column is coarse if its error exceeds this share of its range.
 const COARSE: f32 = 0.01;

@@ -1,11 +1,44 @@
-//! What the commands and the Python module share.
+//! What a user asks for, written once for the commands and for Python.
+//!
+//! A front end converts its input, calls one task, and converts the result. The kernels compare. A task decides which
+//! kernel runs, which rows it gets, and what follows from its answer. Where the front ends want different results, the
+//! task takes an option.
+//!
+//! | task | finds |
+//! |---|---|
+//! | [`search()`] | the nearest rows of each query, or each row's nearest other rows |
+//! | [`pairs()`] | all pairs of rows within a threshold |
+//! | [`duplicates()`] | the rows to drop, or the groups that pairs connect |
+//! | [`kmeans()`] | clusters |
+//! | [`corpus`] | the duplicates among texts that need not fit in memory |
+//!
+//! A task reports one fraction to the [`Control`](tensor_kernels::Control) of its kernels, stops when that is
+//! cancelled, and gives the kernels the process's [memory budget](with_memory_budget).
 
-#[doc(hidden)]
 pub mod corpus;
+mod device;
+mod duplicates;
 mod fixed_point;
-mod kmeans_memory;
-#[doc(hidden)]
-pub mod matching;
+mod frontend;
+mod kmeans;
+mod metric;
+mod pairs;
+mod recall;
+pub mod report;
+mod rows;
+mod search;
+mod task;
+#[cfg(test)]
+mod testing;
 
+pub use device::Device;
+pub use duplicates::{DuplicateOptions, Duplicates, FoundDuplicates, duplicates};
 pub use fixed_point::fixed_point_warnings;
-pub use kmeans_memory::kmeans_working_bytes;
+pub use frontend::{Frontend, SearchStages};
+pub use kmeans::{Clustering, kmeans};
+pub use metric::RowMetric;
+pub use pairs::{Links, PairOptions, pairs};
+pub use recall::{RecallReport, WhyExact};
+pub use rows::{Block, RowsView, Tables, UnmatchedKeys, blocks, select_sparse};
+pub use search::{Batches, FEW_QUERIES, SearchOptions, search};
+pub use task::{Outcome, with_memory_budget};

@@ -5,6 +5,7 @@
 
 pub(crate) mod json_text;
 mod numbers;
+mod progress;
 pub(crate) mod shingles;
 mod stop_words;
 mod tfidf;
@@ -12,6 +13,6 @@ mod tfidf;
 pub mod warnings;
 pub(crate) mod words;
 
-pub use shingles::{ShingleOptions, shingles, shingles_to_compare, shingles_with_progress};
+pub use shingles::{ShingleOptions, shingles, shingles_to_compare};
 pub use stop_words::ENGLISH_STOP_WORDS;
 pub use tfidf::{TermOptions, Terms, TextRows, Vectorizer, tfidf};

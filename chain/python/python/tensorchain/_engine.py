@@ -48,10 +48,10 @@ def _open_once(process: int, threads: int, device: str) -> _native.Engine:
 
 @functools.lru_cache(maxsize=8)
 def _open(process: int, threads: int, device: str) -> _native.Engine:
-    kind, _, number = device.partition(":")
-    is_numbered = kind == "gpu" and number.isdecimal() and len(number) < 5
-    if device not in ("cpu", "auto", "scalar", "gpu") and not is_numbered:
-        raise ValueError(f"device: got {device!r}, expected 'cpu', 'auto', 'scalar', 'gpu' or 'gpu:N'")
+    parsed = _native.parse_device(device)
+    if parsed is None:
+        raise ValueError(f"device: got {device!r}, expected 'cpu', 'simd', 'auto', 'scalar', 'gpu' or 'gpu:N'")
+    kind, number = parsed
     if kind == "gpu" and _gpu_users - {process}:
         warnings.warn(
             f"device {device}: the CPU computes instead, because this process was forked after its parent had asked "
@@ -60,7 +60,7 @@ def _open(process: int, threads: int, device: str) -> _native.Engine:
             stacklevel=5,
         )
         kind = "cpu"
-    opened = _native.Engine(threads, kind, int(number or 0))
+    opened = _native.Engine(threads, kind, number)
     if kind in ("gpu", "auto"):
         _gpu_users.add(process)
     return opened

@@ -18,7 +18,6 @@ from ._engine import engine, reporting_to
 from ._inputs import Matrix, Rows, as_rows, column_names, in_order_of, integer, threshold_text, warn, warn_if_packed
 from ._progress import Progress, part, reporting
 from ._recall import attach_report, recall_target
-from ._search import without_self
 from ._texts import aligned, as_keys, as_texts, holds_texts, text_rows, warn_of_numeric_columns
 
 _LEAST_THRESHOLD = Decimal("0.0001")
@@ -128,22 +127,19 @@ def match(
         sides = text_rows(reader, aligned(lists), terms, shingles, fold_accents, weights, split_numbers)
         if Decimal(limit) > 1:
             return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
+        keys = []
         if block is not None:
             right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
-            sides = _in_blocks(sides, as_keys(block, right_block, sides))
-        filled = [_without_empty(rows) for rows in sides]
-        (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
+            keys = as_keys(block, right_block, sides)
 
+        options = {
+            "metric": metric,
+            "threshold": limit,
+            "k": None if k is None else integer("k", k, 1),
+            "one_to_one": bool(one_to_one),
+        }
         pool = reporting_to(pool, part(report, texts_share, 1.0))
-        if k is None:
-            (offsets, ids, scores), _ = _native.join(pool, own, None if right is None else other, metric, limit, None)
-        else:
-            k = integer("k", k, 1)
-            found = _native.search(pool, other, own, metric, k + (right is None), limit)
-            offsets, ids, scores = without_self(found, k) if right is None else found
-        lefts, rights = np.repeat(own_numbers, np.diff(offsets)), other_numbers[ids]
-        if one_to_one:
-            lefts, rights, scores = _native.one_to_one(lefts, rights, scores)
+        lefts, rights, scores = _native.matches(pool, sides[0], None if right is None else sides[1], options, keys)
         own_texts, other_texts = lists[0].joined, lists[-1].joined
         return Matches(
             lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
@@ -282,27 +278,3 @@ def _unmatchable_texts(rows: Rows, metric: str, limit: str) -> list[int]:
         return []
     indptr, _, _ = rows.values
     return [int(row) for row in np.flatnonzero(np.diff(indptr) == 0)]
-
-
-def _in_blocks(sides: list[Rows], keys: list[list[str]]) -> list[Rows]:
-    """Gives each block columns of its own, in the same order, so that only rows of one block share any."""
-    numbers: dict[str, int] = {}
-    wide = []
-    for rows, own in zip(sides, keys, strict=True):
-        indptr, indices, _ = rows.values
-        blocks = np.array([numbers.setdefault(key, len(numbers)) for key in own], np.int64)
-        wide.append(np.repeat(blocks, np.diff(indptr).astype(np.int64)) * rows.dim + indices)
-    used = np.unique(np.concatenate(wide))
-    return [
-        rows._replace(
-            dim=max(len(used), 1), values=(rows.values[0], used.searchsorted(own).astype(np.uint32), rows.values[2])
-        )
-        for rows, own in zip(sides, wide, strict=True)
-    ]
-
-
-def _without_empty(rows: Rows) -> tuple[Rows, NDArray[np.int64]]:
-    """The rows that have a term, and their numbers. Two empty sets would have a Jaccard index of 1."""
-    indptr, indices, values = rows.values
-    numbers = np.flatnonzero(np.diff(indptr))
-    return rows._replace(rows=len(numbers), values=(np.append(indptr[numbers], indptr[-1:]), indices, values)), numbers

@@ -99,7 +99,7 @@ def distances(
         if not left.is_sparse and metric not in ("jaccard", "hamming"):
             return _native.score_matrix(pool, left, right, metric, kind == np.float32).reshape(shape)
         _native.check_results(left.rows * right.rows)
-        _, ids, scores = _native.search(pool, right, left, metric, None, None)
+        (_, ids, scores), _ = _native.search(pool, right, left, metric, None, None)
         result = np.empty(shape, kind)
         np.put_along_axis(result, ids.reshape(shape), scores.reshape(shape), axis=1)
         return result

@@ -104,8 +104,8 @@ def search(
         seed: Seeds the random choices of `recall`. One seed gives the same result on every machine.
         threads: By default all cores, unless ``TENSORCHAIN_THREADS``, threadpoolctl or ``OMP_NUM_THREADS`` sets a
             number. Results never depend on it.
-        device: ``cpu``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where one is
-            measured to be faster. Results never depend on it.
+        device: ``cpu`` or ``simd``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where
+            one is measured to be faster. Results never depend on it.
         progress: True shows a bar on stderr. A function gets the fraction that is done, on the caller's thread: it
             never decreases, and ends with 1.0. An exception in the function cancels the call.
 
@@ -130,24 +130,17 @@ def search(
     )
     _native.check_results(right.rows * k)
 
-    found = None
-    reached = _EXACT_FOR_QUERIES
     with reporting(progress, "search") as report:
         pool = engine(threads, device, report)
-        if target is not None and queries is None:
-            found, reached = _native.approximate_neighbors(pool, left, metric, k, target)
-        if found is None:
-            found = _native.search(pool, left, right, metric, k + (queries is None), None)
-            found = without_self(found, k) if queries is None else found
+        (_, ids, scores), reached = _native.search(pool, left, None if queries is None else right, metric, k, None, target)
 
-    _, ids, scores = found
     shape = (right.rows, len(ids) // max(right.rows, 1))
     neighbors = padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
     if target is None:
         return neighbors
 
     result = ApproximateNeighbors(neighbors)
-    attach_report(result, reached)
+    attach_report(result, reached or _EXACT_FOR_QUERIES)
     return result
 
 
@@ -179,7 +172,8 @@ def range_search(
     limit = threshold_text(threshold, metric)
     left, right = searchable(("corpus", corpus), ("queries", queries), metric, packed, vector=True)
     with reporting(progress, "range_search") as report:
-        return _native.search(engine(threads, device, report), left, right, metric, None, limit)
+        lists, _ = _native.search(engine(threads, device, report), left, right, metric, None, limit)
+    return lists
 
 
 def top_n(
@@ -210,21 +204,11 @@ def top_n(
     limit = None if threshold is None else threshold_text(threshold, metric)
     left, right = searchable(("A", A), ("B", B), metric, packed)
     with reporting(progress, "top_n") as report:
-        offsets, ids, scores = _native.search(engine(threads, device, report), right, left, metric, n, limit)
+        (offsets, ids, scores), _ = _native.search(engine(threads, device, report), right, left, metric, n, limit)
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
     if metric not in DISTANCES:
         result.eliminate_zeros()
     return result
-
-
-def without_self(lists: Lists, k: int) -> Lists:
-    """The first `k` other rows in the list of each row. A row with many earlier duplicates is not in its own."""
-    offsets, ids, scores = lists
-    rows = np.repeat(np.arange(len(offsets) - 1), np.diff(offsets))
-    others = ids != rows
-    earlier = np.append(0, others.cumsum())
-    kept = others & (earlier[:-1] - earlier[offsets[rows]] < k)
-    return np.append(0, kept.cumsum())[offsets], ids[kept], scores[kept]
 
 
 def padded(neighbors: Neighbors, k: int, metric: str) -> Neighbors:

@@ -4,13 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use tensor_datasets::files::{Origin, fits_in_memory};
-use tensor_kernels::{
-    BackendKind, BitIndex, IndexError, Kernels, Probing, Query, Run, SparseBatch, SparseIndex,
-};
+use tensor_kernels::{BitIndex, IndexError, Kernels, Probing, Query, Run, RunInfo, SparseBatch, SparseIndex};
 
 use super::filter::Among;
 use crate::error::{Error, Result};
-use crate::progress::{Meter, gauges};
 use crate::rows::Rows;
 use crate::search::{Lists, in_batches};
 
@@ -150,24 +147,17 @@ impl Kind {
     pub(super) fn search(
         &self,
         kernels: &Kernels,
-        meter: &Meter,
         queries: Rows<'_>,
         request: Request<'_>,
         probing: &mut Option<Probing>,
-    ) -> Result<Run<Lists>> {
+    ) -> Result<(Lists, Option<RunInfo>)> {
         let Request { metric, k, threshold, recall, among } = request;
         let rows = either!(self, index => index.len());
-        let most = rows.min(k.unwrap_or(usize::MAX));
-        let may_prepare =
-            matches!(self, Self::Dense(_)) && recall.is_none() && kernels.kind() != BackendKind::Scalar;
-        let search =
-            gauges::Search { rows, preparable_dim: may_prepare.then_some(queries.dim), is_index: true };
 
         match self {
             Self::Dense(index) => {
                 let query = request.query()?;
-                in_batches(meter, queries.count, most, |range| {
-                    meter.read_by(search.gauge(range.len()));
+                in_batches(kernels, queries.count, rows, k, |kernels, range| {
                     let Run { value, info } =
                         index.query(kernels, queries.searchable_part(range)?, &query)?;
                     *probing = value.probing;
@@ -179,8 +169,7 @@ impl Kind {
                 let metric = metric.parse().map_err(Error::value)?;
                 let threshold = threshold.map(str::parse).transpose()?;
                 let all = queries.bits()?;
-                in_batches(meter, queries.count, most, |range| {
-                    meter.read_by(search.gauge(range.len()));
+                in_batches(kernels, queries.count, rows, k, |kernels, range| {
                     Ok(index.search(
                         kernels,
                         all.slice(range),
@@ -196,8 +185,7 @@ impl Kind {
                 let all = queries.sparse()?;
                 let threshold = threshold.map(str::parse).transpose()?;
                 let allows = among.map(Among::predicate);
-                in_batches(meter, queries.count, most, |range| {
-                    meter.read_by(search.gauge(range.len()));
+                in_batches(kernels, queries.count, rows, k, |kernels, range| {
                     let indptr = &all.indptr()[range.start..=range.end];
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();

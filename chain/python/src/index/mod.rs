@@ -20,7 +20,6 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::fork_lock::ForkLock;
 use crate::memory::{check_bytes, check_results};
-use crate::progress::gauges;
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists, PyMatrices};
 
@@ -94,9 +93,7 @@ impl Index {
         let time = state
             .try_lock()
             .and_then(|state| state.kind.expected_time(engine.pools.settings(), queries, request));
-        let search = |kernels: &Kernels| {
-            state.lock().kind.search(kernels, &engine.meter, queries, request, &mut probing)
-        };
+        let search = |kernels: &Kernels| state.lock().kind.search(kernels, queries, request, &mut probing);
         Ok((engine.run_estimated(py, time, search)?, probing))
     }
 
@@ -153,11 +150,7 @@ impl Index {
         let metric = metric.parse().map_err(Error::value)?;
         let state = self.state.reader(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
-            let state = state.lock();
-            let index = state.kind.dense()?;
-            engine.meter.begin_step(1.0);
-            engine.meter.read_by(gauges::preparation(index.len()));
-            Ok((index.prepare(kernels, metric)?, None))
+            Ok((state.lock().kind.dense()?.prepare(kernels, metric)?, None))
         })
     }
 
@@ -176,7 +169,7 @@ impl Index {
         let state = self.state.writer(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
             let options = settings.options(queries.map(|rows| rows.dense()).transpose()?)?;
-            Ok((training::train(&state.turn(), kernels, &engine.meter, &options)?, None))
+            Ok((training::train(&state.turn(), kernels, &options)?, None))
         })
     }
 
@@ -185,7 +178,7 @@ impl Index {
         let state = self.state.writer(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
             let queries = queries.map(|rows| rows.dense()).transpose()?;
-            Ok((training::refresh(&state.turn(), kernels, &engine.meter, queries)?, None))
+            Ok((training::refresh(&state.turn(), kernels, queries)?, None))
         })
     }
 
@@ -194,7 +187,7 @@ impl Index {
         let state = self.state.writer(py)?;
         engine.run_any(py, usize::MAX, |kernels| {
             if let Some(turn) = state.try_turn().filter(|turn| turn.read().kind.is_refresh_due()) {
-                training::refresh(&turn, kernels, &engine.meter, None)?;
+                training::refresh(&turn, kernels, None)?;
             }
             Ok(((), None))
         })

@@ -3,13 +3,12 @@
 use std::num::NonZeroU32;
 
 use pyo3::prelude::*;
+use tensor_datasets::tasks::with_memory_budget;
 use tensor_kernels::{DenseView, Kernels, TrainMethod, TrainOptions};
 
 use super::State;
 use crate::error::{Error, Result};
 use crate::fork_lock::Turn;
-use crate::memory::check_bytes;
-use crate::progress::{Meter, gauges};
 
 /// The usual share of k-means and calibration in training lists. Sorting the rows into them takes the rest.
 const LISTS_SHARE: f64 = 0.65;
@@ -39,26 +38,10 @@ impl Settings {
     }
 }
 
-pub(super) fn train(
-    turn: &Turn<'_, State>,
-    kernels: &Kernels,
-    meter: &Meter,
-    options: &TrainOptions<'_>,
-) -> Result<()> {
-    let (snapshot, rows) = {
-        let state = turn.read();
-        let index = state.kind.dense()?;
-        check_bytes(options.graph_bytes(index.len(), index.dim()), "the codes and edges of the graph")?;
-        (index.snapshot(), index.len())
-    };
-
+pub(super) fn train(turn: &Turn<'_, State>, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<()> {
+    let snapshot = turn.read().kind.dense()?.snapshot();
     let share = if options.method == TrainMethod::Lists { LISTS_SHARE } else { 1.0 };
-    meter.begin_step(share);
-    meter.read_by(gauges::Training::new(rows, options).gauge());
-    let trained = snapshot.train(kernels, options)?;
-
-    meter.begin_step(1.0 - share);
-    meter.read_by(gauges::preparation(rows));
+    let trained = snapshot.train(&with_memory_budget(&kernels.part(share)), options)?;
     trained.prepare(kernels)?;
     Ok(turn.write().kind.dense_mut()?.adopt(trained)?)
 }
@@ -66,12 +49,9 @@ pub(super) fn train(
 pub(super) fn refresh(
     turn: &Turn<'_, State>,
     kernels: &Kernels,
-    meter: &Meter,
     queries: Option<DenseView<'_>>,
 ) -> Result<()> {
     let snapshot = turn.read().kind.dense()?.snapshot();
-    meter.begin_step(1.0);
-    meter.read_by(gauges::refresh());
-    let refreshed = snapshot.refresh(kernels, queries)?;
+    let refreshed = snapshot.refresh(&with_memory_budget(kernels), queries)?;
     Ok(turn.write().kind.dense_mut()?.adopt(refreshed)?)
 }

@@ -4,17 +4,12 @@ mod partitioned;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::prelude::*;
-use tensor_datasets::kmeans_working_bytes;
+use tensor_datasets::tasks::{self, Clustering};
 use tensor_kernels::{Codebook, KMeansFitOptions, KMeansInit, KMeansRows, LocalKMeansOptions};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::memory::check_bytes;
-use crate::progress::gauges;
 use crate::rows::{PyRows, Rows};
-
-/// The centres are dense even for sparse rows, and their sums are f64.
-const BYTES_PER_CENTER_VALUE: usize = 16;
 
 pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans, module)?)?;
@@ -90,17 +85,8 @@ fn kmeans<'py>(
     let work = factors.into_iter().fold(rows.work() + rows.dim, usize::saturating_mul);
     let (fitted, lloyd) = engine.run_any(py, work, |kernels| {
         with_rows(&rows, |rows| {
-            check_memory(rows, &fit, local.is_some())?;
-            engine.meter.begin_step(1.0);
-            if let Some(local) = local {
-                let run = kernels.kmeans_local(rows, &fit, local)?;
-                Ok(((run.value.kmeans, run.value.lloyd), Some(run.info)))
-            } else {
-                let runs = if matches!(fit.init, KMeansInit::Given(_)) { 1 } else { fit.runs };
-                engine.meter.read_by(gauges::lloyd(fit.k, fit.max_iterations, runs));
-                let run = kernels.kmeans_fit(rows, &fit)?;
-                Ok(((run.value, None), Some(run.info)))
-            }
+            let Clustering { kmeans, lloyd, info } = tasks::kmeans(kernels, rows, &fit, local)?;
+            Ok(((kmeans, lloyd), Some(info)))
         })
     })?;
 
@@ -108,12 +94,6 @@ fn kmeans<'py>(
     let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
     let reason = lloyd.map(|reason| reason.to_string());
     Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged, reason))
-}
-
-/// The kernel checks its memory too, but it cannot see a container's limit.
-fn check_memory(rows: KMeansRows<'_>, fit: &KMeansFitOptions<'_>, wants_local: bool) -> Result<()> {
-    check_bytes(fit.k.saturating_mul(rows.dim()).saturating_mul(BYTES_PER_CENTER_VALUE), "the centres")?;
-    check_bytes(kmeans_working_bytes(rows, fit, wants_local), "the prepared rows")
 }
 
 /// The nearest centre of each row.

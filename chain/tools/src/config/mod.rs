@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+pub use tensor_datasets::tasks::Device;
 use tensor_kernels::Threads;
 
 pub use self::flags::{GlobalArgs, GpuArgs};
@@ -29,33 +30,6 @@ const MAX_THREADS: usize = 1_024;
 pub const COMMAND_LINE: &str = "command line";
 /// Variables with the prefix that are read elsewhere and are not settings.
 const NOT_SETTINGS: [&str; 5] = ["CONFIG", "JOIN", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
-
-/// The compute device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Device {
-    /// The fastest available device for each operation.
-    Auto,
-    /// The scalar reference implementation.
-    Scalar,
-    /// The CPU's vector units.
-    Simd,
-    /// A GPU, by its number.
-    Gpu(u32),
-}
-
-impl FromStr for Device {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Self, ()> {
-        match text {
-            "auto" => Ok(Self::Auto),
-            "scalar" => Ok(Self::Scalar),
-            "simd" => Ok(Self::Simd),
-            "gpu" => Ok(Self::Gpu(0)),
-            _ => text.strip_prefix("gpu:").and_then(|n| n.parse().ok()).map(Self::Gpu).ok_or(()),
-        }
-    }
-}
 
 /// Form of answers on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,16 +2,18 @@
 
 use std::io;
 
+use tensor_kernels::Control;
+
 use super::hashing::{HashedShard, Hashing};
 use super::labels::LabelStore;
-use super::observer::{COMPARING, HASHING, Phase, UNREPORTED};
 use super::pass::{COPYING_GROWTH, Pass};
 use super::scheduler::thread_pool;
-use super::sets::{SetError, SetStore};
-use super::{
-    Corpus, CorpusError, DedupeOptions, DroppedRow, DroppedRows, NumberedCorpus, Observer, Row, Summary,
-};
+use super::sets::{BudgetWarning, SetError, SetStore};
+use super::{Corpus, CorpusError, DedupeOptions, DroppedRow, DroppedRows, NumberedCorpus, Row, Summary};
 use crate::files::tables::shards::{Batch, TextRow};
+
+/// The usual share of reading and hashing the texts in finding the duplicates.
+const HASHING_SHARE: f64 = 0.75;
 
 /// The rows of a corpus that are dropped. Nothing is written until it is asked for.
 #[derive(Debug)]
@@ -33,20 +35,22 @@ pub struct Duplicate<'a> {
 
 impl Corpus {
     /// Reads all shards once, and drops each row that reaches the threshold with an earlier row that is kept.
+    ///
+    /// `warn` is called at most once, on any thread, if the budget makes the comparison slow.
     pub fn find_duplicates(
         &self,
         options: &DedupeOptions,
-        observer: &dyn Observer,
+        control: &Control,
+        warn: &(dyn Fn(BudgetWarning) + Sync),
     ) -> Result<Deduplication<'_>, CorpusError> {
         let scratch = &self.resources.scratch;
         let store =
             SetStore::new(scratch, self.resources.budget).map_err(|error| self.scratch_error(error))?;
         let hashing = Hashing { corpus: self, options, store: &store };
-        let (shards, summary) = hashing.run(&Phase::new(self, HASHING, observer))?;
+        let (shards, summary) = hashing.run(&control.part(HASHING_SHARE))?;
 
-        let phase = Phase::new(self, COMPARING, observer);
         let dropped = thread_pool(store.useful_threads(self.threads()))?
-            .install(|| store.find_duplicates(options.threshold, &phase));
+            .install(|| store.find_duplicates(options.threshold, control, warn));
         let dropped = dropped.map_err(|error| match error {
             SetError::Cancelled => CorpusError::Cancelled,
             SetError::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {
@@ -77,21 +81,20 @@ impl Deduplication<'_> {
     /// The dropped rows in order. Write the output first: that collects most labels, and saves a pass here.
     pub fn dropped_rows<'s>(
         &'s self,
-        observer: &dyn Observer,
+        control: &Control,
     ) -> Result<impl Iterator<Item = Result<Duplicate<'s>, CorpusError>> + use<'s>, CorpusError> {
-        self.collect_remaining_labels(observer)?;
+        self.collect_remaining_labels(control)?;
 
         Ok(duplicates(&self.numbered, &self.labels, &self.dropped))
     }
 
-    fn collect_remaining_labels(&self, observer: &dyn Observer) -> Result<(), CorpusError> {
+    fn collect_remaining_labels(&self, control: &Control) -> Result<(), CorpusError> {
         let corpus = self.numbered.corpus;
         if !self.labels.lacks_any(0..self.summary.rows) {
             return Ok(());
         }
 
-        let phase = Phase::new(corpus, UNREPORTED, observer);
-        Pass::new(corpus, &phase, COPYING_GROWTH).run(|reader| {
+        Pass::new(corpus, control, COPYING_GROWTH).run(|reader| {
             let index = reader.index;
             if !self.labels.lacks_any(self.numbered.rows_of(index)) {
                 return Ok(());

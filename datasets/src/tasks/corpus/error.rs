@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use tensor_kernels::Control;
+
 use crate::files::LoadError;
 use crate::files::tables::shards::ListingError;
 
@@ -37,4 +39,8 @@ impl From<ListingError> for CorpusError {
             ListingError::Input(error) => Self::Input(error),
         }
     }
+}
+
+pub(super) fn check_cancelled(control: &Control) -> Result<(), CorpusError> {
+    if control.is_cancelled() { Err(CorpusError::Cancelled) } else { Ok(()) }
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::observer::Phase;
+use tensor_kernels::Control;
+
 use super::pass::{HASHING_GROWTH, Pass, Reader};
 use super::sets::{BatchPosition, SetBatch, SetStore};
 use super::{Corpus, CorpusError, DedupeOptions};
@@ -80,9 +81,9 @@ pub(super) struct Hashing<'a> {
 }
 
 impl Hashing<'_> {
-    pub(super) fn run(&self, phase: &Phase<'_>) -> Result<(Vec<HashedShard>, Summary), CorpusError> {
+    pub(super) fn run(&self, control: &Control) -> Result<(Vec<HashedShard>, Summary), CorpusError> {
         let text_options = self.text_options()?;
-        let results = Pass::new(self.corpus, phase, HASHING_GROWTH).run(|reader| {
+        let results = Pass::new(self.corpus, control, HASHING_GROWTH).run(|reader| {
             self.hash_shard(reader, &text_options).map_err(|error| self.explain(reader.index, error))
         })?;
 

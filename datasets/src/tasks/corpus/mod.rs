@@ -5,14 +5,14 @@
 //! 2. `sets` finds the rows to drop, which are those that a comparison in memory would drop.
 //! 3. The [`Deduplication`] reads the shards again, and writes the kept rows as shards or as one file.
 //!
-//! Neither the budget nor the threads change the answer, the output's bytes, or which bad line is reported.
+//! Neither the budget nor the threads change the answer, the output's bytes, or which bad line is reported. Each step
+//! reports its progress to a [`Control`](tensor_kernels::Control), and stops when that is cancelled.
 
 mod deduplication;
 mod error;
 mod hashing;
 mod labels;
 mod numbering;
-mod observer;
 mod options;
 mod output_folder;
 mod pass;
@@ -27,7 +27,6 @@ pub use self::deduplication::{Deduplication, Duplicate};
 pub use self::error::CorpusError;
 pub use self::hashing::Summary;
 pub use self::numbering::{NumberedCorpus, Row};
-pub use self::observer::Observer;
 pub use self::options::{DedupeOptions, Labels, Resources};
 pub use self::output_folder::OutputFolder;
 pub use self::sets::{BudgetWarning, DroppedRow, DroppedRows};
@@ -35,6 +34,9 @@ pub use self::write_file::OutputFile;
 use crate::files::Dialect;
 use crate::files::tables::shards::{Listing, Shard};
 use crate::files::write::FileFormat;
+
+/// The usual share of [`Corpus::find_duplicates`] in a job that also writes the kept rows.
+pub const FINDING_SHARE: f64 = 0.75;
 
 /// Shards of JSON Lines or Parquet, whose rows are numbered through all of them.
 #[derive(Debug)]
@@ -53,7 +55,7 @@ impl Corpus {
         Ok(Self { listing: Listing::new(first, &dialect)?, resources })
     }
 
-    /// The size of all files, which is where [`Observer::progress`] ends.
+    /// The size of all files.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.shards().iter().map(Shard::bytes).sum()

@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::path::Path;
 
-use super::observer::{Phase, UNREPORTED};
+use tensor_kernels::Control;
+
 use super::pass::{COPYING_GROWTH, Pass, Reader};
-use super::{Corpus, CorpusError, Observer};
+use super::{Corpus, CorpusError};
 use crate::files::tables::shards::{Batch, Lines};
 
 /// A corpus whose rows have been counted.
@@ -30,13 +31,8 @@ pub struct Row<'a> {
 
 impl Corpus {
     /// Counts the rows of each shard, for a result that was computed in memory from so many `rows`.
-    pub fn number_rows(
-        &self,
-        rows: usize,
-        observer: &dyn Observer,
-    ) -> Result<NumberedCorpus<'_>, CorpusError> {
-        let phase = Phase::new(self, UNREPORTED, observer);
-        let counts = Pass::new(self, &phase, COPYING_GROWTH).run(count_rows)?;
+    pub fn number_rows(&self, rows: usize, control: &Control) -> Result<NumberedCorpus<'_>, CorpusError> {
+        let counts = Pass::new(self, control, COPYING_GROWTH).run(count_rows)?;
 
         let counted: usize = counts.iter().sum();
         if counted != rows {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::observer::Phase;
+use tensor_kernels::Control;
+
+use super::error::check_cancelled;
 use super::scheduler::{self, Collect, Limits, Stream};
 use super::{Corpus, CorpusError};
 use crate::files::tables::shards::{Batch, BatchSink, Shard, TextColumns};
@@ -18,7 +20,7 @@ const READER_BYTES: u64 = 5 << 20;
 const BUDGET_SHARE: f64 = 0.4;
 /// A job that needs more asks the system first, so that a shortage is an error and not an abort.
 const CHECKED_JOB_BYTES: u64 = 32 << 20;
-/// Bytes of files that pay for starting a thread.
+/// The input bytes that justify one more thread.
 const THREAD_BYTES: u64 = 4 << 10;
 
 /// The bytes that a job needs for each byte of its batch. Hashing holds the text as it was read, unescaped and folded,
@@ -28,7 +30,7 @@ pub(super) const COPYING_GROWTH: u64 = 4;
 
 pub(super) struct Pass<'a> {
     corpus: &'a Corpus,
-    phase: &'a Phase<'a>,
+    control: &'a Control,
     growth: u64,
     limits: Limits,
 }
@@ -49,8 +51,9 @@ impl Corpus {
 }
 
 impl<'a> Pass<'a> {
-    pub(super) fn new(corpus: &'a Corpus, phase: &'a Phase<'a>, growth: u64) -> Self {
-        Self { corpus, phase, growth, limits: corpus.limits(growth) }
+    pub(super) fn new(corpus: &'a Corpus, control: &'a Control, growth: u64) -> Self {
+        control.begin(corpus.bytes());
+        Self { corpus, control, growth, limits: corpus.limits(growth) }
     }
 
     /// Makes each shard end before the next one begins.
@@ -65,7 +68,7 @@ impl<'a> Pass<'a> {
         visit: impl Fn(&mut Reader<'_, '_, 'a, B, T>) -> Result<R, CorpusError> + Sync,
     ) -> Result<Vec<R>, CorpusError> {
         scheduler::run(self.limits, self.corpus.shards().len(), |stream| {
-            self.phase.check_cancelled()?;
+            check_cancelled(self.control)?;
             let index = stream.index;
             let shard = &self.corpus.shards()[index];
             let mut reader =
@@ -125,8 +128,8 @@ impl<B, T> Reader<'_, '_, '_, B, T> {
     pub(super) fn advance_to(&mut self, bytes_read: u64) -> Result<(), CorpusError> {
         let step = bytes_read.saturating_sub(self.bytes_read);
         self.bytes_read += step;
-        self.pass.phase.advance(step);
-        self.pass.phase.check_cancelled()
+        self.pass.control.advance(step);
+        check_cancelled(self.pass.control)
     }
 }
 

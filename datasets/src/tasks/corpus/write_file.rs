@@ -4,11 +4,12 @@ use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use std::sync::{Mutex, PoisonError};
 
-use super::observer::{Phase, WRITING};
+use tensor_kernels::Control;
+
+use super::error::check_cancelled;
 use super::pass::{COPYING_GROWTH, Pass};
-use super::sets::SetObserver;
 use super::write_shards::{FRAME_BYTES, compress};
-use super::{CorpusError, Deduplication, Observer};
+use super::{CorpusError, Deduplication};
 use crate::files::tables::shards::Batch;
 use crate::files::write::FileFormat;
 use crate::files::{Compression, Table};
@@ -29,7 +30,7 @@ pub struct OutputFile {
 
 impl Deduplication<'_> {
     /// Writes the kept rows, and returns warnings about what the file lacks or changes.
-    pub fn write_file(&self, out: OutputFile, observer: &dyn Observer) -> Result<Vec<String>, CorpusError> {
+    pub fn write_file(&self, out: OutputFile, control: &Control) -> Result<Vec<String>, CorpusError> {
         let corpus = self.numbered.corpus;
         corpus.check_unchanged()?;
         let mut table = self.table()?;
@@ -37,12 +38,11 @@ impl Deduplication<'_> {
             table = table.with_nesting();
         }
 
-        let phase = Phase::new(corpus, WRITING, observer);
         let mut warnings = table.omissions();
         if out.format == FileFormat::JsonLines && corpus.has_only_lines() {
-            self.copy_lines(out, Compression::None, &phase)?;
+            self.copy_lines(out, Compression::None, control)?;
         } else {
-            warnings.extend(self.copy_table(&table, out, &phase)?);
+            warnings.extend(self.copy_table(&table, out, control)?);
         }
         Ok(warnings)
     }
@@ -53,14 +53,14 @@ impl Deduplication<'_> {
         &self,
         file: File,
         compression: Compression,
-        observer: &dyn Observer,
+        control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
         let corpus = self.numbered.corpus;
         corpus.check_unchanged()?;
 
         // The sizes of the frames are not known in advance, so they are written in order.
         let out = OutputFile { file, format: FileFormat::JsonLines, keeps_nesting: false, is_new: false };
-        self.copy_lines(out, compression, &Phase::new(corpus, WRITING, observer))?;
+        self.copy_lines(out, compression, control)?;
         Ok(self.table()?.omissions())
     }
 
@@ -73,7 +73,7 @@ impl Deduplication<'_> {
         &self,
         out: OutputFile,
         compression: Compression,
-        phase: &Phase<'_>,
+        control: &Control,
     ) -> Result<(), CorpusError> {
         let offsets = self.offsets();
         let file = Mutex::new(out.file);
@@ -85,7 +85,7 @@ impl Deduplication<'_> {
             file.write_all(bytes)
         };
 
-        let pass = Pass::new(self.numbered.corpus, phase, COPYING_GROWTH);
+        let pass = Pass::new(self.numbered.corpus, control, COPYING_GROWTH);
         let pass = if out.is_new { pass } else { pass.in_order() };
         pass.run(|reader| {
             let index = reader.index;
@@ -152,21 +152,22 @@ impl Deduplication<'_> {
         &self,
         table: &Table,
         out: OutputFile,
-        phase: &Phase<'_>,
+        control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
+        control.begin(self.summary().rows as u64);
         let keep = |row: usize| {
-            if row.is_multiple_of(ROWS_PER_REPORT) {
-                phase.progress(row as f64 / self.summary().rows as f64);
+            if (row + 1).is_multiple_of(ROWS_PER_REPORT) {
+                control.advance(ROWS_PER_REPORT as u64);
             }
             // A copy cannot be stopped, but it ends sooner without rows.
-            self.dropped().is_kept(row) && !phase.is_cancelled()
+            self.dropped().is_kept(row) && !control.is_cancelled()
         };
         let copied = table.copy_with_warnings(&keep, out.file, out.format);
 
-        phase.check_cancelled()?;
+        check_cancelled(control)?;
         self.numbered.corpus.check_unchanged()?;
         let warnings = copied.map_err(CorpusError::Output)?;
-        phase.progress(1.0);
+        control.finish();
         Ok(warnings)
     }
 }

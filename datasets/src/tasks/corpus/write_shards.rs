@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 
+use tensor_kernels::Control;
 use tensor_kernels::files::{ignore_unsupported, sync_file};
 
 use super::CorpusError::{self, Output};
-use super::observer::{Phase, WHOLE, WRITING};
 use super::pass::{COPYING_GROWTH, MAX_READERS, Pass, Reader};
-use super::{Deduplication, NumberedCorpus, Observer, OutputFolder};
+use super::{Deduplication, NumberedCorpus, OutputFolder};
 use crate::files::Compression;
 use crate::files::tables::shards::{Batch, Shard};
 
@@ -27,21 +27,16 @@ impl NumberedCorpus<'_> {
         &self,
         is_kept: &(dyn Fn(usize) -> bool + Sync),
         folder: &OutputFolder,
-        observer: &dyn Observer,
+        control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
-        ShardWriter::new(self, is_kept, None).run(folder, &Phase::new(self.corpus, WHOLE, observer))
+        ShardWriter::new(self, is_kept, None).run(folder, control)
     }
 }
 
 impl Deduplication<'_> {
     /// Writes the kept rows, and returns warnings about shards whose form changes.
-    pub fn write_shards(
-        &self,
-        folder: &OutputFolder,
-        observer: &dyn Observer,
-    ) -> Result<Vec<String>, CorpusError> {
-        let phase = Phase::new(self.numbered.corpus, WRITING, observer);
-        ShardWriter::new(&self.numbered, &|row| self.dropped().is_kept(row), Some(self)).run(folder, &phase)
+    pub fn write_shards(&self, folder: &OutputFolder, control: &Control) -> Result<Vec<String>, CorpusError> {
+        ShardWriter::new(&self.numbered, &|row| self.dropped().is_kept(row), Some(self)).run(folder, control)
     }
 }
 
@@ -91,10 +86,10 @@ impl<'a> ShardWriter<'a> {
         Self { numbered, is_kept, deduplication, min_framed_bytes }
     }
 
-    fn run(&'a self, folder: &OutputFolder, phase: &'a Phase<'a>) -> Result<Vec<String>, CorpusError> {
+    fn run(&'a self, folder: &OutputFolder, control: &'a Control) -> Result<Vec<String>, CorpusError> {
         let corpus = self.numbered.corpus;
         corpus.check_unchanged()?;
-        let changes = Pass::new(corpus, phase, COPYING_GROWTH).run(|reader| self.write(reader, folder))?;
+        let changes = Pass::new(corpus, control, COPYING_GROWTH).run(|reader| self.write(reader, folder))?;
 
         let kinds = [Change::Encoding, Change::Layout];
         Ok(kinds.iter().filter_map(|kind| kind.warning(corpus.shards(), &changes)).collect())

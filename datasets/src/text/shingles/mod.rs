@@ -12,7 +12,7 @@ mod tests;
 use std::io;
 use std::num::NonZeroUsize;
 
-use tensor_kernels::{SparseBatch, Threads};
+use tensor_kernels::{Control, SparseBatch, Threads};
 
 use crate::memory::check_memory;
 use rows::Collisions;
@@ -62,7 +62,7 @@ impl ShingleOptions {
 /// # Errors
 /// Rows that do not fit in memory or in a [`SparseBatch`].
 pub fn shingles<T: AsRef<str>>(texts: &[T], options: &ShingleOptions) -> io::Result<SparseBatch<'static>> {
-    Ok(rows_of(&[texts], options, Collisions::Keep, &|_| Ok(()))?.remove(0))
+    Ok(rows_of(&[texts], options, Collisions::Keep, &Control::new())?.remove(0))
 }
 
 /// The rows of [`shingles()`] for lists that are compared within or with each other, and with nothing else.
@@ -71,34 +71,25 @@ pub fn shingles<T: AsRef<str>>(texts: &[T], options: &ShingleOptions) -> io::Res
 /// scores two short texts as by their 64-bit hashes.
 ///
 /// # Errors
-/// As for [`shingles()`].
+/// As for [`shingles()`]; [`io::ErrorKind::Interrupted`] if the control is cancelled.
 pub fn shingles_to_compare<T: AsRef<str>>(
     lists: &[&[T]],
     options: &ShingleOptions,
+    control: &Control,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
-    shingles_with_progress(lists, options, &|_| Ok(()))
-}
-
-/// As [`shingles_to_compare`]. Tells `on_texts` how many more texts are done, and stops at its first error.
-#[doc(hidden)]
-pub fn shingles_with_progress<T: AsRef<str>>(
-    lists: &[&[T]],
-    options: &ShingleOptions,
-    on_texts: &dyn Fn(usize) -> io::Result<()>,
-) -> io::Result<Vec<SparseBatch<'static>>> {
-    rows_of(lists, options, Collisions::Separate, on_texts)
+    rows_of(lists, options, Collisions::Separate, control)
 }
 
 fn rows_of<T: AsRef<str>>(
     lists: &[&[T]],
     options: &ShingleOptions,
     collisions: Collisions,
-    on_texts: &dyn Fn(usize) -> io::Result<()>,
+    control: &Control,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
     check_memory(lists.iter().map(|texts| (size_of::<&str>() * texts.len()) as u64).sum())?;
     // The rest is not generic, so that it is optimised with this crate and not with the caller's.
     let lists: Vec<Vec<&str>> = lists.iter().map(|texts| texts.iter().map(AsRef::as_ref).collect()).collect();
-    rows::build(&lists, options, collisions, on_texts)
+    rows::build(&lists, options, collisions, control)
 }
 
 #[inline]

@@ -2,12 +2,13 @@
 
 use std::io;
 
-use tensor_kernels::SparseBatch;
+use tensor_kernels::{Control, SparseBatch};
 
 use super::chunk::Chunk;
 use super::collisions::separate;
 use super::{COLUMNS, ShingleOptions};
 use crate::memory::check_memory;
+use crate::text::progress;
 use crate::workers::{Workers, take_front};
 
 /// Bytes of text that are hashed between two checks of memory.
@@ -31,11 +32,12 @@ pub(super) fn build(
     lists: &[Vec<&str>],
     options: &ShingleOptions,
     collisions: Collisions,
-    on_texts: &dyn Fn(usize) -> io::Result<()>,
+    control: &Control,
 ) -> io::Result<Vec<SparseBatch<'static>>> {
     let bytes: usize = lists.iter().map(|texts| bytes_of(texts)).sum();
     let workers = Workers::new(options.threads, bytes / CHUNK_BYTES);
 
+    progress::begin(control, lists.iter().map(Vec::len).sum());
     let mut hashed = Vec::new();
     for texts in lists {
         let mut chunks = Vec::new();
@@ -43,7 +45,8 @@ pub(super) fn build(
             check_memory(MEMORY_PER_BYTE * bytes_of(batch) as u64)?;
             chunks
                 .extend(workers.map(split_by_bytes(batch, CHUNK_BYTES), |texts| Chunk::new(texts, options)));
-            on_texts(batch.len())?;
+            control.advance(batch.len() as u64);
+            progress::check_cancelled(control)?;
         }
         hashed.push(chunks);
     }

@@ -131,7 +131,7 @@ fn a_separated_shingle_is_still_shared_with_each_text_that_has_it() {
     let both = [COLLIDING.join(" ")];
 
     for lists in [&[&left[..], &right][..], &[&left, &[], &both]] {
-        let batches = shingles_to_compare(lists, &options(2)).unwrap();
+        let batches = shingles_to_compare(lists, &options(2), &Control::new()).unwrap();
         let rows =
             Vec::from_iter(batches.iter().flat_map(|rows| (0..rows.rows()).map(|row| rows.row(row).0)));
         let sets = Vec::from_iter(lists.concat().iter().map(|text| hashes_by_definition(text, 2)));
@@ -149,7 +149,7 @@ fn many_short_texts_get_different_columns_whatever_the_threads() {
     let texts = Vec::from_iter((0..200_000).map(|row| format!("item {row}")));
     let [alone, together] = [1, 3].map(|threads| {
         let options = ShingleOptions { threads: Threads::from_count(threads), ..options(5) };
-        shingles_to_compare(&[&texts], &options).unwrap().remove(0)
+        shingles_to_compare(&[&texts], &options, &Control::new()).unwrap().remove(0)
     });
     assert_eq!(alone.indices(), together.indices());
     assert_eq!(BTreeSet::from_iter(alone.indices()).len(), texts.len());

@@ -4,13 +4,17 @@
 //! One thread then adds those terms in the order of the tasks. So columns are numbered by first occurrence, however
 //! the rows were divided.
 
-use tensor_kernels::{KernelError, SparseBatch};
+use std::io;
+
+use tensor_kernels::{Control, KernelError, SparseBatch};
 
 use super::counter::{Analyzer, Counter};
 use super::counts::Counts;
 use super::rounds::Cells;
 use super::vocabulary::Vocabulary;
 use super::{TermOptions, Terms};
+use crate::memory::check_memory;
+use crate::text::progress;
 use crate::workers::Workers;
 
 /// Columns whose weights one task computes.
@@ -18,8 +22,8 @@ const TASK_COLUMNS: usize = 1 << 14;
 /// Tasks that pay for [`Vocabulary::with_ascii_table`].
 const MIN_TASKS_FOR_TABLE: usize = 16;
 
-/// Asked before this many bytes are allocated.
-type CheckMemory<E> = fn(u64) -> Result<(), E>;
+/// Asked before this many bytes are allocated. An error ends the work.
+type CheckMemory<'a, E> = &'a dyn Fn(u64) -> Result<(), E>;
 
 /// Counted lists, and what was learned from them.
 pub(super) struct Fit {
@@ -31,12 +35,21 @@ pub(super) struct Fit {
 }
 
 impl Fit {
-    /// `on_texts` gets the number of texts in each finished round.
+    /// Fails if memory is short, or if the control is cancelled.
+    pub(super) fn checked(
+        lists: Vec<Cells<'_>>,
+        options: &TermOptions,
+        control: &Control,
+    ) -> io::Result<Self> {
+        let check = |bytes| progress::check_cancelled(control).and_then(|()| check_memory(bytes));
+        Self::new(lists, options, &check, control)
+    }
+
     pub(super) fn new<E>(
         lists: Vec<Cells<'_>>,
         options: &TermOptions,
-        check: CheckMemory<E>,
-        on_texts: &dyn Fn(usize) -> Result<(), E>,
+        check: CheckMemory<'_, E>,
+        control: &Control,
     ) -> Result<Self, E> {
         let tasks = lists.iter().map(|cells| cells.tasks).sum();
         let vocabulary = if options.terms == Terms::Trigrams && tasks >= MIN_TASKS_FOR_TABLE {
@@ -51,11 +64,12 @@ impl Fit {
             lists: Vec::new(),
         };
 
+        progress::begin(control, lists.iter().map(|cells| cells.count).sum());
         for mut cells in lists {
             let mut counts = Counts::default();
             while let Some(round) = cells.next_round(options.weights.len(), &fit.workers) {
                 check(round.memory())?;
-                let texts = round.tasks.iter().map(Vec::len).sum();
+                let texts: usize = round.tasks.iter().map(Vec::len).sum();
                 let parts = if fit.workers.count() == 1 && options.terms != Terms::Trigrams {
                     check(fit.analyzer.vocabulary.bytes_to_add(round.most_new_terms()))?;
                     vec![fit.count_alone(&round.tasks.concat())]
@@ -64,7 +78,7 @@ impl Fit {
                 };
                 check(counts.bytes_to_append(&parts))?;
                 counts.append(parts, &fit.workers);
-                on_texts(texts)?;
+                control.advance(texts as u64);
             }
             fit.lists.push(counts);
         }
@@ -91,7 +105,7 @@ impl Fit {
     }
 
     /// The counts of each task, in their final columns.
-    fn count_round<E>(&mut self, tasks: Vec<Vec<&str>>, check: CheckMemory<E>) -> Result<Vec<Counts>, E> {
+    fn count_round<E>(&mut self, tasks: Vec<Vec<&str>>, check: CheckMemory<'_, E>) -> Result<Vec<Counts>, E> {
         let Self { analyzer, workers, .. } = self;
         let counted = workers.map(tasks, |cells| {
             let mut counter = Counter::new(analyzer, &cells);
@@ -116,7 +130,7 @@ impl Fit {
         }))
     }
 
-    fn inverse_frequencies<E>(&self, check: CheckMemory<E>) -> Result<Vec<f64>, E> {
+    fn inverse_frequencies<E>(&self, check: CheckMemory<'_, E>) -> Result<Vec<f64>, E> {
         let columns = self.analyzer.vocabulary.len() + 1;
         check(8 * columns as u64)?;
         let mut frequencies = vec![0.0; columns];

@@ -17,7 +17,7 @@ mod vocabulary;
 use std::borrow::Cow;
 use std::io;
 
-use tensor_kernels::{KernelError, SparseBatch, Threads};
+use tensor_kernels::{Control, KernelError, SparseBatch, Threads};
 
 use self::fit::Fit;
 use self::rounds::Cells;
@@ -109,7 +109,7 @@ impl TermOptions {
 /// More rows or values than a [`SparseBatch`] holds.
 pub fn tfidf<T: AsRef<str>>(lists: &[&[T]], terms: Terms) -> Result<Vec<SparseBatch<'static>>, KernelError> {
     let lists = lists.iter().map(|texts| Cells::new(texts)).collect();
-    Fit::new::<KernelError>(lists, &TermOptions::new(terms), |_| Ok(()), &|_| Ok(()))?.take_rows(0)
+    Fit::new::<KernelError>(lists, &TermOptions::new(terms), &|_| Ok(()), &Control::new())?.take_rows(0)
 }
 
 /// Texts as sparse rows, and what their columns mean.
@@ -130,29 +130,24 @@ impl TextRows {
 
     /// As [`new`](Self::new), with weights or stop words. Weights that do not fit give [`io::ErrorKind::InvalidInput`].
     pub fn with_options<T: AsRef<str>>(lists: &[&[T]], options: &TermOptions) -> io::Result<Self> {
-        Self::with_progress(lists, options, &|_| Ok(()))
+        Self::with_control(lists, options, &Control::new())
     }
 
-    /// As [`with_options`](Self::with_options).
-    /// Tells `on_texts` how many more texts are done, and stops at its first error.
+    /// As [`with_options`](Self::with_options), with progress and cancellation.
     #[doc(hidden)]
-    pub fn with_progress<T: AsRef<str>>(
+    pub fn with_control<T: AsRef<str>>(
         lists: &[&[T]],
         options: &TermOptions,
-        on_texts: &dyn Fn(usize) -> io::Result<()>,
+        control: &Control,
     ) -> io::Result<Self> {
         for texts in lists {
             options.check_weights(texts.len())?;
         }
-        Self::of_cells(lists.iter().map(|texts| Cells::new(texts)).collect(), options, on_texts)
+        Self::of_cells(lists.iter().map(|texts| Cells::new(texts)).collect(), options, control)
     }
 
-    fn of_cells(
-        lists: Vec<Cells<'_>>,
-        options: &TermOptions,
-        on_texts: &dyn Fn(usize) -> io::Result<()>,
-    ) -> io::Result<Self> {
-        let mut fit = Fit::new(lists, options, check_memory, on_texts)?;
+    fn of_cells(lists: Vec<Cells<'_>>, options: &TermOptions, control: &Control) -> io::Result<Self> {
+        let mut fit = Fit::checked(lists, options, control)?;
         let rows = fit.take_rows(0).map_err(io::Error::other)?;
 
         let vocabulary = fit.analyzer.vocabulary;

@@ -20,6 +20,8 @@ const MAX_EXPECTED_TERMS: usize = 1 << 20;
 /// optimised with this crate and not with the caller's.
 pub(super) struct Cells<'a> {
     rest: Box<dyn Iterator<Item = &'a str> + 'a>,
+    /// The cells of the whole list.
+    pub(super) count: usize,
     /// An estimate for the whole list.
     pub(super) tasks: usize,
     /// Rounds start small, because at first every task would find the same unknown terms.
@@ -36,7 +38,12 @@ pub(super) struct Round<'a> {
 impl<'a> Cells<'a> {
     pub(super) fn new<T: AsRef<str>>(cells: &'a [T]) -> Self {
         let bytes: usize = cells.iter().map(|cell| cell.as_ref().len() + CELL_BYTES).sum();
-        Self { rest: Box::new(cells.iter().map(AsRef::as_ref)), tasks: bytes / TASK_BYTES, round_tasks: 1 }
+        Self {
+            rest: Box::new(cells.iter().map(AsRef::as_ref)),
+            count: cells.len(),
+            tasks: bytes / TASK_BYTES,
+            round_tasks: 1,
+        }
     }
 
     /// Each task has whole rows of `width` cells.

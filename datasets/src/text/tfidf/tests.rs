@@ -125,7 +125,8 @@ fn every_number_of_threads_gives_the_bits_of_the_definition() {
 fn a_later_row_depends_only_on_its_text() {
     let texts = varied_texts();
     for terms in [Terms::Trigrams, Terms::Items] {
-        let (vectorizer, known) = Vectorizer::fit(&texts[..50], &TermOptions::new(terms)).unwrap();
+        let (vectorizer, known) =
+            Vectorizer::fit(&texts[..50], &TermOptions::new(terms), &Control::new()).unwrap();
         let together = vectorizer.transform(&texts[..400], Threads::from_count(3)).unwrap();
 
         (0..known.rows()).for_each(|row| assert_eq!(together.row(row), known.row(row)));
@@ -138,7 +139,8 @@ fn a_later_row_depends_only_on_its_text() {
 
 #[test]
 fn unknown_terms_count_in_the_length_of_a_later_row() {
-    let (vectorizer, _) = Vectorizer::fit(&["fox"], &TermOptions::new(Terms::Words)).unwrap();
+    let (vectorizer, _) =
+        Vectorizer::fit(&["fox"], &TermOptions::new(Terms::Words), &Control::new()).unwrap();
     let rows = vectorizer.transform(&["a a a fox b b b b"], Threads::Auto).unwrap();
 
     let unknown = 5.0 * (1.0 + 2f64.ln());

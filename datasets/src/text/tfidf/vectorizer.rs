@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tensor_kernels::{SparseBatch, Threads};
+use tensor_kernels::{Control, SparseBatch, Threads};
 
 use super::counter::{Analyzer, Counter};
 use super::counts::Counts;
@@ -31,19 +31,10 @@ impl Vectorizer {
     pub fn fit<T: AsRef<str>>(
         cells: &[T],
         options: &TermOptions,
-    ) -> io::Result<(Self, SparseBatch<'static>)> {
-        Self::fit_with_progress(cells, options, &|_| Ok(()))
-    }
-
-    /// As [`fit`](Self::fit). Tells `on_texts` how many more texts are done, and stops at its first error.
-    #[doc(hidden)]
-    pub fn fit_with_progress<T: AsRef<str>>(
-        cells: &[T],
-        options: &TermOptions,
-        on_texts: &dyn Fn(usize) -> io::Result<()>,
+        control: &Control,
     ) -> io::Result<(Self, SparseBatch<'static>)> {
         options.check_weights(cells.len())?;
-        let mut fit = Fit::new(vec![Cells::new(cells)], options, check_memory, on_texts)?;
+        let mut fit = Fit::checked(vec![Cells::new(cells)], options, control)?;
 
         let spare_columns = if fit.idf.is_some() { 1 } else { u32::MAX };
         let rows = fit.take_rows(spare_columns).map_err(io::Error::other)?.remove(0);

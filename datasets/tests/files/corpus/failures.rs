@@ -79,14 +79,14 @@ fn a_shard_that_changes_between_the_passes_is_an_error() {
             File::options().write(true).open(job.add("a.jsonl", text)).unwrap().set_modified(time).unwrap();
         };
         write(&original, SystemTime::UNIX_EPOCH);
-        let watcher = Watcher::default();
+        let control = Control::new();
         let corpus = job.open();
-        let found = corpus.find_duplicates(&job.options, &watcher).unwrap();
+        let found = corpus.find_duplicates(&job.options, &control, &drop).unwrap();
 
         write(&changed, time);
         let folder = OutputFolder::create(&job.path("out"), &corpus).unwrap();
         let file = job.output_file(FileFormat::JsonLines, true);
-        for result in [found.write_shards(&folder, &watcher), found.write_file(file, &watcher)] {
+        for result in [found.write_shards(&folder, &control), found.write_file(file, &control)] {
             assert!(result.unwrap_err().to_string().contains("a.jsonl: the file has changed"));
         }
     }
@@ -95,7 +95,7 @@ fn a_shard_that_changes_between_the_passes_is_an_error() {
 #[test]
 fn a_result_from_memory_must_have_the_rows_of_the_shards() {
     let job = Job::new();
-    let error = |rows| job.open().number_rows(rows, &Watcher::default()).unwrap_err().to_string();
+    let error = |rows| job.open().number_rows(rows, &Control::new()).unwrap_err().to_string();
     job.add("a.json", documents(0..3));
     assert!(error(2).contains("2 rows were compared, but the shards have 3"));
 
@@ -105,15 +105,25 @@ fn a_result_from_memory_must_have_the_rows_of_the_shards() {
 }
 
 #[test]
-fn cancelling_in_any_phase_leaves_nothing() {
+fn cancelling_the_comparison_or_the_writing_leaves_nothing() {
     let job = Job::new();
     job.add("a.jsonl", documents((0..200).map(|row| row / 2)));
-    for percent in [0, 10, 56, 80] {
-        let watcher = Watcher { cancel_at: Some(job.open().bytes() * percent / 100), ..Watcher::default() };
-        assert!(matches!(job.run(&watcher), Err(CorpusError::Cancelled)), "{percent}");
-        assert!(watcher.positions.into_inner().unwrap().last() < Some(&job.open().bytes()));
-        assert_eq!(entries(job.root.path()), ["in"]);
-    }
+
+    let control = Control::new();
+    control.cancel();
+    assert!(matches!(job.run(&control), Err(CorpusError::Cancelled)));
+    assert_eq!(control.fraction(), 0.0);
+    assert_eq!(entries(job.root.path()), ["in"]);
+
+    let control = Control::new();
+    let corpus = job.open();
+    let folder = OutputFolder::create(&job.path("out"), &corpus).unwrap();
+    let found = corpus.find_duplicates(&job.options, &control.part(FINDING_SHARE), &drop).unwrap();
+    control.cancel();
+    assert!(matches!(found.write_shards(&folder, &control), Err(CorpusError::Cancelled)));
+    assert_eq!(control.fraction(), FINDING_SHARE);
+    drop(folder);
+    assert_eq!(entries(job.root.path()), ["in"]);
 }
 
 #[cfg(target_os = "linux")]
@@ -122,11 +132,11 @@ fn a_full_disk_is_an_error_of_the_output() {
     let job = Job::new();
     job.add("a.jsonl", documents(0..100));
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Watcher::default()).unwrap();
+    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
     for format in [FileFormat::JsonLines, FileFormat::Csv] {
         let file = File::options().write(true).open("/dev/full").unwrap();
         let out = OutputFile { file, format, keeps_nesting: false, is_new: false };
-        let error = found.write_file(out, &Watcher::default()).unwrap_err();
+        let error = found.write_file(out, &Control::new()).unwrap_err();
         assert!(
             matches!(&error, CorpusError::Output(error) if error.kind() == std::io::ErrorKind::StorageFull)
         );

@@ -53,7 +53,7 @@ fn only_an_empty_folder_is_replaced() {
     assert_eq!(content(&job.path("out/notes")), "mine");
 
     fs::remove_file(job.path("out/notes")).unwrap();
-    job.run(&Watcher::default()).unwrap();
+    job.run(&Control::new()).unwrap();
     assert_eq!(entries(&job.path("out")), ["part"]);
 }
 
@@ -67,6 +67,6 @@ fn a_later_run_removes_only_what_a_killed_one_has_left() {
         fs::write(folder.join("lock"), "").unwrap();
     }
 
-    job.run(&Watcher::default()).unwrap();
+    job.run(&Control::new()).unwrap();
     assert_eq!([&killed, &foreign, live.staging_path()].map(Path::exists), [false, true, true]);
 }

@@ -8,37 +8,16 @@ mod reading;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
-use tensor_datasets::corpus::{
-    BudgetWarning, Corpus, CorpusError, DedupeOptions, Labels, Observer, OutputFile, OutputFolder, Resources,
-};
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, Dialect, TextOptions, Texts, load_texts};
+use tensor_datasets::tasks::corpus::{
+    Corpus, CorpusError, DedupeOptions, FINDING_SHARE, Labels, OutputFile, OutputFolder, Resources,
+};
 use tensor_datasets::{ShingleOptions, shingles};
-use tensor_kernels::Threads;
+use tensor_kernels::{Control, Threads};
 
 const THRESHOLD: f64 = 0.75;
-
-/// Records the progress, and cancels once that reaches a position.
-#[derive(Default)]
-struct Watcher {
-    positions: Mutex<Vec<u64>>,
-    cancel_at: Option<u64>,
-}
-
-impl Observer for Watcher {
-    fn is_cancelled(&self) -> bool {
-        let position = self.positions.lock().unwrap().last().copied().unwrap_or(0);
-        self.cancel_at.is_some_and(|limit| position >= limit)
-    }
-
-    fn progress(&self, bytes: u64) {
-        self.positions.lock().unwrap().push(bytes);
-    }
-
-    fn warn(&self, _: BudgetWarning) {}
-}
 
 /// A folder `in` with shards, and how they are deduplicated.
 struct Job {
@@ -88,16 +67,17 @@ impl Job {
     }
 
     /// Runs the whole job into the folder `out`, and returns the warnings of the writing.
-    fn run(&self, watcher: &Watcher) -> Result<Vec<String>, CorpusError> {
+    fn run(&self, control: &Control) -> Result<Vec<String>, CorpusError> {
         let corpus = self.open_paths(&[self.path("in")])?;
         let folder = OutputFolder::create(&self.path("out"), &corpus)?;
-        let warnings = corpus.find_duplicates(&self.options, watcher)?.write_shards(&folder, watcher)?;
+        let found = corpus.find_duplicates(&self.options, &control.part(FINDING_SHARE), &drop)?;
+        let warnings = found.write_shards(&folder, control)?;
         folder.commit()?;
         Ok(warnings)
     }
 
     fn error(&self) -> CorpusError {
-        let error = self.run(&Watcher::default()).unwrap_err();
+        let error = self.run(&Control::new()).unwrap_err();
         assert_eq!(entries(self.root.path()), ["in"]);
         error
     }
@@ -138,9 +118,9 @@ impl Job {
     /// Checks the summary, the dropped rows and single output files. Returns the number of dropped rows.
     fn check_against_memory(&self) -> usize {
         let texts = self.load("in");
-        let watcher = Watcher::default();
+        let control = Control::new();
         let corpus = self.open();
-        let found = corpus.find_duplicates(&self.options, &watcher).unwrap();
+        let found = corpus.find_duplicates(&self.options, &control, &drop).unwrap();
 
         let summary = found.summary();
         assert_eq!(summary.rows, texts.texts.len());
@@ -157,13 +137,13 @@ impl Job {
             let file = File::create(self.path("copied")).unwrap();
             let warnings =
                 table.copy_with_warnings(&|row| found.dropped().is_kept(row), file, format).unwrap();
-            let own = found.write_file(self.output_file(format, is_new), &watcher).unwrap();
+            let own = found.write_file(self.output_file(format, is_new), &control).unwrap();
             assert_eq!(own, [table.omissions(), warnings].concat());
             assert!(content(&self.path("streamed")) == content(&self.path("copied")), "{format:?}, {is_new}");
         }
 
         let mut dropped = Vec::new();
-        for duplicate in found.dropped_rows(&watcher).unwrap().map(Result::unwrap) {
+        for duplicate in found.dropped_rows(&control).unwrap().map(Result::unwrap) {
             dropped.push((duplicate.dropped.number, duplicate.kept.number, duplicate.score));
             for row in [duplicate.dropped, duplicate.kept] {
                 assert_eq!(row.text.unwrap(), texts.texts[row.number]);

@@ -14,8 +14,8 @@ fn shards_keep_all_but_the_dropped_lines() {
     job.add("b/d/f.jsonl.zst", documents(0..2));
     job.add("g.jsonl", windows(&[1, 200, 2, 201]));
     job.add("h.jsonl", "");
-    let watcher = Watcher::default();
-    assert!(job.run(&watcher).unwrap().is_empty());
+    let control = Control::new();
+    assert!(job.run(&control).unwrap().is_empty());
 
     let written = |name| content(&job.path("out").join(name));
     assert_eq!(fs::read(job.path("out/a.jsonl.gz")).unwrap(), fs::read(untouched).unwrap());
@@ -24,9 +24,7 @@ fn shards_keep_all_but_the_dropped_lines() {
     assert_eq!(["b/d/e.jsonl.gz", "b/d/f.jsonl.zst", "h.jsonl"].map(written), [""; 3]);
     assert_eq!(entries(job.root.path()), ["in", "out"]);
 
-    let positions = watcher.positions.into_inner().unwrap();
-    assert!(positions.is_sorted());
-    assert_eq!(positions.last(), Some(&job.open().bytes()));
+    assert_eq!(control.fraction(), 1.0);
 }
 
 #[test]
@@ -34,7 +32,7 @@ fn another_encoding_becomes_utf_8_with_a_warning() {
     let mut job = Job::new();
     job.dialect.encoding = Some("latin1".to_owned());
     job.add("a.jsonl", b"{\"text\": \"caf\xe9\"}\n");
-    let warnings = job.run(&Watcher::default()).unwrap();
+    let warnings = job.run(&Control::new()).unwrap();
     assert_eq!(warnings, ["shards in another encoding are written as UTF-8 (1 in all, first: a.jsonl)"]);
     assert_eq!(content(&job.path("out/a.jsonl")), "{\"text\": \"café\"}\n");
 }
@@ -52,8 +50,8 @@ fn a_large_shard_is_compressed_in_the_same_frames_by_any_threads() {
         let corpus = job.open();
         let target = job.path(&threads.to_string());
         let folder = OutputFolder::create(&target, &corpus).unwrap();
-        let numbered = corpus.number_rows(1_100, &Watcher::default()).unwrap();
-        numbered.write_shards(&|row| row % 10 == 0, &folder, &Watcher::default()).unwrap();
+        let numbered = corpus.number_rows(1_100, &Control::new()).unwrap();
+        numbered.write_shards(&|row| row % 10 == 0, &folder, &Control::new()).unwrap();
         folder.commit().unwrap();
         fs::read(target.join("a.jsonl.gz")).unwrap()
     });
@@ -72,10 +70,10 @@ fn one_file_of_lines_may_be_compressed() {
     job.add("b.jsonl", documents(0..3));
     job.add("c.jsonl", documents(2..5));
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Watcher::default()).unwrap();
+    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
     for path in ["kept.jsonl.gz", "kept.jsonl.zst"].map(|name| job.path(name)) {
         let file = File::create(&path).unwrap();
-        found.write_compressed_lines(file, Compression::of_path(&path), &Watcher::default()).unwrap();
+        found.write_compressed_lines(file, Compression::of_path(&path), &Control::new()).unwrap();
         assert!(content(&path) == documents(0..5));
     }
 }
@@ -87,7 +85,7 @@ fn names_are_relative_to_the_folder_that_holds_all_paths() {
     job.add("y/z/a.jsonl", documents([1]));
     let check = |paths: &[&str], expected: &[&str]| {
         let corpus = job.open_paths(&Vec::from_iter(paths.iter().map(|path| job.path(path)))).unwrap();
-        let numbered = corpus.number_rows(expected.len(), &Watcher::default()).unwrap();
+        let numbered = corpus.number_rows(expected.len(), &Control::new()).unwrap();
         for (row, name) in expected.iter().enumerate() {
             assert_eq!(numbered.row(row).shard, Path::new(name));
         }
@@ -124,7 +122,7 @@ fn parquet_keeps_its_schema_metadata_and_codec() {
     }
     assert_eq!(job.check_against_memory(), 15);
 
-    job.run(&Watcher::default()).unwrap();
+    job.run(&Control::new()).unwrap();
     assert_eq!(job.load("out").ids.unwrap(), Vec::from_iter((0..160).map(|id| id.to_string())));
     for name in entries(&job.path("in")) {
         let open =

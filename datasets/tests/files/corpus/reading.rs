@@ -92,9 +92,9 @@ fn only_the_first_dropped_rows_get_labels_and_all_name_their_shards() {
     job.add("c/d.jsonl", documents([6, 6]));
 
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Watcher::default()).unwrap();
+    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
     let mut rows = Vec::new();
-    for duplicate in found.dropped_rows(&Watcher::default()).unwrap().map(Result::unwrap) {
+    for duplicate in found.dropped_rows(&Control::new()).unwrap().map(Result::unwrap) {
         rows.extend([duplicate.dropped, duplicate.kept]);
     }
 

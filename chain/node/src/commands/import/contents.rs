@@ -2,7 +2,7 @@
 
 use tensor_chain::MAX_EMBEDDING_DIM;
 use tensor_datasets::files::{IdSpelling, LoadError, Loaded, ReadOptions, load};
-use tensor_datasets::fixed_point_warnings;
+use tensor_datasets::tasks::fixed_point_warnings;
 use tensor_tools::format::grouped;
 use tensor_tools::notice;
 use tensor_tools::progress::Progress;

@@ -1,8 +1,8 @@
 //! `--block`: the sets of rows that are compared with each other.
 
 use clap::Args;
-use tensor_datasets::files::{Keys, Rows};
-use tensor_datasets::matching::{Block, RowsView, UnmatchedKeys, blocks};
+use tensor_datasets::files::Keys;
+use tensor_datasets::tasks::{Block, UnmatchedKeys, blocks};
 
 use super::input::Input;
 use crate::config::Config;
@@ -106,26 +106,4 @@ fn keys(input: &Input, side: u8, cells: &Keys) -> Result<Vec<String>, Failure> {
         Err(_) => texts(row).join("\0"),
     };
     Ok((0..input.rows()).map(key).collect())
-}
-
-/// Some rows of a file, in ascending order.
-pub(super) struct Subset<'a> {
-    input: &'a Input,
-    pub(super) rows: &'a [u32],
-    copy: Option<Rows>,
-}
-
-impl<'a> Subset<'a> {
-    pub(super) fn new(input: &'a Input, rows: &'a [u32]) -> Result<Self, Failure> {
-        Ok(Self { input, rows, copy: input.view().select(rows).map_err(input.too_large())? })
-    }
-
-    pub(super) fn view(&self) -> RowsView<'_> {
-        self.copy.as_ref().map_or(self.input.view(), Into::into)
-    }
-
-    /// The row of the file that a row of the view is.
-    pub(super) const fn row(&self, at: usize) -> usize {
-        self.rows[at] as usize
-    }
 }

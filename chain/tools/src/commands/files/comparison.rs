@@ -1,14 +1,14 @@
 //! What a search and a join share: the metric, the warnings about the input, and the progress and summary of the work.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::fmt;
-use std::rc::Rc;
 use std::time::Instant;
+use std::{fmt, io};
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tensor_datasets::matching::{Block, Frontend, RecallReport, RowMetric, RowsView, SearchStages};
-use tensor_kernels::{BackendKind, Control, Kernels, RecallTarget, RunInfo, SparseMetric, Threshold};
+use tensor_datasets::tasks::{Frontend, Outcome, PairOptions, RecallReport, RowMetric, SearchStages};
+use tensor_kernels::{BackendKind, Control, Kernels, RecallTarget, SparseMetric, Threshold};
 
 use super::flags::{InputArgs, SetArgs};
 use super::input::Input;
@@ -17,7 +17,10 @@ use crate::config::{Config, Device};
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
 use crate::notice;
-use crate::progress::{Passes, Progress};
+use crate::progress::Progress;
+
+/// Up to and including this threshold, the commands pair empty rows too, and print the scores of a search.
+const LOW_THRESHOLD: f64 = 1e-4;
 
 /// How vectors are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -143,34 +146,40 @@ pub(super) struct Criteria {
     pub(super) recall: Option<RecallTarget>,
 }
 
-/// Compares the rows of one or two files, in one call of a kernel or in one for each block.
+impl Criteria {
+    pub(super) fn pair_options(self, threshold: Threshold) -> PairOptions {
+        let mut options = PairOptions::new(self.metric.into(), threshold);
+        options.skip_empty_rows = threshold.to_f64() > LOW_THRESHOLD;
+        options.search_sparse_rows = threshold.to_f64() <= LOW_THRESHOLD;
+        options.recall = self.recall;
+        options
+    }
+}
+
+/// The commands' side of a task on the rows of one or two files: its progress, its messages and its summary.
 pub(super) struct Comparison<'a> {
     config: &'a Config,
-    pub(super) kernels: &'a Kernels,
-    pub(super) criteria: Criteria,
+    /// They report to `control`.
+    pub(super) kernels: Kernels,
+    control: Control,
+    criteria: Criteria,
     corpus: &'a Input,
     queries: Option<&'a Input>,
-    backends: BTreeSet<BackendKind>,
-    /// Counts the blocks, if there are several. The calls then show no progress and no details of their own.
-    blocks: Option<Progress>,
-    /// One percentage for all calls, which then show none of their own.
-    passes: Option<Passes>,
-    /// The pairs of rows in the blocks that have not begun.
-    later_pairs: u64,
-    recall: RecallReport,
-    hint: Rc<RecallHint<'a>>,
+    /// Starts once the task finds that a recall target would apply.
+    hint: OnceCell<RecallHint>,
+    progress: Progress,
     began: Instant,
 }
 
 impl<'a> Comparison<'a> {
-    /// Starts the clock, and warns of rows that the metric cannot tell apart.
+    /// Warns of rows that the metric cannot tell apart, and starts the clock and the progress bar of this `activity`.
     pub(super) fn new(
         config: &'a Config,
-        kernels: &'a Kernels,
+        kernels: &Kernels,
+        activity: &'static str,
         criteria: Criteria,
         corpus: &'a Input,
         queries: Option<&'a Input>,
-        blocks: &[Block],
     ) -> Self {
         let metric = criteria.metric;
         corpus.warn_of_other_metric(config, RowMetric::from(metric));
@@ -190,51 +199,26 @@ impl<'a> Comparison<'a> {
             );
         }
 
+        let control = Control::new();
         Self {
             config,
-            kernels,
+            kernels: kernels.with_control(&control),
             criteria,
             corpus,
             queries,
-            backends: BTreeSet::new(),
-            blocks: (blocks.len() > 1).then(|| Progress::new(config, "blocks", blocks.len())),
-            passes: None,
-            later_pairs: blocks.iter().map(|block| pairs_in_block(block, queries.is_some())).sum(),
-            recall: RecallReport::default(),
-            hint: Rc::new(RecallHint::new(config)),
+            hint: OnceCell::new(),
+            progress: Progress::of_control(config, activity, &control),
+            control,
             began: Instant::now(),
         }
     }
 
-    /// Shows one percentage for the joins that follow, whose shares add up to `total`.
-    pub(super) fn show_passes(&mut self, total: f64) {
-        self.passes = self.blocks.is_none().then(|| Passes::new(self.config, "joining", total));
-    }
-
-    pub(super) fn begin_pass(&self, share: f64) {
-        if let Some(passes) = &self.passes {
-            passes.begin(share);
-        }
-    }
-
-    pub(super) fn begin_block(&mut self, block: &Block) {
-        self.blocks.iter().for_each(Progress::step);
-        self.later_pairs -= pairs_in_block(block, self.queries.is_some());
-    }
-
-    /// The work of the blocks that have not begun, as a multiple of that on these rows.
-    pub(super) fn later_work(&self, left: RowsView<'_>, right: Option<RowsView<'_>>) -> f64 {
-        self.later_pairs as f64 / count_pairs(left.rows(), right.map(RowsView::rows)).max(1) as f64
-    }
-
-    /// Shared, because it watches calls that borrow the comparison.
-    pub(super) fn hint(&self) -> Rc<RecallHint<'a>> {
-        Rc::clone(&self.hint)
-    }
-
     /// Summarises the work, and warns if a GPU was asked for in vain.
-    pub(super) fn conclude(self) -> Summary {
-        let Self { config, kernels, backends, corpus, .. } = &self;
+    pub(super) fn conclude(self, outcome: &Outcome) -> Summary {
+        let Self { config, kernels, criteria, corpus, queries, progress, began, .. } = self;
+        drop(progress);
+
+        let backends = &outcome.backends;
         if matches!(config.device, Device::Gpu(_))
             && !backends.is_empty()
             && !backends.contains(&BackendKind::Gpu)
@@ -245,65 +229,33 @@ impl<'a> Comparison<'a> {
             );
         }
 
-        let shape = (self.queries.unwrap_or(corpus).rows(), corpus.rows());
-        let Criteria { metric, threshold, recall: target } = self.criteria;
-        let summary = Summary::new((kernels, backends), (metric, threshold), shape, self.began);
-        Summary { recall: target.map(|_| self.recall), ..summary }
-    }
-}
-
-fn pairs_in_block(block: &Block, has_two_files: bool) -> u64 {
-    count_pairs(block.first.len(), has_two_files.then_some(block.second.len()))
-}
-
-const fn count_pairs(left: usize, right: Option<usize>) -> u64 {
-    match right {
-        Some(right) => left as u64 * right as u64,
-        None => left as u64 * left.saturating_sub(1) as u64 / 2,
+        let shape = (queries.unwrap_or(corpus).rows(), corpus.rows());
+        let summary = Summary::new((&kernels, backends), (criteria.metric, criteria.threshold), shape, began);
+        Summary { recall: outcome.recall, ..summary }
     }
 }
 
 impl Frontend for Comparison<'_> {
     type Error = Failure;
-    type Progress = Option<Progress>;
 
     fn unsuitable_metric(&self, metric: RowMetric) -> Failure {
         self.corpus.failure(format_args!("these rows cannot be compared by {metric}"))
     }
 
-    fn record_run(&mut self, info: RunInfo) {
-        self.backends.insert(info.backend);
-    }
-
-    fn record_recall(&mut self, report: RecallReport) {
-        self.recall.merge(report);
+    fn too_large(&self, error: io::Error) -> Failure {
+        self.corpus.failure(error)
     }
 
     fn check_index_memory(&self, bytes: u64) -> Result<(), Failure> {
         self.corpus.check_memory(bytes, "an index of the rows")
     }
 
-    fn watch_kernel(&self, activity: &'static str, control: &Control) -> Option<Progress> {
-        if let Some(passes) = &self.passes {
-            passes.follow_kernel(control);
-            return None;
-        }
-        self.blocks.is_none().then(|| Progress::of_kernel(self.config, activity, control))
-    }
-
-    fn watch_queries(&self, queries: usize) -> Option<Progress> {
-        if let Some(passes) = &self.passes {
-            return Some(passes.follow_steps(queries));
-        }
-        self.blocks.is_none().then(|| Progress::new(self.config, "searching", queries))
-    }
-
-    fn count_query(progress: &Option<Progress>) {
-        progress.iter().for_each(Progress::step);
+    fn suggest_recall(&self, target: RecallTarget) {
+        self.hint.get_or_init(|| RecallHint::start(self.config, &self.control, target));
     }
 
     fn shows_details(&self) -> bool {
-        self.config.verbosity > 0 && self.blocks.is_none()
+        self.config.verbosity > 0
     }
 
     fn show_join_method(&self, method: &dyn fmt::Display) {

@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_datasets::corpus::{Corpus, CorpusError, Deduplication, Observer, OutputFile};
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, files_of};
+use tensor_datasets::tasks::corpus::{Corpus, CorpusError, Deduplication, OutputFile};
+use tensor_kernels::Control;
 
 use super::compressing::Compressing;
 use crate::config::{Config, Format};
@@ -161,19 +162,19 @@ impl Destination {
         corpus: &Corpus,
         found: &Deduplication<'_>,
         keeps_nesting: bool,
-        observer: &dyn Observer,
+        control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
         let is_compressed = self.compression() != Compression::None;
         if is_compressed && self.format == FileFormat::JsonLines && corpus.has_only_lines() {
             // This compresses on all threads.
             let file = self.raw_handle().map_err(CorpusError::Output)?;
-            return found.write_compressed_lines(file, self.compression(), observer);
+            return found.write_compressed_lines(file, self.compression(), control);
         }
 
         let file = self.handle().map_err(CorpusError::Output)?;
         let is_new = !self.is_piped() && !is_compressed;
         let written =
-            found.write_file(OutputFile { file, format: self.format, keeps_nesting, is_new }, observer);
+            found.write_file(OutputFile { file, format: self.format, keeps_nesting, is_new }, control);
         // If the compression has failed, the writer has only seen a broken pipe.
         self.compressing.finish().map_err(CorpusError::Output)?;
         written

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
+use tensor_datasets::describe_shortage;
 use tensor_datasets::files::{
     Arrays, BitRows, Gaps, LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
 };
-use tensor_datasets::matching::RowsView;
-use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch};
+use tensor_datasets::tasks::RowsView;
+use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch, Threads};
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -275,7 +276,8 @@ impl Input {
 
     /// Some rows with their ids, to be written; `None` if they are all.
     pub(super) fn subset(&self, rows: &[u32]) -> Result<Option<Self>, Failure> {
-        let Some(selected) = self.view().select(rows).map_err(self.too_large())? else { return Ok(None) };
+        let selected = self.view().select(rows, Threads::from_count(1)).map_err(self.too_large())?;
+        let Some(selected) = selected else { return Ok(None) };
         self.check_memory(self.ids().into_iter().flatten().map(|id| id.len() as u64 + 48).sum(), "the ids")?;
         let ids = self.ids().map(|ids| rows.iter().map(|&row| ids[row as usize].clone()).collect());
         Ok(Some(Self::new(&self.path, selected, ids, self.describe())))
@@ -384,8 +386,8 @@ impl Input {
         if fits_in_memory(bytes) {
             return Ok(());
         }
-        let size = grouped(bytes.div_ceil(1 << 20));
-        Err(self.failure(format_args!("not enough memory for {purpose} ({size} MiB); split the file")))
+        let shortage = describe_shortage(bytes);
+        Err(self.failure(format_args!("not enough memory for {purpose}: {shortage}; split the file")))
     }
 
     /// An error of a copy or a list that did not fit in memory.

@@ -11,6 +11,7 @@ use tensor_datasets::files::{
 use tensor_datasets::{
     ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles_to_compare, text_warnings,
 };
+use tensor_kernels::Control;
 
 use super::comparison::MetricArg;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
@@ -240,7 +241,7 @@ impl<'a> Loading<'a> {
             options.fold_accents = self.args.fold_accents;
             options.threads = config.threads;
             let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
-            let rows = shingles_to_compare(&lists, &options);
+            let rows = shingles_to_compare(&lists, &options, &Control::new());
             (rows.map_err(|error| self.failure(&error))?, Vec::new(), SHINGLES)
         } else {
             if self.whole_numbers && terms != Terms::Items {

@@ -1,9 +1,9 @@
 //! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They
 //! use no chain.
 //!
-//! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
-//! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors`, or as a `join`. Both are
-//! exact unless there is a `recall` target.
+//! Each command checks its `flags`, opens its `destination`, loads its `input`, calls a task of `tensor_datasets`, and
+//! streams the rows into `results`. A `comparison` shows the progress of `search`, `pairs` and `dedupe`, which work on
+//! all rows or on `blocks` of them. They are exact unless there is a `recall` target.
 
 mod blocks;
 mod comparison;
@@ -15,11 +15,9 @@ mod destination;
 pub mod flags;
 mod index;
 pub mod input;
-mod join;
 mod kmeans;
 mod loading;
 mod merge;
-mod neighbors;
 mod pairs;
 mod quantize;
 mod recall;

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_datasets::matching::page::{facts, page};
-use tensor_datasets::matching::{Block, Duplicates, Histogram, Links, RecallReport};
-use tensor_kernels::Threshold;
+use tensor_datasets::tasks::report::Histogram;
+use tensor_datasets::tasks::report::page::{facts, page};
+use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, Links, RecallReport, Tables};
+use tensor_kernels::{ScoredPair, Threshold};
 
-use super::blocks::{BlockArgs, Subset};
+use super::blocks::BlockArgs;
 use super::comparison::{Comparison, Criteria, MetricArg, Summary};
 use super::copy;
 use super::destination::Destination;
@@ -112,15 +113,20 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
     let blocks =
         args.block.for_pairs(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
     let corpus = right.unwrap_or(left);
-    let start = || Comparison::new(config, &kernels, criteria, corpus, right.map(|_| left), &blocks);
+    let start = || Comparison::new(config, &kernels, "joining", criteria, corpus, right.map(|_| left));
+    let options = criteria.pair_options(threshold);
 
     if args.groups {
         let side = Side { column: 0, names: ["id", "text"], input: left };
         let mut results = Results::new(config, out, &GROUP_COLUMNS, &[side], &args.keep)?;
-        let mut comparison = start();
-        let mut found = comparison.duplicates(left, &blocks, threshold, true)?;
-        let search = comparison.conclude();
-        found.recall = search.recall;
+        let mut options = DuplicateOptions::new(options);
+        options.chains = true;
+
+        let comparison = start();
+        let found =
+            tasks::duplicates(&comparison.kernels, &comparison, left.view(), Some(&blocks), &options)?;
+        let search = comparison.conclude(&found.outcome);
+        let found = found.duplicates;
         if let Some(report) = report {
             super::dedupe::write_report(&report, left, &found, metric, threshold)?;
             results.commit_last(report)?;
@@ -139,31 +145,31 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
         file.iter().try_for_each(|file| copy::check_format(side.input, file))?;
     }
 
-    let mut comparison = start();
     let mut pairs = 0;
     let mut is_matched = sides.map(|side| vec![false; side.input.rows()]);
-    let mut emit = |left: usize, right: usize, score| {
+    let mut emit = |ScoredPair { left, right, score }| {
+        let [left, right] = [left, right].map(|row| row as usize);
         histogram.iter_mut().for_each(|histogram| histogram.add(left, right, score));
         is_matched[0][left] = true;
         is_matched[1][right] = true;
         pairs += 1;
         results.push(&[integer(left), integer(right), Cell::Float(score)])
     };
-    if args.one_to_one {
-        let mut links = Links::default();
-        for_each_pair(&mut comparison, (left, right), &blocks, threshold, &mut |a, b, score| {
-            let too_many =
-                |_| left.failure("--one-to-one: the pairs do not fit in memory; choose a stricter threshold");
-            links.push((a as u32, b as u32, score)).map_err(too_many)
-        })?;
-        links
-            .one_to_one(metric.into())
-            .into_iter()
-            .try_for_each(|(a, b, score)| emit(a as usize, b as usize, score))?;
-    } else {
-        for_each_pair(&mut comparison, (left, right), &blocks, threshold, &mut emit)?;
-    }
-    let summary = comparison.conclude();
+    let too_many =
+        |_| left.failure("--one-to-one: the pairs do not fit in memory; choose a stricter threshold");
+
+    let comparison = start();
+    let tables = Tables { first: left.view(), second: right.map(Input::view), blocks: Some(&blocks) };
+    let mut links = args.one_to_one.then(Links::default);
+    let outcome = tasks::pairs(&comparison.kernels, &comparison, tables, &options, &mut |found| {
+        found.iter().try_for_each(|&pair| match &mut links {
+            Some(links) => links.push(pair).map_err(too_many),
+            None => emit(pair),
+        })
+    })?;
+    links.unwrap_or_default().one_to_one(options.metric).into_iter().try_for_each(emit)?;
+    let summary = comparison.conclude(&outcome);
+
     for ((side, file), is_matched) in sides.iter().zip(unmatched).zip(is_matched) {
         let Some(file) = file else { continue };
         let matched = || (0..is_matched.len()).filter(|&row| is_matched[row]);
@@ -189,31 +195,6 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
         results.commit_last(report)?;
     }
     results.finish(config, &inputs, summary)
-}
-
-/// Calls `visit` with the pairs of each block in turn.
-fn for_each_pair(
-    comparison: &mut Comparison<'_>,
-    (left, right): (&Input, Option<&Input>),
-    blocks: &[Block],
-    threshold: Threshold,
-    visit: &mut dyn FnMut(usize, usize, f64) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    for block in blocks {
-        comparison.begin_block(block);
-        if block.first.is_empty() || right.map_or(block.first.len() == 1, |_| block.second.is_empty()) {
-            continue;
-        }
-        let own = Subset::new(left, &block.first)?;
-        let other = right.map(|right| Subset::new(right, &block.second)).transpose()?;
-        comparison.join(
-            own.view(),
-            other.as_ref().map(Subset::view),
-            threshold,
-            &mut |left, right, score| visit(own.row(left), other.as_ref().unwrap_or(&own).row(right), score),
-        )?;
-    }
-    Ok(())
 }
 
 #[derive(Serialize)]

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::matching::RecallReport;
+use tensor_datasets::tasks::RecallReport;
 use tensor_kernels::RecallTarget;
 
 use crate::exit::{Exit, Failure};

@@ -2,18 +2,14 @@
 //!
 //! The time depends on the data, the threshold and the machine, so it is extrapolated from the progress.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tensor_kernels::RecallTarget;
+use tensor_kernels::{Control, RecallTarget};
 
 use crate::config::Config;
 use crate::notice;
-
-pub(super) const RECALL_OF_NEIGHBORS: f64 = 0.95;
-pub(super) const RECALL_OF_PAIRS: f64 = 0.99;
 
 const LONG_RUN_SECONDS: f64 = 60.0;
 /// Progress comes in bursts, so a pace counts only over at least this time.
@@ -22,107 +18,75 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Small, because the address space may be limited.
 const STACK_BYTES: usize = 128 << 10;
 
-/// An exact call that the approximate method could replace.
-pub(super) struct ExactCall<'a> {
-    /// The target to suggest.
-    pub(super) target: RecallTarget,
-    /// The work of the blocks after this call, as a multiple of its own.
-    pub(super) later_work: f64,
-    /// The finished share of the call's current phase.
-    pub(super) progress: &'a (dyn Fn() -> f64 + Sync),
+/// A thread that follows the progress, until it has made the suggestion or this is dropped.
+pub(super) struct RecallHint {
+    _running: Sender<()>,
 }
 
-/// The suggestion, which a command makes at most once.
-pub(super) struct RecallHint<'a> {
-    config: &'a Config,
-    began: Instant,
-    is_shown: AtomicBool,
-}
-
-impl<'a> RecallHint<'a> {
-    pub(super) fn new(config: &'a Config) -> Self {
-        Self { config, began: Instant::now(), is_shown: AtomicBool::new(false) }
-    }
-
-    /// Runs `work`, while another thread follows its progress.
-    pub(super) fn watch<T, E>(
-        &self,
-        call: &ExactCall<'_>,
-        work: impl FnOnce() -> Result<T, E>,
-    ) -> Result<T, E> {
-        if self.is_shown.load(Relaxed) || self.config.verbosity < 0 {
-            return work();
-        }
-
-        let start = self.seconds();
-        let value = thread::scope(|scope| {
-            let (_running, finished) = mpsc::channel();
+impl RecallHint {
+    pub(super) fn start(config: &Config, control: &Control, target: RecallTarget) -> Self {
+        let (running, finished) = mpsc::channel();
+        if config.verbosity >= 0 {
+            let config = config.clone();
+            let control = control.clone();
             let watcher = thread::Builder::new().stack_size(STACK_BYTES);
             // Without the thread, only the suggestion is lost.
-            let _ = watcher.spawn_scoped(scope, move || self.follow(call, &finished));
-            work()
-        })?;
-
-        // Many blocks can add up to a long run, though each is too short to be sampled.
-        let end = self.seconds();
-        if end >= WINDOW_SECONDS && call.later_work > 0.0 {
-            self.show_if_long(call, end + (end - start) * call.later_work);
+            let _ = watcher.spawn(move || {
+                if turns_out_long(&control, &finished) {
+                    suggest(&config, target);
+                }
+            });
         }
-        Ok(value)
-    }
-
-    fn follow(&self, call: &ExactCall<'_>, finished: &Receiver<()>) {
-        let mut pace = Pace::default();
-        while finished.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            let sample = Sample { seconds: self.seconds(), done: (call.progress)() };
-            let work_left = 1.0 - sample.done + call.later_work;
-            let seconds_left = pace.seconds_of_phase(sample).map_or(0.0, |seconds| seconds * work_left);
-            self.show_if_long(call, sample.seconds + seconds_left);
-        }
-    }
-
-    fn show_if_long(&self, call: &ExactCall<'_>, expected_seconds: f64) {
-        if expected_seconds <= LONG_RUN_SECONDS || self.is_shown.swap(true, Relaxed) {
-            return;
-        }
-        let recall = call.target.recall();
-        let message = format!(
-            "this exact run will take over a minute; --recall {recall} finds about that share of the results, and is \
-             usually much faster"
-        );
-        notice::info(self.config, message);
-    }
-
-    fn seconds(&self) -> f64 {
-        self.began.elapsed().as_secs_f64()
+        Self { _running: running }
     }
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+/// Returns as soon as that is known.
+fn turns_out_long(control: &Control, finished: &Receiver<()>) -> bool {
+    let began = Instant::now();
+    let mut estimate = Estimate::default();
+    while finished.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        let sample = Sample { seconds: began.elapsed().as_secs_f64(), fraction: control.fraction() };
+        if sample.seconds + estimate.seconds_left(sample).unwrap_or(0.0) > LONG_RUN_SECONDS {
+            return true;
+        }
+    }
+    false
+}
+
+fn suggest(config: &Config, target: RecallTarget) {
+    let recall = target.recall();
+    let message = format!(
+        "this exact run will take over a minute; --recall {recall} finds about that share of the results, and is \
+         usually much faster"
+    );
+    notice::info(config, message);
+}
+
+#[derive(Debug, Clone, Copy)]
 struct Sample {
     seconds: f64,
-    done: f64,
+    fraction: f64,
 }
 
-/// The pace of a call's current phase. Each phase counts from 0 again.
+/// Extrapolates the pace over the latest window, so that a slow start does not count.
 #[derive(Default)]
-struct Pace {
-    /// The first sample with any progress, which leaves out the time of preparation.
-    first: Sample,
-    latest: Sample,
+struct Estimate {
+    /// The samples at which the fraction had risen.
+    steps: Vec<Sample>,
 }
 
-impl Pace {
-    /// Takes the next sample. Estimates the time of the whole phase if it has just advanced, and for long enough.
-    fn seconds_of_phase(&mut self, sample: Sample) -> Option<f64> {
-        let previous = std::mem::replace(&mut self.latest, sample);
-        if previous.done <= 0.0 || sample.done < previous.done {
-            self.first = sample;
+impl Estimate {
+    /// Takes the next sample. Gives a time only if the work has just advanced, and has done so for long enough.
+    fn seconds_left(&mut self, sample: Sample) -> Option<f64> {
+        if sample.fraction <= self.steps.last().map_or(0.0, |last| last.fraction) {
+            return None;
         }
+        self.steps.push(sample);
 
-        let seconds = sample.seconds - self.first.seconds;
-        let is_reliable = sample.done > previous.done && seconds >= WINDOW_SECONDS;
-        is_reliable.then(|| seconds / (sample.done - self.first.done))
+        let start = self.steps.iter().rfind(|step| sample.seconds - step.seconds >= WINDOW_SECONDS)?;
+        let pace = (sample.fraction - start.fraction) / (sample.seconds - start.seconds);
+        Some((1.0 - sample.fraction) / pace)
     }
 }
 
@@ -130,27 +94,27 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// The estimate after these percentages, which come a second apart.
-    fn estimate(percentages: &[u8]) -> Option<f64> {
-        let mut pace = Pace::default();
-        let mut estimate = None;
+    /// The seconds that are left after these percentages, which come a second apart.
+    fn seconds_left(percentages: &[u8]) -> Option<f64> {
+        let mut estimate = Estimate::default();
+        let mut left = None;
         for (second, &percent) in (0_u8..).zip(percentages) {
-            estimate =
-                pace.seconds_of_phase(Sample { seconds: second.into(), done: f64::from(percent) / 100.0 });
+            left = estimate
+                .seconds_left(Sample { seconds: second.into(), fraction: f64::from(percent) / 100.0 });
         }
-        estimate.map(f64::round)
+        left.map(f64::round)
     }
 
     #[test]
     fn a_short_time_or_a_pause_gives_no_estimate() {
-        assert_eq!(estimate(&[1, 2, 3]), None);
-        assert_eq!(estimate(&[1, 2, 2, 2, 2]), None);
-        assert_eq!(estimate(&[1, 2, 3, 4]), Some(100.0));
+        assert_eq!(seconds_left(&[1, 2, 3]), None);
+        assert_eq!(seconds_left(&[1, 2, 2, 2, 2]), None);
+        assert_eq!(seconds_left(&[1, 2, 3, 4]), Some(96.0));
     }
 
     #[test]
-    fn preparation_and_earlier_phases_do_not_count() {
-        assert_eq!(estimate(&[0, 0, 0, 0, 5, 10, 15, 20]), Some(20.0));
-        assert_eq!(estimate(&[40, 80, 1, 2, 3, 4]), Some(100.0));
+    fn the_start_does_not_count() {
+        assert_eq!(seconds_left(&[0, 0, 0, 0, 5, 10, 15, 20]), Some(16.0));
+        assert_eq!(seconds_left(&[10, 20, 21, 22, 23, 24]), Some(76.0));
     }
 }

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use tensor_datasets::files::files_of;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_kernels::{Neighbor, RecallTarget, Threshold};
+use tensor_datasets::tasks::{self, SearchOptions, Tables};
+use tensor_kernels::{RecallTarget, Threshold};
 
-use super::blocks::{BlockArgs, Subset};
+use super::blocks::BlockArgs;
 use super::comparison::{Comparison, Criteria, MetricArg};
 use super::destination::Destination;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
+use super::input::Input;
 use super::loading::Loading;
 use super::recall::RecallArgs;
 use super::results::{Results, Side, integer};
@@ -20,8 +22,6 @@ use crate::device;
 use crate::exit::{Exit, Failure};
 
 pub(super) const DEFAULT_K: usize = 10;
-/// For fewer queries than this, finding the equal rows of a corpus costs more than it can save.
-const FIND_COPIES_FROM_QUERIES: usize = 256;
 pub(super) const COLUMNS: [Column; 4] = [
     Column::new("query", ColumnType::Integer),
     Column::new("rank", ColumnType::Integer),
@@ -117,59 +117,27 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
         Side { column: 2, names: ["row_id", "row_text"], input: &corpus },
     ];
     let mut results = Results::new(config, out, &COLUMNS, &sides, &args.keep)?;
+
+    let mut options = SearchOptions::new(metric.into());
     let k = args.k.map(NonZeroUsize::get).or(threshold.is_none().then_some(DEFAULT_K));
-    let k = k.map(|k| k.min(corpus.rows()));
-    // A row is removed from its own list by number, not by rank: among duplicates it need not come first.
-    let excludes_self = queries.is_none();
-    let k_with_self = k.map(|k| k + usize::from(excludes_self));
+    options.k = k.map(|k| k.min(corpus.rows()));
+    options.threshold = threshold;
+    options.recall = recall;
     // Texts that share no term are no match, even if fewer than k others are.
-    let drops_zeros = corpus.texts().is_some() && threshold.is_none() && metric != MetricArg::L2;
-    // Two empty sets have a Jaccard index of 1.
-    let drops_empty = corpus.has_shingles() && metric == MetricArg::Jaccard;
+    options.skip_zero_scores = corpus.texts().is_some() && threshold.is_none() && metric != MetricArg::L2;
+    options.skip_empty_queries = corpus.has_shingles() && metric == MetricArg::Jaccard;
 
     let criteria = Criteria { metric, threshold, recall };
-    let mut comparison = Comparison::new(config, &kernels, criteria, &corpus, queries, &blocks);
-    for block in blocks {
-        comparison.begin_block(&block);
-        let asked = Subset::new(sides[0].input, if excludes_self { &block.first } else { &block.second })?;
-        if asked.rows.is_empty() {
-            continue;
-        }
-        let mut rows = block.first.clone();
-        // Ties go to the lower row, so only the first k of equal rows can be found. All would be visited by each other.
-        if let Some(k) = k_with_self
-            .filter(|_| corpus.sparse_rows().is_some() && asked.rows.len() >= FIND_COPIES_FROM_QUERIES)
-        {
-            corpus.view().set_copies_aside(&mut rows, k, config.threads).map_err(corpus.too_large())?;
-        }
-        let other = (!excludes_self || rows.len() < block.first.len())
-            .then(|| Subset::new(&corpus, &rows))
-            .transpose()?;
-        let searched = other.as_ref().unwrap_or(&asked);
-
-        let mut visit = |query, neighbors: Vec<Neighbor>| {
-            let query = asked.row(query);
-            if drops_empty && sides[0].input.view().entries(query).next().is_none() {
-                return Ok(());
-            }
-            let found =
-                neighbors.iter().map(|neighbor| (searched.row(neighbor.row as usize), neighbor.score));
-            let found =
-                found.filter(|&(row, score)| !(excludes_self && row == query || drops_zeros && score <= 0.0));
-            found.take(k.unwrap_or(usize::MAX)).enumerate().try_for_each(|(rank, (row, score))| {
-                results.push(&[integer(query), integer(rank), integer(row), Cell::Float(score)])
+    let comparison = Comparison::new(config, &kernels, "searching", criteria, &corpus, queries);
+    let tables = Tables { first: corpus.view(), second: queries.map(Input::view), blocks: Some(&blocks) };
+    let outcome =
+        tasks::search(&comparison.kernels, &comparison, tables, &options, &mut |query, neighbors| {
+            neighbors.iter().enumerate().try_for_each(|(rank, neighbor)| {
+                let row = integer(neighbor.row as usize);
+                results.push(&[integer(query), integer(rank), row, Cell::Float(neighbor.score)])
             })
-        };
-
-        if let Some(lists) = comparison.approximate_neighbors(asked.view(), k)? {
-            lists.into_iter().enumerate().try_for_each(|(query, neighbors)| visit(query, neighbors))?;
-        } else if other.is_some() {
-            comparison.search(searched.view(), asked.view(), k_with_self, &mut visit)?;
-        } else {
-            comparison.search_own_rows(asked.view(), k, &mut visit)?;
-        }
-    }
+        })?;
 
     let inputs: Vec<_> = std::iter::once(&corpus).chain(queries).collect();
-    results.finish(config, &inputs, comparison.conclude())
+    results.finish(config, &inputs, comparison.conclude(&outcome))
 }

@@ -4,7 +4,7 @@ pub mod chain_page;
 mod plots;
 
 use tensor_datasets::Date;
-use tensor_datasets::matching::page::{escape, page, section};
+use tensor_datasets::tasks::report::page::{escape, page, section};
 
 use crate::classes::Classes;
 use crate::demo::{Demo, Similar};

@@ -7,9 +7,9 @@ use std::io;
 use bytemuck::{Pod, Zeroable};
 
 use super::disk::{ScratchFile, Segment, SetReader};
+use super::error::SetError;
 use super::job::{Job, share};
 use super::links::{Link, Links};
-use super::observer::SetError;
 use super::signature::Signature;
 use super::sort::{Run, for_each_run};
 

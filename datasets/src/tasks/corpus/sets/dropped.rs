@@ -7,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use bytemuck::{Pod, Zeroable};
 
 use super::disk::{Outbox, Partitions, Record, ScratchFile, Segment};
+use super::error::SetError;
 use super::job::{Job, share};
-use super::observer::SetError;
 use super::sort::for_each_run;
 
 /// Dropped rows that are read back at once.
@@ -87,7 +87,7 @@ impl DropLog {
 
         let mut segments = written.concat();
         segments.sort_unstable_by_key(|segment| segment.first_row);
-        job.observer.progress(1.0);
+        job.control.finish();
         Ok(DroppedRows { rows: job.sets.rows as usize, dropped: self.dropped, file, segments })
     }
 }

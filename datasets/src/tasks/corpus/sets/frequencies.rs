@@ -9,9 +9,9 @@ use foldhash::quality::FixedState;
 use rayon::prelude::*;
 
 use super::disk::SetReader;
+use super::error::SetError;
 use super::job::Job;
 use super::long_rows::LongRows;
-use super::observer::SetError;
 
 const COLUMNS_PER_COUNTER: u64 = 8;
 /// The sample has one column for this many counters.

@@ -1,33 +1,30 @@
 //! What the passes of one search share, and how they run tasks and report progress.
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use rayon::prelude::*;
-use tensor_kernels::Threshold;
+use tensor_kernels::{Control, Threshold};
 
 use super::disk::StoredSets;
+use super::error::{BudgetWarning, SetError};
 use super::jaccard::Jaccard;
 use super::limits::Limits;
-use super::observer::{SetError, SetObserver};
 
-/// The part of the whole progress that each pass gets.
+/// The share that each pass takes of the progress that the passes before it have left.
 pub(super) mod share {
-    use std::ops::Range;
-
-    pub const PREFIXES: Range<f64> = 0.0..0.4;
-    pub const LINKS: Range<f64> = PREFIXES.end..0.65;
-    pub const CANDIDATES: Range<f64> = LINKS.end..0.75;
-    pub const ORDERED: Range<f64> = CANDIDATES.end..0.99;
-    pub const RESULT: Range<f64> = ORDERED.end..1.0;
+    pub const PREFIXES: f64 = 0.4;
+    pub const LINKS: f64 = 0.4;
+    pub const CANDIDATES: f64 = 0.3;
+    pub const ORDERED: f64 = 0.96;
+    pub const RESULT: f64 = 1.0;
 }
 
 pub(super) struct Job<'a> {
     pub sets: StoredSets,
     pub jaccard: Jaccard,
     pub limits: Limits,
-    pub observer: &'a dyn SetObserver,
+    pub control: &'a Control,
+    pub warn: &'a (dyn Fn(BudgetWarning) + Sync),
     /// Postings counted and pairs compared, so that tests can check growth without a clock.
     #[cfg(test)]
     pub steps: AtomicUsize,
@@ -38,13 +35,15 @@ impl<'a> Job<'a> {
         sets: StoredSets,
         threshold: Threshold,
         limits: Limits,
-        observer: &'a dyn SetObserver,
+        control: &'a Control,
+        warn: &'a (dyn Fn(BudgetWarning) + Sync),
     ) -> Self {
         Self {
             sets,
             jaccard: Jaccard::new(threshold),
             limits,
-            observer,
+            control,
+            warn,
             #[cfg(test)]
             steps: AtomicUsize::new(0),
         }
@@ -56,7 +55,7 @@ impl<'a> Job<'a> {
     }
 
     pub(super) fn check_cancelled(&self) -> Result<(), SetError> {
-        if self.observer.is_cancelled() { Err(SetError::Cancelled) } else { Ok(()) }
+        if self.control.is_cancelled() { Err(SetError::Cancelled) } else { Ok(()) }
     }
 
     /// Makes the state of each worker. Buffers that this one thread allocates can be reused by the next pass, whereas
@@ -88,26 +87,11 @@ impl<'a> Job<'a> {
     }
 
     /// Starts to count the `total` units of work of a pass.
-    pub(super) fn progress(&self, share: Range<f64>, total: u64) -> Progress<'a> {
-        Progress { observer: self.observer, share, total, done: Mutex::new(0) }
+    pub(super) fn begin_pass(&self, share: f64, total: u64) {
+        self.control.part(share).begin(total);
     }
-}
 
-pub(super) struct Progress<'a> {
-    observer: &'a dyn SetObserver,
-    share: Range<f64>,
-    total: u64,
-    /// Stays locked during a report, so that reports arrive in order.
-    done: Mutex<u64>,
-}
-
-impl Progress<'_> {
     pub(super) fn advance(&self, units: usize) {
-        let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
-        *done += units as u64;
-
-        let Range { start, end } = self.share;
-        let fraction = *done as f64 / self.total.max(1) as f64;
-        self.observer.progress(end.min(start + fraction * (end - start)));
+        self.control.advance(units as u64);
     }
 }

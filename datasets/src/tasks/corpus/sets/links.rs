@@ -6,9 +6,9 @@ use bytemuck::{Pod, Zeroable};
 use rayon::prelude::*;
 
 use super::disk::{Outbox, Partitions, Record};
+use super::error::SetError;
 use super::jaccard::Jaccard;
 use super::job::{Job, share};
-use super::observer::SetError;
 use super::prefixes::Entry;
 use super::sort::{Run, for_each_run};
 

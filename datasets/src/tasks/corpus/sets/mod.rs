@@ -15,13 +15,13 @@
 mod candidates;
 mod disk;
 mod dropped;
+mod error;
 mod frequencies;
 mod jaccard;
 mod job;
 mod limits;
 mod links;
 mod long_rows;
-mod observer;
 mod ordered;
 mod prefixes;
 mod signature;
@@ -29,15 +29,15 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
-use tensor_kernels::Threshold;
+use tensor_kernels::{Control, Threshold};
 
 pub(crate) use self::disk::ScratchFile;
 pub(crate) use self::disk::{BatchPosition, SetBatch, SetStore};
 pub use self::dropped::{DroppedRow, DroppedRows};
+pub use self::error::BudgetWarning;
+pub(crate) use self::error::SetError;
 use self::job::Job;
 use self::limits::Limits;
-pub use self::observer::BudgetWarning;
-pub(crate) use self::observer::{SetError, SetObserver};
 
 impl SetStore {
     /// How many of these threads the budget can occupy. The stacks of any others would count against a memory limit.
@@ -49,10 +49,11 @@ impl SetStore {
     pub(crate) fn find_duplicates(
         self,
         threshold: Threshold,
-        observer: &dyn SetObserver,
+        control: &Control,
+        warn: &(dyn Fn(BudgetWarning) + Sync),
     ) -> Result<DroppedRows, SetError> {
         let limits = Limits::new(self.budget(), rayon::current_num_threads());
-        run_passes(&Job::new(self.finish()?, threshold, limits, observer))
+        run_passes(&Job::new(self.finish()?, threshold, limits, control, warn))
     }
 }
 

@@ -6,10 +6,10 @@ use bytemuck::{Pod, Zeroable};
 use rayon::prelude::*;
 
 use super::disk::{Outbox, Partitions, Record, SetReader};
+use super::error::SetError;
 use super::frequencies::Frequencies;
 use super::job::{Job, share};
 use super::long_rows::LongRows;
-use super::observer::SetError;
 
 /// No set has this column, so it can bring the empty sets together.
 const EMPTY_SET_COLUMN: u32 = u32::MAX;
@@ -71,13 +71,13 @@ pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
         long_rows: &long_rows,
     });
 
-    let progress = job.progress(share::PREFIXES, job.sets.batch_count() as u64);
+    job.begin_pass(share::PREFIXES, job.sets.batch_count() as u64);
     job.run(&mut workers, job.sets.batch_count(), |worker, batch| {
         for row in job.sets.rows_of(batch) {
             job.check_cancelled()?;
             worker.send_prefix(row)?;
         }
-        progress.advance(1);
+        job.advance(1);
         Ok(())
     })?;
 

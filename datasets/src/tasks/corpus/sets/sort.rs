@@ -1,14 +1,13 @@
 //! An external distribution sort: a partition that fits is sorted in memory, and a larger one is split again.
 
 use std::io;
-use std::ops::Range;
 use std::sync::Mutex;
 
 use rayon::prelude::*;
 
 use super::disk::{Partition, Partitions, Record};
-use super::job::{Job, Progress};
-use super::observer::SetError;
+use super::error::SetError;
+use super::job::Job;
 
 const MAX_DIGIT_BITS: u32 = 12;
 
@@ -25,17 +24,16 @@ type Visit<'a, W, T> = dyn Fn(&mut W, Run<'_, T>) -> io::Result<()> + Sync + 'a;
 pub(super) fn for_each_run<W: Send, T: Record>(
     job: &Job<'_>,
     partitions: Partitions<T>,
-    share: Range<f64>,
+    share: f64,
     workers: &mut [W],
     visit: &Visit<'_, W, T>,
 ) -> Result<(), SetError> {
-    let progress = job.progress(share, partitions.records());
-    Sort { job, progress, visit }.visit_all(&partitions, workers)
+    job.begin_pass(share, partitions.records());
+    Sort { job, visit }.visit_all(&partitions, workers)
 }
 
 struct Sort<'a, W, T> {
     job: &'a Job<'a>,
-    progress: Progress<'a>,
     visit: &'a Visit<'a, W, T>,
 }
 
@@ -72,7 +70,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
             source.read_all(&partitions[task], &mut sorter.records)?;
             sorter.sort(&partitions[task]);
             (self.visit)(worker, Run { records: &mut sorter.records, is_piece: false })?;
-            self.progress.advance(sorter.records.len());
+            self.job.advance(sorter.records.len());
             Ok(())
         })
     }
@@ -87,7 +85,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
         self.job.run(workers, partition.chunks, |worker, _| {
             let mut records = source.take_chunk(&unread)?;
             (self.visit)(worker, Run { records: &mut records, is_piece: true })?;
-            self.progress.advance(records.len());
+            self.job.advance(records.len());
             Ok(())
         })
     }

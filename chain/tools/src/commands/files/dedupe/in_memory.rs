@@ -1,23 +1,26 @@
 //! `dedupe` on an input that is loaded as a whole.
 
-use tensor_datasets::corpus::{Corpus, CorpusError, NumberedCorpus};
-use tensor_datasets::matching::Duplicates;
+use tensor_datasets::tasks::corpus::{Corpus, CorpusError, NumberedCorpus};
+use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, FoundDuplicates};
 use tensor_datasets::text_warnings;
-use tensor_kernels::Threshold;
+use tensor_kernels::{Control, Threshold};
 
 use super::Job;
 use super::listing::{ListedRow, Listing};
 use super::outputs::{KeptRows, Outputs, allow_closed_pipe};
-use super::streaming::Monitor;
 use crate::commands::files::comparison::{self, Comparison, MetricArg};
 use crate::commands::files::copy;
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::Input;
 use crate::exit::Failure;
 use crate::notice;
+use crate::progress::Progress;
 
 /// What the readers advise when memory is short. Here it would miss the duplicates across the pieces.
 const ADVICE_TO_SPLIT: &str = "split the file";
+
+/// The usual share of counting the rows of the shards, in counting and writing them.
+const NUMBERING_SHARE: f64 = 0.3;
 
 /// The result of the comparison.
 struct Found {
@@ -68,12 +71,14 @@ fn dedupe(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<()
     }
     let mut shards = None;
     if let Some(corpus) = corpus {
-        let monitor = Monitor::new(job, "writing", corpus);
+        let control = Control::new();
+        let _progress = Progress::of_control(config, "writing", &control);
         let failure = |error: CorpusError| job.failure(error);
-        let numbered = corpus.number_rows(input.rows_in_file(), &monitor).map_err(failure)?;
+        let numbered =
+            corpus.number_rows(input.rows_in_file(), &control.part(NUMBERING_SHARE)).map_err(failure)?;
         if let KeptRows::Shards { folder, .. } = &outputs.kept {
             let stays = copy::staying_rows(&input, dropped())?;
-            let warnings = numbered.write_shards(&|row| stays[row], folder, &monitor).map_err(failure)?;
+            let warnings = numbered.write_shards(&|row| stays[row], folder, &control).map_err(failure)?;
             input.add_warnings(config, warnings);
         }
         shards = Some(numbered);
@@ -89,16 +94,14 @@ fn dedupe(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<()
 fn compare(job: &Job<'_>, input: &Input) -> Result<Found, Failure> {
     let Job { config, args, .. } = job;
     let blocks = args.block.for_pairs(config, input, None)?;
-    let mut comparison = Comparison::new(config, &job.kernels, job.criteria, input, None, &blocks);
-    comparison.show_passes(if args.removed_nearest { 2.0 } else { 1.0 });
+    let mut options = DuplicateOptions::new(job.criteria.pair_options(args.threshold));
+    options.chains = args.chains;
+    options.nearest = args.removed_nearest;
 
-    let mut duplicates = comparison.duplicates(input, &blocks, args.threshold, args.chains)?;
-    let nearest = args
-        .removed_nearest
-        .then(|| comparison.nearest_kept(input, &blocks, args.threshold, &duplicates))
-        .transpose()?;
-    let summary = comparison.conclude();
-    duplicates.recall = summary.recall;
+    let comparison = Comparison::new(config, &job.kernels, "joining", job.criteria, input, None);
+    let FoundDuplicates { duplicates, nearest, outcome, .. } =
+        tasks::duplicates(&comparison.kernels, &comparison, input.view(), Some(&blocks), &options)?;
+    let summary = comparison.conclude(&outcome);
 
     if let Some(texts) = &input.texts
         && !args.input.reads_sets()

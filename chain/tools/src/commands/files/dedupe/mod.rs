@@ -9,7 +9,7 @@ mod listing;
 mod outputs;
 mod streaming;
 
-use tensor_datasets::corpus::{Corpus, CorpusError};
+use tensor_datasets::tasks::corpus::{Corpus, CorpusError};
 use tensor_kernels::Kernels;
 
 pub use self::args::DedupeArgs;
@@ -62,8 +62,8 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     };
 
     outputs.kept.check_streamable(&job, &corpus)?;
-    let monitor = Monitor::new(&job, "deduplicating", &corpus);
-    let reason = match corpus.find_duplicates(&options, &monitor) {
+    let monitor = Monitor::new(&job);
+    let reason = match monitor.find_duplicates(&corpus, &options) {
         Ok(found) => return streaming::write(&job, &corpus, &found, outputs, monitor),
         Err(error) => job.reason_to_use_memory(error)?,
     };

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use tensor_datasets::corpus::{Corpus, CorpusError, OutputFolder};
 use tensor_datasets::files::write::FileFormat;
+use tensor_datasets::tasks::corpus::{Corpus, CorpusError, OutputFolder};
 
 use super::Job;
 use crate::commands::files::copy;

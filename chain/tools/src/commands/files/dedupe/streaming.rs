@@ -1,4 +1,4 @@
-//! `dedupe` within a memory budget: the options, progress and messages around `tensor_datasets::corpus`.
+//! `dedupe` within a memory budget: the options, progress and messages around `tensor_datasets::tasks::corpus`.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use tensor_datasets::corpus::{
-    BudgetWarning, Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, Labels, Observer, Row,
-    Summary,
+use tensor_datasets::tasks::corpus::{
+    Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, FINDING_SHARE, Labels, Row, Summary,
 };
 use tensor_datasets::{ShingleOptions, Terms};
+use tensor_kernels::Control;
 
 use super::Job;
 use super::listing::{ListedRow, Listing};
@@ -74,9 +74,15 @@ pub(super) fn write(
     let mut input = monitor.announce(summary);
 
     outputs.check_dropped_rows(found.dropped().count())?;
-    monitor.add_warnings(&allow_closed_pipe(write_kept(job, corpus, found, &outputs.kept, &monitor))?);
+    monitor.add_warnings(&allow_closed_pipe(write_kept(
+        job,
+        corpus,
+        found,
+        &outputs.kept,
+        &monitor.control,
+    ))?);
 
-    let duplicates = found.dropped_rows(&monitor).map_err(|error| job.failure(error))?;
+    let duplicates = found.dropped_rows(&monitor.control).map_err(|error| job.failure(error))?;
     input.warnings = monitor.finish();
 
     let mut listing = Listing::new(job, outputs, summary.id_column.is_some())?;
@@ -93,14 +99,14 @@ fn write_kept(
     corpus: &Corpus,
     found: &Deduplication<'_>,
     kept: &KeptRows,
-    monitor: &Monitor<'_>,
+    control: &Control,
 ) -> Result<Vec<String>, Failure> {
     match kept {
         KeptRows::Shards { folder, .. } => {
-            found.write_shards(folder, monitor).map_err(|error| job.failure(error))
+            found.write_shards(folder, control).map_err(|error| job.failure(error))
         }
         KeptRows::File(out) => {
-            let written = out.write_corpus(corpus, found, job.args.input.keep_nesting, monitor);
+            let written = out.write_corpus(corpus, found, job.args.input.keep_nesting, control);
             written.map_err(|error| match error {
                 CorpusError::Output(error) => out.failure(error),
                 error => job.failure(error),
@@ -124,21 +130,34 @@ fn listed<'a>(row: &'a Row<'_>, score: Option<f64>) -> ListedRow<'a> {
 pub(super) struct Monitor<'a> {
     config: &'a Config,
     path: PathBuf,
-    bar: Progress,
+    control: Control,
+    _bar: Progress,
     began: Instant,
     /// For `--output json`.
     warnings: Mutex<Vec<String>>,
 }
 
 impl<'a> Monitor<'a> {
-    pub(super) fn new(job: &Job<'a>, activity: &'static str, corpus: &Corpus) -> Self {
+    pub(super) fn new(job: &Job<'a>) -> Self {
+        let control = Control::new();
         Self {
             config: job.config,
             path: job.loading().name(),
-            bar: Progress::of_bytes(job.config, activity, corpus.bytes()),
+            _bar: Progress::of_control(job.config, "deduplicating", &control),
+            control,
             began: Instant::now(),
             warnings: Mutex::default(),
         }
+    }
+
+    /// Leaves some of the progress for writing the kept rows.
+    pub(super) fn find_duplicates<'c>(
+        &self,
+        corpus: &'c Corpus,
+        options: &DedupeOptions,
+    ) -> Result<Deduplication<'c>, CorpusError> {
+        let warn = |warning| self.add_warnings(&[format!("{warning} (--memory)")]);
+        corpus.find_duplicates(options, &self.control.part(FINDING_SHARE), &warn)
     }
 
     /// Says what was read, as for an input in memory.
@@ -180,20 +199,5 @@ impl<'a> Monitor<'a> {
     /// Removes the bar, and returns the warnings.
     fn finish(self) -> Vec<String> {
         self.warnings.into_inner().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Observer for Monitor<'_> {
-    /// Ctrl-C ends the whole process.
-    fn is_cancelled(&self) -> bool {
-        false
-    }
-
-    fn progress(&self, bytes: u64) {
-        self.bar.set_position(bytes);
-    }
-
-    fn warn(&self, warning: BudgetWarning) {
-        self.add_warnings(&[format!("{warning} (--memory)")]);
     }
 }

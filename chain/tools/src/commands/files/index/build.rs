@@ -6,9 +6,12 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use tensor_datasets::files::{Origin, ReadOptions, Rows, fits_in_memory};
+use tensor_datasets::files::{Origin, ReadOptions, Rows};
+use tensor_datasets::tasks::with_memory_budget;
 use tensor_kernels::files::replace;
-use tensor_kernels::{Control, Index, IndexError, MappedIndex, Metric, TrainMethod, TrainOptions};
+use tensor_kernels::{
+    Control, Index, IndexError, KernelError, MappedIndex, Metric, TrainMethod, TrainOptions,
+};
 
 use super::super::destination::checked_target;
 use super::super::flags::ColumnArgs;
@@ -18,7 +21,6 @@ use super::info::Info;
 use super::is_index;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::format::grouped;
 use crate::interrupt::Temporary;
 use crate::notice;
 use crate::progress::Progress;
@@ -97,8 +99,7 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let not_saved = |error| Failure::from(IndexError::Io { action: "save", path: args.out.clone(), error });
     let failed = |error: io::Error| Failure::of_file(&args.out, &error.into());
 
-    let control = Control::new();
-    let kernels = device::open(config)?.with_control(&control);
+    let kernels = with_memory_budget(&device::open(config)?);
     // On the disk of the result, which has room for the rows.
     let parent = target.parent().unwrap_or(&target);
     let ((), folder) =
@@ -115,16 +116,20 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let queries =
         args.queries.as_deref().map(|path| read_queries(config, &input, &options, path)).transpose()?;
 
-    let options = train_options(config, args, &input)?;
+    let options = train_options(config, args, &input);
     let description = input.describe();
     let mut index = index_of(input)?;
-    let progress = Progress::of_kernel(config, "training", &control);
+    let control = Control::new();
+    let progress = Progress::of_control(config, "training", &control);
+    let mut train = |options: &TrainOptions<'_>| {
+        index.train(&kernels.with_control(&control), options).map_err(|error| untrained(args, error))
+    };
     match &queries {
-        None => index.train(&kernels, &options)?,
+        None => train(&options)?,
         Some(queries) => queries.with_dense(|queries| {
             let mut options = options;
             options.queries = Some(queries);
-            Ok(index.train(&kernels, &options)?)
+            train(&options)
         })?,
     }
     drop(progress);
@@ -132,9 +137,10 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         notice::warning(config, warning);
     }
 
-    let progress = Progress::of_kernel(config, "coding", &control);
+    let control = Control::new();
+    let progress = Progress::of_control(config, "coding", &control);
     let built = folder.path().join("built.index");
-    index.save_prepared(&kernels, &built).map_err(|error| match error {
+    index.save_prepared(&kernels.with_control(&control), &built).map_err(|error| match error {
         IndexError::Io { error, .. } => not_saved(error),
         error => error.into(),
     })?;
@@ -149,8 +155,7 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     Ok(output::answer(config.output, &info)?)
 }
 
-/// Refuses a graph that would not fit in memory.
-fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> Result<TrainOptions<'static>, Failure> {
+fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> TrainOptions<'static> {
     let metric = match args.metric {
         IndexMetric::Cosine => Metric::Cosine,
         IndexMetric::L2 => Metric::L2,
@@ -165,15 +170,18 @@ fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> Result<Tra
 
     if args.method == IndexMethod::Graph {
         options.method = TrainMethod::Graph;
-        let bytes = options.graph_bytes(input.rows(), input.dim()) as u64;
-        if !fits_in_memory(bytes) {
-            let size = grouped(bytes.div_ceil(1 << 20));
-            return Err(input.failure(format_args!(
-                "not enough memory for a graph ({size} MiB); --method lists needs less"
-            )));
-        }
     }
-    Ok(options)
+    options
+}
+
+/// Names the remedy for a graph that does not fit in memory.
+fn untrained(args: &BuildArgs, error: IndexError) -> Failure {
+    match error {
+        IndexError::Input(KernelError::OverBudget { .. }) if args.method == IndexMethod::Graph => {
+            Failure::new(Exit::Failed, format!("{}: {error}; --method lists needs less", args.file.display()))
+        }
+        error => error.into(),
+    }
 }
 
 /// Renames a built index and its codes into place, with the permissions of the index that they replace.

@@ -20,9 +20,10 @@ pub struct PrepareArgs {
 }
 
 pub(super) fn run(config: &Config, args: &PrepareArgs) -> Result<(), Failure> {
-    let (path, control) = (super::resolve(&args.file), Control::new());
+    let path = super::resolve(&args.file);
+    let control = Control::new();
     let kernels = device::open(config)?.with_control(&control);
-    let progress = Progress::of_kernel(config, "coding", &control);
+    let progress = Progress::of_control(config, "coding", &control);
     MappedIndex::rewrite_codes(&kernels, &path).map_err(super::explain)?;
     drop(progress);
     let (index, codes) = (MappedIndex::open(&path)?, MappedIndex::codes_path(&path));

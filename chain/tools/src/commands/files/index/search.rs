@@ -7,8 +7,8 @@ use std::time::Instant;
 use serde::Serialize;
 use tensor_datasets::files::Origin;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_datasets::matching::{Batches, RowMetric};
-use tensor_kernels::{DenseView, IndexError, Metric, Probing, Query, SearchStats};
+use tensor_datasets::tasks::{Batches, RowMetric};
+use tensor_kernels::{DenseView, IndexError, Kernels, Metric, Probing, Query, SearchStats};
 
 use super::super::comparison::{MetricArg, Summary};
 use super::super::destination::Destination;
@@ -139,19 +139,19 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let (mut backends, mut cells) = (std::collections::BTreeSet::new(), Vec::new());
     let mut stats = SearchStats::default();
     queries.with_dense(|rows| {
-        let search = |batch: std::ops::Range<usize>, k: Option<usize>| {
+        let search = |kernels: &Kernels, batch: std::ops::Range<usize>, k: Option<usize>| {
             let values: Vec<f32> = batch.clone().flat_map(|query| rows.row(query)).copied().collect();
             let batch = DenseView::new(&values, batch.len(), rows.dim())?;
             let mut query = Query::new(metric);
             (query.k, query.recall) = (k, args.recall);
             query.threshold = args.threshold;
-            let run = index.query(&kernels, batch, &query)?;
+            let run = index.query(kernels, batch, &query)?;
             backends.insert(run.info.backend);
             stats += run.value.stats;
             probing = run.value.probing.or(probing);
             Ok(run.value.nearest)
         };
-        Batches::new(rows.rows(), index.len(), k).for_each_query(search, |query, hits| {
+        Batches::new(rows.rows(), index.len(), k).for_each_query(&kernels, search, |query, hits| {
             progress.step();
             if origin.id_column().is_some() {
                 // The ids are read from the file, and a slow reader of the results can delay that for long.

@@ -2,7 +2,6 @@
 
 mod args;
 mod centroids;
-mod distances;
 mod report;
 mod training;
 
@@ -11,14 +10,14 @@ use std::path::Path;
 
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::tasks::Clustering;
 use tensor_datasets::{ENGLISH_STOP_WORDS, Terms};
 use tensor_kernels::{KMeans, KMeansRows};
 
 pub(super) use self::args::KMeansArgs;
 use self::args::{KMeansMetric, Method};
-use self::distances::distances;
 use self::report::Clusters;
-use self::training::{Trained, Training};
+use self::training::Training;
 use super::destination::Destination;
 use super::input::Input;
 use super::loading::Loading;
@@ -115,8 +114,9 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
 
     let rows = rows_of(&input)?;
     let training = Training { config, args, input: &input, rows, metric: metric.into() };
-    let Trained { kmeans, lloyd } = training.run(&kernels)?;
-    let distances = distances(&kernels, rows, &kmeans)?;
+    let clustering = training.run(&kernels)?;
+    let distances = clustering.distances(&kernels, rows)?;
+    let Clustering { kmeans, lloyd, .. } = clustering;
 
     let KMeans { codebook, assignments, iterations: rounds, inertia, converged } = kmeans;
     let mut sizes = vec![0; codebook.len()];

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::fmt::Write;
 
-use tensor_datasets::matching::RowsView;
-use tensor_datasets::matching::page::{bar, escape, facts, page, section};
+use tensor_datasets::tasks::RowsView;
+use tensor_datasets::tasks::report::page::{bar, escape, facts, page, section};
 use tensor_kernels::Metric;
 
 use crate::commands::files::input::Input;

@@ -1,11 +1,11 @@
-//! Turns the flags into a call of the kernel, checks its memory, and says which method suits the rows.
+//! Turns the flags into a call of the task, and says which method suits the rows.
 
 use std::num::NonZeroUsize;
 
-use tensor_datasets::kmeans_working_bytes;
+use tensor_datasets::tasks::{self, Clustering};
 use tensor_kernels::{
-    Codebook, Control, KMeans, KMeansFitOptions, KMeansInit, KMeansRows, Kernels, LloydReason,
-    LocalKMeansOptions, Metric,
+    Codebook, Control, KMeansFitOptions, KMeansInit, KMeansRows, Kernels, LloydReason, LocalKMeansOptions,
+    Metric,
 };
 
 use super::args::{Init, KMeansArgs, Method};
@@ -17,12 +17,6 @@ use crate::format::counted;
 use crate::notice;
 use crate::progress::Progress;
 
-/// Copies of the centroids that training holds at once, at most.
-const CENTROID_COPIES: u64 = 4;
-/// The most that training and the result take for each row, beside its values.
-const ROW_BYTES: u64 = 128;
-/// What training holds for each stored value of sparse rows.
-const NON_ZERO_BYTES: u64 = 16;
 /// From this many multiply-adds in a round on, Lloyd's method takes about a minute of CPU time to converge.
 const LONG_ROUND: usize = 50_000_000_000;
 /// With fewer rounds, the user has already traded quality for time.
@@ -38,14 +32,8 @@ pub(super) struct Training<'a> {
     pub(super) metric: Metric,
 }
 
-pub(super) struct Trained {
-    pub(super) kmeans: KMeans,
-    /// Why Lloyd's method ran in spite of `--method local`.
-    pub(super) lloyd: Option<LloydReason>,
-}
-
 impl Training<'_> {
-    pub(super) fn run(&self, kernels: &Kernels) -> Result<Trained, Failure> {
+    pub(super) fn run(&self, kernels: &Kernels) -> Result<Clustering, Failure> {
         let Self { config, args, input, metric, .. } = *self;
         if metric == Metric::Cosine {
             input.warn_of_zero_rows(config);
@@ -54,7 +42,6 @@ impl Training<'_> {
         let weights =
             args.weights.as_deref().map(|path| centroids::read_weights(config, path, input)).transpose()?;
         let options = self.options(given.as_ref(), weights.as_deref())?;
-        self.check_memory(&options)?;
 
         // Lloyd's method can take hours, so what the shape decides is said before it starts.
         let foreseen = LloydReason::of_shape(self.rows, &options);
@@ -110,21 +97,6 @@ impl Training<'_> {
         Ok(options)
     }
 
-    /// The kernel checks its memory too, but it cannot see a container's limit.
-    fn check_memory(&self, options: &KMeansFitOptions<'_>) -> Result<(), Failure> {
-        let bytes_per_centroid = (self.rows.dim() * size_of::<f32>()) as u64 * CENTROID_COPIES;
-        let centroid_bytes = (options.k as u64).saturating_mul(bytes_per_centroid);
-        let value_bytes = if let KMeansRows::Sparse(rows) = self.rows {
-            self.input.check_memory(centroid_bytes, "the centroids, which are dense")?;
-            NON_ZERO_BYTES * rows.nnz() as u64
-        } else {
-            kmeans_working_bytes(self.rows, options, self.args.wants_local()) as u64
-        };
-
-        let row_bytes = self.rows.rows() as u64 * ROW_BYTES;
-        self.input.check_memory(centroid_bytes.saturating_add(row_bytes + value_bytes), "k-means")
-    }
-
     /// Judges by the shape. The pace of a run would not tell its length, since the number of rounds is unknown.
     fn suggest_local_if_long(&self, options: &KMeansFitOptions<'_>) {
         let factors = [self.rows.rows(), self.rows.dim(), options.k, options.runs];
@@ -146,24 +118,18 @@ impl Training<'_> {
         self.input.add_warnings(self.config, [warning]);
     }
 
-    fn call(&self, kernels: &Kernels, options: &KMeansFitOptions<'_>) -> Result<Trained, Failure> {
+    fn call(&self, kernels: &Kernels, options: &KMeansFitOptions<'_>) -> Result<Clustering, Failure> {
+        let mut local = LocalKMeansOptions::default();
+        local.full_round = !self.args.no_full_round;
+        local.exact_labels = !self.args.no_exact_labels;
+        let local = self.args.wants_local().then_some(local);
+
         let control = Control::new();
-        let kernels = kernels.with_control(&control);
-        let progress = Progress::of_kernel(self.config, "k-means", &control);
-
-        let (trained, info) = if self.args.wants_local() {
-            let mut local = LocalKMeansOptions::default();
-            local.full_round = !self.args.no_full_round;
-            local.exact_labels = !self.args.no_exact_labels;
-            let run = kernels.kmeans_local(self.rows, options, local)?;
-            (Trained { kmeans: run.value.kmeans, lloyd: run.value.lloyd }, run.info)
-        } else {
-            let run = kernels.kmeans_fit(self.rows, options)?;
-            (Trained { kmeans: run.value, lloyd: None }, run.info)
-        };
-
+        let progress = Progress::without_time_left(self.config, "k-means", &control);
+        let clustering = tasks::kmeans(&kernels.with_control(&control), self.rows, options, local)?;
         drop(progress);
-        notice::detail(self.config, format_args!("k-means ran on {info}"));
-        Ok(trained)
+
+        notice::detail(self.config, format_args!("k-means ran on {}", clustering.info));
+        Ok(clustering)
     }
 }

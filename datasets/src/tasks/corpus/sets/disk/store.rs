@@ -9,8 +9,8 @@ use std::sync::{Mutex, PoisonError};
 use bytemuck::{Pod, Zeroable};
 
 use super::scratch::ScratchFile;
+use crate::tasks::corpus::sets::error::SetError;
 use crate::tasks::corpus::sets::jaccard::MAX_SIZE;
-use crate::tasks::corpus::sets::observer::SetError;
 use crate::text::shingles::ShingleSet;
 
 /// Rows are numbered in the order of their batches' positions, which may have gaps.

@@ -18,9 +18,9 @@ use self::verify::{SetPair, Verifier};
 use super::candidates::{Candidate, Candidates, IndexDemand};
 use super::disk::{ScratchFile, Segment};
 use super::dropped::{DropLog, Match};
-use super::job::{Job, Progress, share};
+use super::error::{BudgetWarning, SetError};
+use super::job::{Job, share};
 use super::long_rows::LongRows;
-use super::observer::{BudgetWarning, SetError};
 
 /// So many rounds get a warning.
 const MANY_ROUNDS: u64 = 32;
@@ -32,11 +32,11 @@ const TASKS_PER_WORKER: usize = 8;
 pub(super) fn decide(job: &Job<'_>, candidates: Candidates) -> Result<DropLog, SetError> {
     let log = DropLog::new(job)?;
     let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
+    job.begin_pass(share::ORDERED, words_in(&candidates.segments));
     let mut pass = Pass {
         job,
         log: &log,
         file: &candidates.file,
-        progress: job.progress(share::ORDERED, words_in(&candidates.segments)),
         probers: job.workers(|| Prober::new(job, &log, Verifier::new(job, &long_rows))),
         index: Index::new(job, candidates.demand),
         segment_index: Index::new(job, IndexDemand::default()),
@@ -51,12 +51,12 @@ pub(super) fn keep_only_first(job: &Job<'_>) -> Result<DropLog, SetError> {
     let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
     let mut verifiers = job.workers(|| Verifier::new(job, &long_rows));
 
-    let progress = job.progress(0.0..share::ORDERED.end, job.sets.batch_count() as u64);
+    job.begin_pass(share::ORDERED, job.sets.batch_count() as u64);
     job.run(&mut verifiers, job.sets.batch_count(), |verifier, batch| {
         for row in job.sets.rows_of(batch).filter(|&row| row > 0) {
             log.drop_rows(verifier.compare(row, 0)?.as_slice())?;
         }
-        progress.advance(1);
+        job.advance(1);
         Ok(())
     })?;
     Ok(log)
@@ -66,7 +66,6 @@ struct Pass<'a> {
     job: &'a Job<'a>,
     log: &'a DropLog,
     file: &'a ScratchFile,
-    progress: Progress<'a>,
     probers: Vec<Prober<'a>>,
     /// The kept rows of this round's earlier segments.
     index: Index,
@@ -114,7 +113,7 @@ impl Pass<'_> {
             if !self.index.try_extend(&rows) {
                 return Ok(Some(number));
             }
-            self.progress.advance(segment.len);
+            self.job.advance(segment.len);
         }
         Ok(None)
     }
@@ -153,7 +152,7 @@ impl Pass<'_> {
     fn warn(&self, rounds: u64) {
         let budget = self.job.limits.budget;
         let suggested_budget = budget.saturating_mul(rounds.div_ceil(FEW_ROUNDS).next_power_of_two());
-        self.job.observer.warn(BudgetWarning { budget, rounds, suggested_budget });
+        (self.job.warn)(BudgetWarning { budget, rounds, suggested_budget });
     }
 }
 

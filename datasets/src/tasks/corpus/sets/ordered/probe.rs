@@ -7,8 +7,8 @@ use super::verify::Verifier;
 use super::window::Window;
 use crate::tasks::corpus::sets::candidates::Candidate;
 use crate::tasks::corpus::sets::dropped::{DropLog, Match};
+use crate::tasks::corpus::sets::error::SetError;
 use crate::tasks::corpus::sets::job::Job;
-use crate::tasks::corpus::sets::observer::SetError;
 use crate::tasks::corpus::sets::signature::Signature;
 
 /// Windows start narrow and widen, because a row that matches many others finds the first of them early.

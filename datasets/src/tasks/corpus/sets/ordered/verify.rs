@@ -2,10 +2,10 @@
 
 use crate::tasks::corpus::sets::disk::{OwnedSet, SetReader};
 use crate::tasks::corpus::sets::dropped::Match;
+use crate::tasks::corpus::sets::error::SetError;
 use crate::tasks::corpus::sets::jaccard::Jaccard;
 use crate::tasks::corpus::sets::job::Job;
 use crate::tasks::corpus::sets::long_rows::LongRows;
-use crate::tasks::corpus::sets::observer::SetError;
 use crate::tasks::corpus::sets::prefixes::scrambled;
 use crate::text::shingles::shared_hashes;
 

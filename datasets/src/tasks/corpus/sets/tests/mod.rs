@@ -66,29 +66,6 @@ fn store_of(rows: &[Row], folder: &std::path::Path) -> SetStore {
     store
 }
 
-#[derive(Default)]
-struct Recorder {
-    cancels_from: Option<f64>,
-    fraction: Mutex<f64>,
-    warnings: Mutex<Vec<BudgetWarning>>,
-}
-
-impl SetObserver for Recorder {
-    fn is_cancelled(&self) -> bool {
-        self.cancels_from.is_some_and(|from| *self.fraction.lock().unwrap() >= from)
-    }
-
-    fn progress(&self, fraction: f64) {
-        let mut last = self.fraction.lock().unwrap();
-        assert!((*last..=1.0).contains(&fraction), "{fraction} after {last}");
-        *last = fraction;
-    }
-
-    fn warn(&self, warning: BudgetWarning) {
-        self.warnings.lock().unwrap().push(warning);
-    }
-}
-
 struct Outcome {
     dropped: Vec<DroppedRow>,
     steps: usize,
@@ -100,9 +77,11 @@ fn roomy_limits() -> Limits {
 }
 
 fn search(rows: &[Row], threshold: &str, limits: Limits) -> Outcome {
-    let recorder = Recorder::default();
+    let control = Control::new();
+    let warnings = Mutex::new(Vec::new());
+    let warn = |warning| warnings.lock().unwrap().push(warning);
     let sets = store_of(rows, &std::env::temp_dir()).finish().unwrap();
-    let job = Job::new(sets, threshold.parse().unwrap(), limits, &recorder);
+    let job = Job::new(sets, threshold.parse().unwrap(), limits, &control, &warn);
     let pool = rayon::ThreadPoolBuilder::new().num_threads(limits.workers).build().unwrap();
     let found = pool.install(|| run_passes(&job)).unwrap();
 
@@ -110,7 +89,7 @@ fn search(rows: &[Row], threshold: &str, limits: Limits) -> Outcome {
     assert_eq!(found.rows(), rows.len());
     assert_eq!(found.count(), dropped.len());
     assert!((0..rows.len()).filter(|&row| !found.is_kept(row)).eq(dropped.iter().map(|dropped| dropped.row)));
-    assert_eq!(*recorder.fraction.lock().unwrap(), 1.0);
-    let warnings = recorder.warnings.lock().unwrap().clone();
+    assert_eq!(control.fraction(), 1.0);
+    let warnings = warnings.lock().unwrap().clone();
     Outcome { dropped, steps: job.steps.into_inner(), warnings }
 }

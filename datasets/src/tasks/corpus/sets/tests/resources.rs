@@ -49,10 +49,10 @@ fn chance_collisions_need_no_index_and_few_comparisons() {
 #[test]
 fn a_column_of_all_rows_is_sorted_within_the_limit() {
     let rows = pages(3000, 3, |_| 1);
-    let recorder = Recorder::default();
+    let control = Control::new();
     let sets = store_of(&rows, &std::env::temp_dir()).finish().unwrap();
     let limits = Limits { sort_bytes: 2400, outbox_bytes: 2400, partitions: 4, ..roomy_limits() };
-    let job = Job::new(sets, "0.75".parse().unwrap(), limits, &recorder);
+    let job = Job::new(sets, "0.75".parse().unwrap(), limits, &control, &drop);
 
     let mut counts = job.workers(|| 0);
     let entries = prefixes::partition(&job).unwrap();
@@ -82,11 +82,31 @@ fn many_rounds_get_one_warning_with_a_budget_that_helps() {
 fn each_pass_can_be_cancelled_and_leaves_no_file() {
     let rows = pages(2000, 10, |_| 1);
     let folder = tempfile::tempdir().unwrap();
-    for from in [0.0, 0.2, 0.5, 0.7, 0.8] {
-        let recorder = Recorder { cancels_from: Some(from), ..Recorder::default() };
-        let result = store_of(&rows, folder.path()).find_duplicates("0.3".parse().unwrap(), &recorder);
-        assert!(matches!(result, Err(SetError::Cancelled)));
-        assert!(*recorder.fraction.lock().unwrap() < from + 0.1);
+    for finished_passes in 0..5 {
+        let control = Control::new();
+        let sets = store_of(&rows, folder.path()).finish().unwrap();
+        let job = Job::new(sets, "0.3".parse().unwrap(), roomy_limits(), &control, &drop);
+        let cancel_after = |passes: usize| {
+            if passes == finished_passes {
+                control.cancel();
+            }
+        };
+        let run = || {
+            cancel_after(0);
+            let entries = prefixes::partition(&job)?;
+            cancel_after(1);
+            let links = links::from_prefixes(&job, entries)?;
+            cancel_after(2);
+            let candidates = candidates::from_links(&job, links)?;
+            cancel_after(3);
+            let log = ordered::decide(&job, candidates)?;
+            cancel_after(4);
+            log.finish(&job)
+        };
+
+        assert!(matches!(run(), Err(SetError::Cancelled)), "{finished_passes}");
+        assert!(control.fraction() <= [0.0, 0.41, 0.65, 0.75, 0.99][finished_passes], "{finished_passes}");
+        drop(job);
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     }
 }

@@ -1,16 +1,6 @@
-//! What the search tells its caller: progress, a warning and errors.
+//! The errors of a search, and its one warning.
 
 use std::{fmt, io};
-
-/// Follows a search. Any thread of the pool may call it.
-pub(crate) trait SetObserver: Sync {
-    /// Is asked often, so it must be cheap.
-    fn is_cancelled(&self) -> bool;
-    /// The part that is done, which rises from 0 to 1.
-    fn progress(&self, fraction: f64);
-    /// Is called at most once.
-    fn warn(&self, warning: BudgetWarning);
-}
 
 /// The index of kept rows is far larger than the budget, so the time grows with the square of the corpus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

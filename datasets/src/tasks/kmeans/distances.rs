@@ -1,22 +1,22 @@
-//! The column `distance`: how far each row is from its centroid.
+//! How far each row is from its centroid.
 
-use tensor_kernels::{KMeans, KMeansRows, Kernels, Metric, SearchRows, SparseBatch};
+use tensor_kernels::{KMeans, KMeansRows, KernelError, Kernels, Metric, SearchRows, SparseBatch};
 
-use crate::exit::Failure;
+use super::Clustering;
 
-pub(super) fn distances(
-    kernels: &Kernels,
-    rows: KMeansRows<'_>,
-    trained: &KMeans,
-) -> Result<Vec<f64>, Failure> {
-    Ok(match (rows, trained.codebook.metric()) {
-        (KMeansRows::Dense(rows), _) => of_dense_rows(rows, trained),
-        (KMeansRows::Sparse(rows), Metric::Cosine) => of_sparse_rows_by_cosine(rows, trained),
-        _ => {
-            let found = kernels.kmeans_predict(&trained.codebook, rows)?.value;
-            found.squared_distances.into_iter().map(f64::sqrt).collect()
-        }
-    })
+impl Clustering {
+    /// For each of the rows that were clustered, the Euclidean distance from its centroid, or 1 − their cosine.
+    pub fn distances(&self, kernels: &Kernels, rows: KMeansRows<'_>) -> Result<Vec<f64>, KernelError> {
+        let trained = &self.kmeans;
+        Ok(match (rows, trained.codebook.metric()) {
+            (KMeansRows::Dense(rows), _) => of_dense_rows(rows, trained),
+            (KMeansRows::Sparse(rows), Metric::Cosine) => of_sparse_rows_by_cosine(rows, trained),
+            _ => {
+                let found = kernels.kmeans_predict(&trained.codebook, rows)?.value;
+                found.squared_distances.into_iter().map(f64::sqrt).collect()
+            }
+        })
+    }
 }
 
 fn of_dense_rows(rows: SearchRows<'_>, trained: &KMeans) -> Vec<f64> {

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use tensor_kernels::{ExactReason, WithRecall};
+use tensor_kernels::{ExactReason, Metric, SearchRows, WithRecall};
+
+use super::metric::RowMetric;
+use super::rows::RowsView;
 
 /// The greatest recall below 1 that three decimals can show.
 const NEARLY_ALL: f64 = 0.999;
@@ -17,6 +20,16 @@ pub enum WhyExact {
     UnlimitedNeighbors,
     /// The exact join refuses such tables.
     DifferentColumns,
+}
+
+/// The rows and the metric as the approximate kernels take them.
+pub(super) fn approximable(
+    rows: RowsView<'_>,
+    metric: RowMetric,
+) -> Result<(SearchRows<'_>, Metric), WhyExact> {
+    let metric = metric.dense().ok_or(WhyExact::SetMetric)?;
+    let rows = rows.dense().ok_or(WhyExact::SparseRows)?;
+    Ok((rows, metric))
 }
 
 impl fmt::Display for WhyExact {
@@ -98,7 +111,7 @@ impl RecallReport {
         }
     }
 
-    /// An entry for the [`facts`](super::page::facts) of a page.
+    /// An entry for the [`facts`](super::report::page::facts) of a page.
     #[must_use]
     pub fn fact(self) -> (&'static str, String) {
         match self {

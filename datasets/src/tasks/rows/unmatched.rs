@@ -1,11 +1,10 @@
 //! The rows of a second table that are in no block, with a key from each table to show why.
 
-use super::Block;
+use super::blocks::Block;
 
 /// Characters of a cell in a warning.
 const SHOWN_CHARS: usize = 60;
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct UnmatchedKeys {
     pub rows: usize,
@@ -16,7 +15,7 @@ pub struct UnmatchedKeys {
 }
 
 impl UnmatchedKeys {
-    /// Takes the [`blocks`](super::blocks) of these keys. A key has NUL between its cells, and begins with a space if
+    /// Takes the [`blocks`](super::blocks()) of these keys. A key has NUL between its cells, and begins with a space if
     /// one of them is unknown.
     pub fn find<K: AsRef<str>>(blocks: &[Block], first: &[K], second: &[K]) -> Option<Self> {
         let mut is_matched = vec![false; second.len()];

@@ -1,29 +1,29 @@
 //! Every kind of rows gives the pairs that the definition of its metric gives.
 
-use tensor_kernels::{ByteView, Control, CpuLevel, DenseView, RunInfo, Threads};
+use tensor_kernels::{BitView, ByteView, Control, DenseView, KernelError, SearchRows};
 
+use super::join::suits_sparse_join;
 use super::*;
+use crate::tasks::rows::RowsView;
+use crate::tasks::testing::{Silent, kernels};
 
 /// Sets of up to eight elements, with equal and empty ones.
 const SETS: [u8; 7] = [0b0111, 0, 0b0011, 0b0111, 0, 0b1100_0000, 0b1111];
 const DIM: usize = 8;
 const RIGHT_ROWS: usize = 4;
 
-struct Silent;
-
-impl Frontend for Silent {
-    type Error = Box<dyn std::error::Error>;
-    type Progress = ();
-
-    fn unsuitable_metric(&self, metric: RowMetric) -> Self::Error {
-        format!("not by {metric}").into()
-    }
-
-    fn record_run(&mut self, _: RunInfo) {}
+fn join(
+    kernels: &Kernels,
+    first: RowsView<'_>,
+    second: Option<RowsView<'_>>,
+    options: &PairOptions,
+    sink: &mut Sink<'_, <Silent as Frontend>::Error>,
+) -> Result<Outcome, <Silent as Frontend>::Error> {
+    pairs(kernels, &Silent, Tables { first, second, blocks: None }, options, sink)
 }
 
-fn options(metric: &str, threshold: &str) -> JoinOptions {
-    JoinOptions::new(metric.parse().unwrap(), threshold.parse().unwrap())
+fn options(metric: &str, threshold: &str) -> PairOptions {
+    PairOptions::new(metric.parse().unwrap(), threshold.parse().unwrap())
 }
 
 /// Calls `check` with the sets as f32 rows, sparse rows, int8 rows and bits.
@@ -32,13 +32,13 @@ fn with_tables(sets: &[u8], check: impl FnOnce([RowsView<'_>; 4])) {
         sets.iter().flat_map(|set| (0..DIM).map(move |bit| i8::from(set >> bit & 1 == 1))).collect();
     let values: Vec<f32> = codes.iter().copied().map(f32::from).collect();
     let dense = RowsView::Dense(DenseView::new(&values, sets.len(), DIM).unwrap());
-    let sparse = to_sparse(&Silent, dense, "dot".parse().unwrap()).unwrap();
+    let sparse = dense.to_sparse(0).unwrap();
     let narrow = SearchRows::Bytes(ByteView::new(&codes, sets.len(), DIM).unwrap());
     let bits = RowsView::Bits(BitView::new(sets, sets.len(), 1).unwrap());
     check([dense, RowsView::Sparse(&sparse), narrow.into(), bits]);
 }
 
-fn is_pair(a: u8, b: u8, options: &JoinOptions) -> bool {
+fn is_pair(a: u8, b: u8, options: &PairOptions) -> bool {
     let size = |set: u8| f64::from(set.count_ones());
     let threshold = options.threshold.to_f64();
     match options.metric.to_string().as_str() {
@@ -52,7 +52,7 @@ fn is_pair(a: u8, b: u8, options: &JoinOptions) -> bool {
 }
 
 /// `left` holds all the sets, and `right` the first few.
-fn check(kernels: &Kernels, left: RowsView<'_>, right: Option<RowsView<'_>>, options: &JoinOptions) {
+fn check(kernels: &Kernels, left: RowsView<'_>, right: Option<RowsView<'_>>, options: &PairOptions) {
     let mut expected = Vec::new();
     for (row, &set) in SETS.iter().enumerate() {
         let others = if right.is_some() { 0..RIGHT_ROWS } else { row + 1..SETS.len() };
@@ -60,7 +60,7 @@ fn check(kernels: &Kernels, left: RowsView<'_>, right: Option<RowsView<'_>>, opt
     }
 
     let mut found = Vec::new();
-    let outcome = join(kernels, &mut Silent, left, right, options, &mut |pairs| {
+    let outcome = join(kernels, left, right, options, &mut |pairs| {
         found.extend(pairs.iter().map(|pair| (pair.left as usize, pair.right as usize)));
         Ok(())
     });
@@ -73,16 +73,12 @@ fn check_metrics(left: RowsView<'_>, right: RowsView<'_>, metrics: &[&str]) {
     for metric in metrics {
         for threshold in ["-1", "0", "0.00005", "0.0001", "0.75", "1", "2"] {
             for skip_empty_rows in [false, true] {
-                let options = JoinOptions { skip_empty_rows, ..options(metric, threshold) };
+                let options = PairOptions { skip_empty_rows, ..options(metric, threshold) };
                 check(&kernels, left, None, &options);
                 check(&kernels, left, Some(right), &options);
             }
         }
     }
-}
-
-fn kernels() -> Kernels {
-    Kernels::at_level(CpuLevel::best(), Threads::from_count(1)).unwrap()
 }
 
 #[test]
@@ -119,8 +115,7 @@ fn a_metric_of_another_kind_of_rows_is_refused() {
             (narrow, narrow, "hamming"),
         ];
         for (left, right, metric) in cases {
-            let outcome =
-                join(&kernels(), &mut Silent, left, Some(right), &options(metric, "1"), &mut |_| Ok(()));
+            let outcome = join(&kernels(), left, Some(right), &options(metric, "1"), &mut |_| Ok(()));
             assert_eq!(outcome.unwrap_err().to_string(), format!("not by {metric}"));
         }
     });
@@ -135,10 +130,10 @@ fn an_error_of_the_sink_or_the_callers_control_stops_every_kernel() {
     with_tables(&SETS, |[dense, sparse, _, bits]| {
         for (rows, metric) in [(dense, "l2"), (sparse, "l2"), (sparse, "cosine"), (bits, "hamming")] {
             let options = options(metric, "1");
-            let outcome = join(&kernels(), &mut Silent, rows, None, &options, &mut |_| Err("full".into()));
+            let outcome = join(&kernels(), rows, None, &options, &mut |_| Err("full".into()));
             assert_eq!(outcome.unwrap_err().to_string(), "full");
 
-            let outcome = join(&cancelled, &mut Silent, rows, None, &options, &mut |_| Ok(()));
+            let outcome = join(&cancelled, rows, None, &options, &mut |_| Ok(()));
             assert_eq!(outcome.unwrap_err().to_string(), KernelError::Cancelled.to_string());
         }
     });

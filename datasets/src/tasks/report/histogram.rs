@@ -4,8 +4,8 @@ use std::fmt::Write;
 
 use tensor_kernels::SparseMetric;
 
-use super::metric::RowMetric;
 use super::page::{bar, escape, section};
+use crate::tasks::metric::RowMetric;
 
 const BANDS: usize = 10;
 const EXAMPLES: usize = 8;

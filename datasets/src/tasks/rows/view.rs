@@ -1,4 +1,4 @@
-//! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
+//! Rows of any kind: reads them, copies some of them, and finds the equal ones.
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
@@ -114,13 +114,8 @@ impl<'a> RowsView<'a> {
         }
     }
 
-    /// A copy of some rows, given in ascending order; `None` if they are all.
-    pub fn select(self, rows: &[u32]) -> io::Result<Option<Rows>> {
-        self.select_on(rows, Threads::from_count(1))
-    }
-
-    /// As [`select`](Self::select). Up to so many `threads` copy sparse rows.
-    pub(super) fn select_on(self, rows: &[u32], threads: Threads) -> io::Result<Option<Rows>> {
+    /// A copy of some rows, given in ascending order; `None` if they are all. Up to so many `threads` copy sparse rows.
+    pub fn select(self, rows: &[u32], threads: Threads) -> io::Result<Option<Rows>> {
         if rows.len() == self.rows() {
             return Ok(None);
         }
@@ -152,7 +147,7 @@ impl<'a> RowsView<'a> {
 
     /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
     /// each other takes quadratic time. Returns each removed row with the last equal row that stays.
-    pub fn set_copies_aside(
+    pub(crate) fn set_copies_aside(
         self,
         rows: &mut Vec<u32>,
         keep: usize,
@@ -270,52 +265,6 @@ impl CopyTask<'_> {
             *end = self.start + filled;
         }
     }
-}
-
-/// The rows of one or two tables that have the same key, ascending.
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct Block {
-    /// Rows of the first table.
-    pub first: Vec<u32>,
-    /// Rows of the second.
-    pub second: Vec<u32>,
-}
-
-impl Block {
-    /// Leaves out some rows of each table, given in ascending order.
-    pub fn remove(&mut self, first: &[usize], second: &[usize]) {
-        self.first.retain(|&row| first.binary_search(&(row as usize)).is_err());
-        self.second.retain(|&row| second.binary_search(&(row as usize)).is_err());
-    }
-
-    /// One block of all rows.
-    pub fn whole(first: usize, second: usize) -> io::Result<Self> {
-        check_memory(4 * (first + second) as u64)?;
-        let all = |rows: usize| u32::try_from(rows).map(|rows| (0..rows).collect()).map_err(io::Error::other);
-        Ok(Self { first: all(first)?, second: all(second)? })
-    }
-}
-
-/// The blocks of two tables with a key for each row, in the order of their first rows. Rows of the second table whose
-/// key the first lacks are in none.
-pub fn blocks<K: AsRef<str>>(first: &[K], second: &[K]) -> io::Result<Vec<Block>> {
-    check_memory(160 * first.len() as u64 + 8 * second.len() as u64)?;
-    let mut numbers = foldhash::HashMap::<&str, usize>::default();
-    let mut blocks = Vec::<Block>::new();
-    for (row, key) in (0..).zip(first) {
-        let number = *numbers.entry(key.as_ref()).or_insert(blocks.len());
-        if number == blocks.len() {
-            blocks.push(Block::default());
-        }
-        blocks[number].first.push(row);
-    }
-    for (row, key) in (0..).zip(second) {
-        if let Some(&number) = numbers.get(key.as_ref()) {
-            blocks[number].second.push(row);
-        }
-    }
-    Ok(blocks)
 }
 
 #[cfg(test)]

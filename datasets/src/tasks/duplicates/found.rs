@@ -5,13 +5,13 @@ use std::io;
 use tensor_kernels::{SparseMetric, Threads, Threshold};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::histogram::Histogram;
 use super::joiner::Joiner;
-use super::metric::RowMetric;
-use super::page::{facts, page};
-use super::recall::RecallReport;
-use super::rows::{Block, RowsView};
 use crate::memory::check_memory;
+use crate::tasks::metric::RowMetric;
+use crate::tasks::recall::RecallReport;
+use crate::tasks::report::Histogram;
+use crate::tasks::report::page::{facts, page};
+use crate::tasks::rows::{Block, RowsView};
 
 /// So many rows are joined at once, however many pairs they have.
 const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
@@ -27,19 +27,19 @@ pub struct Duplicates {
     scores: Vec<f64>,
     pairs: u64,
     /// What the joiner reached, if it had a recall target. The [`report`](Self::report) shows it.
-    pub recall: Option<RecallReport>,
+    pub(super) recall: Option<RecallReport>,
 }
 
 impl Duplicates {
     /// Starts with all rows kept.
-    pub fn new(rows: usize) -> io::Result<Self> {
+    pub(super) fn new(rows: usize) -> io::Result<Self> {
         check_memory(12 * rows as u64)?;
         Ok(Self { kept: Block::whole(rows, 0)?.first, scores: vec![f64::NAN; rows], pairs: 0, recall: None })
     }
 
     /// Finds the duplicates among the ascending rows of a block. A row is a duplicate of the first kept row that it is
     /// paired with. With `chains`, it is a duplicate of the first row that any chain of pairs leads to.
-    pub fn add_block<J: Joiner>(
+    pub(super) fn add_block<J: Joiner>(
         &mut self,
         joiner: &mut J,
         rows: RowsView<'_>,
@@ -73,8 +73,7 @@ impl Duplicates {
         share: f64,
     ) -> Result<(), J::Error> {
         if some.len() <= SMALL_BLOCK || !is_crowded(joiner, rows, some)? {
-            joiner.begin_pass(share);
-            return joiner.pairs_among(rows, some, None, &mut |left, right, score| {
+            return joiner.pairs_among(share, rows, some, None, &mut |left, right, score| {
                 self.drop_later(left, right, score)
             });
         }
@@ -83,8 +82,7 @@ impl Duplicates {
         let (first, second) = some.split_at(some.len() / 2);
         self.thin_out(joiner, rows, first, share / 4.0)?;
         let kept = self.kept_among(first);
-        joiner.begin_pass(share / 2.0);
-        joiner.pairs_among(rows, &kept, Some(second), &mut |left, right, score| {
+        joiner.pairs_among(share / 2.0, rows, &kept, Some(second), &mut |left, right, score| {
             self.drop_later(left, right, score)
         })?;
         self.thin_out(joiner, rows, &self.kept_among(second), share / 4.0)
@@ -105,8 +103,7 @@ impl Duplicates {
         // How many rows each stands for, where that is more than itself.
         let mut weights = foldhash::HashMap::<usize, u64>::default();
         copies.iter().for_each(|&(_, second)| *weights.entry(second as usize).or_insert(1) += 1);
-        joiner.begin_pass(1.0);
-        joiner.pairs_among(rows, some, None, &mut |left, right, _| {
+        joiner.pairs_among(1.0, rows, some, None, &mut |left, right, _| {
             let [of_left, of_right] = [left, right].map(|row| weights.get(&row).copied().unwrap_or(1));
             let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
             self.pairs += of_left * of_right + if are_equal { of_right * (of_right - 1) / 2 } else { 0 };
@@ -116,29 +113,39 @@ impl Duplicates {
         Ok(())
     }
 
-    /// Gives each duplicate in a finished block without chains the nearest of all kept rows, instead of the first. A
-    /// tie goes to the lower row.
-    pub fn assign_nearest<J: Joiner>(
+    /// Takes over a finished block without chains from `first`, and gives each of its duplicates the nearest of all kept
+    /// rows. A tie goes to the lower row.
+    pub(super) fn assign_nearest<J: Joiner>(
         &mut self,
+        first: &Self,
         joiner: &mut J,
         rows: RowsView<'_>,
         block: &[u32],
         metric: RowMetric,
     ) -> Result<(), J::Error> {
         let (kept, removed): (Vec<u32>, Vec<u32>) =
-            block.iter().partition(|&&row| self.is_kept(row as usize));
-        joiner.begin_pass(1.0);
-        joiner.pairs_among(rows, &kept, Some(&removed), &mut |kept, row, score| {
+            block.iter().partition(|&&row| first.is_kept(row as usize));
+        for row in removed.iter().map(|&row| row as usize) {
+            self.assign(row, first.kept[row] as usize, first.scores[row]);
+        }
+
+        joiner.pairs_among(1.0, rows, &kept, Some(&removed), &mut |kept, row, score| {
             if metric.nearest_first(score, self.scores[row]).is_lt() {
-                (self.kept[row], self.scores[row]) = (kept as u32, score);
+                self.assign(row, kept, score);
             }
         })
+    }
+
+    /// Makes a row a duplicate of the row `kept`.
+    fn assign(&mut self, row: usize, kept: usize, score: f64) {
+        self.kept[row] = kept as u32;
+        self.scores[row] = score;
     }
 
     /// The pairs of `left` come after all those that could drop it.
     fn drop_later(&mut self, left: usize, right: usize, score: f64) {
         if self.is_kept(left) && self.is_kept(right) {
-            (self.kept[right], self.scores[right]) = (left as u32, score);
+            self.assign(right, left, score);
         }
     }
 
@@ -165,7 +172,7 @@ impl Duplicates {
     fn follow(&mut self, copies: &[(u32, u32)]) {
         for (copy, second) in copies.iter().map(|&(copy, second)| (copy as usize, second as usize)) {
             if !self.is_kept(second) {
-                (self.kept[copy], self.scores[copy]) = (self.kept[second], self.scores[second]);
+                self.assign(copy, self.kept[second] as usize, self.scores[second]);
             }
         }
     }
@@ -258,10 +265,13 @@ fn is_crowded<J: Joiner>(joiner: &mut J, rows: RowsView<'_>, some: &[u32]) -> Re
     let stretch = some.len().isqrt();
     let pick = |rows: &[u32]| rows[(xxh3_64(&rows[0].to_le_bytes()) % rows.len() as u64) as usize];
     let mut pairs = 0;
-    joiner.begin_pass(0.0);
-    joiner.pairs_among(rows, &Vec::from_iter(some.chunks(stretch).map(pick)), None, &mut |_, _, _| {
-        pairs += 1
-    })?;
+    joiner.pairs_among(
+        0.0,
+        rows,
+        &Vec::from_iter(some.chunks(stretch).map(pick)),
+        None,
+        &mut |_, _, _| pairs += 1,
+    )?;
     // Each pair of the sample stands for stretch² pairs, which is one for each row.
     Ok(pairs >= CROWDED_PAIRS_PER_ROW)
 }
@@ -299,7 +309,8 @@ mod tests {
     use tensor_kernels::DenseView;
 
     use super::*;
-    use crate::tasks::matching::{Pair, blocks};
+    use crate::tasks::duplicates::joiner::Pair;
+    use crate::tasks::rows::blocks;
 
     /// Pairs rows whose inner product is at least `least`, and counts its comparisons.
     struct Products {
@@ -310,16 +321,17 @@ mod tests {
     impl Joiner for Products {
         type Error = io::Error;
 
-        fn pairs(
+        fn pairs_among(
             &mut self,
-            left: RowsView<'_>,
-            right: Option<RowsView<'_>>,
+            _share: f64,
+            rows: RowsView<'_>,
+            left: &[u32],
+            right: Option<&[u32]>,
             pair: &mut Pair<'_>,
         ) -> io::Result<()> {
-            let others = right.unwrap_or(left);
-            for a in 0..left.rows() {
-                for b in right.map_or(a + 1, |_| 0)..others.rows() {
-                    let dot = left.entries(a).zip(others.entries(b)).map(|(x, y)| f64::from(x.1 * y.1)).sum();
+            for (position, a) in left.iter().map(|&row| row as usize).enumerate() {
+                for b in right.unwrap_or(&left[position + 1..]).iter().map(|&row| row as usize) {
+                    let dot = score(rows, a, b, SparseMetric::Dot);
                     self.comparisons += 1;
                     if dot >= self.least {
                         pair(a, b, dot);
@@ -357,13 +369,15 @@ mod tests {
     impl Joiner for Lossy {
         type Error = io::Error;
 
-        fn pairs(
+        fn pairs_among(
             &mut self,
-            left: RowsView<'_>,
-            right: Option<RowsView<'_>>,
+            share: f64,
+            rows: RowsView<'_>,
+            left: &[u32],
+            right: Option<&[u32]>,
             pair: &mut Pair<'_>,
         ) -> io::Result<()> {
-            self.0.pairs(left, right, &mut |a, b, score| {
+            self.0.pairs_among(share, rows, left, right, &mut |a, b, score| {
                 if (a, b) != (0, 2) {
                     pair(a, b, score);
                 }

@@ -1,0 +1,129 @@
+//! What all tasks on blocks of rows do alike: they visit the blocks, divide the progress, and record what ran.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tensor_kernels::working_memory::sparse_index_bytes;
+use tensor_kernels::{BackendKind, Kernels, RunInfo, SparseBatch, Threads};
+
+use super::frontend::Frontend;
+use super::metric::RowMetric;
+use super::recall::RecallReport;
+use super::rows::{BlockRows, RowsView, Selection, Subset, Tables};
+use crate::memory::available_memory;
+
+/// What a row of a block costs beside its pairs, in pairs.
+const PAIRS_PER_ROW: f64 = 1_000.0;
+
+/// The same kernels, which check their memory against the limits of the system, of a container and of `ulimit`.
+#[must_use]
+pub fn with_memory_budget(kernels: &Kernels) -> Kernels {
+    kernels.clone().with_memory_budget(available_memory)
+}
+
+/// How a task was done.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The last call of a kernel, with the time of all calls. `None` if no kernel was needed.
+    pub info: Option<RunInfo>,
+    /// The backends of all calls.
+    pub backends: BTreeSet<BackendKind>,
+    /// Present if the task had a recall target.
+    pub recall: Option<RecallReport>,
+}
+
+/// A task while it runs.
+pub(super) struct Task<'a, F> {
+    pub(super) frontend: &'a F,
+    /// Never with several blocks, each of which would show its own.
+    pub(super) shows_details: bool,
+    pub(super) threads: Threads,
+    outcome: Outcome,
+    /// The neighbours that searches have found.
+    results: usize,
+    /// The `results` when the front end last checked them.
+    checked_results: usize,
+}
+
+impl<'a, F: Frontend> Task<'a, F> {
+    /// Calls `work` for each block, with kernels whose control is the block's part of the whole.
+    pub(super) fn run_on_blocks(
+        kernels: &Kernels,
+        frontend: &'a F,
+        tables: Tables<'_>,
+        has_recall_target: bool,
+        mut work: impl FnMut(&mut Self, &Kernels, BlockRows<'_>) -> Result<(), F::Error>,
+    ) -> Result<Outcome, F::Error> {
+        let kernels = with_memory_budget(kernels);
+        let mut task = Self {
+            frontend,
+            shows_details: frontend.shows_details() && tables.blocks.is_none_or(|blocks| blocks.len() <= 1),
+            threads: Threads::from_count(kernels.threads()),
+            outcome: Outcome { recall: has_recall_target.then(RecallReport::default), ..Outcome::default() },
+            results: 0,
+            checked_results: 0,
+        };
+
+        let mut work_left: f64 = tables.block_rows().map(expected_work).sum();
+        for block in tables.block_rows() {
+            let own_work = expected_work(block);
+            work(&mut task, &kernels.part(own_work / work_left), block)?;
+            work_left -= own_work;
+        }
+
+        if let Some(control) = kernels.control() {
+            control.finish();
+        }
+        Ok(task.outcome)
+    }
+
+    /// The rows side by side, as a kernel needs them.
+    pub(super) fn subset<'r>(&self, rows: Selection<'r>) -> Result<Subset<'r>, F::Error> {
+        Subset::new(rows, self.threads).map_err(|error| self.frontend.too_large(error))
+    }
+
+    pub(super) fn record_run(&mut self, info: RunInfo) {
+        let earlier = self.outcome.info.map_or(Duration::ZERO, |earlier| earlier.elapsed);
+        self.outcome.info = Some(RunInfo { elapsed: earlier + info.elapsed, ..info });
+        self.outcome.backends.insert(info.backend);
+    }
+
+    pub(super) fn record_recall(&mut self, report: RecallReport) {
+        self.outcome.recall.get_or_insert_default().merge(report);
+    }
+
+    pub(super) const fn count_results(&mut self, count: usize) {
+        self.results += count;
+    }
+
+    /// Lets the front end check its memory whenever the results have doubled.
+    pub(super) fn check_results(&mut self) -> Result<(), F::Error> {
+        if self.results > 2 * self.checked_results {
+            self.checked_results = self.results;
+            self.frontend.check_results(self.results)?;
+        }
+        Ok(())
+    }
+
+    /// Rows for a sparse kernel, if there is memory for its work. Dense rows are copied without their zeros.
+    pub(super) fn sparse_rows<'r>(
+        &self,
+        rows: RowsView<'r>,
+        metric: RowMetric,
+    ) -> Result<Cow<'r, SparseBatch<'r>>, F::Error> {
+        let Some(non_zeros) = rows.non_zeros() else { return Err(self.frontend.unsuitable_metric(metric)) };
+        self.frontend.check_index_memory(sparse_index_bytes(rows.rows(), non_zeros))?;
+        Ok(rows.to_sparse(non_zeros)?)
+    }
+}
+
+/// In pairs of rows.
+fn expected_work(block: BlockRows<'_>) -> f64 {
+    let first = block.first.len() as f64;
+    match block.second {
+        Some(second) => first * second.len() as f64 + PAIRS_PER_ROW * (first + second.len() as f64),
+        None => first * first / 2.0 + PAIRS_PER_ROW * first,
+    }
+}
