@@ -31,6 +31,7 @@ fn check<T>(min_phases: usize, call: impl FnOnce(&Kernels) -> T) -> T {
 
     let starts = control.phase_starts();
     assert!(starts.len() >= min_phases, "{starts:?}");
+    assert!(starts.first().is_none_or(|&start| start < 0.5 * SHARE), "{starts:?}");
     assert!(starts.is_sorted() && starts.iter().all(|&start| start < 0.999 * SHARE), "{starts:?}");
     assert_eq!(control.fraction(), SHARE);
     result

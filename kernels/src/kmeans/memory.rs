@@ -21,6 +21,10 @@ pub(super) fn least_bytes(
     options: &KMeansFitOptions<'_>,
 ) -> usize {
     let k = if matches!(options.init, KMeansInit::Given(_)) { options.k } else { options.k.min(kept.len()) };
+    if k == 0 {
+        return 0;
+    }
+
     let of_rows = match rows {
         KMeansRows::Dense(rows) => of_dense_rows(PointRows::listed(level, rows, kept), k, options),
         KMeansRows::Sparse(rows) => kept.len() * ROW_BYTES + normalized_bytes(rows, kept, options.metric),

@@ -93,13 +93,14 @@ fn search_block<F: Frontend>(
 ) -> Result<(), F::Error> {
     let is_self_search = block.second.is_none();
     let all_queries = block.second.unwrap_or(block.first);
+    // A table without rows still goes to the kernel, which checks the arguments.
+    if all_queries.len() == 0 && all_queries.table.rows() > 0 {
+        return Ok(());
+    }
+
     let filled_queries = options.skip_empty_queries.then(|| without_empty_rows(all_queries));
     let queries =
         filled_queries.as_deref().map_or(all_queries, |rows| Selection::new(all_queries.table, rows));
-    // A table without rows still goes to the kernel, which checks the arguments.
-    if queries.len() == 0 && queries.table.rows() > 0 {
-        return Ok(());
-    }
     let query_rows = task.subset(queries)?;
 
     if is_self_search

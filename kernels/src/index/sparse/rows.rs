@@ -9,6 +9,9 @@ use crate::sparse::search::{SparseCorpus, SparseGoal};
 use crate::types::sparse::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch};
 
+/// The share of the progress of a first search that building the lists takes.
+const PREPARING_SHARE: f64 = 0.02;
+
 type LazyCorpus<'a> = OnceLock<SparseCorpus<'a>>;
 
 self_cell::self_cell!(
@@ -56,7 +59,7 @@ impl SparseSegmentRows {
                 Some(corpus) => corpus,
                 None => {
                     // Built outside the lock: a pool thread that waits for it may run another search of this segment.
-                    let built = kernels.sparse_corpus(rows)?.value;
+                    let built = kernels.part(PREPARING_SHARE).sparse_corpus(rows)?.value;
                     slot.get_or_init(|| built)
                 }
             };
