@@ -136,3 +136,21 @@ fn mistakes_are_explained_and_change_nothing() {
     }
     assert_eq!(on_chain(&dir, "drift")["to"], 80);
 }
+
+#[test]
+fn a_vector_has_a_global_code_and_that_of_its_residual() {
+    let dir = Workdir::new();
+    dir.ok("init --dim 4");
+    dir.fails("codebook code --vector [1,0,0,0]", 1, "codebook");
+    dir.matrix("entries", &[[1.0, 0.0, 0.0, 0.0], [0.0, 1.0, 0.0, 0.0]]);
+    dir.ok("codebook install entries.npy");
+    dir.ok("put s/1 --vector [4,0,3,0]");
+    dir.ok("put s/2 --vector [4,0,0,3]");
+    let code = dir.json("codebook code --vector [0,8,0,6] --key s/9");
+    assert_eq!((&code["global"], &code["local"]["entry"]), (&json!({"entry": 1, "cosine": 0.8}), &json!(1)));
+    for args in ["[9,0,0,0] --key s/", "[4,0,3,0] --key other/"] {
+        assert!(dir.json(&format!("codebook code --vector {args}"))["local"].is_null(), "{args}");
+    }
+    dir.fails("codebook code --vector [1,0]", 2, "2 components");
+    dir.fails("codebook code --vector [0,0,0,0]", 2, "zero");
+}

@@ -205,3 +205,12 @@ fn an_export_keeps_binary_values_and_reads_one_height() {
     assert_eq!(dir.names(), names);
     assert!(dir.read("s.csv").contains("sum"));
 }
+
+#[test]
+fn import_warns_of_a_column_that_it_cannot_store() {
+    let dir = Workdir::new();
+    dir.write("a.csv", "name,rate,volume\na,0.05,2000000\nb,0.95,2100000\nc,3.5,2200000\n");
+    assert!(dir.ok("import a.csv --key-column name --data-dir chain").1.contains("column `rate`"));
+    dir.ok("put d --vector [[1,2]] --data-dir chain");
+    dir.fails("put d --vector [[1,2],[3,4]] --data-dir chain", 2, "found 2 rows");
+}

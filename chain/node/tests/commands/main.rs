@@ -1,9 +1,8 @@
-//! The commands of `tensorchain`, run as a user runs them.
+//! The commands of `tensorchain`, run as a user runs them. Those on data files are tested in `chain/tools`.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
 mod additions;
 mod audit;
-mod cleaning;
 mod cli;
 mod codebook;
 mod contracts;
@@ -14,22 +13,20 @@ mod deploy;
 mod directory;
 mod documents;
 mod embeddings;
-mod files;
 mod import;
 mod import_columns;
 mod import_values;
-mod index;
 mod inputs;
-mod kmeans;
 mod ledger;
 mod manual;
-mod matching;
 mod memory_limit;
-mod merge;
 mod parameters;
 mod retention;
 mod shards;
 mod sql;
 mod tx;
 mod vectors;
+#[path = "../../../tools/tests/commands/workdir.rs"]
 mod workdir;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_tensorchain");

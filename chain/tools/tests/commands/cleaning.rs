@@ -202,15 +202,6 @@ fn a_small_file_of_huge_texts_is_refused() {
 }
 
 #[test]
-fn import_warns_of_a_column_that_it_cannot_store() {
-    let dir = Workdir::new();
-    dir.write("a.csv", "name,rate,volume\na,0.05,2000000\nb,0.95,2100000\nc,3.5,2200000\n");
-    assert!(dir.ok("import a.csv --key-column name --data-dir chain").1.contains("column `rate`"));
-    dir.ok("put d --vector [[1,2]] --data-dir chain");
-    dir.fails("put d --vector [[1,2],[3,4]] --data-dir chain", 2, "found 2 rows");
-}
-
-#[test]
 fn a_copy_keeps_its_byte_order_mark_and_its_named_delimiter() {
     let dir = Workdir::new();
     let kept = "\u{feff}name|n\nMüller, 1.5 mg|1\nMüller, 5.1 mg|2\n";

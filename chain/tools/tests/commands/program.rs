@@ -1,5 +1,4 @@
-//! What `tensor-tools` does by itself, and shingles and bits. The rest is tested in depth through `tensorchain`.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! What `tensor-tools` does by itself, and shingles and bits.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +6,7 @@ use std::process::Command;
 
 /// The exit code, stdout and stderr.
 fn run(dir: &Path, line: &str) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tensor-tools"));
+    let mut command = Command::new(crate::PROGRAM);
     let output = command.env_clear().args(line.split(' ')).current_dir(dir).output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     (output.status.code().unwrap(), stdout, stderr)
@@ -17,7 +16,7 @@ fn run(dir: &Path, line: &str) -> (i32, String, String) {
 fn the_demo_has_the_hash_that_the_readme_states() {
     let dir = tempfile::tempdir().unwrap();
     let hash =
-        include_str!("../../../README.md").lines().find_map(|line| line.strip_prefix("tip_hash")).unwrap();
+        include_str!("../../../../README.md").lines().find_map(|line| line.strip_prefix("tip_hash")).unwrap();
     let (code, stdout, stderr) = run(dir.path(), "demo");
     assert!(code == 0 && stdout.contains(hash.trim()), "{stdout}{stderr}");
     assert!(dir.path().join("tensorchain-report.html").exists());
@@ -39,6 +38,16 @@ fn a_search_runs_on_simd_with_the_configuration_file_of_a_node() {
     let found = fs::read_to_string(dir.path().join("found.csv")).unwrap();
     let rows: Vec<_> = found.lines().map(|line| line.split(',').nth(2).unwrap()).collect();
     assert_eq!(rows, ["row", "2", "2", "0"]);
+}
+
+#[test]
+fn the_devices_cpu_and_simd_are_the_same() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("rows.csv"), "x,y\n1,0\n0,1\n").unwrap();
+    for device in ["cpu", "simd"] {
+        let (code, stdout, stderr) = run(dir.path(), &format!("search rows.csv --device {device}"));
+        assert!(code == 0 && (stdout + &stderr).contains(" on simd ("), "{device}: {stderr}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A temporary working directory in which the binary runs on generated files.
+//! A temporary working directory in which the binary runs on generated files. The tests of `tensorchain` use it too.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ impl Workdir {
 
     /// The binary with these space-separated arguments, and with `home` below this directory as its home.
     pub(crate) fn command(&self, args: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tensorchain"));
+        let mut command = Command::new(crate::PROGRAM);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("TENSORCHAIN_")) {
             command.env_remove(name);
         }

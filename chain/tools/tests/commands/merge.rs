@@ -1,4 +1,4 @@
-//! `merge` and `codebook code`.
+//! `merge`.
 
 use serde_json::json;
 
@@ -28,22 +28,4 @@ fn deltas_are_merged_least_alike_first_and_the_rest_is_refused_with_its_reason()
     dir.fails("merge large.npy", 1, "the sum of the deltas is too large for f32");
     dir.matrix("many", &[[1.0]; 2_001]);
     dir.fails("merge many.npy", 1, "the limit is 2,000");
-}
-
-#[test]
-fn a_vector_has_a_global_code_and_that_of_its_residual() {
-    let dir = Workdir::new();
-    dir.ok("init --dim 4");
-    dir.fails("codebook code --vector [1,0,0,0]", 1, "codebook");
-    dir.matrix("entries", &[[1.0, 0.0, 0.0, 0.0], [0.0, 1.0, 0.0, 0.0]]);
-    dir.ok("codebook install entries.npy");
-    dir.ok("put s/1 --vector [4,0,3,0]");
-    dir.ok("put s/2 --vector [4,0,0,3]");
-    let code = dir.json("codebook code --vector [0,8,0,6] --key s/9");
-    assert_eq!((&code["global"], &code["local"]["entry"]), (&json!({"entry": 1, "cosine": 0.8}), &json!(1)));
-    for args in ["[9,0,0,0] --key s/", "[4,0,3,0] --key other/"] {
-        assert!(dir.json(&format!("codebook code --vector {args}"))["local"].is_null(), "{args}");
-    }
-    dir.fails("codebook code --vector [1,0]", 2, "2 components");
-    dir.fails("codebook code --vector [0,0,0,0]", 2, "zero");
 }
