@@ -1,6 +1,7 @@
 """Under a limit on its address space, k-means finishes or raises, and never ends the interpreter."""
 
 import os
+import re
 import subprocess
 import sys
 
@@ -39,3 +40,30 @@ def test_kmeans_is_refused_until_it_fits(case):
     assert done.returncode == 0, done.stderr
     outcomes = done.stdout.split()
     assert (outcomes[0], outcomes[-1]) == ("refused", "same")
+
+
+REFUSAL_SCRIPT = """
+import resource
+import numpy as np
+import tensorchain as tc
+
+def mapped():
+    return int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+
+rows = np.tile(np.random.default_rng(0).standard_normal((1_000, 4), np.float32), (4_000, 1))
+tc.kmeans(rows[:1_000], 4, max_iter=1, threads=1)
+resource.setrlimit(resource.RLIMIT_AS, (mapped() + (48 << 20), resource.RLIM_INFINITY))
+try:
+    tc.kmeans(rows, 4, max_iter=1, threads=1)
+except MemoryError as error:
+    print(error)
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limit on the address space")
+def test_a_refusal_names_the_need_and_what_is_available():
+    environment = {**os.environ, "MALLOC_ARENA_MAX": "1"}
+    message = subprocess.check_output([sys.executable, "-c", REFUSAL_SCRIPT], env=environment, text=True)
+    amounts = re.search(r"not enough memory for k-means: it needs (\d+) MiB, and (\d+) MiB are available", message)
+    assert amounts, message
+    assert int(amounts[2]) <= 48 < int(amounts[1])
