@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # tests/long.sh [SUITE...]: runs stress suites at full size, all of them if none is named. --list names them.
-# Together they take hours. Each result is written to tests/long.md, with the commit that was tested.
+# Together they take hours. The results are listed at the end, with the commit that was tested.
 set -euo pipefail
 source "$(dirname "$0")/../.ci/common"
 export HAVE_STRACE=1 TENSOR_CHAIN_TEST_SMALL_STORAGE=${TENSOR_CHAIN_TEST_SMALL_STORAGE-1}
 export SOAK_SECONDS=${SOAK_SECONDS:-1800}
-record=tests/long.md
 
 # The whole workspace and the same profile as .ci/run, so that nothing is built twice.
 tests() {
@@ -86,17 +85,15 @@ for suite in "$@"; do
   [ -n "${what[$suite]:-}" ] || { echo "unknown suite $suite: see tests/long.sh --list" >&2 && exit 2; }
 done
 commit=$(git rev-parse --short HEAD)
-git diff --quiet HEAD -- . ":!$record" || commit+=-dirty
+git diff --quiet HEAD || commit+=-dirty
 failed=0
+results=()
 for suite in "${@:-${suites[@]}}"; do
   printf '\n== %s: %s\n' "$suite" "${what[$suite]}"
   start=$SECONDS result=passed
   (run "$suite") || result=FAILED failed=1
-  line="| $suite | ${what[$suite]} | $result | $((SECONDS - start)) s | $(date -u +%F) | $commit |"
-  echo "$line"
-  # Replace the suite's previous result.
-  { grep -v "^| $suite |" "$record" || true; } >"$record.new"
-  echo "$line" >>"$record.new"
-  mv "$record.new" "$record"
+  results+=("$(printf '%-14s %s in %d s' "$suite" "$result" $((SECONDS - start)))")
 done
+printf '\n== results at commit %s\n' "$commit"
+printf '%s\n' "${results[@]}"
 exit $failed
