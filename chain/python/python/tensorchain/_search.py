@@ -132,7 +132,9 @@ def search(
 
     with reporting(progress, "search") as report:
         pool = engine(threads, device, report)
-        (_, ids, scores), reached = _native.search(pool, left, None if queries is None else right, metric, k, None, target)
+        (_, ids, scores), reached = _native.search(
+            pool, left, None if queries is None else right, metric, k, None, target
+        )
 
     shape = (right.rows, len(ids) // max(right.rows, 1))
     neighbors = padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
