@@ -19,6 +19,7 @@ mod origin;
 mod rows;
 mod source;
 pub(crate) mod tables;
+mod texts;
 pub mod write;
 
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ pub use rows::bits::{BitLayout, BitRows};
 pub use rows::scaling::Scaling;
 pub use source::Dialect;
 pub use tables::table::{Cells, Keys, Table};
-pub use tables::texts::{TextOptions, Texts, load_texts};
+pub use texts::{TextOptions, Texts, load_texts};
 
 pub use crate::memory::fits_in_memory;
 

@@ -1,6 +1,6 @@
 //! Files of named columns: CSV, JSON, Excel, Parquet and Arrow, and the shards of a corpus.
 //!
-//! `files/format.rs` picks the decoder. It reads the vectors or `texts`, and a `table` serves the other columns later.
+//! `files/format.rs` picks the decoder. It reads the vectors or the texts, and a `table` serves the other columns later.
 
 pub(super) mod arrow_file;
 pub(super) mod columnar;
@@ -10,5 +10,4 @@ pub(super) mod parquet_file;
 pub(crate) mod shards;
 pub(super) mod table;
 pub(super) mod text;
-pub(super) mod texts;
 pub(super) mod workbook;

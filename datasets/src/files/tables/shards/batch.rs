@@ -3,9 +3,9 @@
 use super::{Lines, Shard, TextColumns};
 use crate::files::LoadError;
 use crate::files::cells::field::Field;
+use crate::files::cells::row_text;
 use crate::files::error::Fault;
 use crate::files::tables::text::{NOT_UTF_8, RowParser, as_utf8};
-use crate::files::tables::texts;
 
 /// Takes the batches of one shard, in order.
 pub(crate) trait BatchSink {
@@ -53,11 +53,11 @@ impl TextRow {
         let (fields, id) = fields.split_at_mut(columns.text_count);
         self.number = number;
         self.id = id.first_mut().map(|id| id.take_text(false));
-        self.is_unknown = texts::has_unknown(fields);
+        self.is_unknown = row_text::has_unknown(fields);
 
         self.cells.clear();
         for field in fields {
-            texts::clear_if_missing(field);
+            row_text::clear_if_missing(field);
             field.spell();
             self.cells.push(field.take_text(false));
         }
@@ -65,7 +65,7 @@ impl TextRow {
 
     /// Makes one text of the cells.
     pub(crate) fn take_text(&mut self) -> String {
-        texts::join(&mut self.cells)
+        row_text::join(&mut self.cells)
     }
 }
 

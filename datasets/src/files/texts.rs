@@ -2,23 +2,19 @@
 
 use std::path::Path;
 
-use super::encoding::{Encoding, Purpose};
-use super::table::{Part, Table};
-use super::text;
-use crate::files::cells::field::Field;
-use crate::files::cells::gaps::{Gaps, Placeholders};
-use crate::files::cells::id_spelling::Respelling;
-use crate::files::cells::marks::Mark;
-use crate::files::cells::spelling::CellType;
-use crate::files::columns::{find, list};
-use crate::files::error::Fault;
-use crate::files::format::for_each_part;
-use crate::files::memory::{self, Meter};
-use crate::files::source::{Dialect, Source};
-use crate::files::{LoadError, NO_ROWS};
-
-/// Stands between the cells of a text that has several columns. It is no part of a word.
-const SEPARATOR: &str = " | ";
+use super::cells::gaps::{Gaps, Placeholders};
+use super::cells::id_spelling::Respelling;
+use super::cells::row_text::{clear_if_missing, has_unknown, join, split};
+use super::cells::spelling::CellType;
+use super::columns::{find, list};
+use super::error::Fault;
+use super::format::for_each_part;
+use super::memory::{self, Meter};
+use super::source::{Dialect, Source};
+use super::tables::encoding::{Encoding, Purpose};
+use super::tables::table::{Part, Table};
+use super::tables::text;
+use super::{LoadError, NO_ROWS};
 
 /// Which columns [`load_texts`] reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -141,40 +137,6 @@ impl Texts {
             *text = join(&mut cells);
         }
     }
-}
-
-/// Whether one of the cells of a text stands for a value that is not known.
-pub(crate) fn has_unknown(fields: &[Field]) -> bool {
-    // The first text identifies a row, which a formula that gives 0 in every row cannot do.
-    fields.first().is_some_and(|first| first.marks.has(Mark::Doubtful))
-        || fields.iter().any(Field::is_unknown)
-}
-
-/// Makes a null of an error, and of the NaN as which pandas keeps a missing text.
-pub(crate) fn clear_if_missing(field: &mut Field) {
-    field
-        .text
-        .take_if(|text| field.marks.has(Mark::Error) || (text == "NaN" && field.marks.has(Mark::NotFinite)));
-}
-
-/// Takes the cells of a row, and makes one text of them.
-pub(crate) fn join(cells: &mut Vec<String>) -> String {
-    if cells.len() == 1 {
-        return cells.swap_remove(0);
-    }
-
-    let filled = cells.drain(..).filter(|cell| !cell.is_empty());
-    filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default()
-}
-
-/// Undoes [`join`]. Without `lengths`, the text is one cell.
-fn split<'a>(text: &'a str, lengths: &[u32]) -> impl Iterator<Item = &'a str> {
-    (0..lengths.len().max(1)).scan(text, move |rest, at| {
-        let length = lengths.get(at).map_or(rest.len(), |&length| length as usize);
-        let (cell, after) = rest.split_at_checked(length)?;
-        *rest = if cell.is_empty() { after } else { after.get(SEPARATOR.len()..).unwrap_or_default() };
-        Some(cell)
-    })
 }
 
 /// Reads a column of texts from any table with a header, for [`tfidf`](crate::text::tfidf()).
