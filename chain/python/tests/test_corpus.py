@@ -185,7 +185,7 @@ def test_the_examples_of_the_guide_find_the_copies_and_a_question_inside_a_long_
 
     guide = GUIDE.read_text("utf-8")
     script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.DOTALL))
-    subprocess.run(["sh", "-ec", script.replace("tensorchain", shlex.join(TOOLS))], check=True)
+    subprocess.run(["sh", "-ec", script.replace("tensor-tools", shlex.join(TOOLS))], check=True)
     subprocess.run([sys.executable, "-c", *re.findall(r"```python\n(.*?)```", guide, re.DOTALL)], check=True)
 
     assert read_folder("clean") == read_folder("unique") == CLEAN

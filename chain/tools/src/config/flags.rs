@@ -23,7 +23,7 @@ pub struct GlobalArgs {
         value_parser = clap::builder::NonEmptyStringValueParser::new())]
     #[serde(serialize_with = "joined", skip_serializing_if = "Vec::is_empty")]
     pub endpoint: Vec<String>,
-    /// Compute device: auto, cpu or simd, scalar, gpu or gpu:N [default: auto].
+    /// Compute device: auto, cpu, simd, scalar, gpu or gpu:N [default: auto].
     #[arg(long, global = true, value_name = "DEVICE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
