@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::storage::error::StoreError;
+use crate::storage::index::DiskIndex;
 use crate::storage::log::records::{Records, first_record};
 use crate::storage::{dir, quarantine};
 
@@ -31,4 +32,12 @@ pub fn check_genesis(path: &Path) -> Result<(), StoreError> {
         Records::of_segments(path)?.read(first_record(&base.params).len() as u64)?;
     }
     Ok(())
+}
+
+/// Reads all tables of the index, which opening does not.
+///
+/// # Errors
+/// One is damaged, missing or unreadable.
+pub fn check_index(path: &Path) -> Result<(), StoreError> {
+    Ok(DiskIndex::check_tables(&path.join(dir::INDEX))?)
 }

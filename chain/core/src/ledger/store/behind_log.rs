@@ -79,6 +79,10 @@ impl Index for BehindLog {
         self.index.is_poisoned()
     }
 
+    fn damage(&self) -> Option<String> {
+        self.index.damage()
+    }
+
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
         self.index.retain(keep)
     }

@@ -173,6 +173,13 @@ impl TensorStore {
         self.index.is_poisoned() || self.files().is_ok_and(FileLog::is_poisoned)
     }
 
+    /// The damage that has been found in the index since the store was opened, if any. The next open rebuilds it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn index_damage(&self) -> Option<String> {
+        self.index.damage()
+    }
+
     /// Puts the store out of use: its directory is refused from now on.
     pub(crate) fn quarantine(&self, divergence: Divergence) -> Result<(), StoreError> {
         let divergence = self.divergence.get_or_init(|| divergence);

@@ -10,7 +10,7 @@ use crate::primitives::identity::Identity;
 use crate::storage::dir::{DataDir, check_readable, holds_chain, is_replicated};
 use crate::storage::error::StoreError;
 use crate::storage::index::{BufferedIndex, DiskIndex, Index, IndexError, MemoryIndex};
-use crate::storage::log::{BlockLog, FileLog, LOG_FILE_NAME, LogError, ReadOnlyLog, synced};
+use crate::storage::log::{BlockLog, CleanMarker, FileLog, LOG_FILE_NAME, LogError, ReadOnlyLog, synced};
 use crate::storage::quarantine;
 use crate::storage::tables::tip;
 
@@ -184,6 +184,8 @@ fn replicated_dir(dir: impl AsRef<Path>) -> Result<DataDir, StoreError> {
         }
         synced::write(dir.path(), 0)?;
     }
+    // A replica needs no marker to find lost blocks: `REPLICATED` says how much of its log was synced.
+    CleanMarker::remove_if_corrupt(dir.path())?;
     Ok(dir)
 }
 

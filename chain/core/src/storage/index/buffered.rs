@@ -366,6 +366,10 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         self.below.is_poisoned()
     }
 
+    fn damage(&self) -> Option<String> {
+        self.below.damage()
+    }
+
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
         self.settle_all()?;
         self.below.retain(keep)

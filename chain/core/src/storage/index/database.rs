@@ -25,6 +25,7 @@ use fjall::{
 };
 
 use super::error::classify;
+use super::manifest;
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{IndexError, KeyRange};
 use crate::primitives::atomic_io::sync_dir;
@@ -120,8 +121,11 @@ impl Database {
         let seal = dir.join(SEAL);
         match seal::check(&files, &seal).map_err(classify)? {
             Verdict::Broken => return Err(IndexError::NotAsClosed),
+            Verdict::Damaged => {
+                return Err(IndexError::Damaged(io::Error::other("an earlier read has failed").into()));
+            }
             Verdict::Intact => seal::remove(&seal).map_err(classify)?,
-            Verdict::Unsealed => {}
+            Verdict::Unsealed => manifest::check_structure(&files).map_err(classify)?,
         }
         let budget = (StorageThresholds::get().index_bytes / shares) as u64;
         let database = fjall::Database::builder(&files)
@@ -160,6 +164,28 @@ impl Database {
         )?;
         unless_absent(fs::remove_dir_all(dir))?;
         Self::open_as_it_is(dir, shares)
+    }
+
+    /// Reads all tables of the database in a directory, which may be open, and changes nothing.
+    pub(super) fn check_tables(dir: &Path) -> Result<(), IndexError> {
+        manifest::check_tables(&dir.join(FILES)).map_err(classify)
+    }
+
+    /// Runs an operation. If that meets damage, the next open rebuilds the database.
+    pub(super) fn noting_damage<T>(
+        &self,
+        operation: impl FnOnce(&Self) -> Result<T, IndexError>,
+    ) -> Result<T, IndexError> {
+        operation(self).inspect_err(|error| {
+            if error.needs_rebuild() {
+                self.seal.mark_damaged(error.to_string());
+            }
+        })
+    }
+
+    /// The first damage that an operation has met.
+    pub(super) fn damage(&self) -> Option<&str> {
+        self.seal.damage()
     }
 
     /// Has its files removed once nobody reads it any more.
@@ -220,7 +246,8 @@ impl Database {
 
     /// Its directory, if it has recovered from a full disk and should be reopened there.
     pub(super) fn dir_to_reopen(&self) -> Option<PathBuf> {
-        matches!(*self.lock_mode(), Mode::TablesOnly).then(|| self.dir.clone())
+        let has_recovered = matches!(*self.lock_mode(), Mode::TablesOnly) && self.damage().is_none();
+        has_recovered.then(|| self.dir.clone())
     }
 
     /// Whether it refuses all writes. False while one is in progress.
@@ -345,7 +372,7 @@ impl Database {
 /// So a long one is emptied once all of it is. fjall would also leave the merge of those tables to the next opening.
 impl Drop for Database {
     fn drop(&mut self) {
-        if self.seal.is_discarded() || std::thread::panicking() {
+        if self.seal.is_discarded() || self.damage().is_some() || std::thread::panicking() {
             return;
         }
         match self.mode.get_mut().unwrap_or_else(PoisonError::into_inner) {
@@ -358,13 +385,13 @@ impl Drop for Database {
         let kept = (StorageThresholds::get().index_bytes / JOURNAL_ONE_IN) as u64;
         let kept = if is_small { kept.min(SHORT_JOURNAL_BYTES) } else { kept };
         if self.seal.journal_bytes() > kept && self.entries.l0_table_count() < MOST_UNMERGED_TABLES {
-            if let Err(error) = self.write_table(std::iter::empty()) {
+            if let Err(error) = self.noting_damage(|this| this.write_table(std::iter::empty())) {
                 tracing::warn!(%error, "the index keeps its journal, so the next start takes longer");
                 return;
             }
             self.seal.empty_journals_first();
         }
-        if is_small && let Err(error) = self.merge_if_due() {
+        if is_small && let Err(error) = self.noting_damage(Self::merge_if_due) {
             tracing::warn!(%error, "the index's tables are merged at the next start");
         }
     }

@@ -64,6 +64,12 @@ impl DiskIndex {
         Ok(Self::over(Database::create_anew(&only_generation(dir)?, shares)?, dir, shares))
     }
 
+    /// Reads all tables of the index in a directory, which may be open, and changes nothing.
+    pub(crate) fn check_tables(dir: &Path) -> Result<(), IndexError> {
+        let current = generation::current(dir).map_err(classify)?;
+        Database::check_tables(&generation::path(dir, current))
+    }
+
     fn over(database: Database, dir: &Path, shares: usize) -> Self {
         let database = RwLock::new(Some(Arc::new(database)));
         Self { dir: dir.to_owned(), shares, database, next: Mutex::default(), next_in_line: Mutex::default() }
@@ -85,7 +91,7 @@ impl DiskIndex {
             let mut kept = Vec::new();
             let mut bytes = 0;
             for entry in old.range((from.clone(), Bound::Excluded(LAST_KEY.to_vec()))) {
-                let (key, stored) = entry.into_inner().map_err(classify)?;
+                let (key, stored) = old.noting_damage(|_| entry.into_inner().map_err(classify))?;
                 bytes += key.len() + stored.len();
                 if bytes >= COPIED_AT_ONCE {
                     from = Bound::Excluded(key.to_vec());
@@ -149,8 +155,10 @@ impl fmt::Debug for DiskIndex {
 impl Lookup for DiskIndex {
     fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         let stored_key = stored_key(space, key)?;
-        let stored = self.database()?.get(&stored_key)?;
-        stored.map(|stored| checked(space, &stored_key, &stored).map(<[u8]>::to_vec)).transpose()
+        self.database()?.noting_damage(|database| {
+            let stored = database.get(&stored_key)?;
+            stored.map(|stored| checked(space, &stored_key, &stored).map(<[u8]>::to_vec)).transpose()
+        })
     }
 
     fn last(
@@ -163,11 +171,9 @@ impl Lookup for DiskIndex {
         let Some(range) = bounds(&stored_key(space, prefix)?, None, at_most.as_deref()) else {
             return Ok(None);
         };
-        let database = self.database()?;
-        let Some(last) = database.range(range).next_back() else { return Ok(None) };
-        let (key, stored) = last.into_inner().map_err(classify)?;
-        let value = checked(space, &key, &stored)?;
-        Ok(Some((without_space(&key).to_vec(), value.to_vec())))
+        self.database()?.noting_damage(|database| {
+            database.range(range).next_back().map(|last| checked_entry(space, last)).transpose()
+        })
     }
 }
 
@@ -181,15 +187,16 @@ impl Index for DiskIndex {
     ) -> Result<(), IndexError> {
         let from = from.map(|key| stored_key(space, key)).transpose()?;
         let Some(range) = bounds(&stored_key(space, prefix)?, from.as_deref(), None) else { return Ok(()) };
-        let database = self.database()?;
-        for entry in database.range(range) {
-            let (key, stored) = entry.into_inner().map_err(classify)?;
-            let value = checked(space, &key, &stored)?;
-            if visit(without_space(&key), value).is_break() {
-                break;
+        self.database()?.noting_damage(|database| {
+            for entry in database.range(range) {
+                let (key, stored) = entry.into_inner().map_err(classify)?;
+                let value = checked(space, &key, &stored)?;
+                if visit(without_space(&key), value).is_break() {
+                    break;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
@@ -197,12 +204,8 @@ impl Index for DiskIndex {
         let end = end_of_prefix(&first);
         let database = self.database()?;
         let entries = database.range((Bound::Included(first), end));
-        Ok(Box::new(entries.map(move |entry| {
-            let _keeps_its_files = &database;
-            let (key, stored) = entry.into_inner().map_err(classify)?;
-            let value = checked(space, &key, &stored)?;
-            Ok((without_space(&key).to_vec(), value.to_vec()))
-        })))
+        // The closure owns the database, which keeps its files.
+        Ok(Box::new(entries.map(move |entry| database.noting_damage(|_| checked_entry(space, entry)))))
     }
 
     fn write(&self, mut ops: Vec<IndexOp>) -> Result<(), IndexError> {
@@ -233,12 +236,12 @@ impl Index for DiskIndex {
         });
         let mut next = self.lock_next();
         let Some(new) = &*next else {
-            self.database()?.write(changes)?;
+            self.database()?.noting_damage(|database| database.write(changes))?;
             return self.reopen_if_recovered();
         };
 
         let changes: Vec<Stored> = changes.collect::<Result<_, _>>()?;
-        self.database()?.write(changes.iter().cloned().map(Ok))?;
+        self.database()?.noting_damage(|database| database.write(changes.iter().cloned().map(Ok)))?;
         if let Err(error) = new.write(changes.into_iter().map(Ok)) {
             tracing::warn!(%error, "cannot write the copy of the index");
             next.take().inspect(Database::discard);
@@ -258,12 +261,16 @@ impl Index for DiskIndex {
     }
 
     fn flush(&self) -> Result<(), IndexError> {
-        self.database()?.sync()?;
+        self.database()?.noting_damage(Database::sync)?;
         self.reopen_if_recovered()
     }
 
     fn is_poisoned(&self) -> bool {
         self.database.try_read().is_ok_and(|database| database.as_deref().is_none_or(Database::has_failed))
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.database().ok()?.damage().map(str::to_owned)
     }
 
     fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
@@ -299,6 +306,13 @@ fn without_space(stored_key: &[u8]) -> &[u8] {
 
 fn checksum(stored_key: &[u8], value: &[u8]) -> [u8; CRC_BYTES] {
     crc32c::crc32c_append(crc32c::crc32c(stored_key), value).to_le_bytes()
+}
+
+/// An entry of a range, if its checksum matches.
+fn checked_entry(space: Keyspace, entry: fjall::Guard) -> Result<Entry, IndexError> {
+    let (key, stored) = entry.into_inner().map_err(classify)?;
+    let value = checked(space, &key, &stored)?;
+    Ok((without_space(&key).to_vec(), value.to_vec()))
 }
 
 /// The value that was stored under a key, if its checksum says so.
@@ -569,6 +583,8 @@ mod tests {
                 if let Err(error) = read_everything(&path) {
                     assert!(error.needs_rebuild(), "{error}");
                     noticed += 1;
+                    // Or the next open would remember it.
+                    fs::remove_file(path.join("SEAL")).ok();
                 }
                 flip(&file, position);
             }

@@ -5,10 +5,13 @@
 //! so the index always records how far it has got.
 
 mod buffered;
+#[cfg(test)]
+mod damage_tests;
 mod database;
 mod disk;
 mod error;
 mod generation;
+mod manifest;
 mod memory;
 #[cfg(test)]
 pub(crate) mod probe;
@@ -169,6 +172,12 @@ pub trait Index: Lookup {
     #[doc(hidden)]
     fn is_poisoned(&self) -> bool {
         false
+    }
+
+    /// The damage that has been found since the index was opened, if any. The next open rebuilds such an index.
+    #[doc(hidden)]
+    fn damage(&self) -> Option<String> {
+        None
     }
 
     /// Removes the entries that `keep` refuses, while others write. On disk, no file has a removed or replaced value

@@ -3,10 +3,13 @@
 //! fjall verifies the blocks of its tables but trusts its journals and version files, where one flipped bit can abort
 //! the process or resurrect an old value. So their checksums are recorded on close and verified on open, before fjall
 //! reads them. After a crash there is no seal, and fjall runs its normal recovery.
+//!
+//! An index in which a read has found damage gets an empty seal. That matches no files, so every release rebuilds it.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, sync_dir};
@@ -22,11 +25,14 @@ pub(super) enum Verdict {
     Unsealed,
     /// They are not as they were left.
     Broken,
+    /// Damage was found while the index was open.
+    Damaged,
 }
 
 /// Compares the files of a directory with what the seal says of them.
 pub(super) fn check(files: &Path, seal: &Path) -> io::Result<Verdict> {
     match fs::read(seal) {
+        Ok(sealed) if sealed.is_empty() => Ok(Verdict::Damaged),
         Ok(sealed) if sealed == seal_of(files)? => Ok(Verdict::Intact),
         Ok(_) => Ok(Verdict::Broken),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Verdict::Unsealed),
@@ -47,11 +53,38 @@ pub(super) struct SealOnDrop {
     seal: PathBuf,
     is_discarded: AtomicBool,
     empties_journals: bool,
+    /// The first damage that was found in the open database.
+    damage: OnceLock<String>,
 }
 
 impl SealOnDrop {
     pub(super) const fn new(files: PathBuf, seal: PathBuf) -> Self {
-        Self { files, seal, is_discarded: AtomicBool::new(false), empties_journals: false }
+        Self {
+            files,
+            seal,
+            is_discarded: AtomicBool::new(false),
+            empties_journals: false,
+            damage: OnceLock::new(),
+        }
+    }
+
+    /// Has the next open rebuild the index, even after a crash. Only the first call counts.
+    pub(super) fn mark_damaged(&self, damage: String) {
+        if self.damage.set(damage).is_ok() {
+            let index = self.files.display();
+            tracing::error!(%index, damage = self.damage(), "the index is damaged; it is rebuilt when it is opened again");
+            self.write_empty_seal();
+        }
+    }
+
+    pub(super) fn damage(&self) -> Option<&str> {
+        self.damage.get().map(String::as_str)
+    }
+
+    fn write_empty_seal(&self) {
+        if let Err(error) = atomic_write(&self.seal, &[]) {
+            tracing::warn!(index = %self.files.display(), %error, "cannot mark the index for a rebuild");
+        }
     }
 
     /// What the journals that the next opening would read take on the disk. A new one is sparse.
@@ -106,6 +139,10 @@ impl Drop for SealOnDrop {
             // Its own directory, unless later generations are in it.
             drop(self.files.parent().map(fs::remove_dir));
             return;
+        }
+        // The first attempt may have met a full disk.
+        if self.damage().is_some() {
+            return self.write_empty_seal();
         }
         let emptied = if self.empties_journals { self.empty_journals() } else { Ok(()) };
         let sealed = emptied.and_then(|()| seal_of(&self.files)).map_err(AtomicIoError::from);

@@ -70,6 +70,20 @@ impl CleanMarker {
         }
     }
 
+    /// Removes a corrupt marker, so that the log opens as after a crash.
+    ///
+    /// # Errors
+    /// An I/O error occurs.
+    pub(crate) fn remove_if_corrupt(dir: &Path) -> Result<(), LogError> {
+        match Self::read(dir) {
+            Err(error @ LogError::Corrupt { .. }) => {
+                tracing::error!(%error, "removing the clean-shutdown marker, and recovering as after a crash");
+                Self::remove(dir)
+            }
+            read => read.map(drop),
+        }
+    }
+
     /// Leaves the marker in `dir`, durably.
     ///
     /// # Errors
