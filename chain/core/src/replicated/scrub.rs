@@ -70,8 +70,7 @@ impl ReplicatedChain {
         let store = self.chain().store();
         let records = self.records()?;
         let tip = self.chain().height();
-        let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
-        let budget = (store.log_len() / STEPS).clamp(least, STEP_BYTES.end);
+        let budget = self.step_bytes(store.log_len());
         let first = store.first_height();
         // While a base is being installed, the files have it before the index does.
         if first > tip {
@@ -102,8 +101,20 @@ impl ReplicatedChain {
     pub fn scrub_base(&self) -> Result<(), ChainError> {
         let store = self.chain().store();
         let Some(base) = store.base().filter(|base| !base.is_damaged()) else { return Ok(()) };
-        let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
-        Ok(base.scrub((base.len() / STEPS).clamp(least, STEP_BYTES.end))?)
+        Ok(base.scrub(self.step_bytes(base.len()))?)
+    }
+
+    /// The same for the files of the vector index. What is damaged is logged, and rebuilt before the next search.
+    pub fn scrub_vectors(&self) {
+        if let Ok(running) = self.chain().running() {
+            running.vectors.scrub(|total| self.step_bytes(total));
+        }
+    }
+
+    /// The bytes that one step rereads of files with this total size.
+    fn step_bytes(&self, total: u64) -> u64 {
+        let least = STEP_BYTES.start / self.chain().store().memory_shares().max(1) as u64;
+        (total / STEPS).clamp(least, STEP_BYTES.end)
     }
 
     /// Whole records from an offset, where one must start, up to `to`; fewer once they have `budget` bytes.

@@ -115,6 +115,11 @@ impl VectorIndex {
         self.collections().get(&documents.dir_name()).is_some_and(|open| !open.track.published().is_empty())
     }
 
+    /// The tracks of the collections that this process has opened.
+    pub(super) fn open_collections(&self) -> Vec<Arc<Track>> {
+        self.collections().values().map(|open| Arc::clone(&open.track)).collect()
+    }
+
     fn collections(&self) -> MutexGuard<'_, Tracks> {
         self.collections.lock().unwrap_or_else(PoisonError::into_inner)
     }

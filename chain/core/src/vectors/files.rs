@@ -106,10 +106,7 @@ impl Files {
     pub(super) fn load(&self, span: Span, dim: usize) -> Result<Part, Failure> {
         let (mut file, mut bytes) = (File::open(self.path(span, LABELS))?, Vec::new());
         file.read_to_end(&mut bytes)?;
-        let (content, checksum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
-        if crc32c(content) != u32::from_le_bytes(*checksum) {
-            return Err("the checksum does not match".into());
-        }
+        let content = without_checksum(&bytes)?;
         let reader = &mut Reader::new(content);
         let (magic, version) = (reader.raw(MAGIC.len())?, reader.u32()?);
         if magic != MAGIC || !(1..=VERSION).contains(&version) {
@@ -156,6 +153,16 @@ impl Files {
         Ok(part)
     }
 
+    /// Verifies the files of a part again. One that has been deleted is no damage: it stays open or mapped.
+    pub(super) fn check(&self, span: Span) -> Result<(), Failure> {
+        let check_file = |extension, check: fn(&Path) -> Result<(), Failure>| {
+            let path = self.path(span, extension);
+            check(&path).or_else(|error| if path.exists() { Err(error) } else { Ok(()) })
+        };
+        check_file(LABELS, |path| without_checksum(&fs::read(path)?).map(drop))?;
+        check_file(ROWS, |path| Ok(Index::open_unwatched(path).map(drop)?))
+    }
+
     fn path(&self, span: Span, extension: &str) -> PathBuf {
         self.dir.join(format!("{}-{}.{extension}", span.first.0, span.last.0))
     }
@@ -163,6 +170,15 @@ impl Files {
     fn paths(&self) -> impl Iterator<Item = PathBuf> {
         fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path())
     }
+}
+
+/// The content of a file of labels, if the checksum at its end matches.
+fn without_checksum(bytes: &[u8]) -> Result<&[u8], Failure> {
+    let (content, checksum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
+    if crc32c(content) != u32::from_le_bytes(*checksum) {
+        return Err("the checksum does not match".into());
+    }
+    Ok(content)
 }
 
 /// All before the columns.

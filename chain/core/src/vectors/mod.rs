@@ -16,6 +16,7 @@ mod mask;
 pub(crate) mod part;
 pub(crate) mod rank;
 mod restored;
+mod scrub;
 
 use std::collections::BTreeSet;
 use std::iter::Peekable;
@@ -27,7 +28,7 @@ use tensor_kernels::KernelError;
 use self::batch::{Batch, end_vector};
 pub(crate) use self::documents::Documents;
 use self::feed::Feed;
-use self::files::{Files, Saved};
+use self::files::Files;
 use self::label::{Kind, Label};
 use self::part::{Filter, Part, Span};
 use self::rank::{Query, Values};
@@ -64,6 +65,7 @@ pub(crate) struct VectorIndex {
     last_changed: Mutex<BTreeSet<String>>,
     /// Where the files are, and whether they may be written.
     dir: Option<(PathBuf, bool)>,
+    scrubbed: Mutex<scrub::Progress>,
 }
 
 impl VectorIndex {
@@ -78,6 +80,7 @@ impl VectorIndex {
             feed: Arc::default(),
             last_changed: Mutex::default(),
             dir,
+            scrubbed: Mutex::default(),
         }
     }
 
@@ -420,7 +423,7 @@ impl Track {
 }
 
 fn is_intact(parts: &[Arc<Part>]) -> bool {
-    !parts.iter().any(|part| part.saved.as_ref().is_some_and(Saved::has_changed))
+    parts.iter().all(|part| part.is_intact())
 }
 
 /// The first height that `parts` do not cover.

@@ -1,7 +1,7 @@
 //! A part of an index: the rows of a range of blocks, and the search among those that pass a filter.
 
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use tensor_kernels::{DenseView, Hit, Index, IndexError, KernelError, SparseVec, Wanted};
 
@@ -66,6 +66,8 @@ pub(super) struct Part {
     /// The last block that ended a row which was then removed, and its hash. Below it the part may lack rows.
     pub(super) dropped_to: (Height, BlockHash),
     pub(super) saved: Option<Saved>,
+    /// Whether a scrub has found damage in its files.
+    pub(super) is_damaged: AtomicBool,
     /// A sealed part is merged only with sealed ones. It has files unless they cannot be written.
     pub(super) is_sealed: bool,
     /// Roughly the number of stored values.
@@ -111,6 +113,7 @@ impl Part {
             ended: AtomicUsize::new(0),
             dropped_to: Default::default(),
             saved: None,
+            is_damaged: AtomicBool::new(false),
             is_sealed: false,
             span,
             labels,
@@ -120,6 +123,11 @@ impl Part {
             ends,
             by_key,
         }
+    }
+
+    /// Whether its files may still be read.
+    pub(super) fn is_intact(&self) -> bool {
+        !self.is_damaged.load(Relaxed) && !self.saved.as_ref().is_some_and(Saved::has_changed)
     }
 
     /// Copies rows, given in any order, into an unsealed part.
