@@ -490,6 +490,12 @@ pub struct Diagnosis {
     pub full_voters: Vec<NodeId>,
     /// The members whose chains differ from this node's, each with the evidence.
     pub forks: BTreeMap<NodeId, String>,
+    /// The damage that a read has found in this node's index. Its next start rebuilds the index.
+    pub damaged_index: Option<String>,
+    /// Whether this node lacks committed entries that its disk has no room for, and so serves no linearizable reads.
+    pub is_too_full_to_follow: bool,
+    /// The shards above 0 that `log_reverted` and `reverted_members` concern. A single replica leaves this empty.
+    pub reverted_shards: BTreeSet<u16>,
 }
 
 impl Diagnosis {

@@ -35,6 +35,8 @@ pub mod api;
 pub mod audit;
 pub mod forward;
 pub mod histogram;
+#[doc(hidden)]
+pub mod inventory;
 pub mod link;
 pub mod memory_link;
 pub mod multiplexer;
@@ -47,8 +49,6 @@ mod raft;
 
 #[doc(hidden)]
 pub use fuzz::fuzz_peer_decoders;
-#[doc(hidden)]
-pub use raft::check_replica;
 #[cfg(feature = "simulation")]
 pub use raft::simulation;
 pub use raft::{
@@ -56,4 +56,6 @@ pub use raft::{
     ReplicaError, RestoreError, Restored, ShardingError, StatusWatch, Timing, TokenError, VersionReport,
     check_export, check_export_at, migrate, restore, restore_at, restore_backup,
 };
+#[doc(hidden)]
+pub use raft::{check_replica, replace_lost_replica};
 pub use tensor_chain::replicated::NODE_VERSION;

@@ -41,7 +41,8 @@ pub struct ReplicaConfig {
     /// leader considers a leadership transfer.
     /// A log counts as slow if a sync takes at least half this interval. Default 1 s.
     pub look_every: Duration,
-    /// Timeout of a write, after which its outcome is reported as unknown. Default 10 s.
+    /// Timeout of a write, after which its outcome is reported as unknown. Default 10 s. With shards, a longer one
+    /// also lengthens the timeouts of two-phase commit and of cuts.
     pub write_timeout: Duration,
     /// Timeout of a linearizable read. Default 5 s.
     pub read_timeout: Duration,

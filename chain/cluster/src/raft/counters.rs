@@ -23,6 +23,8 @@ pub(super) struct Counters {
     pub(super) files_stall: Stall,
     /// Why this node cannot rely on its files.
     pub(super) storage_fault: Stall,
+    /// The length that the log would have with a committed entry which the disk had no room for.
+    pub(super) refused_log_len: AtomicU64,
     /// When the leader was heard last.
     pub(super) leader_heard: Mutex<Option<Instant>>,
     /// Since when this node leads, if it does.
@@ -76,6 +78,7 @@ impl Default for Counters {
             period_stall: Stall::default(),
             files_stall: Stall::default(),
             storage_fault: Stall::default(),
+            refused_log_len: AtomicU64::new(0),
             leader_heard: Mutex::default(),
             leads_since: Mutex::default(),
             voters_changed: Mutex::default(),

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use tensor_chain::log::LogError;
+use tensor_chain::replicated::SnapshotError;
 use tensor_chain::{ChainError, StoreError};
 
 /// Why a replica failed to start or had to stop.
@@ -35,6 +36,25 @@ pub enum ReplicaError {
     /// Storage failed while the log was replayed at start-up.
     #[error(transparent)]
     Start(Arc<ReplicaError>),
+}
+
+impl ReplicaError {
+    /// Whether the cause is damage in the index, which the next start rebuilds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_damaged_index(&self) -> bool {
+        let cause = match self {
+            Self::Start(replay) => return replay.is_damaged_index(),
+            Self::Chain(cause) => Some(cause),
+            Self::Snapshot(error) => error.get_ref().and_then(|inner| match inner.downcast_ref() {
+                Some(SnapshotError::Chain(cause)) => Some(cause),
+                _ => inner.downcast_ref(),
+            }),
+            _ => None,
+        };
+        let Some(ChainError::StorageError(cause)) = cause else { return false };
+        matches!(&**cause, StoreError::Index(error) if error.needs_rebuild())
+    }
 }
 
 /// Whether a read has met a damaged block, which may soon be repaired.

@@ -202,7 +202,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<ChainSnapshot>> {
-        let current = self.snapshots.current().and_then(|files| files.map(describe).transpose());
+        let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
+        let current = blocking(move || snapshots.sound_current(&chain)).await?;
+        let current = current.and_then(|files| files.map(describe).transpose());
         current.map_err(|error| self.snapshot_failed(error))
     }
 }

@@ -109,6 +109,11 @@ pub(super) fn position(log_id: &LogId) -> LogPosition {
     LogPosition { term: **log_id.committed_leader_id(), index: log_id.index() }
 }
 
+/// The index after the last entry of the log.
+pub(super) fn log_len(metrics: &Metrics) -> u64 {
+    metrics.last_log_index.map_or(0, |last| last.saturating_add(1))
+}
+
 pub(super) fn log_id(LogPosition { term, index }: LogPosition) -> LogId {
     LogId::new_term_index(term, index)
 }

@@ -23,23 +23,36 @@ const MAX_BYTES: u64 = 128;
 /// `InvalidData` for a newer version or a damaged file; any I/O error.
 pub(super) fn check(dir: &Path) -> io::Result<bool> {
     let path = dir.join(FILE_NAME);
-    let mut bytes = Vec::new();
-    match File::open(&path) {
+    let text = match read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        file => file?.take(MAX_BYTES).read_to_end(&mut bytes)?,
+        text => text?,
     };
-    let text = String::from_utf8_lossy(&bytes);
     if text == content() {
         return Ok(true);
     }
-    let version = text.strip_prefix(PREFIX).and_then(|rest| rest.lines().next()?.parse::<u32>().ok());
-    let reason = match version {
-        Some(version) if version > VERSION => format!(
+    let reason = match newer_version(&text) {
+        Some(version) => format!(
             "format version {version} is newer than version {VERSION}, which this program reads: upgrade tensorchain"
         ),
-        _ => format!("damaged: expected {:?}, found {text:?}", content()),
+        None => format!("damaged: expected {:?}, found {text:?}", content()),
     };
     Err(io::Error::new(ErrorKind::InvalidData, format!("{}: {reason}", path.display())))
+}
+
+/// Whether a later release has written the log in `dir`.
+pub(super) fn is_newer(dir: &Path) -> bool {
+    read(&dir.join(FILE_NAME)).is_ok_and(|text| newer_version(&text).is_some())
+}
+
+fn read(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn newer_version(text: &str) -> Option<u32> {
+    let version = text.strip_prefix(PREFIX)?.lines().next()?.parse().ok()?;
+    (version > VERSION).then_some(version)
 }
 
 /// Records the version durably. The caller must hold the log's directory lock.

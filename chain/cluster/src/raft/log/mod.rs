@@ -2,6 +2,7 @@
 
 pub(super) mod backlog;
 pub(super) mod check;
+pub(super) mod damage;
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;

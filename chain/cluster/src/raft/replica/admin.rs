@@ -102,6 +102,13 @@ impl Replica {
         members.await.map_err(|_| AdminError::Stopped)
     }
 
+    /// Whether this node's log names any other member.
+    #[doc(hidden)]
+    pub async fn has_peers(&self) -> bool {
+        let is_other = |member: &Member| member.peer.node != self.node();
+        self.members().await.is_ok_and(|members| members.iter().any(is_other))
+    }
+
     /// Changes the addresses of a member, and never adds one. Returns when the change is committed.
     ///
     /// # Errors

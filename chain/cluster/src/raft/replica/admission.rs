@@ -1,8 +1,10 @@
 //! Decides which requests of leaders and candidates a replica with a damaged or full disk leaves unanswered.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
@@ -17,7 +19,7 @@ use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::snapshot::files::Part;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{Entry, Payload, TypeConfig};
+use crate::raft::types::{Entry, Payload, TypeConfig, log_len};
 
 /// It does not keep the directory open, since a stream of requests may outlast the replica.
 pub(super) struct Admission {
@@ -52,14 +54,24 @@ impl Admission {
 
     /// Whether the disk can take what a request brings in a frame of this length.
     pub(super) async fn can_store(&self, from: NodeId, request: &Request, frame_len: usize) -> bool {
-        match request {
-            Request::Append(append) => self.can_append(append, false),
+        let fits = match request {
+            Request::Append(append) => return self.can_append(append, false),
             Request::Chunk { part: Part::Blocks, offset, .. } => {
                 self.can_store_blocks(from, *offset, frame_len as u64).await
             }
             Request::Chunk { .. } => self.disk.admits(frame_len as u64, Purpose::Pruning),
             _ => true,
+        };
+        if !fits {
+            // A snapshot has only committed entries.
+            self.note_refused(log_len(&self.raft.metrics().borrow_watched()));
         }
+        fits
+    }
+
+    /// Notes that a committed entry did not fit. The replica is too full to follow until its log has that index.
+    fn note_refused(&self, index: u64) {
+        self.counters.refused_log_len.fetch_max(index.saturating_add(1), Ordering::Relaxed);
     }
 
     /// Whether the disk can take a chunk of a snapshot's blocks, and the copy that installing them makes.
@@ -101,7 +113,19 @@ impl Admission {
     /// log.
     pub(super) fn can_append(&self, append: &AppendEntriesRequest<TypeConfig>, is_pipelined: bool) -> bool {
         let new = self.entries_to_write(append, is_pipelined);
-        !new.iter().any(has_writes) || (self.counters.storage_fault.get().is_none() && self.disk.reserve(new))
+        if !new.iter().any(has_writes) {
+            return true;
+        }
+        if self.counters.storage_fault.get().is_some() {
+            return false;
+        }
+
+        let fits = self.disk.reserve(new);
+        let first = new[0].log_id;
+        if !fits && Some(first) <= append.leader_commit {
+            self.note_refused(first.index());
+        }
+        fits
     }
 
     /// A new leader searches for the end of this log with entries that it already has, or that it rejects because of a

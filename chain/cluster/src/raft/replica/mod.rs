@@ -13,7 +13,7 @@ mod export;
 pub(super) mod genesis;
 mod joining;
 mod membership_checks;
-mod open;
+pub(super) mod open;
 mod peer_service;
 mod quorum_room;
 mod recovery;

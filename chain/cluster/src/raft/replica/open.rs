@@ -1,7 +1,10 @@
 //! Opens a replica's files, and finds out whether it may take part in elections.
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
+use tensor_chain::dir::DataDir;
 use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::replicated::two_phase::ShardId;
 use tensor_chain::{ChainError, Identity, NodeId, StoreError, StoreOptions, TensorStore};
@@ -9,12 +12,14 @@ use tensor_chain::{ChainError, Identity, NodeId, StoreError, StoreOptions, Tenso
 use crate::raft::config::ReplicaConfig;
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
+use crate::raft::log::damage;
 use crate::raft::log::store::LogStore;
 use crate::raft::replica::contradiction::Contradiction;
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::joining::Joining;
 use crate::raft::replica::recovery::Recovery;
-use crate::raft::replica::truncation::{Finding, Stored};
+use crate::raft::replica::truncation::{Finding, Progress, Stored};
+use crate::raft::runtime::marker::Marker;
 use crate::raft::snapshot::Snapshots;
 
 /// What a further replica of a node takes from the first.
@@ -22,6 +27,8 @@ use crate::raft::snapshot::Snapshots;
 pub(super) struct Sibling {
     pub(super) identity: Arc<Identity>,
     pub(super) count: ShardId,
+    /// Whether the cluster has other members.
+    pub(super) has_peers: bool,
 }
 
 /// Everything in a replica's directory.
@@ -47,6 +54,7 @@ impl Opened {
         let dir = &config.dir;
         let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
         let is_sibling = sibling.is_some();
+        let knows_peers = sibling.as_ref().is_some_and(|sibling| sibling.has_peers);
 
         let store = open_store(config, sibling).map_err(ChainError::from)?;
         let node = store.identity().map_err(ChainError::from)?.node_id();
@@ -57,12 +65,26 @@ impl Opened {
                 None => ReplicaError::Snapshot(error),
             })?;
 
-        let log = LogStore::open_shared(&dir.join("raft"), counters, failure, shares);
+        let progress = Progress::of(&chain, &snapshots)?;
+        let log_dir = dir.join("raft");
+        let open_log = || {
+            let log = LogStore::open_shared(&log_dir, Arc::clone(&counters), failure.clone(), shares)?;
+            progress.check_consistent(&log, dir).map(|()| log)
+        };
+        let log = match open_log() {
+            Err(error)
+                if damage::is_damage(&error, &log_dir) && progress.has_other_voter(node, knows_peers) =>
+            {
+                set_log_aside(dir, &error).map_err(ReplicaError::LogWrite)?;
+                open_log()
+            }
+            log => log,
+        };
         let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
         #[cfg(feature = "simulation")]
         let log = log.on(config.simulated.as_ref().map(|simulated| Arc::clone(&simulated.disk)));
-        let stored = Stored { dir, log: &log, chain: &chain, snapshots: &snapshots, node, is_sibling };
-        let recovery = Arc::new(reconcile(&stored)?);
+        let stored = Stored { dir, log: &log, chain: &chain, snapshots: &snapshots, node, knows_peers };
+        let recovery = Arc::new(reconcile(&stored, &progress)?);
         log.restore_backlog(chain.applied()?.map(|position| position.index));
 
         // A restored replica has a chain, though its log is empty.
@@ -88,10 +110,32 @@ impl Opened {
     }
 }
 
+/// Prepares `dir` for an empty replica in the place of one whose files are gone. It has the same id and has forgotten
+/// its entries and its vote, so it counts towards no quorum until it has recovered.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn replace_lost_replica(dir: &Path) -> io::Result<()> {
+    let _locked = DataDir::open(dir).map_err(io::Error::other)?;
+    Marker::lost_entries(dir).write(&format!("the replica in {} was missing", dir.display()))
+}
+
+/// Turns a damaged Raft log into a lost one, and keeps its files. The loss is recorded first, in case of a crash.
+fn set_log_aside(dir: &Path, error: &io::Error) -> io::Result<()> {
+    Marker::lost_entries(dir).write("the Raft log was damaged")?;
+    let kept = damage::set_aside(&dir.join("raft"))?;
+    tracing::error!(
+        %error,
+        kept = %kept.display(),
+        "the Raft log is damaged: keeping it under another name, and getting its entries from the other voters"
+    );
+    Ok(())
+}
+
 /// Acts on what the chain proves about the log, before openraft's own repairs erase that evidence.
-fn reconcile(stored: &Stored<'_>) -> Result<Recovery, ReplicaError> {
+fn reconcile(stored: &Stored<'_>, progress: &Progress) -> Result<Recovery, ReplicaError> {
     let Stored { dir, log, chain, snapshots, .. } = *stored;
-    let evidence = match stored.check()? {
+    let evidence = match stored.compare(progress).map_err(ReplicaError::Log)? {
         Finding::Complete { committed } => {
             log.note_committed(committed).map_err(ReplicaError::LogWrite)?;
             None
@@ -110,7 +154,7 @@ fn reconcile(stored: &Stored<'_>) -> Result<Recovery, ReplicaError> {
 }
 
 fn open_store(config: &ReplicaConfig, sibling: Option<Sibling>) -> Result<TensorStore, StoreError> {
-    let options = sibling.map_or_else(StoreOptions::default, |Sibling { identity, count }| {
+    let options = sibling.map_or_else(StoreOptions::default, |Sibling { identity, count, .. }| {
         StoreOptions::default().with_identity(identity).with_memory_shares(count.into())
     });
     #[cfg(feature = "simulation")]

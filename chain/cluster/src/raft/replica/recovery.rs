@@ -200,8 +200,14 @@ async fn confirm(
         |request| async move { network::ask(link, peer, Channel::Urgent, &request, timeout).await.ok() };
 
     let own_since = seen.membership_config.log_id().as_ref().map(LogId::index);
-    let is_partner = *members.get_joint_config() == [BTreeSet::from([seen.id, other])]
-        && matches!(ask(Request::Members).await?, Response::Members { since, .. } if since == own_since);
+    let pair = BTreeSet::from([seen.id, other]);
+    let is_partner = if own_since.is_none() {
+        // Only the other node knows the members, and it would not call unless it were a voter.
+        matches!(ask(Request::Members).await?, Response::Members { members, .. } if members.iter().eq(&pair))
+    } else {
+        *members.get_joint_config() == [pair]
+            && matches!(ask(Request::Members).await?, Response::Members { since, .. } if since == own_since)
+    };
     if !is_partner && !matches!(ask(Request::ReadIndex).await?, Response::ReadIndex(Some(_))) {
         return None;
     }

@@ -82,7 +82,11 @@ impl Replica {
         count: ShardId,
     ) -> BoxFuture<'static, Result<Self, ReplicaError>> {
         let identity = self.chain().store().shared_identity().cloned().map_err(ChainError::from);
-        Box::pin(async move { Self::open(config, link, Some(Sibling { identity: identity?, count })).await })
+        let first = self.clone();
+        Box::pin(async move {
+            let sibling = Sibling { identity: identity?, count, has_peers: first.has_peers().await };
+            Self::open(config, link, Some(sibling)).await
+        })
     }
 
     async fn open(
@@ -93,7 +97,12 @@ impl Replica {
         let counters = Arc::<Counters>::default();
         let attempt =
             || Self::open_sound(config.clone(), Arc::clone(&link), sibling.clone(), Arc::clone(&counters));
-        match attempt().await {
+        let opened = match attempt().await {
+            // The first attempt has marked the index, so the second rebuilds it.
+            Err(error) if error.is_damaged_index() => attempt().await,
+            opened => opened,
+        };
+        match opened {
             Err(error) if start_repair::is_repairable(&error) => {
                 tracing::error!(%error, "the block log is damaged");
                 let known_id = sibling.as_ref().map(|sibling| sibling.identity.node_id());
@@ -144,6 +153,7 @@ impl Replica {
         let base = Arc::new(OutgoingBase::new(snapshots.dir(), Arc::clone(&history)));
         let network = Network {
             base: Arc::clone(&base),
+            snapshots: Arc::clone(&snapshots),
             link: Arc::clone(&link),
             node: node.into(),
             chain: Arc::downgrade(&chain),
@@ -220,8 +230,12 @@ impl Replica {
             durable,
             config.look_every,
         ));
-        let transfer =
-            LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
+        let transfer = LeaderTransfer {
+            raft: raft.clone(),
+            link: Arc::clone(&link),
+            monitor: Arc::clone(&monitor),
+            reverted: Arc::clone(&reverted),
+        };
         tasks.spawn(stop_on_panic("leader_transfer", transfer.run(), raft.clone()));
         let retention = Retention {
             raft: raft.clone(),

@@ -1,5 +1,6 @@
 //! Collects a replica's counters and gauges.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use crate::api::{Diagnosis, Follower, ReplicaStatistics};
 use crate::raft::log::store::LogFigures;
 use crate::raft::replica::Replica;
 use crate::raft::replica::membership_checks::lag;
-use crate::raft::types::{Metrics, RaftNode};
+use crate::raft::types::{Metrics, RaftNode, log_len};
 
 impl Replica {
     /// Returns the measured round trips, whose log has lost entries that it acknowledged, and damaged blocks.
@@ -22,6 +23,8 @@ impl Replica {
         let changing_voters = self.is_joint();
         let (shard, missing) =
             (inner.chain.shard().map_or(0, |shard| shard.number), inner.chain.missing_heights());
+        let metrics = self.raft().metrics();
+        let log_len = log_len(&metrics.borrow_watched());
         Diagnosis {
             timing: inner.config.timing,
             changing_voters,
@@ -36,7 +39,10 @@ impl Replica {
             repaired_blocks: inner.counters.repaired_blocks.load(Ordering::Relaxed),
             round_trips: inner.round_trips.current(),
             log_reverted: inner.recovery.is_reverted(),
-            reverted_members: inner.reverted.current(&self.raft().metrics().borrow_watched()),
+            reverted_members: inner.reverted.current(&metrics.borrow_watched()),
+            damaged_index: inner.chain.chain().store().index_damage(),
+            is_too_full_to_follow: log_len < inner.counters.refused_log_len.load(Ordering::Relaxed),
+            reverted_shards: BTreeSet::new(),
         }
     }
 

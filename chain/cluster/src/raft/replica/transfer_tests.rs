@@ -125,6 +125,7 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     };
     let mut network = Network {
         base: Arc::new(OutgoingBase::new(dir.path(), Arc::new(History::new(SENDER, sources, &peer_link)))),
+        snapshots: Arc::new(Snapshots::of(dir.path())),
         link: peer_link,
         node,
         chain: Arc::downgrade(&sender),

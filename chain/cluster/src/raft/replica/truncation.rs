@@ -23,8 +23,8 @@ pub(super) struct Stored<'a> {
     pub(super) chain: &'a ReplicatedChain,
     pub(super) snapshots: &'a Snapshots,
     pub(super) node: NodeId,
-    /// Whether another replica of this node tells the transport who the members are.
-    pub(super) is_sibling: bool,
+    /// Whether another replica of this node tells the transport of other members.
+    pub(super) knows_peers: bool,
 }
 
 /// What the chain proves about the log.
@@ -37,11 +37,62 @@ pub(super) enum Finding {
 }
 
 /// How far the chain has come, by its index or by its snapshot.
-struct Progress {
+pub(super) struct Progress {
     applied: Option<LogPosition>,
     membership: Vec<u8>,
     /// The last block on disk, if a later entry has made it.
     later_block: Option<Block>,
+}
+
+impl Progress {
+    pub(super) fn of(chain: &ReplicatedChain, snapshots: &Snapshots) -> Result<Self, ReplicaError> {
+        let applied = chain.applied()?;
+        let later_block = chain.last_unapplied_block()?;
+        Ok(match snapshots.current().map_err(ReplicaError::Snapshot)? {
+            // The index has yet to be restored from it.
+            Some(snapshot) if snapshot.header.position > applied => {
+                let covered = snapshot.header.tip.map(|tip| tip.height);
+                Self {
+                    applied: snapshot.header.position,
+                    membership: snapshot.header.membership.clone(),
+                    later_block: later_block.filter(|block| Some(block.header.height) > covered),
+                }
+            }
+            _ => Self { applied, membership: chain.membership()?.unwrap_or_default(), later_block },
+        })
+    }
+
+    /// Refuses the losses from which openraft cannot start. `dir` is the replica's directory.
+    pub(super) fn check_consistent(&self, log: &LogStore, dir: &Path) -> io::Result<()> {
+        let kept = log.kept_indexes();
+        let first = kept.start;
+        if !kept.is_empty() && log.read(first, first + 1, 0)?.is_empty() {
+            return Err(damaged(dir, &format!("it lacks entry {first}, but has later ones")));
+        }
+        if self.next_index() < first {
+            return Err(damaged(
+                dir,
+                &format!("it begins at entry {first}, and the snapshot before that is missing"),
+            ));
+        }
+        if self.applied > log.last() && self.next_index() <= kept.end {
+            return Err(damaged(dir, "it has other entries than those that were applied"));
+        }
+        Ok(())
+    }
+
+    /// Whether a replica without any log could get its entries again.
+    pub(super) fn has_other_voter(&self, node: NodeId, knows_peers: bool) -> bool {
+        self.voters().is_ok_and(|voters| can_recover(&voters, node, knows_peers))
+    }
+
+    fn voters(&self) -> io::Result<Vec<RaftNode>> {
+        Ok(decode_membership(&self.membership)?.membership().voter_ids().collect())
+    }
+
+    fn next_index(&self) -> u64 {
+        self.applied.map_or(0, |applied| applied.index + 1)
+    }
 }
 
 impl Stored<'_> {
@@ -49,47 +100,7 @@ impl Stored<'_> {
     ///
     /// # Errors
     /// Entries are lost, and the replica cannot get them again.
-    pub(super) fn check(&self) -> Result<Finding, ReplicaError> {
-        let progress = self.progress()?;
-        self.check_consistent(&progress).and_then(|()| self.compare(&progress)).map_err(ReplicaError::Log)
-    }
-
-    fn progress(&self) -> Result<Progress, ReplicaError> {
-        let applied = self.chain.applied()?;
-        let later_block = self.chain.last_unapplied_block()?;
-        Ok(match self.snapshots.current().map_err(ReplicaError::Snapshot)? {
-            // The index has yet to be restored from it.
-            Some(snapshot) if snapshot.header.position > applied => {
-                let covered = snapshot.header.tip.map(|tip| tip.height);
-                Progress {
-                    applied: snapshot.header.position,
-                    membership: snapshot.header.membership.clone(),
-                    later_block: later_block.filter(|block| Some(block.header.height) > covered),
-                }
-            }
-            _ => Progress { applied, membership: self.chain.membership()?.unwrap_or_default(), later_block },
-        })
-    }
-
-    /// Refuses the losses from which openraft cannot start.
-    fn check_consistent(&self, progress: &Progress) -> io::Result<()> {
-        let kept = self.log.kept_indexes();
-        if !kept.is_empty() && self.entry(kept.start)?.is_none() {
-            return Err(self.damaged(&format!("it lacks entry {}, but has later ones", kept.start)));
-        }
-        if progress.next_index() < kept.start {
-            let first = kept.start;
-            return Err(
-                self.damaged(&format!("it begins at entry {first}, and the snapshot before that is missing"))
-            );
-        }
-        if progress.applied > self.log.last() && progress.next_index() <= kept.end {
-            return Err(self.damaged("it has other entries than those that were applied"));
-        }
-        Ok(())
-    }
-
-    fn compare(&self, progress: &Progress) -> io::Result<Finding> {
+    pub(super) fn compare(&self, progress: &Progress) -> io::Result<Finding> {
         let evidence = match (&progress.later_block, progress.applied) {
             (Some(block), _) => match self.entry_that_made(block, progress)? {
                 None => format!("the Raft log ends before the entry that made block {}", block.header.height),
@@ -104,11 +115,9 @@ impl Stored<'_> {
             (None, _) => return Ok(Finding::Complete { committed: None }),
         };
 
-        let voters = self.voters(progress)?;
-        if voters == [self.node.into()] || (voters.is_empty() && !self.is_sibling) {
-            return Err(
-                self.damaged(&format!("{evidence}, and this node knows no other voter to get that from"))
-            );
+        if !can_recover(&self.voters(progress)?, self.node, self.knows_peers) {
+            let reason = format!("{evidence}, and this node knows no other voter to get that from");
+            return Err(damaged(self.dir, &reason));
         }
         Ok(Finding::Lost { evidence })
     }
@@ -148,25 +157,24 @@ impl Stored<'_> {
                 return Ok(latest.voter_ids().collect());
             }
         }
-        Ok(decode_membership(&progress.membership)?.membership().voter_ids().collect())
+        progress.voters()
     }
 
     fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
         Ok(self.log.read(index, index + 1, 0)?.pop())
     }
-
-    fn damaged(&self, reason: &str) -> io::Error {
-        let message = format!(
-            "{} is damaged: {reason}. Keep this directory, since its blocks may be the only copy of some writes. If \
-             the other voters have a quorum, replace this node; otherwise see \"No quorum\" in the guide to operations",
-            self.dir.join("raft").display()
-        );
-        io::Error::new(io::ErrorKind::InvalidData, message)
-    }
 }
 
-impl Progress {
-    fn next_index(&self) -> u64 {
-        self.applied.map_or(0, |applied| applied.index + 1)
-    }
+/// A replica that has lost its voters too can still be reached by them, if the transport knows its peers.
+fn can_recover(voters: &[RaftNode], node: NodeId, knows_peers: bool) -> bool {
+    if voters.is_empty() { knows_peers } else { voters != [node.into()] }
+}
+
+fn damaged(dir: &Path, reason: &str) -> io::Error {
+    let message = format!(
+        "{} is damaged: {reason}. Keep this directory, since its blocks may be the only copy of some writes. If \
+         the other voters have a quorum, replace this node; otherwise see \"No quorum\" in the guide to operations",
+        dir.join("raft").display()
+    );
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }

@@ -27,6 +27,7 @@ use crate::raft::rpc::piggyback::piggybacked;
 use crate::raft::rpc::retention::while_alive;
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
+use crate::raft::snapshot::Snapshots;
 use crate::raft::snapshot::files::{CHUNK_BYTES, Part, SnapshotFiles, stopped};
 use crate::raft::state_machine::ChainSnapshot;
 use crate::raft::types::{Addresses, RaftNode, TypeConfig, Vote, peer};
@@ -50,6 +51,7 @@ pub(in crate::raft) struct Network {
     /// Has the blocks of this node's snapshots.
     pub(in crate::raft) chain: Weak<ReplicatedChain>,
     pub(in crate::raft) base: Arc<OutgoingBase>,
+    pub(in crate::raft) snapshots: Arc<Snapshots>,
     /// How long to wait for a follower's response.
     pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
@@ -149,6 +151,10 @@ impl Connection {
         else {
             return Err(other_answer());
         };
+        // Only now, so that attempts to reach a node that is down do not read the whole state.
+        let (snapshots, outgoing) = (Arc::clone(&self.network.snapshots), Arc::clone(&files));
+        read(move || snapshots.check_outgoing(&outgoing)).await?;
+
         let chain = self.network.chain.upgrade().ok_or_else(|| NetworkError::new(&stopped()))?;
         let base =
             or_pause(self.network.base.choose(chain, &files.header, (self.peer.node, held.blocks)).await)

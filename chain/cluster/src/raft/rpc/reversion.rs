@@ -3,7 +3,8 @@
 //!
 //! Raft assumes that this never happens, and a leader never resends what was acknowledged. Resending would hide
 //! that the node may also have forgotten a vote, so both ends report it. A new leader knows of no acknowledgements,
-//! so under it the node catches up. This is the leader's side; the follower's is `replica/recovery.rs`.
+//! so under it the node catches up, and `tasks/leader_transfer.rs` brings that about. This is the leader's side; the
+//! follower's is `replica/recovery.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};

@@ -1,7 +1,7 @@
 //! The files of a snapshot, and reading them in chunks.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufReader, Seek};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -75,6 +75,13 @@ impl SnapshotFiles {
                 Ok(self.opened.get_or_init(|| file))
             }
         }
+    }
+
+    /// Reads the whole state, and compares it with its digest.
+    pub(super) fn check(&self) -> io::Result<()> {
+        let mut file = self.state()?;
+        file.rewind()?;
+        SnapshotHeader::check(BufReader::new(file)).map(drop).map_err(|error| in_file(&self.state, error))
     }
 
     /// What the state ends with.

@@ -12,10 +12,12 @@
 mod check;
 pub(super) mod files;
 pub(super) mod receiver;
+mod repair;
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -36,6 +38,8 @@ const INSTALLING: &str = "installing";
 pub(super) struct Snapshots {
     dir: PathBuf,
     pub(super) receiving: Receiving,
+    /// Whether the newest snapshot was found damaged when it was to be sent.
+    is_damaged: AtomicBool,
 }
 
 /// A snapshot that is still to be written.
@@ -47,10 +51,10 @@ pub(super) struct Draft {
 
 impl Snapshots {
     /// The snapshots of the chain in a directory. An installation that was cut short is finished, and what was being
-    /// received is dropped.
+    /// received is dropped. A damaged snapshot is made again.
     ///
     /// # Errors
-    /// A medium that fails; a damaged snapshot; a received one that cannot be installed.
+    /// A medium that fails; a damaged snapshot that the index does not cover; a received one that cannot be installed.
     pub(super) fn open(data_dir: &Path, chain: &ReplicatedChain) -> io::Result<Self> {
         let snapshots = Self::of(data_dir);
         settle_dir(&snapshots.dir).map_err(io::Error::other)?;
@@ -64,14 +68,14 @@ impl Snapshots {
             // Installed, up to what was left to remove.
             snapshots.remove_installed(&installing)?;
         }
-        snapshots.check()?;
+        snapshots.check_or_replace(chain)?;
         Ok(snapshots)
     }
 
     /// Like [`open`](Self::open), without checking or changing anything.
     pub(super) fn of(data_dir: &Path) -> Self {
         let dir = data_dir.join("snapshot");
-        Self { receiving: Receiving::new(dir.clone()), dir }
+        Self { receiving: Receiving::new(dir.clone()), dir, is_damaged: AtomicBool::new(false) }
     }
 
     pub(super) fn dir(&self) -> &Path {
@@ -492,19 +496,24 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_snapshot_of_its_own_is_named() {
+    fn a_damaged_snapshot_of_its_own_is_made_again_or_named() {
         let dir = tempfile::tempdir().unwrap();
         let (chain, _) = grown(dir.path());
         let own = Snapshots::open(dir.path(), &chain).unwrap();
         let files = own.draft(&chain).unwrap().finish().unwrap();
         let sound = fs::read(&files.state).unwrap();
+        let empty = tempfile::tempdir().unwrap();
+        let without_index = open(empty.path());
         for position in 0..sound.len() {
             let mut flipped = sound.clone();
             flipped[position] ^= 0x10;
             fs::write(&files.state, flipped).unwrap();
-            let error = Snapshots::open(dir.path(), &chain).unwrap_err();
+            let error = Snapshots::open(dir.path(), &without_index).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidData, "byte {position}: {error}");
             assert!(error.to_string().contains(files.state.to_str().unwrap()), "{error}");
+
+            Snapshots::open(dir.path(), &chain).unwrap();
+            assert!(fs::read(&files.state).unwrap() == sound, "byte {position}");
         }
     }
 

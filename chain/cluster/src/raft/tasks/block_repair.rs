@@ -219,6 +219,8 @@ impl Scrubber {
                 self.storage.scrub_failure.set(None);
             }
             Err(_) if self.storage.is_exhausted() => {}
+            // That has a check and a remedy of its own.
+            Err(_) if self.chain.chain().store().index_damage().is_some() => {}
             Err(error) => {
                 pass.failures = pass.failures.saturating_add(1);
                 if pass.failures == FAILED_STEPS {
@@ -263,8 +265,10 @@ pub(super) fn other_members(raft: &Raft<TypeConfig, StateMachine>) -> Vec<Peer> 
     others.map(|(node, at)| peer(*node, at)).collect()
 }
 
-/// As [`ReplicatedChain::scrub`], after a step in the base. Damage that is noted for repair is no error.
+/// As [`ReplicatedChain::scrub`], after a step in the vector index and one in the base. Damage that is noted for
+/// repair is no error.
 fn scrub(chain: &ReplicatedChain, from: Height) -> Result<(Height, u64), ChainError> {
+    chain.scrub_vectors();
     match chain.scrub_base() {
         Ok(()) => {}
         Err(error) if chain.damage().is_empty() => return Err(error),

@@ -9,6 +9,8 @@
 //! nothing changes. A damaged leader waits less and needs only one healthy voter: it holds up no write as a follower,
 //! but as the leader it can bring no new member up to date.
 //! A leader with a storage fault waits as little, and takes any voter that can commit writes without it.
+//!
+//! A sound leader also hands over once it has found a reverted follower, which can catch up only in a later term.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -27,6 +29,7 @@ use crate::raft::log::disk_guard::DiskHeadroom;
 use crate::raft::proposer::ENTRIES_IN_FLIGHT;
 use crate::raft::rpc::messages::{HealthReport, Request, Response, SyncLatency};
 use crate::raft::rpc::network;
+use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::block_repair::{FileState, file_state};
@@ -37,6 +40,8 @@ use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 const COOL_DOWN: u32 = 30;
 /// The same for a leader with a damaged block or a storage fault.
 const DAMAGED_COOL_DOWN: u32 = 3;
+/// Health-check intervals for which a reverted follower is reported before its leader hands over.
+const REVERTED_COOL_DOWN: u32 = 5;
 /// A log is slow if a sync takes at least 1/`SLOW` of the interval between two looks.
 const SLOW: u32 = 2;
 /// One node's log counts as clearly faster if the other's syncs take this many times as long.
@@ -51,6 +56,7 @@ pub(in crate::raft) struct LeaderTransfer {
     pub(in crate::raft) raft: Raft<TypeConfig, StateMachine>,
     pub(in crate::raft) link: Arc<dyn PeerLink>,
     pub(in crate::raft) monitor: Arc<HealthMonitor>,
+    pub(in crate::raft) reverted: Arc<RevertedFollowers>,
 }
 
 /// Another voter, as the leader sees it.
@@ -59,7 +65,7 @@ struct Voter {
     node: NodeId,
     /// The last entry that it is known to have.
     matched: Option<u64>,
-    /// `None` where it did not answer.
+    /// `None` where it did not answer, or its log has reverted.
     report: Option<HealthReport>,
     files: FileState,
 }
@@ -72,6 +78,8 @@ struct ClusterView {
     own: HealthReport,
     /// The leader's own. Damage counts only once a repair has failed.
     files: FileState,
+    /// Whether a reverted follower has waited long enough for the next term.
+    has_reverted_follower: bool,
     /// The last entry of the leader's log, before it asked.
     last_log: Option<u64>,
     /// How long it has led, or since it asked somebody else to lead.
@@ -90,6 +98,7 @@ enum Degradation {
     DiskFull,
     /// The lowest sync latency among the recent samples.
     SlowLog(Duration),
+    RevertedFollower,
 }
 
 impl fmt::Display for Degradation {
@@ -99,6 +108,7 @@ impl fmt::Display for Degradation {
             Self::DamagedBlock => f.write_str("it has a damaged block"),
             Self::DiskFull => f.write_str("its disk is full"),
             Self::SlowLog(took) => write!(f, "its log syncs take {} ms", took.as_millis()),
+            Self::RevertedFollower => f.write_str("a follower that has lost entries needs another leader"),
         }
     }
 }
@@ -121,7 +131,7 @@ impl HealthReport {
     /// Whether it is far from what is wrong with another.
     fn clearly_lacks(&self, degradation: Degradation) -> bool {
         match degradation {
-            Degradation::StorageFault | Degradation::DamagedBlock => true,
+            Degradation::StorageFault | Degradation::DamagedBlock | Degradation::RevertedFollower => true,
             Degradation::DiskFull => self.room == DiskHeadroom::Ample,
             Degradation::SlowLog(took) => {
                 self.sync.is_some_and(|sync| sync.worst.saturating_mul(CLEARLY) <= took)
@@ -138,6 +148,7 @@ impl ClusterView {
         let degradation = match self.files {
             FileState::Faulty => Degradation::StorageFault,
             FileState::Damaged => Degradation::DamagedBlock,
+            FileState::Sound if self.has_reverted_follower => Degradation::RevertedFollower,
             FileState::Sound => self.own.degradation(self.slow)?,
         };
         if self.calm < self.cool_down {
@@ -152,7 +163,12 @@ impl ClusterView {
         };
         let well: Vec<_> = self.others.iter().filter_map(|voter| Some((voter, report(voter)?))).collect();
         // Otherwise every write would wait for this node as before, or for another that is no better.
-        if self.files != FileState::Damaged && !self.is_quorum(well.len()) {
+        let can_commit = match degradation {
+            Degradation::DamagedBlock => true,
+            Degradation::RevertedFollower => self.is_quorum(well.len() + 1),
+            _ => self.is_quorum(well.len()),
+        };
+        if !can_commit {
             return None;
         }
 
@@ -193,6 +209,7 @@ impl LeaderTransfer {
         let every = self.monitor.every;
         let mut reign = None;
         let mut since = Instant::now();
+        let mut reverted_looks = 0_u32;
         loop {
             sleep(every).await;
             self.monitor.sample(&self.raft);
@@ -206,9 +223,13 @@ impl LeaderTransfer {
                 since = Instant::now();
             }
 
+            let reverted = self.reverted.current(&metrics);
+            reverted_looks = if reverted.is_empty() { 0 } else { reverted_looks.saturating_add(1) };
+            let has_reverted_follower = reverted_looks > REVERTED_COOL_DOWN;
+
             let counters = &self.monitor.counters;
             let files = FileState::of(counters, counters.stays_damaged.load(Ordering::Relaxed));
-            let is_sound = files == FileState::Sound;
+            let is_sound = files == FileState::Sound && !has_reverted_follower;
             let cool_down = every.saturating_mul(if is_sound { COOL_DOWN } else { DAMAGED_COOL_DOWN });
             let own = self.monitor.report(&self.raft);
             let slow = every / SLOW;
@@ -217,9 +238,21 @@ impl LeaderTransfer {
                 continue;
             }
 
-            let Some(others) = self.ask_others(&metrics).await else { continue };
+            let Some(mut others) = self.ask_others(&metrics).await else { continue };
+            for voter in others.iter_mut().filter(|voter| reverted.contains(&voter.node)) {
+                voter.report = None;
+            }
             let last_log = metrics.last_log_index;
-            let view = ClusterView { slow, own, files, last_log, calm: since.elapsed(), cool_down, others };
+            let view = ClusterView {
+                slow,
+                own,
+                files,
+                has_reverted_follower,
+                last_log,
+                calm: since.elapsed(),
+                cool_down,
+                others,
+            };
             let chain = Arc::clone(self.monitor.chain.chain());
             let nearness = move |height| chain.nearness(height).unwrap_or(UNKNOWN_NEARNESS);
             let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
@@ -299,6 +332,7 @@ mod tests {
             slow: SLOW,
             own,
             files: FileState::Sound,
+            has_reverted_follower: false,
             last_log: Some(100),
             calm: COOL_DOWN,
             cool_down: COOL_DOWN,
@@ -313,6 +347,14 @@ mod tests {
 
     fn heir(view: &ClusterView) -> Option<u8> {
         view.heir(near).map(|(NodeId(bytes), _)| bytes[0])
+    }
+
+    #[test]
+    fn a_leader_with_a_reverted_follower_hands_over_if_the_sound_voters_are_a_quorum() {
+        let reverted = |view| heir(&ClusterView { has_reverted_follower: true, ..view });
+        assert_eq!(reverted(view(WELL, [None, Some(WELL)])), Some(2));
+        assert_eq!(reverted(view(WELL, [None])), None);
+        assert_eq!(reverted(view(WELL, [None, None, None, Some(WELL)])), None);
     }
 
     #[test]
