@@ -17,8 +17,9 @@ pub(super) const HOLD_LEASE: Duration = Duration::from_secs(1);
 /// The node that asked for a hold, and its number there.
 pub(super) type HoldId = (NodeId, u64);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Gate {
+    lease: Duration,
     queue: Mutex<Queue>,
     changed: Notify,
 }
@@ -47,6 +48,10 @@ impl Queue {
 }
 
 impl Gate {
+    pub(super) fn new(lease: Duration) -> Self {
+        Self { lease, queue: Mutex::default(), changed: Notify::new() }
+    }
+
     /// Waits for the holds that came earlier.
     pub(super) async fn pass(&self) -> Pass<'_> {
         let pass = {
@@ -76,7 +81,7 @@ impl Gate {
         let mut queue = self.queue();
         let known = ticket.or_else(|| queue.holds.get(&id).map(|&(ticket, _)| ticket));
         let ticket = known.unwrap_or_else(|| queue.ticket());
-        queue.holds.insert(id, (ticket, Instant::now() + HOLD_LEASE));
+        queue.holds.insert(id, (ticket, Instant::now() + self.lease));
         ticket
     }
 
@@ -116,7 +121,8 @@ mod tests {
 
     #[tokio::test]
     async fn holds_and_decisions_take_turns_in_arrival_order() {
-        let (gate, node) = (Gate::default(), NodeId::default());
+        let gate = Gate::new(Duration::from_secs(3_600));
+        let node = NodeId::default();
         let first = gate.pass().await;
         let (mut hold, mut second) = (pin!(gate.hold((node, 1))), pin!(gate.pass()));
         let mut later_hold = pin!(gate.hold((node, 2)));
@@ -138,7 +144,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_hold_that_is_not_renewed_expires() {
-        let (gate, began) = (Gate::default(), Instant::now());
+        let gate = Gate::new(HOLD_LEASE);
+        let began = Instant::now();
         gate.hold((NodeId::default(), 1)).await;
         gate.pass().await;
         assert!(began.elapsed() >= HOLD_LEASE);

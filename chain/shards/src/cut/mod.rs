@@ -57,6 +57,14 @@ pub enum CutError {
         "could not lock all shards in time: one has no leader, or a transaction holds its locks; try again"
     )]
     NotLocked,
+    /// A strict cut takes its locks through the shards' logs, and one has no room for that.
+    #[error("cannot lock all shards: a disk is {used_percent}% full, and the limit is {limit_percent}%")]
+    DiskFull {
+        /// The usage of that disk.
+        used_percent: u8,
+        /// The usage from which writes are refused.
+        limit_percent: u8,
+    },
 }
 
 /// Takes cuts for one node, and serves those of the others.
@@ -100,10 +108,15 @@ impl Frozen {
 
 impl Cuts {
     pub(crate) fn new(shards: Shards) -> Self {
-        let gates: Arc<[Gate]> = (0..MAX_SHARDS).map(|_| Gate::default()).collect();
+        let lease = shards.stretched(HOLD_LEASE);
+        let gates: Arc<[Gate]> = (0..MAX_SHARDS).map(|_| Gate::new(lease)).collect();
         let served = Arc::clone(&gates);
         shards.register(Topic::Cut, move |call| service::serve(Arc::clone(&served), call));
         Self { shards, gates, holds: Arc::default() }
+    }
+
+    fn timeout(&self) -> Duration {
+        self.shards.stretched(CUT_TIMEOUT)
     }
 
     /// Waits until this node, as a shard's leader, may propose a commit decision.
@@ -141,7 +154,7 @@ impl Cuts {
                 return Ok(Frozen { cuts: self.clone(), statuses, _hold: hold });
             }
             earlier = Some(statuses);
-            if began.elapsed() >= CUT_TIMEOUT {
+            if began.elapsed() >= self.timeout() {
                 return Err(CutError::Timeout);
             }
             // A Finish in flight takes one round, and one that is left to recovery much longer.
@@ -163,7 +176,8 @@ impl Cuts {
 
     /// The status of every shard.
     pub(crate) async fn statuses(&self) -> Result<Vec<ShardStatus>, ShardError> {
-        try_join_all((0..self.shards.count()).map(|shard| self.status(shard, Vec::new(), CUT_TIMEOUT))).await
+        try_join_all((0..self.shards.count()).map(|shard| self.status(shard, Vec::new(), self.timeout())))
+            .await
     }
 
     /// Asks again where a transaction is prepared that its decider may have committed, and waits for it there.
@@ -173,7 +187,7 @@ impl Cuts {
         }
         let unfinished = maybe_committed(&statuses);
         let again = (0..).zip(statuses).zip(unfinished).map(|((shard, status), ending)| async move {
-            if ending.is_empty() { Ok(status) } else { self.status(shard, ending, CUT_TIMEOUT).await }
+            if ending.is_empty() { Ok(status) } else { self.status(shard, ending, self.timeout()).await }
         });
         try_join_all(again).await
     }
@@ -197,7 +211,7 @@ impl Cuts {
     /// In ascending order, because two holds could otherwise wait for each other through the decisions between them.
     async fn hold(&self, number: u64) -> Result<(), ShardError> {
         for shard in self.deciders() {
-            self.tell_leader(shard, Request::Hold(number), CUT_TIMEOUT).await?;
+            self.tell_leader(shard, Request::Hold(number), self.timeout()).await?;
         }
         Ok(())
     }

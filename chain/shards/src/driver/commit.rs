@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::locking::{Locking, Votes, aborted};
 use super::service::Request;
 use super::statistics::bump;
-use super::steps::{STEP_TIMEOUT, unexpected};
+use super::steps::unexpected;
 use super::transaction::Split;
 use super::{Commit, CommitError, Driver, Transaction};
 use crate::map::ShardId;
@@ -76,7 +76,7 @@ impl Driver {
                 commit.receipts.insert(shard, applied.committed);
                 commit.merges = applied.merges;
             }
-            reads => match self.ask(shard, &Request::CheckReads(reads), STEP_TIMEOUT).await {
+            reads => match self.ask(shard, &Request::CheckReads(reads), self.step_timeout()).await {
                 Ok(None) => {}
                 Ok(Some(StepOutcome::Ended(Outcome::Aborted(refusal)))) => return Err(refused(refusal)),
                 Ok(Some(other)) => return Err(unexpected(other)),

@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 use tensor_chain::replicated::two_phase::{Pending, PendingState, Tx, TxId};
 
 use super::Driver;
-use super::steps::STEP_TIMEOUT;
 use crate::map::ShardId;
 
 /// The result of [`Driver::pending`].
@@ -51,7 +50,7 @@ pub struct Wait {
 impl Driver {
     /// Lists the transactions that are prepared or waiting in any shard.
     pub async fn pending(&self) -> Listing {
-        self.pending_within(STEP_TIMEOUT).await
+        self.pending_within(self.step_timeout()).await
     }
 
     pub(super) async fn pending_within(&self, within: Duration) -> Listing {

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::service::Request;
 use super::statistics::bump;
-use super::steps::{STEP_TIMEOUT, unexpected};
+use super::steps::unexpected;
 use super::{CommitError, Driver};
 use crate::map::ShardId;
 
@@ -160,7 +160,7 @@ impl<'d> Locking<'d> {
         tokio::select! {
             biased;
             () = sleep_until(deadline) => Err(aborted(AbortCause::LockTimeout)),
-            _ = driver.ask(shard, &request, STEP_TIMEOUT) => Ok(()),
+            _ = driver.ask(shard, &request, driver.step_timeout()) => Ok(()),
             never = driver.suspect_deadlock() => match never {},
         }
     }

@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep};
 use super::Driver;
 use super::service::Request;
 use super::statistics::bump;
-use super::steps::STEP_TIMEOUT;
 use crate::map::ShardId;
 
 /// A lease is dropped when it has been expired for this long. By then its transaction has ended.
@@ -70,7 +69,7 @@ impl Driver {
         if replica.read_barrier().await.is_err() || !replica.replicated().is_pending(tx.id) {
             return;
         }
-        let response = self.ask(tx.decider(), &Request::Resolve(tx.clone()), STEP_TIMEOUT).await;
+        let response = self.ask(tx.decider(), &Request::Resolve(tx.clone()), self.step_timeout()).await;
         let Ok(Some(StepOutcome::Ended(outcome))) = response else { return };
         if shard == tx.decider() || self.finish_in(shard, &tx, outcome.decision(&tx)).await.is_some() {
             bump(&self.0.counters.recovered);

@@ -18,10 +18,14 @@ use crate::groups::{ShardError, Topic};
 use crate::map::ShardId;
 
 /// How long a step is retried. It covers an election with the default timing.
-pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(4);
+const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 impl Driver {
+    pub(super) fn step_timeout(&self) -> Duration {
+        self.0.shards.stretched(STEP_TIMEOUT)
+    }
+
     /// Proposes a step until it has an outcome, or [`STEP_TIMEOUT`] has passed.
     pub(super) async fn propose(
         &self,
@@ -38,7 +42,7 @@ impl Driver {
             };
             // The replica that has stopped may be one that moved to another node.
             let is_transient = matches!(error, Busy | NotLeader { .. } | Retry | Unknown | Stopped);
-            if !is_transient || self.has_stopped() || began.elapsed() >= STEP_TIMEOUT {
+            if !is_transient || self.has_stopped() || began.elapsed() >= self.step_timeout() {
                 return Err(error.into());
             }
             sleep(RETRY_PAUSE).await;
@@ -51,7 +55,7 @@ impl Driver {
             // The leader proposes a commit itself, so that a cut can hold it back there.
             Decision::Commit { .. } => {
                 let request = Request::Commit(Step::Decide { tx: tx.clone(), decision });
-                self.ask(tx.decider(), &request, STEP_TIMEOUT).await.ok().flatten()
+                self.ask(tx.decider(), &request, self.step_timeout()).await.ok().flatten()
             }
             Decision::Abort(_) => {
                 let step = Step::Decide { tx: tx.clone(), decision: without_values(decision) };

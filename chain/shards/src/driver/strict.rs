@@ -8,12 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tensor_chain::encoding::Encode;
 use tensor_chain::replicated::two_phase::{Part, Tx};
+use tensor_cluster::api::{SubmitError, WriteError};
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep_until};
 
-use super::Driver;
 use super::service::Request;
 use super::transaction::Split;
+use super::{CommitError, Driver};
 use crate::cut::{Cut, CutError};
 use crate::groups::Topic;
 use crate::map::ROOT;
@@ -22,6 +23,8 @@ use crate::map::ROOT;
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// A caller may wait for the rest of one cut, the pause, and a cut of its own.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Starts a response that reports a full disk. No token has this byte, so earlier releases report a failure too.
+const DISK_FULL: u8 = 0xff;
 
 #[derive(Debug)]
 pub(super) struct LastCut {
@@ -48,13 +51,28 @@ impl Driver {
             return self.strict_cut_here().await;
         }
         let request = Request::StrictCut.to_bytes().into();
-        let response = self.0.shards.call_leader(ROOT, Topic::Driver, request, CALL_TIMEOUT).await;
-        response.ok().and_then(|token| str::from_utf8(&token).ok()?.parse().ok()).ok_or(CutError::NotLocked)
+        let within = self.0.shards.stretched(CALL_TIMEOUT);
+        let response = self.0.shards.call_leader(ROOT, Topic::Driver, request, within).await;
+        match response.as_deref() {
+            Ok(&[DISK_FULL, used_percent, limit_percent]) => {
+                Err(CutError::DiskFull { used_percent, limit_percent })
+            }
+            Ok(token) => {
+                str::from_utf8(token).ok().and_then(|token| token.parse().ok()).ok_or(CutError::NotLocked)
+            }
+            Err(_) => Err(CutError::NotLocked),
+        }
     }
 
-    /// Responds with the token, or with nothing if the shards could not be locked.
+    /// Responds with the token, with the usage of a full disk, or with nothing if the shards could not be locked.
     pub(super) async fn serve_strict_cut(&self) -> Bytes {
-        self.strict_cut_here().await.map_or_else(|_| Bytes::new(), |cut| cut.to_string().into())
+        match self.strict_cut_here().await {
+            Ok(cut) => cut.to_string().into(),
+            Err(CutError::DiskFull { used_percent, limit_percent }) => {
+                vec![DISK_FULL, used_percent, limit_percent].into()
+            }
+            Err(_) => Bytes::new(),
+        }
     }
 
     async fn strict_cut_here(&self) -> Result<Cut, CutError> {
@@ -84,9 +102,18 @@ impl Driver {
         let parts = shards.clone().map(|shard| (shard, Part::Exclusive)).collect();
         let commit =
             self.commit_across(Caller::Trusted, tx, Split { parts, additions: Vec::new() }, true).await;
-        let receipts = commit.map_err(|_| CutError::NotLocked)?.receipts;
+        let receipts = commit.map_err(cut_error)?.receipts;
         // A part that writes nothing has the tip as its receipt, and no tip moved while all were locked.
         let height = |shard| receipts.get(&shard).map(|receipt| receipt.height);
         shards.map(height).collect::<Option<_>>().map(Cut::new).ok_or(CutError::NotLocked)
+    }
+}
+
+fn cut_error(error: CommitError) -> CutError {
+    match error {
+        CommitError::Write(WriteError::Submit(SubmitError::DiskFull { used_percent, limit_percent })) => {
+            CutError::DiskFull { used_percent, limit_percent }
+        }
+        _ => CutError::NotLocked,
     }
 }

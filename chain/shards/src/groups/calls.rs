@@ -56,6 +56,8 @@ pub enum Topic {
     Prune = 9,
     /// Holding back transactions for a write that keeps meeting their locks. [`Shards`] serves it.
     Turn = 10,
+    /// Transferring leadership.
+    Transfer = 11,
 }
 
 /// A request, as its handler gets it.

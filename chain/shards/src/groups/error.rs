@@ -82,6 +82,18 @@ pub enum HostError {
         /// The cause.
         source: InitError,
     },
+    /// The files of a replica are gone, and its shard has no other voter.
+    #[error(
+        "{} is missing or empty, and no other voter has shard {shard}: mount or put back that folder, or restore a \
+         backup",
+        path.display()
+    )]
+    Lost {
+        /// The shard.
+        shard: ShardId,
+        /// The replica's directory.
+        path: PathBuf,
+    },
     /// A directory could not be listed, created or removed.
     #[error("{}: {source}", path.display())]
     Directory {

@@ -1,4 +1,7 @@
 //! Starts, creates, deletes and stops the replicas on this node.
+//!
+//! The node's [inventory](tensor_cluster::inventory) records each of them. One that is recorded and missing has lost
+//! its log and its vote, so it must neither found its group again nor pass for a new member.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,10 +10,12 @@ use std::{fs, io};
 
 use futures_util::future::{join_all, select_all};
 use tensor_chain::atomic_io::sync_dir;
+use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::{ChainError, Parameters, TensorChain};
 use tensor_cluster::api::AdminError;
 use tensor_cluster::forward::Forwarder;
-use tensor_cluster::{InitError, Replica, ReplicaConfig};
+use tensor_cluster::inventory::{Inventory, Item};
+use tensor_cluster::{InitError, Replica, ReplicaConfig, replace_lost_replica};
 use tracing::Instrument;
 
 use super::{HostError, Shards};
@@ -41,6 +46,24 @@ pub fn shards_in(data: &Path) -> io::Result<Vec<ShardId>> {
     let present =
         |shard| shard_dir(data, shard).try_exists().map(|exists| exists.then_some(shard)).transpose();
     (1..MAX_SHARDS).filter_map(present).collect()
+}
+
+/// Lists the shards whose replicas a node has recorded and no longer has, in ascending order. An empty directory, such
+/// as the mount point of an absent volume, is no replica.
+///
+/// # Errors
+/// The directory cannot be read.
+#[doc(hidden)]
+pub fn lost_shards_in(data: &Path) -> io::Result<Vec<ShardId>> {
+    let inventory = Inventory::of(data);
+    let mut lost = Vec::new();
+    for shard in 1..MAX_SHARDS {
+        let has = |name| shard_dir(data, shard).join(name).try_exists();
+        if inventory.contains(Item::Replica(shard))? && !has("raft")? && !has(LOG_FILE_NAME)? {
+            lost.push(shard);
+        }
+    }
+    Ok(lost)
 }
 
 impl Shards {
@@ -95,6 +118,7 @@ impl Shards {
         self.with_files(move |data| {
             // Closing its index reads and syncs files, which would keep a network thread from its heartbeats.
             drop(local);
+            Inventory::of(data).remove(Item::Replica(shard))?;
             let deleted = remove_deleted(data)?;
             ignore_absent(
                 fs::rename(shard_dir(data, shard), deleted).and_then(|()| sync(&data.join(SHARDS))),
@@ -144,6 +168,10 @@ impl Shards {
     }
 
     pub(super) async fn open_all(&self) -> Result<(), HostError> {
+        for shard in self.with_files(lost_shards_in).await? {
+            self.replace_lost(shard).await?;
+        }
+
         let present = self.with_files(|data| remove_deleted(data).and_then(|_| shards_in(data))).await?;
         // Shard 0 may not have replayed its map yet.
         let count = present.last().map_or(1, |last| last + 1).max(self.count());
@@ -151,6 +179,20 @@ impl Shards {
             self.open_among(shard, count).await?;
         }
         Ok(())
+    }
+
+    /// Leaves an empty replica that recovers from the shard's other voters.
+    async fn replace_lost(&self, shard: ShardId) -> Result<(), HostError> {
+        let root = self.root().replica();
+        let is_sole_voter = self.map().is_some_and(|map| map.voters(shard).iter().eq([&root.node()]));
+        if is_sole_voter || !root.has_peers().await {
+            return Err(HostError::Lost { shard, path: shard_dir(&self.0.config.replica.dir, shard) });
+        }
+        self.with_files(move |data| {
+            create_replica_dir(data, shard)?;
+            replace_lost_replica(&shard_dir(data, shard))
+        })
+        .await
     }
 
     /// The replica gets one `count`th of the memory budgets.
@@ -163,14 +205,17 @@ impl Shards {
         if hosting.is_shut_down || hosting.deleted.get(&shard).is_some_and(|chain| chain.strong_count() > 0) {
             return Err(HostError::NotReady(shard));
         }
-        self.with_files(move |data| {
-            fs::create_dir_all(shard_dir(data, shard))?;
-            sync(&data.join(SHARDS)).and_then(|()| sync(data))
-        })
-        .await?;
+        self.with_files(move |data| create_replica_dir(data, shard)).await?;
         let starting = self.root().replica().start_shard(self.config_of(shard), self.link_of(shard), count);
         let started = starting.instrument(tracing::error_span!(parent: None, "shard", number = shard)).await;
         let local = Forwarder::new(started.map_err(|source| HostError::Start { shard, source })?);
+
+        // Before any other node can reach it.
+        self.with_files(move |data| {
+            Inventory::of(data).add(Item::Replica(shard));
+            Ok(())
+        })
+        .await?;
         self.0.hosted.send_modify(|hosted| drop(hosted.insert(shard, local.clone())));
         Ok(local)
     }
@@ -203,6 +248,11 @@ impl Shards {
 
 fn check_number(shard: ShardId) -> Result<(), HostError> {
     if (1..MAX_SHARDS).contains(&shard) { Ok(()) } else { Err(HostError::Number(shard)) }
+}
+
+fn create_replica_dir(data: &Path, shard: ShardId) -> io::Result<()> {
+    fs::create_dir_all(shard_dir(data, shard))?;
+    sync(&data.join(SHARDS)).and_then(|()| sync(data))
 }
 
 /// Removes what is left of a deleted replica, and returns its path.

@@ -28,9 +28,16 @@ use tokio::sync::watch;
 
 pub use self::calls::{Call, Handler, MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, Topic};
 pub use self::error::{HostError, ShardError};
+#[doc(hidden)]
+pub use self::hosting::lost_shards_in;
 pub use self::hosting::{shard_dir, shards_in};
 pub use self::reads::Readable;
 use crate::map::{MAX_SHARDS, ROOT, ShardId, ShardMap, shard_of};
+
+/// The [write timeout](ReplicaConfig::write_timeout) that the timeouts of steps and cuts are chosen for.
+const DEFAULT_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Limits how long the hold of a crashed node can delay commits.
+const MAX_STRETCH: f64 = 10.0;
 
 /// The replicas on one node, including shard 0.
 pub type Hosted = BTreeMap<ShardId, Forwarder>;
@@ -139,6 +146,12 @@ impl Shards {
     #[must_use]
     pub fn config(&self) -> &ShardsConfig {
         &self.0.config
+    }
+
+    /// Stretches a timeout of the protocol as much as the write timeout exceeds its default, for slow machines.
+    pub(crate) fn stretched(&self, timeout: Duration) -> Duration {
+        let factor = self.0.config.replica.write_timeout.div_duration_f64(DEFAULT_WRITE_TIMEOUT);
+        timeout.mul_f64(factor.clamp(1.0, MAX_STRETCH))
     }
 
     /// Returns the map as far as this node has applied shard 0's log. `None` if the cluster is not sharded.

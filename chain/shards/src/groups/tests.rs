@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use tensor_chain::replicated::two_phase::{Decision, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
 use tensor_chain::{ChainConfig, ChainId, Changeset, Identity, NodeId, Operation, Parameters, TensorStore};
+use tensor_cluster::Timing;
 use tensor_cluster::api::{AdminError, Peer, SessionRequest, SubmitError, Write, WriteResult};
 use tensor_cluster::forward::{Caller, Denied};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
@@ -40,7 +41,13 @@ impl Machine {
         let known = KnownNodes::new(vec![node, other]);
         let transport =
             Transport::new(Arc::clone(&self.identity), ChainId([7; 32]), known, TransportConfig::default());
-        let config = ReplicaConfig::new(self.dir.path().join("data"), ChainConfig::default());
+        let config = ReplicaConfig {
+            // A busy machine must cause no timeout.
+            timing: Timing { heartbeat_ms: 50, ..Timing::wan() },
+            write_timeout: DEADLINE,
+            read_timeout: DEADLINE,
+            ..ReplicaConfig::new(self.dir.path().join("data"), ChainConfig::default())
+        };
         let root = Replica::start(config.clone(), Arc::new(transport.clone())).await.unwrap();
         let listener = tokio::net::TcpListener::from_std(self.listener.try_clone().unwrap()).unwrap();
         transport.listen(listener, root.service()).unwrap();

@@ -29,7 +29,7 @@ impl Placement {
 
     async fn start(&self, shard: ShardId, map: &ShardMap) {
         // The first map names one node, and is not replaced until all groups exist. So while it is current, no replica
-        // has been deleted, and a group that is not here does not exist.
+        // has been deleted, and a group that is not here does not exist. A node that has lost one does not start.
         let started =
             match map.epoch() == FIRST_EPOCH && !self.is_created(shard) && self.is_current(map).await {
                 true => self.shards.initialize(shard, map.count()).await,

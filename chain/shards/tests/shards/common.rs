@@ -73,13 +73,17 @@ impl Cluster {
         let address = |what: &str| format!("{what}-{}:1", self.nodes.len());
         let peer = Peer { node, peer_address: address("peer"), http_address: address("http") };
         let config = ReplicaConfig {
-            // A busy machine must not cause elections.
-            timing: Timing { election_min_ms: 1_000, election_max_ms: 2_000, heartbeat_ms: 50 },
+            // A busy machine must cause no election and no timeout.
+            timing: Timing { election_min_ms: 5_000, election_max_ms: 10_000, heartbeat_ms: 50 },
+            write_timeout: DEADLINE,
+            read_timeout: DEADLINE,
             ..ReplicaConfig::new(data, ChainConfig::default())
         };
         let root = Replica::start(config.clone(), Arc::new(self.network.link(node))).await.unwrap();
         self.network.attach(node, root.service());
-        let shards = Shards::start(Forwarder::new(root), ShardsConfig::new(config)).await.unwrap();
+        let mut config = ShardsConfig::new(config);
+        config.lock_wait = DEADLINE;
+        let shards = Shards::start(Forwarder::new(root), config).await.unwrap();
         let (driver, placement) =
             (Driver::new(shards.clone(), self.config.clone()), Placement::new(shards.clone()));
         let running = driver.clone();

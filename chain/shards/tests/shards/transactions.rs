@@ -274,9 +274,12 @@ async fn a_wait_ends_at_the_lock_timeout_and_leaves_no_lock() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn recovery_follows_the_decider_and_spares_a_live_driver() {
     let mut config = patient();
-    (config.lease, config.recovery_interval) = (Duration::from_secs(1), Duration::from_millis(20));
+    // The test waits for this, and a busy machine must not stall the live driver for as long.
+    config.lease = Duration::from_secs(5);
+    config.recovery_interval = Duration::from_millis(20);
     let cluster = Cluster::of(2, config).await;
     let node = &cluster.nodes[0];
     let keys = |name| [0, 1].map(|shard| cluster.key(name, shard));
