@@ -133,12 +133,18 @@ impl Admin {
         self.reach("remove", &json!({ "node": node })).await
     }
 
-    /// Transfers leadership to another voter.
+    /// Transfers leadership to another voter. With shards, it concerns [the client's](Client::on_shard), or else
+    /// shard 0.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
     pub async fn transfer(&self, node: &str) -> Result<(), ClientError> {
-        self.change("transfer", &json!({ "node": node })).await
+        // Nodes of earlier releases refuse the field `shard`.
+        let body = match self.client.shard {
+            Some(shard @ 1..) => json!({ "node": node, "shard": shard }),
+            _ => json!({ "node": node }),
+        };
+        self.change("transfer", &body).await
     }
 
     /// Triggers a snapshot on the contacted node.

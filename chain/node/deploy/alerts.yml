@@ -75,6 +75,10 @@ groups:
         expr: tensorchain_storage_fault == 1
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} cannot use its files; save its data before you stop it" }
+      - alert: TensorchainIndexDamaged
+        expr: tensorchain_index_damaged == 1
+        labels: { severity: critical }
+        annotations: { summary: "the index of {{ $labels.instance }} is damaged; restart the node to rebuild it" }
       - alert: TensorchainEntriesLost
         expr: tensorchain_raft_entries_lost == 1
         for: 1m

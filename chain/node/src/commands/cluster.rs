@@ -1,5 +1,6 @@
 //! `cluster`: bootstrap, membership changes and leadership transfer, through the admin API.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
@@ -7,6 +8,7 @@ use futures_util::FutureExt;
 use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::{Admin, AttemptError, Client, ClientConfig, ClientError, Ledger, LedgerError, wire};
+use tensor_server::monitor::SHARDS_WITHOUT_LEADER_CHECK;
 use tensor_shards::map::MAX_SHARDS;
 use tensor_tools::config::Format;
 use tensor_tools::progress::Progress;
@@ -67,6 +69,8 @@ pub enum ClusterAction {
         node: String,
     },
     /// Transfer leadership to another voter.
+    ///
+    /// With shards, it concerns the one that --shard names, or else shard 0.
     Transfer {
         /// The node id, or a unique prefix of it.
         node: String,
@@ -180,6 +184,9 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
                 true => ledger.administer(|admin| admin.promote_by_force(&id)),
                 false => ledger.administer(|admin| admin.promote(&id)),
             };
+            if force && promoted.is_ok() {
+                warn_if_silent(config, &ledger, &id);
+            }
             done(config, "promoted", promoted)
         }
         ClusterAction::Remove { node } => remove(config, &admin()?, node),
@@ -191,6 +198,39 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
     }
 }
 
+/// A voter that does not respond enlarges the quorum and does not help to reach it.
+fn warn_if_silent(config: &Config, ledger: &Ledger, id: &str) {
+    // The promotion has succeeded, so a failure here only costs the warning.
+    let Ok(view) = ledger.ask(Client::cluster) else { return };
+    if view.members.iter().any(|member| member.node == id && member.error.is_some()) {
+        notice::warning(
+            &config.local(),
+            format_args!(
+                "node {id:.12} does not respond, and now counts towards the quorum: start it, or remove it"
+            ),
+        );
+    }
+}
+
+/// Names the shards in which no replica can move, except those that are in `named` already.
+fn warn_of_stalled_shards(config: &Config, map: &wire::ShardMap, named: &mut BTreeSet<u16>) {
+    // Without a leader in shard 0, the removal does not begin.
+    if !shards::are_led(map) {
+        return;
+    }
+    for shard in map.shards.iter().filter(|shard| shard.leader.is_none()).map(|shard| shard.shard) {
+        if named.insert(shard) {
+            notice::warning(
+                &config.local(),
+                format_args!(
+                    "waiting for shard {shard}, which has no leader: start a majority of its voters. If you interrupt \
+                     this command, the node's replicas still move, and repeating it completes the removal"
+                ),
+            );
+        }
+    }
+}
+
 fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
     // No member may have the prefix, but the cluster may know it as that of one which is already removed.
     let (id, unknown) = match member(config, ledger, id.clone()) {
@@ -198,6 +238,18 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
         Err(unknown) if unknown.exit() == Exit::Failed => (id, Some(unknown)),
         Err(failure) => return Err(failure),
     };
+
+    // An attempt lasts until the client's deadline, so the cause of a wait is looked up before the first.
+    let mut stalled = BTreeSet::new();
+    let has_shards = |status: wire::Status| {
+        status.health.checks.iter().any(|check| check.name == SHARDS_WITHOUT_LEADER_CHECK)
+    };
+    if unknown.is_none()
+        && seen(config).is_ok_and(has_shards)
+        && let Ok(map) = ledger.ask(Client::shards)
+    {
+        warn_of_stalled_shards(config, &map, &mut stalled);
+    }
 
     let started = Instant::now();
     let mut progress = None;
@@ -216,12 +268,14 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
                     last: AttemptError::Problem { problem: wire::Problem::MembershipChangeInProgress, .. }
                 }
         );
-        if !(may_pass && shards::are_led(ledger)) {
+        let map = may_pass.then(|| ledger.ask(Client::shards).ok()).flatten();
+        let Some(map) = map.filter(shards::are_led) else {
             return Err(match error {
                 ClientError::Unavailable { last } if may_be_done => ClientError::Unknown { last }.into(),
                 error => error.into(),
             });
-        }
+        };
+        warn_of_stalled_shards(config, &map, &mut stalled);
         if started.elapsed() >= REMOVAL_WAIT {
             let message = "the node is not removed yet: follow its replicas' moves with `tensorchain shards`, then repeat this";
             return Err(Failure::new(if may_be_done { Exit::Timeout } else { Exit::Unavailable }, message));

@@ -105,10 +105,8 @@ pub(super) fn is_sharded(ledger: &Ledger) -> Result<bool, LedgerError> {
 }
 
 /// Whether the cluster has several shards and the first has a leader, so that replicas can move.
-pub(super) fn are_led(ledger: &Ledger) -> bool {
-    ledger
-        .ask(|client| client.shards())
-        .is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
+pub(super) fn are_led(map: &ShardMap) -> bool {
+    map.shards.len() > 1 && map.shards[0].leader.is_some()
 }
 
 /// Explains the response of a node that predates shards.

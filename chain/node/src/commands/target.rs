@@ -5,7 +5,7 @@
 
 use tensor_chain::dir::holds_chain;
 
-use super::{AnyCommand, CollectionAction, ContractAction, SnapshotAction};
+use super::{AnyCommand, ClusterAction, CollectionAction, ContractAction, SnapshotAction};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -97,6 +97,10 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
 pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
     use AnyCommand as C;
     let Some(shard) = config.client.shard else { return Ok(()) };
+    // It always asks a node, at the default address if there is no endpoint.
+    if matches!(command, C::Cluster(ClusterAction::Transfer { .. })) {
+        return Ok(());
+    }
     let on_cluster = !config.endpoints.is_empty();
     let applies = match command {
         C::Get(_) | C::List(_) | C::History(_) | C::Nearest(_) | C::Similar(_) | C::Export(_) => true,

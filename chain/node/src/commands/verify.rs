@@ -225,7 +225,8 @@ struct Verifier<'c> {
 
 impl Verifier<'_> {
     fn verify_dir(&self, dir: &Path) -> Result<(), Failure> {
-        let mut files = FileChecker::new(dir, self.trusted.is_some() || self.checkpoint.is_some());
+        let mut files =
+            FileChecker::new(dir, self.trusted.is_some() || self.checkpoint.is_some(), self.depth);
         let holders = verify_shards::holders(dir, &self.with)?;
         let shard = self.config.client.shard;
         // A node of a sharded cluster may hold only shard 0.

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::fs::File;
 use std::io::{self, ErrorKind, Seek};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use tensor_cluster::RestoreError;
+use tensor_cluster::inventory::{Inventory, Item};
 use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
@@ -17,10 +18,35 @@ use tensor_server::upstream::shard_files::{self, Section};
 
 /// The store's directory within a data directory.
 const DIR_NAME: &str = "crdt";
+/// The store's file within its directory.
+const FILE_NAME: &str = "store.log";
 
-/// Opens or creates the store of a data directory.
-pub(crate) fn open(data_dir: &Path) -> Result<Store, Failure> {
-    Store::open(&data_dir.join(DIR_NAME)).map_err(|error| failure(&error))
+/// Opens or creates the store of a node. One that is lost starts empty only if there are peers to fill it.
+pub(crate) fn open(data_dir: &Path, has_peers: bool) -> Result<Store, Failure> {
+    let inventory = Inventory::of(data_dir);
+    if let Some(file) = lost_file(data_dir) {
+        let file = file.display();
+        if !has_peers {
+            let message = format!(
+                "{file} is missing, and no other node has the CRDT store: put the file back, or remove {} to go on \
+                 with an empty store",
+                inventory.path(Item::CrdtStore).display()
+            );
+            return Err(Failure::new(Exit::Corruption, message));
+        }
+        tracing::warn!(%file, "the CRDT store is missing: copying it from the peers, without the writes that had not reached them");
+    }
+
+    let store = Store::open(&data_dir.join(DIR_NAME)).map_err(|error| failure(&error))?;
+    inventory.add(Item::CrdtStore);
+    Ok(store)
+}
+
+/// The file of a store that a node has recorded and no longer has. Any other error is reported when it is opened.
+pub(crate) fn lost_file(data_dir: &Path) -> Option<PathBuf> {
+    let file = data_dir.join(DIR_NAME).join(FILE_NAME);
+    let is_recorded = matches!(Inventory::of(data_dir).contains(Item::CrdtStore), Ok(true));
+    (is_recorded && matches!(file.try_exists(), Ok(false))).then_some(file)
 }
 
 /// Whether a data directory has a store, sound or not.

@@ -181,7 +181,6 @@ impl Node {
             tracing::warn!(address, "the TLS certificate does not name the advertised address");
         }
 
-        let store = crdt_files::open(&data_dir)?;
         let hosts: Vec<Peer> = join.iter().flat_map(|ticket| ticket.peers.clone()).collect();
         let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
         let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
@@ -200,9 +199,11 @@ impl Node {
         let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
         let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
+        let has_peers = replica.has_peers().await || !hosts.is_empty();
         let started = exposure
             .check_tokens(&replica)
-            .and_then(|()| host.start(identity, store, detector, &limits, kernels));
+            .and_then(|()| crdt_files::open(&data_dir, has_peers))
+            .and_then(|store| host.start(identity, store, detector, &limits, kernels));
         let gossip = match started {
             Ok(gossip) => gossip,
             Err(refused) => {
@@ -359,6 +360,12 @@ fn failure_of(replica: &Replica) -> Failure {
         return Failure::new(
             Exit::Divergence,
             format!("this node has diverged from the cluster: {divergence}"),
+        );
+    }
+    if let Some(error) = replica.failure().filter(|error| error.is_damaged_index()) {
+        return Failure::new(
+            Exit::Corruption,
+            format!("{error}; start the node again, which rebuilds its index"),
         );
     }
     let unknown = || Failure::new(Exit::Failed, "the node stopped; see its last log lines for the cause");

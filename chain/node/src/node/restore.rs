@@ -12,6 +12,7 @@ use tensor_chain::dir::{DataDir, FORMAT_FILE};
 use tensor_chain::replicated::SnapshotError;
 use tensor_chain::{ChainConfig, ChainId, LogCopy, StoreError, VerifyDepth, VerifyReport, verify_dir_with};
 use tensor_cluster::api::Peer;
+use tensor_cluster::inventory::{Inventory, Item};
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
 use tensor_shards::groups::shard_dir;
@@ -63,6 +64,7 @@ pub(crate) async fn restore_from(
         let shard =
             restore_shard(snapshot.path, section, &building.path, chain.clone(), at.clone()(restored.node));
         shard.await.map_err(|error| in_shard(section.shard, &of_snapshot(snapshot.path, error)))?;
+        Inventory::of(&building.path).add(Item::Replica(section.shard));
     }
     snapshot.store.restore(&building.path)?;
     Ok((restored, finish(building, dir)?))
@@ -130,8 +132,11 @@ fn begin(dir: &Path, verb: &str) -> Result<Building, Failure> {
     Building::of(dir).map_err(|error| in_dir(dir, error))
 }
 
-/// Draws the cluster id and moves the directory into place.
+/// Records the CRDT store, draws the cluster id and moves the directory into place.
 fn finish(building: Building, dir: &Path) -> Result<ChainId, Failure> {
+    if crdt_files::exists_in(&building.path) {
+        Inventory::of(&building.path).add(Item::CrdtStore);
+    }
     let data_dir = DataDir::open(&building.path).map_err(StoreError::from)?;
     let (cluster, _) = cluster_id::of(&data_dir, None)?;
     drop(data_dir);

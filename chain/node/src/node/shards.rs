@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use tensor_server::upstream::{Sharding, foreign_keys, retention, shard_exports};
+use tensor_server::upstream::{Sharding, foreign_keys, leadership, retention, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,10 +32,12 @@ pub(super) async fn start(
     config.lock_wait = driver.lock_timeout;
     let shards = Shards::start(root, config).await.map_err(|error| match error {
         HostError::Start { shard, source } => in_shard(shard, &Failure::of_replica(&source)),
+        error @ HostError::Lost { .. } => Failure::new(Exit::Corruption, error),
         error => Failure::new(Exit::Failed, error),
     })?;
     shard_exports::serve(&shards);
     retention::serve(&shards);
+    leadership::serve(&shards);
     Ok(Sharding::new(shards, driver))
 }
 

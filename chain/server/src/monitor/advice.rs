@@ -6,10 +6,9 @@ use tensor_chain::NodeId;
 use tensor_cluster::Timing;
 use tensor_cluster::api::Diagnosis;
 
-/// What to do with a node whose log has reverted.
-pub(crate) const LOG_REVERTED: &str = "this node has lost log entries that it acknowledged, as when its directory \
-    is put back to an earlier copy. It catches up under another leader (`tensorchain cluster transfer`). Or run \
-    `tensorchain cluster remove` for it and join with an empty directory, but keep the old one";
+/// For a follower that has stopped taking entries.
+pub(crate) const TOO_FULL_TO_FOLLOW: &str = "this node serves no reads, because its disk has no room for the latest \
+    writes: run `tensorchain prune`, or add space. Delete nothing in a data directory";
 
 /// For a node that its members refuse.
 pub(crate) const REMOVED: &str =
@@ -86,7 +85,36 @@ pub(crate) fn out_of_service(diagnosis: &Diagnosis) -> Option<String> {
     if diagnosis.diverged.is_some() {
         return forks(diagnosis);
     }
-    diagnosis.log_reverted.then(|| LOG_REVERTED.to_owned())
+    log_reverted(diagnosis).or_else(|| damaged_index(diagnosis))
+}
+
+/// Names the damage in the index, and the remedy.
+pub(crate) fn damaged_index(diagnosis: &Diagnosis) -> Option<String> {
+    let damage = diagnosis.damaged_index.as_ref()?;
+    Some(format!("restart this node, which then rebuilds its damaged index, and check its disk; {damage}"))
+}
+
+/// Says what to do if this node's log has reverted.
+pub(crate) fn log_reverted(diagnosis: &Diagnosis) -> Option<String> {
+    diagnosis.log_reverted.then(|| {
+        format!(
+            "this node has lost log entries that it acknowledged, as when its directory is put back to an earlier \
+             copy. It catches up under another leader. {} Or run `tensorchain cluster remove` for it and join with an \
+             empty directory, but keep the old one",
+            change_of_leader(diagnosis)
+        )
+    })
+}
+
+/// How the shards with a reverted replica get another leader.
+fn change_of_leader(diagnosis: &Diagnosis) -> String {
+    let shards: Vec<_> = diagnosis.reverted_shards.iter().map(|shard| format!("`--shard {shard}`")).collect();
+    let flags =
+        if shards.is_empty() { String::new() } else { format!(", with {}", shards.join(" and then ")) };
+    format!(
+        "If the leader does not hand over by itself, move it to a sound voter (`tensorchain cluster transfer`{flags}), \
+         or restart it."
+    )
 }
 
 /// The number of members whose chains are known to differ. A leader that has contradicted this node is one.
@@ -149,9 +177,9 @@ pub(crate) fn reverted_members(diagnosis: &Diagnosis) -> Option<String> {
     let nodes: Vec<_> = diagnosis.reverted_members.iter().map(short_id).collect();
     (!nodes.is_empty()).then(|| {
         format!(
-            "members that have lost log entries which they acknowledged. They catch up under another leader \
-             (`tensorchain cluster transfer`). Or run `tensorchain cluster remove` for {} and join with an empty \
-             directory, but keep the old one",
+            "members that have lost log entries which they acknowledged. They catch up under another leader. {} Or \
+             run `tensorchain cluster remove` for {} and join with an empty directory, but keep the old one",
+            change_of_leader(diagnosis),
             nodes.join(" and ")
         )
     })
@@ -162,6 +190,19 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn the_remedy_for_a_reverted_log_names_its_shards() {
+        let mut diagnosis = Diagnosis::default();
+        diagnosis.log_reverted = true;
+        diagnosis.reverted_members.insert(NodeId([1; 32]));
+        assert!(!log_reverted(&diagnosis).unwrap().contains("--shard"));
+
+        diagnosis.reverted_shards.extend([1, 2]);
+        for advice in [log_reverted(&diagnosis), reverted_members(&diagnosis)] {
+            assert!(advice.unwrap().contains("transfer`, with `--shard 1` and then `--shard 2`)"));
+        }
+    }
 
     #[test]
     fn the_missing_heights_of_every_shard_are_named() {

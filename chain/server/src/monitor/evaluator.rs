@@ -31,6 +31,7 @@ enum Measure {
     QuorumFull,
     LogReverted,
     BlocksDamaged,
+    IndexDamaged,
     Removed,
     MembersReverted,
     RoundTrip,
@@ -78,7 +79,7 @@ pub const SHARDS_WITHOUT_LEADER_CHECK: &str = "shards_without_leader";
 const CONFLICT_THRESHOLD_SET: &str = "conflict_threshold_set";
 
 /// In order of importance.
-const MEASURES: [Measure; 32] = [
+const MEASURES: [Measure; 33] = [
     Measure::QuorumMissing,
     Measure::Forked,
     Measure::StorageFault,
@@ -87,6 +88,7 @@ const MEASURES: [Measure; 32] = [
     Measure::LogReverted,
     Measure::Removed,
     Measure::BlocksDamaged,
+    Measure::IndexDamaged,
     Measure::ShardsWithoutLeader,
     Measure::MembersReverted,
     Measure::RoundTrip,
@@ -152,6 +154,7 @@ impl Measure {
             Self::LogReverted => LOG_REVERTED_CHECK,
             Self::Removed => REMOVED_CHECK,
             Self::BlocksDamaged => BLOCKS_DAMAGED_CHECK,
+            Self::IndexDamaged => "index_damaged",
             Self::MembersReverted => "members_reverted",
             Self::RoundTrip => "round_trip_ratio",
             Self::ReplicationQueueDepth => "replication_queue_depth",
@@ -189,6 +192,7 @@ impl Measure {
             Self::Removed => "1 if the members refuse this node because it has been removed",
             Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
             Self::BlocksDamaged => "damaged blocks and bases on this node that are not repaired yet",
+            Self::IndexDamaged => "1 if a read has found damage in this node's index",
             Self::MembersReverted => "members that have lost log entries which they acknowledged",
             Self::RoundTrip => "longest round trip to a voter, as a fraction of what the timing allows",
             Self::ReplicationQueueDepth => "committed entries not yet applied on this node",
@@ -223,7 +227,8 @@ impl Measure {
             Self::StorageFault => advice::storage_fault(diagnosis),
             Self::EntriesLost => advice::lost_entries(diagnosis),
             Self::QuorumFull => advice::full_voters(diagnosis),
-            Self::LogReverted => diagnosis.log_reverted.then(|| advice::LOG_REVERTED.to_owned()),
+            Self::LogReverted => advice::log_reverted(diagnosis),
+            Self::IndexDamaged => advice::damaged_index(diagnosis),
             Self::BlocksDamaged => advice::damaged_blocks(diagnosis),
             Self::MembersReverted => advice::reverted_members(diagnosis),
             Self::HistoryMissing => advice::missing_history(diagnosis),
@@ -238,6 +243,7 @@ impl Measure {
         let (warning, critical) = match self {
             Self::QuorumMissing | Self::LogReverted | Self::Removed | Self::BlocksDamaged => (1.0, 1.0),
             Self::Forked | Self::StorageFault | Self::EntriesLost | Self::QuorumFull => (1.0, 1.0),
+            Self::IndexDamaged => (1.0, 1.0),
             // The measurement includes the time that both nodes take to process the probe.
             Self::RoundTrip => (1.1, f64::INFINITY),
             Self::ReplicationQueueDepth => (1_000.0, 100_000.0),
@@ -281,6 +287,7 @@ impl Measure {
             Self::Removed => seen.is_removed.then_some(1.0),
             Self::LogReverted => Some(f64::from(u8::from(seen.diagnosis.log_reverted))),
             Self::BlocksDamaged => Some(seen.diagnosis.damaged_blocks.len() as f64),
+            Self::IndexDamaged => Some(f64::from(seen.diagnosis.damaged_index.is_some())),
             Self::MembersReverted => Some(seen.diagnosis.reverted_members.len() as f64),
             Self::RoundTrip => advice::round_trip_ratio(seen.diagnosis),
             Self::ReplicationQueueDepth => Some(behind(status.applied, status.committed) as f64),
@@ -504,7 +511,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 32] = [
+        let table: [(Measure, &[(f64, Band)]); 33] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Forked, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::StorageFault, &[(0.0, Healthy), (1.0, Critical)]),
@@ -513,6 +520,7 @@ mod tests {
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::BlocksDamaged, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::IndexDamaged, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
             (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::RoundTrip, &[(1.09, Healthy), (1.1, Warning), (9.0, Warning)]),
@@ -552,8 +560,8 @@ mod tests {
     #[test]
     fn bounds_are_read_and_wrong_ones_are_named() {
         let limits: HealthLimits = "members_silent=2:3, wal_size_bytes=never:never".parse().unwrap();
-        assert_eq!(limits.bounds[14], Bounds { warning: 2.0, critical: 3.0 });
-        assert_eq!(limits.bounds[20], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
+        assert_eq!(limits.bounds[15], Bounds { warning: 2.0, critical: 3.0 });
+        assert_eq!(limits.bounds[21], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
         assert_eq!(limits.bounds[0], Measure::QuorumMissing.bounds());
         assert_eq!("".parse(), Ok(HealthLimits::default()));
         for (wrong, says) in [

@@ -74,13 +74,21 @@ impl Service {
         usages
     }
 
-    /// How many of the replicas that serve on this node hear no leader. `None` if the cluster has no shards.
+    /// In how many of the shards that this node serves, or that the map gives it, it hears no leader. `None` if the
+    /// cluster has no shards.
     pub(crate) fn shards_without_leader(&self) -> Option<usize> {
         let shards = &self.sharded()?.shards;
-        let serving = (0..shards.count()).filter_map(|shard| shards.serving(shard));
-        Some(
-            serving.filter(|local| !is_led(&local.replica().status(), &local.replica().statistics())).count(),
-        )
+        let me = shards.root().replica().node();
+        let map = shards.map();
+        let is_own = |shard| {
+            shards.serving(shard).is_some() || map.as_ref().is_some_and(|map| map.voters(shard).contains(&me))
+        };
+        let hears_leader = |shard| {
+            shards
+                .local(shard)
+                .is_some_and(|local| is_led(&local.replica().status(), &local.replica().statistics()))
+        };
+        Some((0..shards.count()).filter(|&shard| is_own(shard) && !hears_leader(shard)).count())
     }
 
     /// How many of the shards that this node leads lack a voter, have a silent one, or are between the two steps of a
@@ -116,6 +124,7 @@ fn merge(node: &mut Diagnosis, shard: ShardId, replica: Diagnosis) {
     node.storage_fault = node.storage_fault.take().or(replica.storage_fault.map(in_shard));
     node.lost_entries = node.lost_entries.take().or(replica.lost_entries.map(in_shard));
     node.diverged = node.diverged.take().or(replica.diverged.map(in_shard));
+    node.damaged_index = node.damaged_index.take().or(replica.damaged_index.map(in_shard));
     for (member, evidence) in replica.forks {
         node.forks.entry(member).or_insert_with(|| format!("in shard {shard}, {evidence}"));
     }
@@ -123,9 +132,13 @@ fn merge(node: &mut Diagnosis, shard: ShardId, replica: Diagnosis) {
     node.damaged_blocks.extend(replica.damaged_blocks);
     node.repaired_blocks += replica.repaired_blocks;
     node.missing_heights.extend(replica.missing_heights.into_values().map(|heights| (shard, heights)));
+    if replica.log_reverted || !replica.reverted_members.is_empty() {
+        node.reverted_shards.insert(shard);
+    }
     node.log_reverted |= replica.log_reverted;
     node.reverted_members.extend(replica.reverted_members);
 
+    node.is_too_full_to_follow |= replica.is_too_full_to_follow;
     node.full_voters.extend(replica.full_voters);
     node.full_voters.sort_unstable();
     node.full_voters.dedup();
@@ -167,7 +180,13 @@ impl From<ShardError> for Refusal {
 impl From<CutError> for Refusal {
     fn from(error: CutError) -> Self {
         tracing::debug!(error = %error, "no consistent cut of the shards");
-        Self::from(if matches!(error, CutError::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy })
+        Self::from(match error {
+            CutError::Unavailable(_) => Problem::NoQuorum,
+            CutError::DiskFull { used_percent, limit_percent } => {
+                Problem::DiskFull { used_percent, limit_percent }
+            }
+            _ => Problem::Busy,
+        })
     }
 }
 

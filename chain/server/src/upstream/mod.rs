@@ -3,6 +3,8 @@
 
 pub mod crdt_files;
 pub mod foreign_keys;
+#[doc(hidden)]
+pub mod leadership;
 pub mod retention;
 pub mod shard_exports;
 pub mod shard_files;

@@ -10,12 +10,13 @@ use serde::Serialize;
 use tensor_chain::audit::DirAudit;
 use tensor_chain::dir::{FORMAT_FILE, IDENTITY_FILE};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::verify_files::{check_format, check_genesis, check_quarantine};
-use tensor_chain::{Identity, StoreError};
+use tensor_chain::verify_files::{check_format, check_genesis, check_index, check_quarantine};
+use tensor_chain::{Identity, StoreError, VerifyDepth};
 use tensor_cluster::check_replica;
+use tensor_shards::groups::{lost_shards_in, shard_dir};
 
 use crate::exit::{Exit, Failure};
-use crate::node::crdt_files::StoreCopy;
+use crate::node::crdt_files::{self, StoreCopy};
 use crate::node::lost_files::has_seen_members;
 use crate::node::stored_ids;
 
@@ -78,12 +79,13 @@ pub(super) struct FileChecker {
     root: PathBuf,
     /// Whether this may be an auditor's copy, which should not have the private key.
     is_audit: bool,
+    depth: VerifyDepth,
     pub(super) findings: Findings,
 }
 
 impl FileChecker {
-    pub(super) fn new(root: &Path, is_audit: bool) -> Self {
-        Self { root: root.to_owned(), is_audit, findings: Findings::default() }
+    pub(super) fn new(root: &Path, is_audit: bool, depth: VerifyDepth) -> Self {
+        Self { root: root.to_owned(), is_audit, depth, findings: Findings::default() }
     }
 
     /// Checks the directory of one chain. `blocks` is the audit of its blocks, if it has any.
@@ -102,15 +104,19 @@ impl FileChecker {
             self.check(dir, &[], || Ok(check_genesis(dir)?));
         }
         self.check_identity(dir);
-        if has("crdt") {
+        self.check_inventory(dir);
+        if has("crdt") && crdt_files::lost_file(dir).is_none() {
             self.check(dir, &["crdt/"], || StoreCopy::of_dir(dir));
         }
         if has("raft") || has("snapshot") {
             self.check_replica(dir, blocks);
         }
 
-        if has("index") || has("vectors") {
-            self.findings.leave_out("index/ and vectors/, which are rebuilt if they are damaged");
+        if has("index") && self.depth == VerifyDepth::Full {
+            self.check_index(dir);
+            self.findings.leave_out("the journal in index/, and vectors/, which opening checks and rebuilds");
+        } else if has("index") || has("vectors") {
+            self.findings.leave_out("index/ and vectors/, which are rebuilt once damage is found in them");
         }
         if has("index") && has("REPLICATED") {
             self.findings.leave_out("whether the Raft log has lost entries after that of the last block");
@@ -119,6 +125,41 @@ impl FileChecker {
                 "whether the last blocks are lost: the chain was not closed, so only its index knows",
             );
         }
+    }
+
+    /// Names the replicas and stores that a node has recorded and no longer has.
+    fn check_inventory(&mut self, dir: &Path) {
+        let lost_shards = || {
+            lost_shards_in(dir)
+                .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", dir.display())))
+        };
+        if is_denied(&dir.join("inventory")) {
+            return self.findings.leave_out("inventory/, which this user may not read");
+        }
+        let replicas = self.check(dir, &[], lost_shards).unwrap_or_default();
+        let replicas = replicas.into_iter().map(|shard| shard_dir(dir, shard));
+        for lost in replicas.chain(crdt_files::lost_file(dir)) {
+            if self.is_audit {
+                self.warn(&lost, "is missing from this copy");
+            } else {
+                self.missing(&lost);
+            }
+        }
+    }
+
+    /// Reads the tables of the index.
+    fn check_index(&mut self, dir: &Path) {
+        let index = dir.join("index");
+        if is_denied(&index) {
+            return self.findings.leave_out("index/, which this user may not read");
+        }
+        self.check(dir, &[], || {
+            check_index(dir).map_err(|error| {
+                let message =
+                    format!("{error}; move {} away while it is closed, and it is rebuilt", index.display());
+                Failure::new(Failure::from(error).exit(), message)
+            })
+        });
     }
 
     /// Checks the key, and that it is that of the node which the `cluster` file names.

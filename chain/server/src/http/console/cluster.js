@@ -13,6 +13,7 @@ const REPLACE = "Transfer leadership, so that it catches up. Or replace that mem
 const REMEDIES = {
   members_forked: "Stop the clients. Keep every data directory: each side may have acknowledged writes that the other lacks.",
   storage_fault: "Save the node's data before you stop it. Then put its files back, or replace it.",
+  index_damaged: "Restart that node, which then rebuilds its index. Check its disk.",
   entries_lost: "Start the other voters. The node then catches up by itself.",
   quorum_full: "Add space on those voters, or give up old history with tensorchain prune.",
   quorum_missing: START_VOTERS,

@@ -13,13 +13,16 @@ use tensor_cluster::api::{AdminError, Peer};
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::members::State as MemberState;
 use tensor_gossip::service::{Gossip, GossipError};
+use tensor_shards::groups::ShardError;
+use tensor_shards::map::ROOT;
 use tokio::time::timeout;
 
 use crate::http::body::Json;
 use crate::service::access::caller;
 use crate::service::refusal::{Refusal, invalid};
+use crate::service::shards::await_map;
 use crate::service::{Consistency, Service};
-use crate::upstream::AdminRequest;
+use crate::upstream::{AdminRequest, leadership};
 
 /// How long a removal waits for the member to hand over its CRDT writes. Clients wait little longer for the response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -290,14 +293,37 @@ async fn drain(gossip: &Gossip, node: NodeId) -> Result<(), Refusal> {
     Err(Problem::AdminRefused { reason }.into())
 }
 
+/// A request to transfer leadership.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub(super) struct TransferBody {
+    /// The node id of the next leader.
+    node: String,
+    /// The shard. Default 0.
+    #[serde(default)]
+    shard: Option<u16>,
+}
+
 /// Transfers leadership to another voter.
-#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody,
+#[cfg_attr(test, utoipa::path(post, path = "/v1/admin/transfer", request_body = TransferBody,
     responses((status = 204, description = "Done"))))]
 pub(super) async fn transfer(
     State(service): State<Arc<Service>>,
-    Json(NodeBody { node }): Json<NodeBody>,
+    Json(TransferBody { node, shard }): Json<TransferBody>,
 ) -> Done {
-    administer(&service, AdminRequest::TransferLeader(node_id(&node)?)).await
+    let node = node_id(&node)?;
+    let Some(shard) = shard.filter(|shard| *shard != ROOT) else {
+        return administer(&service, AdminRequest::TransferLeader(node)).await;
+    };
+
+    await_map(&service).await?;
+    let count = service.shard_count();
+    let sharding =
+        service.sharded().filter(|_| shard < count).ok_or(ShardError::NoSuchShard { shard, count })?;
+    tracing::info!(%node, shard, "admin request to transfer leadership");
+    leadership::transfer(&sharding.shards, shard, node).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Triggers a snapshot on this node.

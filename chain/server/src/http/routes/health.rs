@@ -40,14 +40,18 @@ pub(super) struct ReadyParams {
 /// Readiness probe: whether clients should be sent to this node.
 #[cfg_attr(test, utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
     (status = 200, description = "Ready", body = str),
-    (status = 503, description = "No leader is known, it has lost its quorum, this node is still joining, or its log has reverted", body = tensor_client::wire::ProblemBody),
+    (status = 503, description = "No leader is known, it has lost its quorum, this node is still joining, its files are damaged, or its disk is too full to follow", body = tensor_client::wire::ProblemBody),
 )))]
 pub(super) async fn ready(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadyParams>,
 ) -> Response {
-    if let Some(why) = advice::out_of_service(&service.diagnosis()) {
+    let diagnosis = service.diagnosis();
+    if let Some(why) = advice::out_of_service(&diagnosis) {
         return cannot_follow(&why);
+    }
+    if diagnosis.is_too_full_to_follow && params.noleader.is_none() {
+        return cannot_follow(advice::TOO_FULL_TO_FOLLOW);
     }
     if service.upstream.is_removed() && params.noleader.is_none() {
         return removed();

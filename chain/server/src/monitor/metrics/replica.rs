@@ -149,6 +149,10 @@ impl Replica {
             u64::from(self.diagnosis.storage_fault.is_some()),
         )?;
         out.gauge(
+            ("index_damaged", "1 if a read has found damage in this node's index"),
+            u64::from(self.diagnosis.damaged_index.is_some()),
+        )?;
+        out.gauge(
             (
                 "raft_members_reverted",
                 "Leader only: members that have lost log entries which they acknowledged",
