@@ -12,6 +12,7 @@ mod conditions;
 mod crdt_commands;
 mod crdt_copies;
 mod damage;
+mod directory_damage;
 mod disk;
 mod documents;
 mod foreign_keys;

@@ -211,6 +211,13 @@ impl Cluster {
         assert_killed(process);
     }
 
+    /// Stops a node at once, unless it has ended by itself.
+    pub fn discard(&mut self, node: usize) {
+        let mut process = self.nodes[node].process.take().unwrap();
+        process.kill().unwrap();
+        process.wait().unwrap();
+    }
+
     /// Sends a node a signal by its name.
     pub fn signal(&self, node: usize, name: &str) {
         let pid = self.nodes[node].pid().to_string();

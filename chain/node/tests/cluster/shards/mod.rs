@@ -1,6 +1,7 @@
 //! A sharded cluster runs a bank while its nodes are killed, cut off, added and removed.
 
 mod bank;
+mod operator;
 mod ordering;
 mod upgrade;
 
@@ -141,16 +142,13 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
 #[test]
 #[ignore = "slow tier"]
 fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
-    let mut cluster = sharded(false);
-    // The leader that promoted the last voter is about to hand over, and only the leader that saw an acknowledgement
-    // can miss it. A restart ends that intention.
-    let first = leader_of(&cluster, 2);
-    cluster.terminate(first);
-    cluster.start(first);
+    // With two voters, the leader has nobody to hand over to, so the report stays.
+    let mut cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 2, Setup::default());
+    await_voters(&cluster, 2);
     // The key is in shard 2.
     cluster.run(&["put", "alice", "100"]);
     let leader = leader_of(&cluster, 2);
-    let reverted = (leader + 1) % 3;
+    let reverted = 1 - leader;
     let ask = |cluster: &Cluster, command: &[&str]| {
         tensorchain(command).args(["--endpoint", &cluster.endpoint(reverted)]).output().unwrap()
     };
@@ -169,8 +167,9 @@ fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
 
 /// Three nodes that all vote in every shard.
 fn sharded(proxied: bool) -> Cluster {
-    // Shorter than in the other tests, because replicas move one step for every two heartbeats.
-    let setup = Setup { env: vec![("TENSORCHAIN_TIMING", "default")], proxied, ..Setup::default() };
+    // The longest wait for locks that nodes allow. On a busy machine, a queue of debug builds can outlast the default.
+    let env = vec![("TENSORCHAIN_TRANSACTION_TIMEOUT_MS", "10000")];
+    let setup = Setup { env, proxied, ..Setup::default() };
     let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
     await_placement(&cluster);
     cluster
@@ -178,9 +177,7 @@ fn sharded(proxied: bool) -> Cluster {
 
 /// Waits until each shard has its three voters, and no other member has its files.
 pub fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
-    let shards = await_shards(cluster, "every shard has its three voters", |shard| {
-        shard.is_settled() && shard.voters.len() >= 3
-    });
+    let shards = await_voters(cluster, 3);
     await_that("replicas that have moved are deleted", || {
         let members = cluster
             .nodes
@@ -192,6 +189,13 @@ pub fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
         })
     });
     shards
+}
+
+/// Waits until no replica moves, and each shard has at least this many voters.
+pub fn await_voters(cluster: &Cluster, count: usize) -> Vec<ShardInfo> {
+    await_shards(cluster, "every shard has its voters", |shard| {
+        shard.is_settled() && shard.voters.len() >= count
+    })
 }
 
 pub fn leader_of(cluster: &Cluster, shard: usize) -> usize {

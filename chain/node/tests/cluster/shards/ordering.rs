@@ -6,7 +6,7 @@ use std::thread;
 use serde_json::{Value, json};
 use tensor_shards::map::shard_of;
 
-use super::{SHARDS, await_placement, leader_of, sharded};
+use super::{SHARDS, leader_of, sharded};
 use crate::http::send;
 use crate::process::{Cluster, Setup, await_that, client};
 
@@ -14,19 +14,11 @@ fn key(name: &str, shard: u16) -> String {
     (0..).map(|n| format!("{name}-{n}")).find(|key| shard_of(key, SHARDS) == shard).unwrap()
 }
 
-/// The longest wait for locks that nodes allow. On a busy machine, a fair queue of debug builds can outlast the default.
-fn with_long_lock_timeout() -> Cluster {
-    let setup = Setup { env: vec![("TENSORCHAIN_TRANSACTION_TIMEOUT_MS", "10000")], ..Setup::default() };
-    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
-    await_placement(&cluster);
-    cluster
-}
-
 /// Half of the clients have a session. None repeats a request.
 #[test]
 #[ignore = "slow tier"]
 fn four_clients_on_four_keys_commit_everything() {
-    let cluster = with_long_lock_timeout();
+    let cluster = sharded(false);
     let keys = [key("a", 1), key("b", 1), key("c", 2), key("d", 2)];
     let commit_fifty = |n: usize| {
         let node = client(&[cluster.endpoint(n % 3)]);
@@ -63,7 +55,7 @@ fn transactions_on_one_key_starve_no_plain_write() {
     const WRITES: usize = 10;
     const MAX_TRANSACTIONS: usize = 12 * WRITES;
     // Commits are counted instead of time.
-    let cluster = with_long_lock_timeout();
+    let cluster = sharded(false);
     let leader = leader_of(&cluster, 1);
     let [near, far] = [leader, (leader + 1) % 3].map(|node| &cluster.nodes[node].http);
     let put = |shard| json!({ "op": "put", "key": key("hot", shard), "value": { "text": "value" } });
@@ -120,8 +112,7 @@ fn a_strict_token_names_a_state_that_existed() {
 #[test]
 #[ignore = "slow tier"]
 fn strict_tokens_without_a_pause_starve_no_writer() {
-    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, Setup::default());
-    await_placement(&cluster);
+    let cluster = sharded(false);
     let (is_done, tokens) = (AtomicBool::new(false), AtomicUsize::new(0));
     let ask = |address: &str| {
         while !is_done.load(Relaxed) {
