@@ -43,27 +43,35 @@ def test_kmeans_is_refused_until_it_fits(case):
 
 
 REFUSAL_SCRIPT = """
-import resource
+import re, resource
 import numpy as np
 import tensorchain as tc
 
 def mapped():
     return int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
 
-rows = np.tile(np.random.default_rng(0).standard_normal((1_000, 4), np.float32), (4_000, 1))
+def fit_within(mib):
+    resource.setrlimit(resource.RLIMIT_AS, (mapped() + (mib << 20), resource.RLIM_INFINITY))
+    try:
+        tc.kmeans(rows, 200, init="random", max_iter=1, threads=1)
+    except MemoryError as error:
+        return str(error)
+    return "fits"
+
+rows = np.tile(np.random.default_rng(0).standard_normal((1_000, 64), np.float32), (500, 1))
 tc.kmeans(rows[:1_000], 4, max_iter=1, threads=1)
-resource.setrlimit(resource.RLIMIT_AS, (mapped() + (48 << 20), resource.RLIM_INFINITY))
-try:
-    tc.kmeans(rows, 4, max_iter=1, threads=1)
-except MemoryError as error:
-    print(error)
+refusals = [fit_within(mib) for mib in (10, 30, 55)]
+need = int(re.search("needs ([0-9]+) MiB", refusals[0])[1])
+print(*refusals, fit_within(need + 8), sep="\\n")
 """
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limit on the address space")
-def test_a_refusal_names_the_need_and_what_is_available():
-    environment = {**os.environ, "MALLOC_ARENA_MAX": "1"}
-    message = subprocess.check_output([sys.executable, "-c", REFUSAL_SCRIPT], env=environment, text=True)
-    amounts = re.search(r"not enough memory for k-means: it needs (\d+) MiB, and (\d+) MiB are available", message)
-    assert amounts, message
-    assert int(amounts[2]) <= 48 < int(amounts[1])
+def test_a_refusal_at_any_step_names_the_whole_need_and_what_is_available():
+    environment = {**os.environ, "MALLOC_ARENA_MAX": "1", "MALLOC_MMAP_THRESHOLD_": "131072"}
+    output = subprocess.check_output([sys.executable, "-c", REFUSAL_SCRIPT], env=environment, text=True)
+    amounts = re.findall(r"not enough memory for k-means: it needs (\d+) MiB, and (\d+) MiB are available", output)
+    assert len(amounts) == 3, output
+    assert len({need for need, _ in amounts}) == 1, output
+    assert all(int(available) < int(need) for need, available in amounts), output
+    assert output.splitlines()[-1] == "fits"

@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::{Kernels, same_len};
 use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::draws::Draws;
+use crate::kmeans::memory::with_whole_need;
 use crate::kmeans::{
     KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, PointRows,
 };
@@ -44,6 +45,16 @@ impl Kernels {
         options: &KMeansFitOptions<'_>,
     ) -> Result<Run<KMeans>, KernelError> {
         options.check(rows.rows())?;
+        self.fit_checked(rows, options)
+            .map_err(|error| with_whole_need(error, self.engine.level(), rows, options))
+    }
+
+    /// [`kmeans_fit`](Self::kmeans_fit) with valid options.
+    fn fit_checked(
+        &self,
+        rows: KMeansRows<'_>,
+        options: &KMeansFitOptions<'_>,
+    ) -> Result<Run<KMeans>, KernelError> {
         // The list of the rows that take part, their weights, and the keys by which a sample is drawn.
         self.budget().require_address_space("k-means", rows.rows().saturating_mul(32))?;
         if matches!(options.init, KMeansInit::Sampled) && options.k > 0 {

@@ -68,7 +68,8 @@ pub(crate) fn fit<V: CentroidStorage>(
         return Ok(best);
     }
     let cancellation = points.cancellation();
-    cancellation.budget.require_address_space("k-means", training_bytes(points, dim, k))?;
+    let bytes = driver_bytes(points.rows(), dim, k).saturating_add(points.working_bytes(k));
+    cancellation.budget.require_address_space("k-means", bytes)?;
 
     // A unit of progress is one centroid that is chosen or moved.
     let units = (k as u64).saturating_mul((options.max_iterations as u64).saturating_add(1));
@@ -110,11 +111,10 @@ pub(crate) fn fit<V: CentroidStorage>(
     Ok(best)
 }
 
-/// The most memory that the driver and the backend allocate for `k` centroids.
-fn training_bytes<V: CentroidStorage>(points: &FloatPoints<'_, V>, dim: usize, k: usize) -> usize {
-    let row_bytes = points.rows().saturating_mul(DRIVER_BYTES_PER_ROW);
+/// The most memory that the driver allocates, on any backend.
+pub(super) const fn driver_bytes(rows: usize, dim: usize, k: usize) -> usize {
     let centroid_bytes = k.saturating_mul(dim).saturating_mul(DRIVER_BYTES_PER_CENTROID_VALUE);
-    row_bytes.saturating_add(centroid_bytes).saturating_add(points.working_bytes(k))
+    rows.saturating_mul(DRIVER_BYTES_PER_ROW).saturating_add(centroid_bytes)
 }
 
 /// The centroids that a run starts from, and the nearest one of each row if seeding has found that too.

@@ -34,7 +34,7 @@ mod fit_tests;
 mod job;
 mod lloyd;
 pub(crate) mod local;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod nearest;
 mod normalize;
 mod options;

@@ -31,6 +31,11 @@ use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, DenseView, Metric};
 
+/// The most memory that the codes of the rows and the sums of `k` clusters take.
+pub(super) fn working_bytes(rows: usize, dim: usize, k: usize) -> usize {
+    rows.saturating_mul(CodedRows::bytes_per_row(dim)).saturating_add(Means::bytes(rows, dim, k))
+}
+
 /// Dense rows, prepared for the k-means of a level.
 pub(crate) fn points<'a>(
     level: CpuLevel,
@@ -90,9 +95,7 @@ impl Points for SimdPoints<'_> {
     }
 
     fn working_bytes(&self, k: usize) -> usize {
-        let rows = self.rows();
-        let dim = self.points.dim();
-        rows.saturating_mul(CodedRows::bytes_per_row(dim)).saturating_add(Means::bytes(rows, dim, k))
+        working_bytes(self.rows(), self.points.dim(), k)
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Seeds {
