@@ -13,7 +13,7 @@ from typing import Any
 import outputs
 from workspace import ROOT, Program, Workspace
 
-RELEASES = ["bc88793", "861618f", "3cb09fd", "575e584"]
+RELEASES = ["bc88793", "861618f", "3cb09fd", "575e584", "a79bc92"]
 TODAY = "today"
 TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
 BUILT = TARGET / "debug"
@@ -25,9 +25,13 @@ SLOW_TEST = re.compile(r'#\[ignore = "slow tier"\].*?\bfn (\w+)', re.DOTALL)
 RESTORED = {"files": "released::", "layering": "the_embedded_ledger_needs_no_c_compiler"}
 
 
+def rules() -> dict[str, Any]:
+    return tomllib.loads((Path(__file__).parent / "exclusions.toml").read_text())
+
+
 def entries(release: str, kind: type) -> list[Any]:
     """The exclusions of a release: strings name tests, and lists are edits."""
-    groups = tomllib.loads((Path(__file__).parent / "exclusions.toml").read_text())["exclude"]
+    groups = rules()["exclude"]
     for group in groups:
         if not group.get("reason") or not set(group) <= {"reason", *RELEASES}:
             sys.exit(f"FAILED: an exclusion lacks a reason, or names no release: {group}")
@@ -82,21 +86,30 @@ def passes_today(target: str, names: str) -> bool:
     return done.returncode == 0 and re.search(r"ok\. [1-9]\d* passed", done.stdout) is not None
 
 
+def listed_tests(command: list[str]) -> list[str] | None:
+    """The names that a test program lists, or None if it does not build."""
+    done = subprocess.run(
+        [*command, "--list"], cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True, check=False
+    )
+    return None if done.returncode else re.findall(r"^(\S+): test$", done.stdout, re.MULTILINE)
+
+
 def passes_both_tiers(program: Program, excluded: list[str]) -> bool:
     """Runs the default and the slow tier. Other ignored tests need hours or special programs."""
     test = cargo_command("test", f"--test={program.target}", "--")
-    listing = subprocess.run(
-        [*test, "--ignored", "--list"], cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True, check=False
-    )
-    if listing.returncode:
+    names = listed_tests(test)
+    ignored = listed_tests([*test, "--ignored"])
+    if names is None or ignored is None:
         return False
 
     # A test program does not list why a test is ignored, so the reasons come from its source.
     slow = set(SLOW_TEST.findall(program.text()))
-    ignored = re.findall(r"^(\S+): test$", listing.stdout, re.MULTILINE)
     others = [name for name in ignored if name.split("::")[-1] not in slow]
     print(f"tests in the slow tier: {len(ignored) - len(others)}", flush=True)
-    return call(*test, "-q", "--include-ignored", "--exact", *(f"--skip={name}" for name in excluded + others))
+
+    of_own_manual = [name for name in names if name.split("::")[-1] in rules()["own_help_and_manual"]]
+    skips = [f"--skip={name}" for name in excluded + others + of_own_manual]
+    return call(*test, "-q", "--include-ignored", "--exact", *skips)
 
 
 def passes(program: Program, excluded: list[str]) -> bool:

@@ -1,9 +1,10 @@
-"""Indexes that the releases since 0.1.1 saved and pickled."""
+"""Indexes and estimators that the releases since 0.1.1 saved and pickled."""
 
 import json
 import pickle
 import tarfile
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -12,8 +13,9 @@ import pytest
 import tensorchain as tc
 
 FIXTURES = Path(__file__).parents[3] / "tests/fixtures"
-RELEASES = ["861618f", "3cb09fd", "575e584"]
+RELEASES = ["861618f", "3cb09fd", "575e584", "a79bc92"]
 since_0_1_3 = pytest.mark.parametrize("stored", RELEASES[2:], indirect=True)
+since_0_1_4 = pytest.mark.parametrize("stored", RELEASES[3:], indirect=True)
 
 
 @pytest.fixture(scope="module", params=RELEASES)
@@ -58,3 +60,37 @@ def test_a_sparse_index_remembers_the_names_of_its_columns(stored: Path) -> None
     index.remove([1])
     ids, _ = index.search(table[list("hgfedcba")], 5)
     assert (ids + 1000).tolist() == recorded
+
+
+def later_ids(stored: Path, name: str) -> Any:
+    return json.loads((stored / "expected.json").read_text())["later_ids"][name]
+
+
+@since_0_1_4
+@pytest.mark.parametrize(
+    ("name", "metric"), [("refreshed-graph", "l2"), ("dot-graph", "dot"), ("depleted-lists", "l2")]
+)
+def test_an_index_of_version_4_gives_the_recorded_neighbors(name: str, metric: str, stored: Path) -> None:
+    index = tc.Index.open(stored / f"{name}.index")
+    ids, _ = index.search(np.load(stored / "queries.npy"), 5, metric, recall=0.8)
+    assert ids.tolist() == later_ids(stored, name)
+
+
+@since_0_1_4
+def test_an_index_of_bits_gives_the_recorded_neighbors(stored: Path) -> None:
+    queries = np.packbits(np.load(stored / "queries.npy") > 0, axis=1)
+    ids, _ = tc.Index.open(stored / "bits.index").search(queries, 5, "hamming")
+    assert ids.tolist() == later_ids(stored, "bits")
+
+
+@since_0_1_4
+def test_fitted_estimators_and_a_text_index_give_the_recorded_answers(stored: Path) -> None:
+    models = pickle.loads((stored / "models.pickle").read_bytes())
+    rows = np.load(stored / "rows.npy")
+    answers = {
+        "kmeans": models["kmeans"].predict(rows[:20]).tolist(),
+        "neighbours": models["neighbours"].kneighbors(rows[:5], return_distance=False).tolist(),
+        "radius": models["radius"].transform(rows[:1]).indices.tolist(),
+        "texts": models["texts"].match(["Springfeld"], threshold=0.3, k=1).right_text,
+    }
+    assert answers == later_ids(stored, "models")

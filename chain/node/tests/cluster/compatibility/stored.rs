@@ -7,7 +7,7 @@ use super::cluster::{Addresses, DIRS, Process, move_to_addresses, prune, restore
 use super::{Fixture, assert_includes, text};
 use crate::http::send;
 
-const RELEASES: [&str; 3] = ["861618f", "3cb09fd", "575e584"];
+const RELEASES: [&str; 4] = ["861618f", "3cb09fd", "575e584", "a79bc92"];
 /// The releases that also stored a pruned chain, a folder of backups and a trained index.
 const SINCE_0_1_2: &[&str] = RELEASES.split_at(1).1;
 /// The releases that also stored a graph, the columns of imports, and codes of version 2.
