@@ -199,7 +199,7 @@ def on_terminal(arguments: list[str]) -> str:
     return drawn.decode()
 
 
-def test_streaming_draws_one_bar_by_bytes() -> None:
+def test_streaming_draws_one_bar_with_a_percentage() -> None:
     drawn = on_terminal(command("corpus --out clean/"))
-    assert re.search(r"deduplicating .*/[\d.]+ KiB", drawn)
+    assert re.search(r"deduplicating .* \d+ %", drawn)
     assert not re.search("reading|joining|writing", drawn)

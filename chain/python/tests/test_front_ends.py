@@ -134,8 +134,8 @@ def test_pairs_of_texts_in_blocks():
 )
 def test_kmeans(kind, metric, method):
     rows, file = saved_rows(kind, copies=True)
-    result = tc.kmeans(rows, 6, metric=metric, method=method, seed=5, tol=0)
-    found = command(f"kmeans {file} -k 6 --metric {metric} --method {method} --seed 5 --out found.csv")
+    result = tc.kmeans(rows, 20, metric=metric, method=method, seed=5, tol=0)
+    found = command(f"kmeans {file} -k 20 --metric {metric} --method {method} --seed 5 --out found.csv")
     assert_columns_equal(found, cluster=result.labels)
 
 
