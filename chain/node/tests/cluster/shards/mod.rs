@@ -145,6 +145,11 @@ fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
     // With two voters, the leader has nobody to hand over to, so the report stays.
     let mut cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 2, Setup::default());
     await_voters(&cluster, 2);
+    // The leader that promoted the last voter is about to hand over, and only the leader that saw an acknowledgement
+    // can miss it. A restart ends that intention.
+    let first = leader_of(&cluster, 2);
+    cluster.terminate(first);
+    cluster.start(first);
     // The key is in shard 2.
     cluster.run(&["put", "alice", "100"]);
     let leader = leader_of(&cluster, 2);
@@ -161,8 +166,12 @@ fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
         reports(reverted, "\ntensorchain_raft_log_reverted 1")
             && reports(leader, "\ntensorchain_raft_members_reverted 1")
     });
-    let ready = ask(&cluster, &["ready"]);
-    assert!(String::from_utf8_lossy(&ready.stderr).contains("cluster remove"), "{ready:?}");
+    // `ready` waits only a second for its answer, which a busy machine can miss.
+    await_that("the node is not ready, and names the remedy", || {
+        let ready = ask(&cluster, &["ready"]);
+        assert!(!ready.status.success(), "{ready:?}");
+        String::from_utf8_lossy(&ready.stderr).contains("cluster remove")
+    });
 }
 
 /// Three nodes that all vote in every shard.
