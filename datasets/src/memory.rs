@@ -83,13 +83,14 @@ fn available(fields: &[&str]) -> Option<u64> {
     let system = kibibytes.saturating_mul(1_024);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let path = |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1)).unwrap_or("");
-    let (v2, v1) = (Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/memory"));
+    let v2_root = Path::new("/sys/fs/cgroup");
+    let v1_root = Path::new("/sys/fs/cgroup/memory");
     let v2 = Path::new(path("0::/"))
         .ancestors()
-        .map(|group| room(&v2.join(group), "memory.max", ["anon", "shmem"]));
+        .map(|group| room(&v2_root.join(group), "memory.max", ["anon", "shmem"]));
     let v1 = Path::new(path(":memory:/"))
         .ancestors()
-        .map(|group| room(&v1.join(group), "memory.limit_in_bytes", ["total_rss", "total_shmem"]));
+        .map(|group| room(&v1_root.join(group), "memory.limit_in_bytes", ["total_rss", "total_shmem"]));
     Some(v2.chain(v1).flatten().fold(system, u64::min))
 }
 

@@ -185,7 +185,8 @@ fn search_unchecked(
     options: &SearchOptions,
 ) -> Result<Option<Run<Vec<Vec<Neighbor>>>>> {
     let SearchOptions { metric, k, threshold, .. } = *options;
-    let (Some(values), Some(metric)) = (corpus.floats(), metric.dense()) else { return Ok(None) };
+    let Some(values) = corpus.floats() else { return Ok(None) };
+    let Some(metric) = metric.dense() else { return Ok(None) };
     if queries.count > FEW_QUERIES || !batches(queries.count, corpus.count, k).is_single() {
         return Ok(None);
     }

@@ -181,14 +181,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         // What a snapshot is of is fixed here: no entry is applied until this returns.
-        let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
+        let chain = Arc::clone(&self.chain);
+        let snapshots = Arc::clone(&self.snapshots);
         let draft = blocking(move || snapshots.draft(&chain)).await;
         let draft = draft.unwrap_or_else(|error| Err(io::Error::other(error)));
         Builder { machine: self.clone(), draft: Mutex::new(Some(draft)) }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFiles) -> io::Result<()> {
-        let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
+        let chain = Arc::clone(&self.chain);
+        let snapshots = Arc::clone(&self.snapshots);
         let install = move || {
             if let Some(position) = snapshot.header.position.filter(|_| snapshot.received_in.is_some()) {
                 Marker::received_snapshot(snapshots.dir()).write(&position.index.to_string())?;
@@ -202,7 +204,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<ChainSnapshot>> {
-        let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
+        let chain = Arc::clone(&self.chain);
+        let snapshots = Arc::clone(&self.snapshots);
         let current = blocking(move || snapshots.sound_current(&chain)).await?;
         let current = current.and_then(|files| files.map(describe).transpose());
         current.map_err(|error| self.snapshot_failed(error))

@@ -152,7 +152,8 @@ impl Connection {
             return Err(other_answer());
         };
         // Only now, so that attempts to reach a node that is down do not read the whole state.
-        let (snapshots, outgoing) = (Arc::clone(&self.network.snapshots), Arc::clone(&files));
+        let snapshots = Arc::clone(&self.network.snapshots);
+        let outgoing = Arc::clone(&files);
         read(move || snapshots.check_outgoing(&outgoing)).await?;
 
         let chain = self.network.chain.upgrade().ok_or_else(|| NetworkError::new(&stopped()))?;
