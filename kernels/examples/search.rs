@@ -1,8 +1,9 @@
 //! Fills an index, searches it with and without a filter, and shows that the scalar reference gives the same rows.
 //!
 //! ```sh
-//! cargo run --release -p tensor-kernels --example search
+//! cargo run -p tensor-quick-start
 //! ```
+#![forbid(unsafe_code)]
 #![expect(clippy::print_stdout, reason = "an example")]
 
 use tensor_kernels::{DenseView, Index, Kernels, Metric, Wanted};

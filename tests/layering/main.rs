@@ -116,6 +116,7 @@ fn unsafe_code_is_forbidden_outside_kernels_and_the_test_harness() {
         let folder = match name.as_str() {
             "tensor-features" => "tests/features/lib.rs".into(),
             "tensor-model" => "tests/model/lib.rs".into(),
+            "tensor-quick-start" => "kernels/examples/search.rs".into(),
             "tensor-python" => "chain/python/src/lib.rs".into(),
             "tensor-chain" => "chain/core/src/lib.rs".into(),
             "tensor-cluster" | "tensor-gossip" | "tensor-shards" | "tensor-sql" | "tensor-client"
