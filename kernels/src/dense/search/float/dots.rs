@@ -5,6 +5,8 @@
 
 use pulp::Simd;
 
+use crate::platform::prefetch::prefetch;
+
 /// Queries of a bundle. Their components lie side by side, so one component of a row is multiplied with all of them.
 pub(crate) const BUNDLE: usize = 32;
 /// Dimensions that a bundle sums before it adds to the total: bounds the depth, and a bundle's slice stays in L1.
@@ -12,6 +14,8 @@ const CHUNK: usize = 128;
 
 /// Components of a row that are widened at a time: whole vectors on every level.
 const PART: usize = 16;
+/// The prefetch distance in bytes. A block's streams are too short for the hardware to get ahead of them.
+const AHEAD: usize = 2_048;
 
 /// The depth of every sum in this file, for rows of `dim` components on `lanes` lanes.
 pub(crate) fn depth(dim: usize, lanes: usize) -> usize {
@@ -41,6 +45,7 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
 
     for k in 0..parts.len() {
         for r in 0..R {
+            prefetch(&elements[r][k], AHEAD);
             let mut values = [0.0; PART];
             for i in 0..PART {
                 values[i] = widen(elements[r][k][i]);
