@@ -48,7 +48,7 @@ def read(
             the natural order, with a warning where they differ.
         id_spelling: ``0.1.2`` or ``0.1.3`` spells ids from Arrow and Excel as that release did. The default is the
             latter, with a warning where they differ.
-        skip_bad_lines: Leave out the lines of JSON Lines that are no valid rows, with a warning.
+        skip_bad_lines: Leave out the lines of JSON Lines that are not valid rows, with a warning.
 
     Returns:
         A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,

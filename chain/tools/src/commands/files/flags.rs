@@ -100,7 +100,7 @@ pub(super) struct VectorArgs {
     /// Leave out rows with a missing value. The others keep their numbers.
     #[arg(long)]
     skip_missing: bool,
-    /// Leave out the lines of JSON Lines that are no valid rows, with a warning. They get no row numbers.
+    /// Leave out the lines of JSON Lines that are not valid rows, with a warning. They get no row numbers.
     #[arg(long)]
     skip_bad_lines: bool,
     /// Give each column the mean 0 and the standard deviation 1. A second file is scaled as the first.

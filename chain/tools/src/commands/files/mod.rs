@@ -38,10 +38,11 @@ use crate::exit::Failure;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum FileCommand {
-    /// Find the exact nearest neighbours of vectors in a file.
+    /// Find the nearest neighbours of vectors in a file.
     ///
-    /// The result has the columns query, rank, row and score. Rows and ranks count from 0, nearest first; a tie goes to
-    /// the lower row. Without QUERIES, finds the neighbours of every row, excluding the row itself.
+    /// The search is exact unless you give --recall. The result has the columns query, rank, row and score. Rows and
+    /// ranks count from 0, nearest first; a tie goes to the lower row. Without QUERIES, finds the neighbours of every row,
+    /// excluding the row itself.
     #[command(after_help = "Examples:
   tensorchain search embeddings.npy -k 5 --out neighbours.csv
   tensorchain search docs.parquet questions.npy --column embedding --id-column url
@@ -82,6 +83,7 @@ pub enum FileCommand {
     /// Quantize the vectors in a file to int8, with one scale per row.
     ///
     /// Writes the arrays `codes` and `scales`. In NumPy, `codes * scales[:, None]` restores the vectors approximately.
+    /// With --mode minmax, use `(codes + 128.0) * scales[:, None] + offsets[:, None]`.
     Quantize(quantize::QuantizeArgs),
     /// Add up the deltas in a file that do not conflict, and list those that do.
     ///

@@ -36,7 +36,7 @@ pub enum IndexCommand {
     Build(build::BuildArgs),
     /// Show the size of an index, and measure its speed at several recalls.
     Info(info::InfoArgs),
-    /// Write the codes of an index again, if they are outdated, missing or damaged.
+    /// Write the codes or nodes of an index again, if they are outdated, missing or damaged.
     ///
     /// Replaces FILE.codes, or FILE.nodes for a graph, and only reads the index itself. Searches give the same answers as before.
     Prepare(prepare::PrepareArgs),
