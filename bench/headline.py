@@ -17,6 +17,8 @@ JOBS = {
     "neighbours/8": "The 15 neighbours of a million rows in 8 columns",
     "neighbours/50": "The 15 neighbours of a million rows in 50 columns",
     "neighbours/256": "The 15 neighbours of a million embeddings",
+    "queries/50": "The 15 nearest of 500,000 rows in 50 columns, for as many queries",
+    "queries/256": "The 15 nearest of 500,000 embeddings, for as many queries",
     "duplicates/embeddings": "The near-duplicate pairs among a million embeddings",
     "codebook/1024": "1,024 k-means centroids of a million rows",
     "codebook/65536": "65,536 k-means centroids of a million rows",
@@ -39,11 +41,12 @@ PEERS = {
     "faiss-cpu": "FAISS",
     "pynndescent": "PyNNDescent",
     "rensa": "rensa (MinHash)",
+    "rinnd": "RINND",
     "scipy": "SciPy",
     "sp-matmul-rs": "sp_matmul_rs",
     "superkmeans": "SuperKMeans",
 }
-APPROXIMATE_PEERS = {"faiss-cpu", "pynndescent", "rensa"}
+APPROXIMATE_PEERS = {"faiss-cpu", "pynndescent", "rensa", "rinnd"}
 OUR_COLOUR = "#1f6feb"
 PEER_COLOUR = "#9aa4af"
 
