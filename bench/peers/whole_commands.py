@@ -15,7 +15,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -26,7 +26,7 @@ import zstandard
 ROWS = 1_000_000
 CALL_ALLOWANCE = 1.5
 
-Values = np.ndarray | list[str]
+Values: TypeAlias = np.ndarray | list[str]
 
 
 class Job(NamedTuple):
@@ -129,7 +129,7 @@ def measure(job: Job, values: Values, tools: Path, folder: Path) -> Times:
 
     call_time, result = timed(lambda: job.call(values))
     verb, *options = job.command.split()
-    command = [tools, verb, source, *options, "--out", out, "--threads", "1", "--quiet"]
+    command: list[str | Path] = [tools, verb, source, *options, "--out", out, "--threads", "1", "--quiet"]
     command_time, _ = timed(lambda: subprocess.run(command, check=True, stdout=subprocess.DEVNULL))
 
     written = pq.read_table(out)
