@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use ::parquet::basic::Compression;
-use ::parquet::data_type::{ByteArray, ByteArrayType, DoubleType, FloatType, Int64Type};
+use ::parquet::data_type::{ByteArray, ByteArrayType, DataType, DoubleType, FloatType, Int64Type};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
@@ -22,6 +22,9 @@ use crate::memory::check_memory;
 const BYTES_PER_COLUMN: u64 = 4 << 10;
 /// A row group is written once this many bytes are buffered.
 const ROW_GROUP_BYTES: usize = 16 << 20;
+/// A column of numbers is written plainly once its dictionary has this size. Ranks and labels fit. Row numbers and scores
+/// outgrow the library's limit too, and filling that dictionary first doubles the time of writing them.
+const NUMBER_DICTIONARY_BYTES: usize = 64 << 10;
 
 pub(super) struct ParquetTable {
     writer: SerializedFileWriter<File>,
@@ -47,9 +50,8 @@ impl ParquetTable {
             schema.get_fields().iter().cloned().map(Ok).chain(headings.iter().map(parquet_fields::schema));
         let all = all.collect::<Result<_, _>>().map_err(io_error)?;
         let schema = Schema::group_type_builder("schema").with_fields(all).build().map_err(io_error)?;
-        let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
-        let writer =
-            SerializedFileWriter::new(file, Arc::new(schema), Arc::new(properties)).map_err(io_error)?;
+        let properties = Arc::new(properties(columns));
+        let writer = SerializedFileWriter::new(file, Arc::new(schema), properties).map_err(io_error)?;
         let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, Vec::new()));
         let buffers = columns.iter().map(|column| Buffer::new(column.kind)).chain(others).collect();
         Ok(Self { writer, buffers, buffered_bytes: 0 })
@@ -125,9 +127,9 @@ impl Buffer {
     fn drain_into(&mut self, column: &mut SerializedColumnWriter<'_>) -> Result<usize, ParquetError> {
         use std::mem::take;
         match self {
-            Self::Integer(values) => column.typed::<Int64Type>().write_batch(&take(values), None, None),
-            Self::Float(values) => column.typed::<DoubleType>().write_batch(&take(values), None, None),
-            Self::Text(values) => column.typed::<ByteArrayType>().write_batch(&take(values), None, None),
+            Self::Integer(values) => drain_values::<Int64Type>(values, column),
+            Self::Float(values) => drain_values::<DoubleType>(values, column),
+            Self::Text(values) => drain_values::<ByteArrayType>(values, column),
             Self::Fields(kind, cells) => parquet_fields::write(*kind, &take(cells), column),
             Self::Vector { values, dim } => {
                 // Definition level 1 means that the element exists. Repetition level 0 starts a new list.
@@ -138,6 +140,25 @@ impl Buffer {
             }
         }
     }
+}
+
+/// The buffer keeps its memory for the next row group.
+fn drain_values<T: DataType>(
+    values: &mut Vec<T::T>,
+    column: &mut SerializedColumnWriter<'_>,
+) -> Result<usize, ParquetError> {
+    column.typed::<T>().write_batch(values.drain(..).as_slice(), None, None)
+}
+
+fn properties(columns: &[Column]) -> WriterProperties {
+    let mut builder = WriterProperties::builder().set_compression(Compression::SNAPPY);
+    for column in columns {
+        if matches!(column.kind, ColumnType::Integer | ColumnType::Float) {
+            builder =
+                builder.set_column_dictionary_page_size_limit(column.name.into(), NUMBER_DICTIONARY_BYTES);
+        }
+    }
+    builder.build()
 }
 
 fn schema_field(Column { name, kind }: &Column) -> String {
@@ -156,5 +177,51 @@ pub(crate) fn io_error(error: ParquetError) -> io::Error {
     match error {
         ParquetError::External(cause) => cause.downcast().map_or_else(io::Error::other, |cause| *cause),
         other => io::Error::other(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ::parquet::file::reader::{FileReader, SerializedFileReader};
+    use ::parquet::record::RowAccessor;
+
+    use super::*;
+
+    const COLUMNS: [Column; 2] =
+        [Column::new("rank", ColumnType::Integer), Column::new("score", ColumnType::Float)];
+    const RANKS: u32 = 15;
+
+    /// Ranks repeat, and all scores differ.
+    fn written(rows: u32) -> SerializedFileReader<File> {
+        let file = tempfile::tempfile().unwrap();
+        let mut table = ParquetTable::new(file.try_clone().unwrap(), &COLUMNS, &[]).unwrap();
+        for row in 0..rows {
+            table.row(&[Cell::Integer((row % RANKS).into()), Cell::Float(row.into())], &[]).unwrap();
+        }
+        table.finish().unwrap();
+        SerializedFileReader::new(file).unwrap()
+    }
+
+    #[test]
+    fn distinct_numbers_leave_their_dictionary_early() {
+        let reader = written(100_000);
+        let group = reader.get_row_group(0).unwrap();
+        let entries = |column| {
+            let first_page = group.get_column_page_reader(column).unwrap().next().unwrap().unwrap();
+            assert!(first_page.is_dictionary_page());
+            first_page.num_values()
+        };
+        assert_eq!(entries(0), RANKS);
+        assert!(entries(1) < 10_000, "{} scores are in the dictionary", entries(1));
+    }
+
+    #[test]
+    fn a_row_group_holds_no_values_of_the_one_before() {
+        let rows_per_group = (ROW_GROUP_BYTES / (COLUMNS.len() * size_of::<f64>())) as u32;
+        let reader = written(rows_per_group + 2);
+        let group = reader.get_row_group(1).unwrap();
+        let scores: Vec<f64> =
+            group.get_row_iter(None).unwrap().map(|row| row.unwrap().get_double(1).unwrap()).collect();
+        assert_eq!(scores, [f64::from(rows_per_group), f64::from(rows_per_group + 1)]);
     }
 }
