@@ -1,16 +1,17 @@
 """`--skip-bad-lines` leaves out the lines of JSON Lines that are no rows, whether the file streams or is loaded."""
 
 import gzip
+import subprocess
 from pathlib import Path
 
 import pytest
 from corpora import FLAGS, RECORDS, as_lines, dedupe, read_folder
-from tables import run
+from tables import TOOLS, run
 
 import tensorchain as tc
 
 BAD_LINES = [b'{"body": "cut\n', b'{"body": "\xff"}\n', b"[1]\n", b"null\n"]
-WARNING = "bad lines are left out (5 in all): line 2 of a.jsonl is no valid JSON row; line 4 of a.jsonl is not UTF-8"
+WARNING = "bad lines are left out (5 in all): line 2 of a.jsonl is not a valid JSON row; line 4 of a.jsonl is not UTF-8"
 # Row 3 is a copy of row 1.
 CLEAN = {"a.jsonl": as_lines(RECORDS[:3]), "b.jsonl.gz": as_lines(RECORDS[4:6])}
 
@@ -63,7 +64,7 @@ def test_python_skips_bad_lines_of_texts_and_of_vectors() -> None:
     assert read_folder("clean") == CLEAN
 
     Path("vectors.jsonl").write_text("[1, 2]\n[3,\n[5, 6]\n")
-    with pytest.warns(UserWarning, match="line 2 is no valid JSON row"):
+    with pytest.warns(UserWarning, match="line 2 is not a valid JSON row"):
         assert tc.read("vectors.jsonl", skip_bad_lines=True).tolist() == [[1, 2], [5, 6]]
 
 
@@ -71,3 +72,22 @@ def test_a_cut_archive_is_still_an_error() -> None:
     shard = Path("corpus/b.jsonl.gz")
     shard.write_bytes(shard.read_bytes()[:-20])
     assert "truncated" in dedupe("corpus --skip-bad-lines --out clean/", code=1).stderr
+
+
+@pytest.mark.parametrize("path", ["bad", "bad/a.jsonl"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "search {}",
+        "search {} --text body",
+        f"dedupe {{}} {FLAGS} --out clean.jsonl",
+        f"dedupe {{}} {FLAGS} --memory 1MiB --out clean.jsonl",
+    ],
+)
+def test_an_input_of_bad_lines_only_is_refused_with_their_defects(command: str, path: str) -> None:
+    Path("bad").mkdir()
+    Path("bad/a.jsonl").write_bytes(b"".join(BAD_LINES[:2]))
+    arguments = [*TOOLS, *command.format(path).split(), "--skip-bad-lines"]
+    done = subprocess.run(arguments, capture_output=True, encoding="utf-8", check=False)
+    assert done.returncode == 1
+    assert "the file has no rows; bad lines are left out (2 in all): line 1" in done.stderr

@@ -308,6 +308,13 @@ impl Fault {
         self.with_message(message)
     }
 
+    pub(crate) fn remedy_if_any(self, remedy: Option<String>) -> Self {
+        match remedy {
+            Some(remedy) => self.remedy(&remedy),
+            None => self,
+        }
+    }
+
     pub(crate) fn with_message(mut self, message: String) -> Self {
         if let FileError::Content { message: inner } = &mut self.0.error {
             inner.clone_from(&message);

@@ -74,11 +74,13 @@ pub(crate) fn for_each_part(
         // A cover sheet is a common reason for a missing column.
         let other_sheets = source.sheet.as_ref().and_then(|sheet| sheet.note_on_others.clone());
         let bad_lines = source.bad_lines.clone();
-        take(source, false).map_err(|fault| match &other_sheets {
-            Some(note) => fault.remedy(note),
-            None => fault,
-        })?;
-        warnings.extend(BadLines::warning(bad_lines.as_deref().map(|lines| (Path::new(""), lines))));
+        let taken = take(source, false);
+        let skipped = BadLines::warning(bad_lines.as_deref().map(|lines| (Path::new(""), lines)));
+        if let Err(fault) = taken {
+            let note = other_sheets.or(skipped.filter(|_| fault.is(NO_ROWS)));
+            return Err(fault.remedy_if_any(note));
+        }
+        warnings.extend(skipped);
         return Ok(());
     };
 
@@ -125,7 +127,11 @@ pub(crate) fn for_each_part(
     for (at, repeats) in given.into_values().filter(|&(_, repeats)| repeats > 0) {
         warnings[at].push_str(&format!("; the same holds for {repeats} more of the parts"));
     }
-    warnings.extend(BadLines::warning(bad_lines.iter().map(|(name, lines)| (&**name, &**lines))));
+    let skipped = BadLines::warning(bad_lines.iter().map(|(name, lines)| (&**name, &**lines)));
+    if rows == 0 && skipped.is_some() {
+        return Err(Fault::content(NO_ROWS).remedy_if_any(skipped));
+    }
+    warnings.extend(skipped);
     Ok(())
 }
 

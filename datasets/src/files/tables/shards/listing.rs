@@ -87,8 +87,10 @@ impl Listing {
         text::BadLines::warning(skipping)
     }
 
+    /// It names the skipped lines, which may be the cause.
     pub(crate) fn no_rows(&self) -> LoadError {
-        self.error(NO_ROWS)
+        let fault = Fault::content(NO_ROWS).remedy_if_any(self.bad_lines_warning());
+        LoadError { path: self.path.clone(), fault }
     }
 
     pub(crate) fn error(&self, message: &str) -> LoadError {

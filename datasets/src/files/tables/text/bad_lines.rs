@@ -126,7 +126,7 @@ impl<R: BufRead> GoodLines<R> {
             Err(_) => is_array && is_nested(Masked::new(line)?.valid()),
         };
         if !is_valid {
-            return Ok(Some("is no valid JSON row"));
+            return Ok(Some("is not a valid JSON row"));
         }
         Ok((*self.holds_arrays.get_or_insert(is_array) != is_array).then_some("is another kind of row"))
     }
