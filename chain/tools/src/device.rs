@@ -77,7 +77,7 @@ mod gpu {
     pub(super) const NONE: &str = NO_GPU;
 
     pub(super) fn forced(_: Kernels, number: u32, _: &Config) -> Result<Kernels, Failure> {
-        Err(Failure::new(Exit::NoDevice, format!("device gpu:{number}: {NO_GPU}")))
+        Err(Failure::new(Exit::NoDevice, format!("device gpu:{number}: {NO_GPU}; build with --features gpu")))
     }
 
     pub(super) fn where_faster(kernels: Kernels, _: &Config) -> Result<Kernels, Failure> {
