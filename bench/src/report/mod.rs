@@ -37,7 +37,7 @@ const SECTIONS: [Section; 10] = [
     Section {
         title: "Summary",
         caption: "Our fastest case of each workload, at the lowest thread count measured. The ratio is the time of \
-                  the best peer divided by ours or, where no peer was measured, that of the scalar oracle.",
+                  the best peer divided by ours or, where no peer was measured, that of the scalar reference.",
         draw: summary::summary,
         command: "peers",
     },

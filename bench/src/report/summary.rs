@@ -1,4 +1,4 @@
-//! The opening of the report: our time for each workload, and its ratio to the best peer or the scalar oracle.
+//! The opening of the report: our time for each workload, and its ratio to the best peer or the scalar reference.
 
 use std::fmt::Write;
 
@@ -20,7 +20,7 @@ pub(super) fn summary(record: &Record) -> Option<String> {
         return None;
     }
     let mut out = String::new();
-    for (against, has_peer) in [("the best peer", true), ("the scalar oracle", false)] {
+    for (against, has_peer) in [("the best peer", true), ("the scalar reference", false)] {
         let compared = cases.iter().filter(|case| best_peer(record, case).is_some() == has_peer);
         let ratios: Vec<f64> = compared.filter_map(|case| speedup(record, case)).collect();
         if let Some(least) = ratios.iter().copied().min_by(f64::total_cmp) {
@@ -39,7 +39,7 @@ pub(super) fn summary(record: &Record) -> Option<String> {
     let header = ["workload", "input", "compared with", "threads", "median", "throughput", "ratio"];
     let rows = cases.iter().map(|case| {
         let ratio = speedup(record, case);
-        let other = if ratio.is_some() { "scalar oracle" } else { "-" };
+        let other = if ratio.is_some() { "scalar reference" } else { "-" };
         [
             case.workload.clone(),
             case.variant.clone(),
@@ -119,6 +119,6 @@ mod tests {
         ];
         let text = summary(&Record { cases, ..Record::new() }).unwrap();
         assert!(text.contains("the best peer in 1 of 2 cases. The ratio runs from 0.50x to 3.00x"), "{text}");
-        assert!(!text.contains("scalar oracle") && text.contains("<td>alone</td>"), "{text}");
+        assert!(!text.contains("scalar reference") && text.contains("<td>alone</td>"), "{text}");
     }
 }

@@ -61,9 +61,10 @@ fn run_with(program: &Path, options: &MachineOptions, out: &mut dyn Write) -> Re
     for adapter in session.find_adapters()? {
         session.check_gpu(adapter)?;
     }
+    // The shortest comes first, so that a run that is cut short has some times.
+    session.time_processor("workloads of published figures", "published")?;
     session.time_processor("machine limits and named workloads", "all")?;
     session.time_processor("every kernel at every level", "kernels")?;
-    session.time_processor("workloads of published figures", "published")?;
     session.finish()
 }
 
