@@ -10,8 +10,12 @@ use tensor_bench::report::markdown;
 
 const GENERATED: &str = "<!-- The rest of this page is generated from bench/record. -->\n";
 /// Each record, with the title of its section.
-const RECORDS: [(&str, &str); 3] =
-    [("large.json", "Large jobs"), ("scoreboard.json", "The scoreboard"), ("cluster.json", "Clusters")];
+const RECORDS: [(&str, &str); 4] = [
+    ("large.json", "Large jobs"),
+    ("scoreboard.json", "The scoreboard"),
+    ("scoreboard-avx2.json", "The scoreboard with AVX2"),
+    ("cluster.json", "Clusters"),
+];
 
 #[test]
 fn the_page_of_results_has_every_committed_record() {
@@ -36,15 +40,24 @@ fn the_page_of_results_has_every_committed_record() {
     }
 }
 
-#[test]
-fn the_readme_and_the_performance_page_quote_the_summary_of_the_scoreboard() {
-    let record = Record::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("record/scoreboard.json")).unwrap();
+fn summary_of(file: &str) -> String {
+    let record = Record::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("record").join(file)).unwrap();
     let tables = markdown(&record);
     let (summary, _) = tables.split_once("\n\n").unwrap();
     assert_eq!(summary.lines().skip(2).count(), 5, "one row for each kernel");
-    assert!(include_str!("../../../README.md").contains(summary), "README.md lacks:\n{summary}");
-    assert!(
-        include_str!("../../../docs/performance.md").contains(summary),
-        "performance.md lacks:\n{summary}"
-    );
+    summary.to_owned()
+}
+
+#[test]
+fn the_readme_quotes_the_summary_of_the_scoreboard() {
+    let summary = summary_of("scoreboard.json");
+    assert!(include_str!("../../../README.md").contains(&summary), "README.md lacks:\n{summary}");
+}
+
+#[test]
+fn the_performance_page_quotes_the_summaries_of_both_scoreboards() {
+    let page = include_str!("../../../docs/performance.md");
+    for summary in ["scoreboard.json", "scoreboard-avx2.json"].map(summary_of) {
+        assert!(page.contains(&summary), "performance.md lacks:\n{summary}");
+    }
 }
