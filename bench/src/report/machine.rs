@@ -19,7 +19,7 @@ pub(crate) fn html(record: &MachineRecord) -> Result<String, RecordError> {
 
     let json = serde_json::to_string(record).map_err(RecordError::Unwritable)?;
     let data = format!(
-        "<details style=\"overflow-wrap: anywhere\"><summary>Every sample, as JSON</summary><code>{}</code></details>\n",
+        "<details style=\"overflow-wrap: anywhere\"><summary>The samples, as JSON</summary><code>{}</code></details>\n",
         escape(&json)
     );
     sections += &section("Data", &data);

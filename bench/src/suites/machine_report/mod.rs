@@ -25,6 +25,8 @@ use crate::report;
 const PROBE: &str = "machine-probe";
 /// The lines that are kept from the end of a failed step's error output.
 const ERROR_LINES: usize = 10;
+/// The most samples of a case that the page keeps. With all runs of the shortest cases, it is too large to attach.
+const KEPT_SAMPLES: usize = 1_000;
 
 /// Flags of `machine`.
 #[derive(Debug, Args)]
@@ -140,11 +142,7 @@ impl Session<'_> {
 
         // After a wrong result the file has the earlier cases, and after a crash there is none.
         match Record::read(&self.folder.path().join(file)) {
-            Ok(measured) => {
-                // A file has aliases such as `w1`, which tell a reader nothing.
-                let named = |case: Case| Case { workload: full_name(&case.workload).to_owned(), ..case };
-                self.record.processor.cases.extend(measured.cases.into_iter().map(named));
-            }
+            Ok(measured) => self.record.processor.cases.extend(measured.cases.into_iter().map(for_the_page)),
             Err(error) if output.status.success() => return Err(error.into()),
             Err(_) => {}
         }
@@ -214,6 +212,22 @@ impl Session<'_> {
     }
 }
 
+fn for_the_page(case: Case) -> Case {
+    Case {
+        // A file has aliases such as `w1`, which tell a reader nothing.
+        workload: full_name(&case.workload).to_owned(),
+        wall_s: thinned(&case.wall_s),
+        cpu_s: thinned(&case.cpu_s),
+        ..case
+    }
+}
+
+/// At most [`KEPT_SAMPLES`], at equal distances.
+fn thinned(samples: &[f64]) -> Vec<f64> {
+    let step = samples.len().div_ceil(KEPT_SAMPLES).max(1);
+    samples.iter().copied().step_by(step).collect()
+}
+
 /// What a step that passed has skipped, or how one failed.
 fn note(output: &Output) -> String {
     if output.status.success() {
@@ -258,6 +272,17 @@ mod tests {
         assert!(page.contains("at scalar</td><td>FAILED</td><td>signal: 9 (SIGKILL)</td>"));
         assert!(page.contains("at portable</td><td>ok</td>"));
         assert!(page.contains("every level</td><td>FAILED</td><td>exit status: 1; got &lt;1&gt;</td>"));
+    }
+
+    #[test]
+    fn only_many_samples_are_thinned_and_they_span_the_whole_run() {
+        let samples: Vec<f64> = (0..114_194).map(f64::from).collect();
+        assert!(thinned(&[]).is_empty());
+        assert_eq!(thinned(&samples[..KEPT_SAMPLES]), samples[..KEPT_SAMPLES]);
+
+        let kept = thinned(&samples);
+        assert!((KEPT_SAMPLES / 2..=KEPT_SAMPLES).contains(&kept.len()), "{}", kept.len());
+        assert!(kept[kept.len() - 1] > 114_000.0);
     }
 
     #[test]
