@@ -94,6 +94,8 @@ class Workspace:
         tree = self.folder / release
         files = history(release)
         files["api/api.rs"] = gzip.decompress((ROOT / f"tests/fixtures/api-{release}.rs.gz").read_bytes())
+        # A test compares each of today's shaders with its source file, so that file must be today's too.
+        files |= {str(file.relative_to(ROOT)): file.read_bytes() for file in ROOT.glob("shaders/wgsl/*.wgsl")}
         for path, before, after in edits:
             if before.encode() not in files.get(path, b""):
                 sys.exit(f"FAILED: the exclusion `{before}` matches nothing in {release}:{path}")
