@@ -139,6 +139,21 @@ def test_the_first_bad_row_is_named_as_by_the_ordinary_reader(bad, flags):
     assert not Path("kept").exists()
 
 
+def test_pages_without_values_lose_no_row():
+    # With tiny pages, PyArrow writes empty ones among distinct values. So only the first row group has none.
+    values = np.random.default_rng(0).normal(size=(60, 1536)).astype(np.float32)
+    values[:20] = 1
+    table = pa.table({"id": [f"doc-{row}" for row in range(len(values))], "embedding": list(values)})
+    pq.write_table(table, "in.parquet", data_page_size=512, row_group_size=20, data_page_version="1.0")
+
+    done = run("convert", "in.parquet", "--out", "out.npy")
+    assert done.returncode == 0, done.stderr
+    np.testing.assert_array_equal(np.load("out.npy"), values, strict=True)
+
+    found = tc.dedupe_files("in.parquet", 0.99, column="embedding", id_column="id")
+    assert found.table["id"].tolist() == [f"doc-{row}" for row in range(1, 20)]
+
+
 def test_shards_of_different_types_and_an_empty_one_are_one_table():
     Path("in").mkdir()
     values = embeddings()[:30]

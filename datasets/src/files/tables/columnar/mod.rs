@@ -129,6 +129,15 @@ pub(crate) fn read<F: Columnar>(
     Ok(matrix)
 }
 
+/// Appends the cells of a column to the context's ids.
+#[cfg(feature = "parquet")]
+pub(crate) fn read_ids<F: Columnar>(file: F, column: usize, context: &mut Context<'_>) -> Result<(), Fault> {
+    for_each_batch(file, &[column], |arrays, rows| {
+        let (leaf, ids) = arrays[0];
+        (0..rows).try_for_each(|row| push_id::<F>(leaf, ids, row, context))
+    })
+}
+
 fn push_id<F: Columnar>(
     leaf: &Leaf,
     array: &ArrayRef,

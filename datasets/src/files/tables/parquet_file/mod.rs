@@ -6,6 +6,7 @@
 mod common_schema;
 mod copy;
 mod copy_column;
+mod float_lists;
 mod footprint;
 mod range_index;
 mod schema;
@@ -98,6 +99,19 @@ impl ParquetFile {
         all.filter(|(position, group)| self.groups.contains(position) && group.num_rows() != 0)
     }
 
+    /// How many rows of some stored columns take about `bytes`. Refuses a batch that memory cannot hold.
+    fn batch_rows(group: &RowGroupMetaData, stored: &[usize], bytes: u64) -> Result<usize, Fault> {
+        check_size(group)?;
+        let size = |&at: &usize| {
+            group.column(at).uncompressed_size().max(group.column(at).num_values().saturating_mul(8))
+        };
+        let rows = group.num_rows().cast_unsigned();
+        let row_bytes = stored.iter().map(size).fold(0, i64::saturating_add).cast_unsigned() / rows + 1;
+        let batch_rows = (bytes / row_bytes).max(MIN_BATCH_ROWS).min(rows);
+        memory::check(row_bytes.saturating_mul(2 * batch_rows))?;
+        Ok(batch_rows as usize)
+    }
+
     /// Reads top-level columns of one row group, in batches of about `bytes`.
     fn batches(
         &self,
@@ -106,18 +120,13 @@ impl ParquetFile {
         bytes: u64,
     ) -> Result<ParquetRecordBatchReader, Fault> {
         let group = self.metadata.metadata().row_group(position);
-        check_size(group)?;
-        let stored = || (0..self.roots.len()).filter(|&at| roots.binary_search(&self.roots[at]).is_ok());
-        let size =
-            |at| group.column(at).uncompressed_size().max(group.column(at).num_values().saturating_mul(8));
-        let rows = group.num_rows().cast_unsigned();
-        let row_bytes = stored().map(size).fold(0, i64::saturating_add).cast_unsigned() / rows + 1;
-        let batch_rows = (bytes / row_bytes).max(MIN_BATCH_ROWS).min(rows);
-        memory::check(row_bytes.saturating_mul(2 * batch_rows))?;
+        let stored: Vec<usize> =
+            (0..self.roots.len()).filter(|&at| roots.binary_search(&self.roots[at]).is_ok()).collect();
+        let batch_rows = Self::batch_rows(group, &stored, bytes)?;
         Ok(ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.try_clone()?, self.metadata.clone())
-            .with_projection(ProjectionMask::leaves(self.metadata.parquet_schema(), stored()))
+            .with_projection(ProjectionMask::leaves(self.metadata.parquet_schema(), stored))
             .with_row_groups(vec![position])
-            .with_batch_size(batch_rows as usize)
+            .with_batch_size(batch_rows)
             .build()?)
     }
 

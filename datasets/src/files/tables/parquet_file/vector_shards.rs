@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use tensor_kernels::{AlignedBuf, DenseRows, HalfKind, MappedRows, NarrowRows, NarrowType, Threads};
 
+use super::float_lists::FloatLists;
 use super::{BATCH_BYTES, Footprint, ParquetFile};
 use crate::files::columns::{Choice, Kind};
 use crate::files::error::{Fault, without_panic};
@@ -279,9 +280,38 @@ impl<'a> VectorShards<'a> {
             reading.control.advance(bytes.len() as u64);
             Ok(())
         };
-        without_panic(|| rows.read(file, &shard.choice, &mut context, &mut write))?;
+        without_panic(|| read_rows(file, &rows, &shard.choice, &mut context, &mut write))?;
         if offset == end { Ok(context.ids.unwrap_or_default()) } else { Err(changed()) }
     }
+}
+
+/// As [`StoredRows::read`], but faster for f32.
+fn read_rows(
+    file: ParquetFile,
+    rows: &StoredRows,
+    choice: &Choice,
+    context: &mut Context<'_>,
+    take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    let Some(lists) = FloatLists::of(&file, choice.components[0], rows.dim) else {
+        return rows.read(file, choice, context, take);
+    };
+
+    let mut taken = 0;
+    let is_complete = lists.read(&mut |bytes| {
+        taken += bytes.len();
+        take(bytes)
+    })?;
+    if is_complete {
+        return choice.id.map_or(Ok(()), |id| columnar::read_ids(file, id, context));
+    }
+
+    // The Arrow reader starts again. It names a bad row, or gives the rows that are still missing.
+    rows.read(file, choice, context, &mut |bytes| {
+        let repeated = taken.min(bytes.len());
+        taken -= repeated;
+        take(&bytes[repeated..])
+    })
 }
 
 /// `None` for f32.

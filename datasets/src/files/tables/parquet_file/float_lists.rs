@@ -1,0 +1,165 @@
+//! Reads lists of f32 of one length without Arrow, whose list arrays take longer to assemble than the pages to decode.
+
+use std::sync::Arc;
+
+use ::parquet::basic::Type as Physical;
+use ::parquet::column::reader::ColumnReaderImpl;
+use ::parquet::data_type::FloatType;
+use ::parquet::file::serialized_reader::SerializedPageReader;
+
+use super::{BATCH_BYTES, ParquetFile};
+use crate::files::error::Fault;
+
+/// A stored column whose rows should each be a list of `dim` finite numbers.
+pub(super) struct FloatLists<'a> {
+    file: &'a ParquetFile,
+    column: usize,
+    dim: usize,
+}
+
+/// Some rows as Parquet stores them. An empty list or a null has levels, but no value.
+#[derive(Default)]
+struct Batch {
+    values: Vec<f32>,
+    definition_levels: Vec<i16>,
+    /// Zero at the start of each row.
+    repetition_levels: Vec<i16>,
+}
+
+impl<'a> FloatLists<'a> {
+    /// `None` for a column of another type.
+    pub(super) fn of(file: &'a ParquetFile, column: usize, dim: usize) -> Option<Self> {
+        let stored = file.metadata.parquet_schema().columns().get(column)?;
+        let is_list_of_floats = stored.physical_type() == Physical::FLOAT && stored.max_rep_level() == 1;
+        is_list_of_floats.then_some(Self { file, column, dim })
+    }
+
+    /// Calls `take` with the bytes of one batch of rows after the other. Returns `false` at what only the Arrow
+    /// reader can handle or describe: a bad row, a damaged page, or a page without values.
+    pub(super) fn read(&self, take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Result<bool, Fault> {
+        let source = Arc::new(self.file.file.try_clone()?);
+        let mut batch = Batch::default();
+        for (_, group) in self.file.row_groups() {
+            let batch_rows = ParquetFile::batch_rows(group, &[self.column], BATCH_BYTES)?;
+            let group_rows = group.num_rows() as usize;
+            let chunk = group.column(self.column);
+            let Ok(pages) = SerializedPageReader::new(source.clone(), chunk, group_rows, None) else {
+                return Ok(false);
+            };
+
+            let mut reader = ColumnReaderImpl::new(chunk.column_descr_ptr(), Box::new(pages));
+            let mut rows_read = 0;
+            loop {
+                match batch.refill(&mut reader, batch_rows) {
+                    Some(0) if rows_read == group_rows => break,
+                    Some(rows @ 1..) if batch.is_matrix(rows, self.dim) => rows_read += rows,
+                    _ => return Ok(false),
+                }
+                if rows_read > group_rows {
+                    return Ok(false);
+                }
+                take(bytemuck::cast_slice(&batch.values))?;
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl Batch {
+    /// Reads the next rows, and returns their number; `None` for a damaged page.
+    fn refill(&mut self, reader: &mut ColumnReaderImpl<FloatType>, max_rows: usize) -> Option<usize> {
+        let Self { values, definition_levels, repetition_levels } = self;
+        values.clear();
+        definition_levels.clear();
+        repetition_levels.clear();
+        let (rows, _, _) =
+            reader.read_records(max_rows, Some(definition_levels), Some(repetition_levels), values).ok()?;
+        Some(rows)
+    }
+
+    fn is_matrix(&self, rows: usize, dim: usize) -> bool {
+        let levels = &self.repetition_levels;
+        let is_full = rows.checked_mul(dim) == Some(self.values.len()) && levels.len() == self.values.len();
+        // There are as many zeros as rows, so no row can start elsewhere.
+        let are_equally_long = levels.iter().step_by(dim).all(|&level| level == 0);
+        // Without a branch, so that the loop is vectorised.
+        let are_finite = self.values.iter().fold(true, |all, value| all & value.is_finite());
+        is_full && are_equally_long && are_finite
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ::parquet::arrow::ArrowWriter;
+    use ::parquet::file::properties::{WriterProperties, WriterVersion};
+    use arrow_array::types::Float32Type;
+    use arrow_array::{ArrayRef, ListArray, RecordBatch, StringArray};
+    use tensor_kernels::Threads;
+
+    use super::*;
+    use crate::files::{LoadError, Loaded, ReadOptions, Reading, load, load_with};
+
+    type Row = Option<Vec<Option<f32>>>;
+
+    const ROWS: usize = 100;
+
+    fn good_rows(dim: usize) -> Vec<Row> {
+        (0..ROWS).map(|row| Some((0..dim).map(|at| Some((row * dim + at) as f32)).collect())).collect()
+    }
+
+    /// The results of this reader and of the one that reads number by number, for several row groups of small pages.
+    fn both_readings(rows: Vec<Row>, version: WriterVersion) -> [Result<Loaded, LoadError>; 2] {
+        let ids: ArrayRef = Arc::new(StringArray::from_iter_values((0..ROWS).map(|row| format!("id{row}"))));
+        let vectors: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Float32Type, _, _>(rows));
+        let table = RecordBatch::try_from_iter([("id", ids), ("vector", vectors)]).unwrap();
+        let properties = WriterProperties::builder()
+            .set_writer_version(version)
+            .set_max_row_group_row_count(Some(40))
+            .set_data_page_row_count_limit(7)
+            .set_write_batch_size(7);
+
+        let file = tempfile::Builder::new().suffix(".parquet").tempfile().unwrap();
+        let mut writer =
+            ArrowWriter::try_new(file.as_file(), table.schema(), Some(properties.build())).unwrap();
+        writer.write(&table).unwrap();
+        writer.close().unwrap();
+
+        let options = ReadOptions { id_column: Some("id".to_owned()), ..ReadOptions::default() };
+        [load_with(file.path(), &options, &Reading::new(Threads::from_count(2))), load(file.path(), &options)]
+    }
+
+    #[test]
+    fn rows_and_ids_are_those_of_the_file() {
+        for version in [WriterVersion::PARQUET_1_0, WriterVersion::PARQUET_2_0] {
+            for dim in [1, 3, 5000] {
+                let [fast, plain] = both_readings(good_rows(dim), version).map(Result::unwrap);
+                let values: Vec<f32> = fast.rows.dense().unwrap().iter().flatten().copied().collect();
+                assert!(values.into_iter().eq((0..ROWS * dim).map(|value| value as f32)), "{dim} columns");
+                assert_eq!(fast.ids, plain.ids);
+            }
+        }
+    }
+
+    /// Each fault leaves the number of levels as it was, so the footer does not give it away.
+    #[test]
+    fn a_bad_row_is_named_as_by_the_plain_reader() {
+        let ones = |count| Some(vec![Some(1.0); count]);
+        let faults: [(usize, [Row; 2]); 7] = [
+            (3, [ones(2), ones(4)]),
+            (3, [ones(4), ones(2)]),
+            (2, [Some(vec![Some(1.0), None]), ones(2)]),
+            (2, [Some(vec![Some(1.0), Some(f32::NAN)]), ones(2)]),
+            (1, [Some(vec![Some(f32::INFINITY)]), ones(1)]),
+            (1, [None, ones(1)]),
+            (1, [ones(0), ones(1)]),
+        ];
+        for (dim, bad_rows) in faults {
+            let mut rows = good_rows(dim);
+            rows[57..59].clone_from_slice(&bad_rows);
+            let [fast, plain] =
+                both_readings(rows, WriterVersion::PARQUET_1_0).map(|read| read.unwrap_err().to_string());
+            assert!(fast.contains("row 57"), "{bad_rows:?}: {fast}");
+            assert_eq!(fast, plain);
+        }
+    }
+}
