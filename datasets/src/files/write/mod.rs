@@ -26,6 +26,8 @@ mod parquet_fields;
 mod parquet_table;
 mod record;
 mod table;
+#[cfg(feature = "parquet")]
+mod text_buffer;
 pub(super) mod zip_output;
 
 pub use csv_table::looks_like_formula;

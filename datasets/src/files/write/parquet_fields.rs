@@ -10,7 +10,11 @@ use ::parquet::errors::ParquetError;
 use ::parquet::file::writer::SerializedColumnWriter;
 use ::parquet::schema::types::{Type as Schema, TypePtr};
 
+use super::text_buffer::TextBuffer;
 use crate::files::cells::field::{Field, Heading, Scalar, Type, items, parse_time};
+
+/// Strings are encoded so many at a time, while they are in the cache.
+const BATCH_CELLS: usize = 1024;
 
 pub(super) fn schema(Heading { name, kind, .. }: &Heading) -> Result<TypePtr, ParquetError> {
     let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));
@@ -42,9 +46,9 @@ pub(super) fn schema(Heading { name, kind, .. }: &Heading) -> Result<TypePtr, Pa
 /// Writes one column of a row group.
 pub(super) fn write(
     kind: Type,
-    cells: &[Option<String>],
+    cells: &TextBuffer,
     to: &mut SerializedColumnWriter<'_>,
-) -> Result<usize, ParquetError> {
+) -> Result<(), ParquetError> {
     let time = |text: &str| Some(parse_time(text)?.1.and_utc());
     let column = (kind.is_list, cells);
     match kind.scalar {
@@ -58,17 +62,32 @@ pub(super) fn write(
         Scalar::Timestamp | Scalar::UtcTimestamp => {
             typed::<Int64Type>(column, to, &|text| Some(time(text)?.timestamp_micros()))
         }
-        Scalar::Null | Scalar::Json | Scalar::Text => {
+        Scalar::Null | Scalar::Json | Scalar::Text if kind.is_list => {
             typed::<ByteArrayType>(column, to, &|text| Some(ByteArray::from(text)))
         }
+        Scalar::Null | Scalar::Json | Scalar::Text => write_texts(cells, to),
     }
 }
 
+/// Writes one column of strings, whose values share an allocation. A required column ignores the definition levels.
+pub(super) fn write_texts(
+    cells: &TextBuffer,
+    to: &mut SerializedColumnWriter<'_>,
+) -> Result<(), ParquetError> {
+    let text = ByteArray::from(cells.text());
+    for batch in cells.cells().chunks(BATCH_CELLS) {
+        let values: Vec<_> = batch.iter().flatten().map(|cell| text.slice(cell.start, cell.len())).collect();
+        let defined: Vec<i16> = batch.iter().map(|cell| cell.is_some().into()).collect();
+        to.typed::<ByteArrayType>().write_batch(&values, Some(&defined), None)?;
+    }
+    Ok(())
+}
+
 fn typed<T: DataType>(
-    (is_list, cells): (bool, &[Option<String>]),
+    (is_list, cells): (bool, &TextBuffer),
     to: &mut SerializedColumnWriter<'_>,
     parse: &dyn Fn(&str) -> Option<T::T>,
-) -> Result<usize, ParquetError> {
+) -> Result<(), ParquetError> {
     let (mut values, mut defined, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
     // In a list, the definition levels are: 0 for no list, 1 for an empty one, 2 for a null item, 3 for a value.
     let mut push = |text: Option<&str>, if_null: i16, repeats: bool| {
@@ -77,7 +96,7 @@ fn typed<T: DataType>(
         repeated.push(repeats.into());
         values.extend(value);
     };
-    for cell in cells.iter().map(Option::as_deref) {
+    for cell in cells.iter() {
         match cell.filter(|_| is_list).map(items) {
             None => push(cell, 0, false),
             Some(items) if items.is_empty() => push(None, 1, false),
@@ -88,5 +107,5 @@ fn typed<T: DataType>(
             }
         }
     }
-    to.typed::<T>().write_batch(&values, Some(&defined), is_list.then_some(&repeated))
+    to.typed::<T>().write_batch(&values, Some(&defined), is_list.then_some(&repeated)).map(drop)
 }

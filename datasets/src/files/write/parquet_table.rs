@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use ::parquet::basic::Compression;
-use ::parquet::data_type::{ByteArray, ByteArrayType, DataType, DoubleType, FloatType, Int64Type};
+use ::parquet::data_type::{DoubleType, FloatType, Int64Type};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
@@ -15,6 +15,7 @@ use ::parquet::schema::types::Type as Schema;
 
 use super::parquet_fields;
 use super::record::{Cell, Column, ColumnType};
+use super::text_buffer::TextBuffer;
 use crate::files::cells::field::{Heading, Type};
 use crate::memory::check_memory;
 
@@ -36,9 +37,9 @@ pub(super) struct ParquetTable {
 enum Buffer {
     Integer(Vec<i64>),
     Float(Vec<f64>),
-    Text(Vec<ByteArray>),
+    Text(TextBuffer),
     Vector { values: Vec<f32>, dim: usize },
-    Fields(Type, Vec<Option<String>>),
+    Fields(Type, TextBuffer),
 }
 
 impl ParquetTable {
@@ -52,7 +53,7 @@ impl ParquetTable {
         let schema = Schema::group_type_builder("schema").with_fields(all).build().map_err(io_error)?;
         let properties = Arc::new(properties(columns));
         let writer = SerializedFileWriter::new(file, Arc::new(schema), properties).map_err(io_error)?;
-        let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, Vec::new()));
+        let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, TextBuffer::default()));
         let buffers = columns.iter().map(|column| Buffer::new(column.kind)).chain(others).collect();
         Ok(Self { writer, buffers, buffered_bytes: 0 })
     }
@@ -67,8 +68,7 @@ impl ParquetTable {
         }
         for (buffer, field) in self.buffers[cells.len()..].iter_mut().zip(fields) {
             if let Buffer::Fields(_, values) = buffer {
-                self.buffered_bytes += size_of::<String>() + field.map_or(0, str::len);
-                values.push(field.map(str::to_owned));
+                self.buffered_bytes += values.push(*field);
             }
         }
         if self.buffered_bytes >= ROW_GROUP_BYTES {
@@ -89,7 +89,8 @@ impl ParquetTable {
         for buffer in &mut self.buffers {
             let missing = || ParquetError::General("the schema has too few columns".to_owned());
             let mut column = group.next_column()?.ok_or_else(missing)?;
-            buffer.drain_into(&mut column)?;
+            buffer.write(&mut column)?;
+            buffer.clear();
             column.close()?;
         }
         self.buffered_bytes = 0;
@@ -98,11 +99,11 @@ impl ParquetTable {
 }
 
 impl Buffer {
-    const fn new(kind: ColumnType) -> Self {
+    fn new(kind: ColumnType) -> Self {
         match kind {
             ColumnType::Integer => Self::Integer(Vec::new()),
             ColumnType::Float => Self::Float(Vec::new()),
-            ColumnType::Text => Self::Text(Vec::new()),
+            ColumnType::Text => Self::Text(TextBuffer::default()),
             ColumnType::Vector(dim) => Self::Vector { values: Vec::new(), dim },
         }
     }
@@ -110,44 +111,52 @@ impl Buffer {
     /// Appends a cell and returns the memory that it takes.
     fn push(&mut self, cell: Cell<'_>) -> usize {
         match (self, cell) {
-            (Self::Integer(values), Cell::Integer(value)) => values.push(value),
-            (Self::Float(values), Cell::Float(value)) => values.push(value),
-            (Self::Text(values), Cell::Text(text)) => values.push(text.into()),
-            (Self::Vector { values, .. }, Cell::Vector(vector)) => values.extend_from_slice(vector),
+            (Self::Integer(values), Cell::Integer(value)) => {
+                values.push(value);
+                size_of_val(&value)
+            }
+            (Self::Float(values), Cell::Float(value)) => {
+                values.push(value);
+                size_of_val(&value)
+            }
+            (Self::Text(cells), Cell::Text(text)) => cells.push(Some(text)),
+            (Self::Vector { values, .. }, Cell::Vector(vector)) => {
+                values.extend_from_slice(vector);
+                size_of_val(vector)
+            }
             // `TableWriter::row` has checked the types.
-            _ => {}
-        }
-        match cell {
-            Cell::Integer(_) | Cell::Float(_) => size_of::<f64>(),
-            Cell::Text(text) => size_of::<ByteArray>() + text.len(),
-            Cell::Vector(vector) => size_of_val(vector),
+            _ => 0,
         }
     }
 
-    fn drain_into(&mut self, column: &mut SerializedColumnWriter<'_>) -> Result<usize, ParquetError> {
-        use std::mem::take;
+    fn write(&self, column: &mut SerializedColumnWriter<'_>) -> Result<(), ParquetError> {
         match self {
-            Self::Integer(values) => drain_values::<Int64Type>(values, column),
-            Self::Float(values) => drain_values::<DoubleType>(values, column),
-            Self::Text(values) => drain_values::<ByteArrayType>(values, column),
-            Self::Fields(kind, cells) => parquet_fields::write(*kind, &take(cells), column),
+            Self::Integer(values) => column.typed::<Int64Type>().write_batch(values, None, None).map(drop),
+            Self::Float(values) => column.typed::<DoubleType>().write_batch(values, None, None).map(drop),
+            Self::Text(cells) => parquet_fields::write_texts(cells, column),
+            Self::Fields(kind, cells) => parquet_fields::write(*kind, cells, column),
             Self::Vector { values, dim } => {
                 // Definition level 1 means that the element exists. Repetition level 0 starts a new list.
                 let definition = vec![1; values.len()];
                 let repetition: Vec<i16> =
                     (0..values.len()).map(|position| (!position.is_multiple_of(*dim)).into()).collect();
-                column.typed::<FloatType>().write_batch(&take(values), Some(&definition), Some(&repetition))
+                column
+                    .typed::<FloatType>()
+                    .write_batch(values, Some(&definition), Some(&repetition))
+                    .map(drop)
             }
         }
     }
-}
 
-/// The buffer keeps its memory for the next row group.
-fn drain_values<T: DataType>(
-    values: &mut Vec<T::T>,
-    column: &mut SerializedColumnWriter<'_>,
-) -> Result<usize, ParquetError> {
-    column.typed::<T>().write_batch(values.drain(..).as_slice(), None, None)
+    /// Numbers keep their memory for the next row group. Texts do not, since another column may have the long ones there.
+    fn clear(&mut self) {
+        match self {
+            Self::Integer(values) => values.clear(),
+            Self::Float(values) => values.clear(),
+            Self::Vector { values, .. } => values.clear(),
+            Self::Text(cells) | Self::Fields(_, cells) => *cells = TextBuffer::default(),
+        }
+    }
 }
 
 fn properties(columns: &[Column]) -> WriterProperties {
@@ -213,6 +222,29 @@ mod tests {
         };
         assert_eq!(entries(0), RANKS);
         assert!(entries(1) < 10_000, "{} scores are in the dictionary", entries(1));
+    }
+
+    #[test]
+    fn ids_and_kept_texts_survive_row_groups_with_their_nulls() {
+        let columns = [Column::new("id", ColumnType::Text)];
+        let heading = Heading::new("note");
+        let file = tempfile::tempfile().unwrap();
+        let mut table = ParquetTable::new(file.try_clone().unwrap(), &columns, &[heading]).unwrap();
+        let id = |row: usize| format!("größe {row}");
+        let note = |row: usize| (!row.is_multiple_of(3)).then(|| "é".repeat(row % 5 * 2000));
+        let rows = 5000;
+        for row in 0..rows {
+            table.row(&[Cell::Text(&id(row))], &[note(row).as_deref()]).unwrap();
+        }
+        table.finish().unwrap();
+
+        let reader = SerializedFileReader::new(file).unwrap();
+        assert!(reader.num_row_groups() > 1);
+        let read = reader
+            .into_iter()
+            .map(Result::unwrap)
+            .map(|row| (row.get_string(0).unwrap().clone(), row.get_string(1).ok().cloned()));
+        assert!(read.eq((0..rows).map(|row| (id(row), note(row)))));
     }
 
     #[test]

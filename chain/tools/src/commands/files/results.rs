@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::hint::black_box;
 use std::path::Path;
 
 use serde::Serialize;
@@ -213,6 +214,27 @@ impl<'a> Results<'a> {
         self.is_stdout_taken = true;
         if matches!(self.sink, Sink::Json(_)) {
             self.sink = Sink::Discard;
+        }
+    }
+
+    /// Loads the ids, texts and kept cells of the rows that the next results name in `column`. They are scattered in
+    /// memory, and here the processor waits for all of them at once.
+    pub(super) fn prefetch(&self, column: usize, rows: impl Iterator<Item = usize> + Clone) {
+        let touch = |text: &String| black_box(text.as_bytes().first().copied());
+        for (_, labels) in self.labels.iter().filter(|(at, _)| *at == column) {
+            for row in rows.clone() {
+                touch(&labels[row]);
+            }
+        }
+
+        let side = self.sides.iter().find(|side| side.column == column);
+        let kept = self.kept.sides.iter().find(|(at, _)| *at == column);
+        if let Some((side, &(_, file))) = side.zip(kept) {
+            for row in rows {
+                for cell in self.kept.files[file].row(side.input.number(row)).iter().flatten() {
+                    touch(cell);
+                }
+            }
         }
     }
 

@@ -28,6 +28,8 @@ pub(super) const COLUMNS: [Column; 4] = [
     Column::new("row", ColumnType::Integer),
     Column::new("score", ColumnType::Float),
 ];
+/// The position of `row` among them.
+const ROW_COLUMN: usize = 2;
 
 /// Arguments of `search`.
 #[derive(Debug, Args)]
@@ -111,7 +113,7 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
 
     let sides = [
         Side { column: 0, names: ["query_id", "query_text"], input: queries.unwrap_or(&corpus) },
-        Side { column: 2, names: ["row_id", "row_text"], input: &corpus },
+        Side { column: ROW_COLUMN, names: ["row_id", "row_text"], input: &corpus },
     ];
     let mut results = Results::new(config, out, &COLUMNS, &sides, &args.keep)?;
 
@@ -132,6 +134,7 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let tables = Tables { first: corpus.view(), second: queries.map(Input::view), blocks: Some(&blocks) };
     let outcome =
         tasks::search(&comparison.kernels, &comparison, tables, &options, &mut |query, neighbors| {
+            results.prefetch(ROW_COLUMN, neighbors.iter().map(|neighbor| neighbor.row as usize));
             neighbors.iter().enumerate().try_for_each(|(rank, neighbor)| {
                 let row = integer(neighbor.row as usize);
                 results.push(&[integer(query), integer(rank), row, Cell::Float(neighbor.score)])
