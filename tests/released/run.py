@@ -121,7 +121,8 @@ def passes(program: Program, excluded: list[str]) -> bool:
     needed = ["--bin=tensor-bench"] if program.name.startswith("bench/") else []
     needed += ["--bin=tensorchain"] if program.name.startswith(("node/", "outputs", "python", "restored/")) else []
     needed += ["--bin=tensor-tools"] if program.name.startswith("tools/") else []
-    needed += ["--lib"] if program.name.endswith("python") else []
+    # With the GPU backend, as in the gate: a release's tests of devices need it.
+    needed += ["--lib", "--features=tensor-python/gpu"] if program.name.endswith("python") else []
     if needed and not cargo("build", "--test=empty", *needed):
         return False
     if program.name == "outputs":
