@@ -10,10 +10,11 @@ use tensor_bench::report::markdown;
 
 const GENERATED: &str = "<!-- The rest of this page is generated from bench/record. -->\n";
 /// Each record, with the title of its section.
-const RECORDS: [(&str, &str); 4] = [
+const RECORDS: [(&str, &str); 5] = [
     ("large.json", "Large jobs"),
     ("scoreboard.json", "The scoreboard"),
     ("scoreboard-avx2.json", "The scoreboard with AVX2"),
+    ("scoreboard-amx.json", "The scoreboard with AMX"),
     ("cluster.json", "Clusters"),
 ];
 
@@ -55,9 +56,9 @@ fn the_readme_quotes_the_summary_of_the_scoreboard() {
 }
 
 #[test]
-fn the_performance_page_quotes_the_summaries_of_both_scoreboards() {
+fn the_performance_page_quotes_the_summaries_of_all_scoreboards() {
     let page = include_str!("../../../docs/performance.md");
-    for summary in ["scoreboard.json", "scoreboard-avx2.json"].map(summary_of) {
+    for summary in ["scoreboard.json", "scoreboard-avx2.json", "scoreboard-amx.json"].map(summary_of) {
         assert!(page.contains(&summary), "performance.md lacks:\n{summary}");
     }
 }
