@@ -70,12 +70,22 @@ def test_the_tables_and_the_chart_show_the_recorded_large_jobs():
     assert labels == [entry.time for job in jobs for entry in (job.peer, job.ours)]
 
 
-def test_all_records_are_of_one_commit():
-    records = [path.read_text("utf-8") for path in (ROOT / "bench/record").glob("*.json")]
+def only_commit_of(paths):
+    records = [path.read_text("utf-8") for path in paths]
     (commit,) = {commit for record in records for commit in re.findall(r'"commit": ?"([^"]+)"', record)}
     assert re.fullmatch("[0-9a-f]{40}", commit)
-    for page in (ROOT / "README.md", DOCS / "performance.md"):
-        assert re.findall(r"commit\s([0-9a-f]{7})\b", page.read_text("utf-8")) == [commit[:7]]
+    return commit[:7]
+
+
+def commits_named_in(page):
+    return re.findall(r"commit\s([0-9a-f]{7})\b", page.read_text("utf-8"))
+
+
+def test_the_records_of_each_machine_are_of_one_commit():
+    amx_records = {ROOT / "bench/record/scoreboard-amx.json"}
+    main_commit = only_commit_of(set((ROOT / "bench/record").glob("*.json")) - amx_records)
+    assert commits_named_in(ROOT / "README.md") == [main_commit]
+    assert commits_named_in(DOCS / "performance.md") == [main_commit, only_commit_of(amx_records)]
 
 
 @pytest.mark.parametrize("job", CONTENDERS)
