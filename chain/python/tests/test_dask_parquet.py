@@ -38,10 +38,11 @@ def test_some_columns_of_a_folder(tmp_path):
 def test_two_workers_search_a_folder_larger_than_their_memory_limit(tmp_path):
     from distributed import Client, LocalCluster  # takes a second to import
 
-    limit = 400 * 2**20  # the imports of a worker take half of it
-    rows = np.random.default_rng(0).random((104_000, 1024), np.float32)
+    # Dask spills at 70 % of the limit, and counts mapped code. With a debug build, a worker peaks at about 280 MiB.
+    limit = 500 * 2**20
+    rows = np.random.default_rng(0).random((130_000, 1024), np.float32)
     rows[-1] = rows[0]
-    write_folder(tmp_path, rows, 100)
+    write_folder(tmp_path, rows, 125)
     assert sum(file.stat().st_size for file in tmp_path.iterdir()) > limit
 
     options = {"n_workers": 2, "threads_per_worker": 1, "host": "127.0.0.1", "dashboard_address": None}
