@@ -12,7 +12,7 @@ primitives=(simd:: coding:: --skip ::simd::)
 # test_program TARGET: its path in the workspace's build of the tests.
 test_program() {
   cargo test --workspace --locked --no-run -q --message-format json-render-diagnostics |
-    sed -n "s|.*\"executable\":\"\([^\"]*/deps/$1-[0-9a-f]*\)\".*|\1|p"
+    sed -n "s|.*\"executable\":\"\([^\"]*/$1-[0-9a-f]*\)\".*|\1|p"
 }
 
 can_run() {
