@@ -18,11 +18,11 @@ jobs:
     runs-on: ubuntu-24.04
     # The script installs Debian's packages, as root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     env:
       # rust-toolchain.toml asks for the latest release, whose new lints would fail unchanged code.
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5

@@ -5,6 +5,9 @@
 #![forbid(unsafe_code)]
 #![doc(hidden)]
 
+// A dependency only for the features that it selects.
+use tensor_features as _;
+
 pub mod cli;
 mod compat;
 pub mod error;

@@ -1,6 +1,5 @@
 //! Every operation, on every backend of this machine, gives the oracle's answer.
 #![forbid(unsafe_code)]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod adversarial;
 mod all_pairs;

@@ -1,7 +1,5 @@
 //! Wrong shapes are typed errors: never a crash, and never memory for a length that is only declared.
 
-#![expect(clippy::panic, reason = "a test that cannot go on has failed")]
-
 use std::fs::File;
 
 use tensor_kernels::{

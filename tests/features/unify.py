@@ -30,8 +30,8 @@ rust-version.workspace = true
 license.workspace = true
 publish.workspace = true
 
-[lints]
-workspace = true
+[lints.cargo]
+unused_dependencies = "allow" # they are here for their features
 
 [lib]
 path = "lib.rs"

@@ -1,7 +1,6 @@
 //! The GPU backend on a real adapter, if only Mesa's software one: the oracle's answers, and the CPU's where the
 //! device fails. With REQUIRE_GPU=1 a machine without an adapter fails; otherwise the tests say that they were skipped.
 #![forbid(unsafe_code)]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod agreement;
 mod all_pairs;
@@ -69,7 +68,6 @@ fn skipped(error: &OpenError) {
     tensor_tests::tell(&format!("SKIPPED: {error}; nothing was tested on a GPU"));
 }
 
-#[expect(clippy::panic, reason = "a required device that is not there is a failure")]
 fn panicked(error: &OpenError) -> ! {
     panic!("{error}")
 }

@@ -184,7 +184,9 @@ fn wrong_choice(list: &mut [u32]) {
 }
 
 fn wrong_choices(readings: &mut [Vec<u32>]) {
-    readings[0].chunks_exact_mut(16).for_each(wrong_choice);
+    for choice in readings[0].as_chunks_mut::<16>().0 {
+        wrong_choice(choice);
+    }
 }
 
 #[test]

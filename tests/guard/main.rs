@@ -4,7 +4,6 @@
 //! `tests/asan.sh` covers the memory that an operation allocates itself.
 #![cfg(unix)]
 #![deny(unsafe_code)]
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on has failed")]
 
 mod dense;
 mod inputs;

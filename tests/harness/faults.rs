@@ -25,7 +25,7 @@ pub fn seed(variable: &str) -> u64 {
     seed
 }
 
-#[expect(clippy::panic, reason = "a run that was asked for and is not understood is no run")]
+#[allow(clippy::panic, reason = "a run that was asked for and is not understood is no run")]
 fn given<N: std::str::FromStr>(variable: &str) -> Option<N> {
     let text = std::env::var(variable).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number")))

@@ -140,7 +140,7 @@ impl Inputs {
     fn sparse(&mut self) -> Result<SparseBatch<'static>, KernelError> {
         let dense = self.dense();
         let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
-        for (row, components) in dense.chunks_exact(DIM).enumerate() {
+        for (row, components) in dense.as_chunks::<DIM>().0.iter().enumerate() {
             for (position, &value) in (0..).zip(components) {
                 if value != 0.0 && (row % 10 == 0 || self.below(3) == 0) {
                     indices.push(position);
@@ -155,13 +155,13 @@ impl Inputs {
     /// Deltas whose codes have both digits.
     fn deltas(&mut self) -> Result<DeltaBatch, KernelError> {
         let codes = self.codes();
-        let delta = |row: &[i8]| {
+        let delta = |row: &[i8; DIM]| {
             let entries = (0..).zip(row).filter(|&(_, &code)| code != 0 && self.below(2) == 0);
             let (positions, codes) = entries.map(|(at, &code)| (at, i16::from(code) * 256 - 3)).unzip();
             // Under the least exponent codes of any size are canonical.
             DeltaVector::from_canonical(DIM as u32, positions, codes, MIN_EXPONENT)
         };
-        let deltas: Vec<_> = codes.chunks_exact(DIM).map(delta).collect::<Result<_, _>>()?;
+        let deltas: Vec<_> = codes.as_chunks::<DIM>().0.iter().map(delta).collect::<Result<_, _>>()?;
         DeltaBatch::pack(DIM as u32, &deltas)
     }
 }

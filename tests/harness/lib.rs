@@ -13,6 +13,9 @@ use std::io::Write;
 use std::sync::OnceLock;
 
 use tensor_kernels::{CpuLevel, KernelError, Kernels, Threads};
+// Only the simulation uses them, but a dev-dependency cannot be optional.
+#[cfg(feature = "simulation")]
+use {tensor_gossip as _, tensor_shards as _};
 
 /// The oracle, then each SIMD level of this machine on 3 threads, and on 1 unless only its tile sets it apart.
 ///

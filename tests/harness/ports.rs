@@ -20,7 +20,7 @@ thread_local! {
 /// # Panics
 /// If no port is left.
 #[must_use]
-#[expect(clippy::expect_used, reason = "a test that cannot go on has failed")]
+#[allow(clippy::expect_used, reason = "a test that cannot go on has failed")]
 pub fn reserve_address() -> String {
     reserve().expect("a loopback port").to_string()
 }

@@ -1,11 +1,5 @@
 //! Holds the repository to the rules that ARCHITECTURE.md states: this test reads the page itself.
 #![forbid(unsafe_code)]
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test that cannot go on has failed"
-)]
 
 mod kernels;
 mod layers;

@@ -302,7 +302,6 @@ impl Index for SimulatedIndex {
     }
 
     /// Asked only of an index that is damaged or ahead of its blocks.
-    #[expect(clippy::panic, reason = "the run ends with it as its violation")]
     fn clear(&self) -> Result<(), IndexError> {
         panic!("IndexFitsBlocks: a crash has left an index that is of no use");
     }

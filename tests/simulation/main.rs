@@ -17,7 +17,7 @@
 //!
 //! No simulation library is used. Such libraries mainly replace sockets, and these nodes already communicate through
 //! `PeerLink`. Our own loop over the machines' runtimes can also pause a machine, and run many seeds in one process.
-#![expect(clippy::unwrap_used, clippy::print_stderr, reason = "a test that cannot go on has failed")]
+#![expect(clippy::print_stderr, reason = "failed seeds are reported as they occur")]
 
 mod additions;
 mod bug;
@@ -155,7 +155,6 @@ fn planted_bugs_are_found() {
 
 /// Finds a bug by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does
 /// not start again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
-#[expect(clippy::panic, reason = "it is the body of tests")]
 fn find<R>(bug: Bug, run: fn(u64, Option<Bug>) -> Result<R, String>) {
     let first = number("SIM_SEED").unwrap_or_else(fresh);
     let is_found = (0..bug.seeds()).any(|n| {

@@ -45,12 +45,11 @@ impl Trust {
     }
 
     fn of(roots: RootCertStore) -> Result<Self, String> {
-        let mut config =
-            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .map_err(|error| error.to_string())?
-                .with_root_certificates(roots)
-                .with_no_client_auth();
+        let mut config = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(Self(Arc::new(config)))
     }
@@ -96,4 +95,9 @@ fn remedy(error: &Error) -> Option<&'static str> {
         Error::PeerIncompatible(_) => "the server must offer TLS 1.2 or 1.3",
         _ => return None,
     })
+}
+
+#[expect(deprecated, reason = "it has no post-quantum key exchange, but we already build ring for hashing")]
+pub(crate) fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

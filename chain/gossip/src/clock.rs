@@ -65,8 +65,7 @@ impl Clock {
     /// A stamp later than all that this clock has issued or observed.
     pub fn now(&self, wall_ms: u64) -> Stamp {
         let advance = |last| Stamp(last).next().max(Stamp::from_millis(wall_ms));
-        // Not `update`, which Rust 1.94 lacks: `.ci/cross` builds with that.
-        let (Ok(last) | Err(last)) = self.last.fetch_update(Relaxed, Relaxed, |last| Some(advance(last).0));
+        let last = self.last.update(Relaxed, Relaxed, |last| advance(last).0);
         advance(last)
     }
 

@@ -69,7 +69,7 @@ impl Store for DaskStore {
         let replies = Python::attach(|py| {
             let mut batches = Vec::new();
             for (number, rows) in pass.batches.iter().enumerate() {
-                let task = postcard::to_stdvec(&(pass.task)(number)).map_err(Error::runtime)?;
+                let task = postcard::to_vec(&(pass.task)(number)).map_err(Error::runtime)?;
                 batches.push((PyArray1::from_slice(py, rows), PyBytes::new(py, &task)));
             }
             let arguments = (PyArray1::from_slice(py, pass.shared), batches, self.control.fraction());
@@ -85,8 +85,8 @@ impl Store for DaskStore {
     }
 }
 
-fn unreadable(error: postcard::Error) -> Error {
-    Error::runtime(format!("the client and a worker need the same version of tensorchain ({error})"))
+fn unreadable(error: impl std::fmt::Debug) -> Error {
+    Error::runtime(format!("the client and a worker need the same version of tensorchain ({error:?})"))
 }
 
 /// It stays on the calling thread, so Ctrl-C reaches the pass that Python is waiting for.
@@ -141,7 +141,7 @@ pub(crate) fn run_batch<'py>(
     let reply = engine.run_any(py, usize::MAX, |kernels| {
         let batch = Batch { shared: shared.searchable()?, rows: rows.searchable()?, metric, threshold };
         let reply = kernels.run_batch(postcard::from_bytes(task).map_err(unreadable)?, batch)?;
-        Ok((postcard::to_stdvec(&reply).map_err(Error::runtime)?, None))
+        Ok((postcard::to_vec(&reply).map_err(Error::runtime)?, None))
     })?;
     Ok(PyBytes::new(py, &reply))
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use rustls::Error::InvalidCertificate;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
@@ -124,7 +123,7 @@ impl Tls {
             reported_dates: Mutex::default(),
             advertised: OnceLock::new(),
         });
-        let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::new(cert, error))?
             .with_no_client_auth()
@@ -242,7 +241,7 @@ fn load(cert: &Path, key: &Path) -> Result<CertifiedKey, TlsError> {
     // The parser's message could quote a line of the key.
     let secret = PrivateKeyDer::from_pem_slice(&read(key)?)
         .map_err(|_| TlsError::new(key, "holds no unencrypted PEM private key"))?;
-    CertifiedKey::from_der(chain, secret, &default_provider()).map_err(|error| match error {
+    CertifiedKey::from_der(chain, secret, &crypto_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
             TlsError::new(key, format!("is not the key of the certificate in {}", cert.display()))
         }
@@ -281,7 +280,7 @@ fn names(pair: &CertifiedKey) -> Vec<String> {
 }
 
 fn verify(cert: &CertificateDer<'_>, roots: &RootCertStore, now: UnixTime) -> Result<(), rustls::Error> {
-    let algorithms = default_provider().signature_verification_algorithms.all;
+    let algorithms = crypto_provider().signature_verification_algorithms.all;
     let cert = ParsedCertificate::try_from(cert)?;
     verify_server_cert_signed_by_trust_anchor(&cert, roots, &[], now, algorithms)
 }
@@ -300,4 +299,9 @@ pub fn is_host(text: &str) -> bool {
         Some(domain) => matches!(ServerName::try_from(domain), Ok(ServerName::DnsName(_))),
         None => ServerName::try_from(text).is_ok(),
     }
+}
+
+#[expect(deprecated, reason = "it has no post-quantum key exchange, but we already build ring for hashing")]
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -6,6 +6,9 @@
 #![doc(hidden)]
 #![expect(missing_debug_implementations, reason = "types are public only for `tensor-node`")]
 
+// A dependency only for the features that it selects.
+use tensor_features as _;
+
 #[cfg(feature = "gpu")]
 pub mod calibration;
 pub mod chain_dir;

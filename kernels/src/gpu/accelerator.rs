@@ -45,7 +45,7 @@ impl Accelerator for Gpu {
     }
 
     fn products_per_second(&self) -> Option<f64> {
-        Some(self.rate()).filter(|_| self.fault().is_none())
+        self.fault().is_none().then(|| self.rate())
     }
 
     fn host_costs(&self) -> HostCosts {

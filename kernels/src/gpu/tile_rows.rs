@@ -88,7 +88,7 @@ impl WeightedSums {
 
     fn add_bits(&mut self, words: &[[u32; SIDE]], weights: &[[u32; SIDE]; 2]) {
         for (sums, weights) in self.0.iter_mut().zip(weights) {
-            for (sums, words) in sums.chunks_exact_mut(WORD_BITS).zip(words) {
+            for (sums, words) in sums.as_chunks_mut::<WORD_BITS>().0.iter_mut().zip(words) {
                 for (&word, &weight) in words.iter().zip(weights) {
                     set_bits(word).for_each(|bit| sums[bit] = sums[bit].wrapping_add(weight));
                 }

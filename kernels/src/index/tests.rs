@@ -298,12 +298,7 @@ fn an_approximate_search_is_the_exact_one_within_the_nearest_lists() {
         assert_eq!(index.segments.list.len(), 3);
         for every in [1, 3, 5, 40, 900] {
             let only: Vec<u64> = (1..4_000).step_by(every).collect();
-            let found = check_definition(
-                &index,
-                view(&queries),
-                10,
-                Some(&only).filter(|_| every > 1).map(|ids| &ids[..]),
-            );
+            let found = check_definition(&index, view(&queries), 10, (every > 1).then_some(&only[..]));
             let passing = only.iter().filter(|&&id| index.contains(id)).count();
             assert!(found.hits.iter().all(|hits| hits.len() == passing.min(10)));
         }

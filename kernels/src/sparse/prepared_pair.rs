@@ -79,7 +79,7 @@ fn score(a: &PreparedSparse, b: &PreparedSparse) -> PairScores {
                 shared_words &= shared_words - 1;
                 let mut both = a_bits[word] & b_bits[word];
                 while both != 0 {
-                    let below = (both & both.wrapping_neg()) - 1;
+                    let below = both.isolate_lowest_one() - 1;
                     both &= both - 1;
                     let rank = |bits: u64, before: u32| (before + (bits & below).count_ones()) as usize;
                     sums.add(x[rank(a_bits[word], a_before[word])], y[rank(b_bits[word], b_before[word])]);

@@ -3,7 +3,6 @@
 //! `TENSORCHAIN_ISA` selects one level; by default all of this machine's run. `LEVEL_SEEDS` is the number of random
 //! cases of each test. The tests use no crate but the kernels, so plain `rustc --test` builds them against any build.
 #![forbid(unsafe_code)]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod approximate;
 mod case;

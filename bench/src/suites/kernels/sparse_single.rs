@@ -17,7 +17,7 @@ pub(super) fn pairs(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> 
         vectors.push(PreparedSparse::new(SparseVec::new(batch.dim(), indices.to_vec(), values.to_vec())?));
     }
     let vectors = &vectors;
-    let two = || vectors.chunks_exact(2).map(|two| (&two[0], &two[1]));
+    let two = || vectors.as_chunks().0.iter().map(|[a, b]| (a, b));
 
     let kernels = bench.kernels()?;
     let mut contenders = Vec::new();

@@ -120,9 +120,9 @@ mod tests {
     #[test]
     fn what_was_applied_is_let_go_and_can_still_be_sent_and_applied() {
         let command = Command::new(ReplicatedEntry::Session);
-        let (in_log, sent) = (command.clone(), postcard::to_stdvec(&command).unwrap());
+        let (in_log, sent) = (command.clone(), postcard::to_vec(&command).unwrap());
         assert_eq!(Arc::into_inner(command.take().unwrap()), Some(LogEntry::Chain(ReplicatedEntry::Session)));
-        assert_eq!(postcard::to_stdvec(&in_log).unwrap(), sent);
+        assert_eq!(postcard::to_vec(&in_log).unwrap(), sent);
         assert_eq!(*in_log.take().unwrap(), LogEntry::Chain(ReplicatedEntry::Session));
     }
 }

@@ -78,11 +78,10 @@ impl ReplicaConfig {
     }
 
     pub(super) const fn is_simulated(&self) -> bool {
-        #[cfg(feature = "simulation")]
-        if self.simulated.is_some() {
-            return true;
+        cfg_select! {
+            feature = "simulation" => self.simulated.is_some(),
+            _ => false,
         }
-        false
     }
 
     pub(super) fn raft(&self) -> Result<Arc<Config>, ConfigError> {

@@ -133,7 +133,7 @@ impl StateMachine {
 
 /// A membership as the chain keeps it.
 pub(super) fn membership_change(stored: Membership) -> io::Result<MembershipChange> {
-    let record = postcard::to_stdvec(&stored).map_err(io::Error::other)?;
+    let record = postcard::to_vec(&stored).map_err(io::Error::other)?;
     let ids = |set: &BTreeSet<RaftNode>| set.iter().map(|&node| node.into()).collect();
     let sets = stored.membership().get_joint_config().iter().map(ids).collect();
     Ok(MembershipChange { record, electorate: VoterSet::new(sets) })
@@ -143,7 +143,8 @@ pub(super) fn membership_change(stored: Membership) -> io::Result<MembershipChan
 pub(super) fn decode_membership(bytes: &[u8]) -> io::Result<Membership> {
     match bytes {
         [] => Ok(Membership::default()),
-        bytes => postcard::from_bytes(bytes).map_err(io::Error::other),
+        bytes => postcard::from_bytes(bytes)
+            .map_err(|error| io::Error::other(format!("the stored membership cannot be decoded: {error:?}"))),
     }
 }
 

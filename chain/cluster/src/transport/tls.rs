@@ -32,7 +32,7 @@ const KEY_INFO: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70
 
 /// How this node accepts connections: from the nodes that are known at that moment.
 pub(super) fn server_config(identity: &Arc<Identity>, known: KnownNodes) -> Result<Arc<ServerConfig>, Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = Arc::new(PinnedKey::new(&provider, Expected::Known(known)));
     let resolver = AlwaysResolvesServerRawPublicKeys::new(certified(identity));
     let mut config = ServerConfig::builder_with_provider(provider)
@@ -47,7 +47,7 @@ pub(super) fn server_config(identity: &Arc<Identity>, known: KnownNodes) -> Resu
 
 /// How this node dials `target`.
 pub(super) fn client_config(identity: &Arc<Identity>, target: NodeId) -> Result<Arc<ClientConfig>, Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = Arc::new(PinnedKey::new(&provider, Expected::Exactly(target)));
     let resolver = AlwaysResolvesClientRawPublicKeys::new(certified(identity));
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -202,6 +202,11 @@ impl ClientCertVerifier for PinnedKey {
     }
 
     verify_signatures!();
+}
+
+#[expect(deprecated, reason = "it has no post-quantum key exchange, but we already build ring for hashing")]
+pub(super) fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl Multiples {
     fn add_to(&self, mut sum: EdwardsPoint, scalar: &Scalar) -> EdwardsPoint {
         // A scalar is below 2^253, so the last byte leaves no carry.
         let mut carry = 0;
-        for (multiples, &byte) in self.0.chunks_exact(HALF).zip(scalar.as_bytes()) {
+        for (multiples, &byte) in self.0.as_chunks::<HALF>().0.iter().zip(scalar.as_bytes()) {
             let digit = usize::from(byte) + carry;
             carry = usize::from(digit > HALF);
             match digit {

@@ -1,6 +1,6 @@
 # NOT RUN: no Docker engine was available to test this file.
 # From the repository's root: docker build -f chain/node/deploy/docker/Dockerfile -t tensorchain .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 # Build with the image's toolchain instead of downloading the one that this file names.

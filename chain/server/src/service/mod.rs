@@ -228,7 +228,7 @@ impl Service {
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,
     ) -> Result<T, Refusal> {
-        if self.detours.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
+        if self.detours.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
             return self.look_up(question).await;
         }
         let began = Instant::now();

@@ -80,7 +80,7 @@ fn without_excerpt(message: &str) -> String {
 /// The file, which must exist: a path that was asked for is never passed over.
 pub(super) fn read_file(path: &Path) -> Result<figment::providers::Data<Toml>, String> {
     std::fs::metadata(path).map_err(|error| format!("configuration file {}: {error}", path.display()))?;
-    Ok(Toml::file_exact(path))
+    Ok(Toml::file(path).search(false))
 }
 
 /// Refuses keys that do not exist and names the nearest that does.

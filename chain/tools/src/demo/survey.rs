@@ -169,7 +169,7 @@ impl Spans {
         let merge =
             |left: (u64, Classes), right: (u64, Classes)| (right.0, classes::total(&[left.1, right.1]));
         if self.windows == MAX_SPANS * self.windows_per_span {
-            self.spans = self.spans.chunks_exact(2).map(|pair| merge(pair[0], pair[1])).collect();
+            self.spans = self.spans.as_chunks().0.iter().map(|&[left, right]| merge(left, right)).collect();
             self.windows_per_span *= 2;
         }
         match self.spans.last_mut() {

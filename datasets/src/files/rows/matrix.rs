@@ -295,7 +295,7 @@ impl Matrix {
         // Each block is freed once it is copied, so the copy takes address space but hardly any more memory.
         memory::check_address_space((count * size_of::<f32>()) as u64)?;
         let mut values = AlignedBuf::zeroed(count);
-        for (to, block) in values.chunks_exact_mut(BLOCK).zip(self.blocks.drain(..)) {
+        for (to, block) in values.as_chunks_mut::<BLOCK>().0.iter_mut().zip(self.blocks.drain(..)) {
             to.copy_from_slice(&block);
         }
         values[count - self.tail.len()..].copy_from_slice(&self.tail);

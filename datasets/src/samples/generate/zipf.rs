@@ -92,7 +92,7 @@ impl Urn {
         let mut node = item + 1;
         while let Some(sum) = self.tree.get_mut(node) {
             *sum = change(*sum);
-            node += node & node.wrapping_neg();
+            node += node.isolate_lowest_one();
         }
     }
 }

@@ -102,7 +102,7 @@ fn deltas(rows: usize, every: usize) -> Result<DeltaBatch, KernelError> {
     let mut indptr = vec![0];
     let mut indices = Vec::new();
     let mut kept = Vec::new();
-    for row in codes.chunks_exact(DIM) {
+    for row in codes.as_chunks::<DIM>().0 {
         for (position, &code) in (0u32..).zip(row) {
             // Bits that do not matter to whether a code is zero.
             if code != 0 && usize::from(code.cast_unsigned() >> 2) % every == 0 {

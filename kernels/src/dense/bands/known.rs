@@ -91,7 +91,7 @@ impl KnownCodes {
         let words = &self.words[self.positions[row as usize] as usize * self.stride()..][..self.stride()];
         out[layout.bases(panel)][lane] = words[0];
         out[layout.rows(panel)][lane] = row.cast_signed();
-        for (band, words) in words[1..].chunks_exact(BAND_LINES).enumerate() {
+        for (band, words) in words[1..].as_chunks::<BAND_LINES>().0.iter().enumerate() {
             for (line, &word) in out[layout.band(panel, band)..].iter_mut().zip(words) {
                 line[lane] = word;
             }

@@ -97,7 +97,7 @@ impl<'a> BandScan<'a> {
             || {
                 for (query, coordinates) in projection.rotate(search.level, &vectors).iter().enumerate() {
                     let lengths = projection.lengths(cpu, vectors[query], coordinates);
-                    let bands = coordinates.chunks_exact(BAND).zip(lengths);
+                    let bands = coordinates.as_chunks::<BAND>().0.iter().zip(lengths);
                     for (at, (values, [length, tail])) in (query..).step_by(queries.len()).zip(bands) {
                         quantizer.values().copy_from_slice(values);
                         let Quantized { step, squared_error, .. } =

@@ -191,7 +191,7 @@ impl Gpu {
         download: Option<&Download>,
     ) -> Result<wgpu::SubmissionIndex, Fault> {
         self.admit_submission()?;
-        self.checked(|device| {
+        let submission = self.checked(|device| {
             let mut encoder = device.create_command_encoder(&wgpu::CommandEncoderDescriptor::default());
             let mut at = 0;
             let mut passes = 0;
@@ -210,7 +210,8 @@ impl Gpu {
             }
             self.count_passes(passes);
             self.queue().submit([encoder.finish()])
-        })
+        })?;
+        submission.ok_or_else(|| self.lost_or_refused(&"the submission did not start"))
     }
 
     fn map(

@@ -1,6 +1,6 @@
 //! Waits for submissions: for a result until the timeout, and for abandoned work until the process may exit.
 
-use std::error::Error;
+use std::fmt::Display;
 use std::panic::{self, AssertUnwindSafe};
 use std::time::Duration;
 
@@ -21,13 +21,15 @@ impl Gpu {
         match self.poll(Some(submission), timeout)? {
             Ok(_) => Ok(()),
             Err(PollError::Timeout) => Err(self.timed_out(timeout)),
-            Err(error @ PollError::WrongSubmissionIndex(..)) => Err(self.lost_or_refused(&error)),
+            Err(error @ (PollError::WrongSubmissionIndex(..) | PollError::CantWait)) => {
+                Err(self.lost_or_refused(&error))
+            }
         }
     }
 
     /// The fault behind an error. A lost device drops requests silently, and reports its loss only in a poll for all
     /// the submissions that it took.
-    pub(in crate::gpu) fn lost_or_refused(&self, error: &dyn Error) -> Fault {
+    pub(in crate::gpu) fn lost_or_refused(&self, error: &dyn Display) -> Fault {
         match self.poll(None, self.timeout()) {
             Ok(_) => Fault::Refused(error.to_string()),
             Err(fault) => fault,

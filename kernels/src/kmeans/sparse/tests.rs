@@ -55,7 +55,7 @@ impl Table {
     fn new(values: Values, rows: usize) -> Self {
         let mut draws = Draws::new(rows as u64);
         let mut dense = vec![0.0; rows * DIM];
-        for row in dense.chunks_exact_mut(DIM) {
+        for row in dense.as_chunks_mut::<DIM>().0 {
             let len = if draws.below(100) == 0 { 2 * DIM as u64 } else { 1 + draws.below(6) };
             for _ in 0..len {
                 let column = (draws.unit() * draws.unit() * DIM as f64) as usize;

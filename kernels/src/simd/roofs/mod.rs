@@ -116,13 +116,13 @@ impl WithSimd for Read<'_> {
     fn with_simd<S: Simd>(self, simd: S) -> u32 {
         let (vectors, rest) = S::as_simd_u32s(self.words);
         let mut sums = [simd.splat_u32s(0); 8];
-        let mut groups = vectors.chunks_exact(8);
-        for group in &mut groups {
+        let (groups, remainder) = vectors.as_chunks::<8>();
+        for group in groups {
             for (sum, &vector) in sums.iter_mut().zip(group) {
                 *sum = simd.xor_u32s(*sum, vector);
             }
         }
-        for &vector in groups.remainder() {
+        for &vector in remainder {
             sums[0] = simd.xor_u32s(sums[0], vector);
         }
 

@@ -268,7 +268,7 @@ mod tests {
         // One pair in eight words, so that the block is split and not widened.
         let mut rows = vec![1; 256 * 32];
         for a in i8::MIN..=i8::MAX {
-            for (words, b) in rows.chunks_exact_mut(32).zip(i8::MIN..=i8::MAX) {
+            for (words, b) in rows.as_chunks_mut::<32>().0.iter_mut().zip(i8::MIN..=i8::MAX) {
                 words[2..4].copy_from_slice(&[a, b]);
             }
             check(&rows, &[[127; 128], [-128; 128]].concat(), 128);

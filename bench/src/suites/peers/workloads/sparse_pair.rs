@@ -42,8 +42,8 @@ impl Workload for SparsePairWork {
         let prepared: Vec<_> = self.vectors.iter().cloned().map(PreparedSparse::new).collect();
         let run = move || {
             let mut scores = Vec::with_capacity(prepared.len());
-            for pair in prepared.chunks_exact(2) {
-                if let Ok(found) = kernels.prepared_pair(&pair[0], &pair[1]) {
+            for [a, b] in prepared.as_chunks().0 {
+                if let Ok(found) = kernels.prepared_pair(a, b) {
                     scores.extend([found.cosine, found.jaccard]);
                 }
             }
@@ -62,9 +62,9 @@ impl Workload for SparsePairWork {
             return Verdict::WRONG;
         }
         let mut worst = 0.0f64;
-        for (pair, scores) in self.vectors.chunks_exact(2).zip(answer.chunks_exact(2)) {
+        for ([a, b], scores) in self.vectors.as_chunks().0.iter().zip(answer.as_chunks::<2>().0) {
             for (measure, score) in [Measure::Cosine, Measure::Jaccard].into_iter().zip(scores) {
-                let Ok(expected) = pair[0].measure(&pair[1], measure) else { return Verdict::WRONG };
+                let Ok(expected) = a.measure(b, measure) else { return Verdict::WRONG };
                 worst = worse(worst, (expected - score).abs());
             }
         }

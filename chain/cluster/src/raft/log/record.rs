@@ -11,9 +11,12 @@
 //! vote      term (u64) · node (32 bytes) · committed (u8)
 //! ```
 
+use std::convert::Infallible;
 use std::io::{self, Read, Write};
 
 use openraft::vote::RaftLeaderId;
+use postcard::SerializerError;
+use postcard::ser_flavors::Flavor;
 use raft_log::codeq::{Decode, Encode};
 
 use crate::raft::command::Command;
@@ -95,7 +98,7 @@ pub(in crate::raft) struct PayloadRecord {
 
 impl Encode for PayloadRecord {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
-        let body = postcard::to_io(&self.payload, Measured::default()).map_err(io::Error::other)?;
+        let body = write_body(&self.payload, Measured::default())?;
         let len = u32::try_from(body.len).ok().filter(|_| body.len <= MAX_BODY_BYTES);
         let len =
             len.ok_or_else(|| io::Error::other(format!("a log entry of {} bytes is too large", body.len)))?;
@@ -107,8 +110,37 @@ impl Encode for PayloadRecord {
         head.extend_from_slice(&crc32c::crc32c(&head).to_le_bytes());
         head.extend_from_slice(&body.crc.to_le_bytes());
         writer.write_all(&head)?;
-        postcard::to_io(&self.payload, writer).map_err(io::Error::other)?;
+        write_body(&self.payload, writer)?;
         Ok(head.len() + body.len)
+    }
+}
+
+/// Encodes a payload straight into a writer, and returns the writer.
+fn write_body<W: Write>(payload: &Payload, writer: W) -> io::Result<W> {
+    postcard::serialize_with_flavor(payload, WriterFlavor(writer)).map_err(|error| match error {
+        SerializerError::PushError(error) => error,
+        error => io::Error::other(error),
+    })
+}
+
+/// Lets postcard write to an [`io::Write`].
+struct WriterFlavor<W>(W);
+
+impl<W: Write> Flavor for WriterFlavor<W> {
+    type Output = W;
+    type PushError = io::Error;
+    type FinalizeError = Infallible;
+
+    fn try_extend(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes)
+    }
+
+    fn try_push(&mut self, byte: u8) -> io::Result<()> {
+        self.0.write_all(&[byte])
+    }
+
+    fn finalize(self) -> Result<W, Infallible> {
+        Ok(self.0)
     }
 }
 

@@ -74,6 +74,8 @@ impl Replica {
             }
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Err(AdminError::AlreadyInitialized),
             Err(RaftError::APIError(InitializeError::NotInMembers(_))) => Err(AdminError::NotAMember),
+            // All members are voters, so only an empty list is invalid.
+            Err(RaftError::APIError(InitializeError::InvalidMembership(_))) => Err(AdminError::NotAMember),
             Err(RaftError::Fatal(_)) => Err(AdminError::Stopped),
         }
     }
@@ -429,7 +431,11 @@ fn check_addresses(peer: &Peer) -> Result<(), AdminError> {
 }
 
 fn refused(
-    error: ChangeMembershipError<openraft::alias::CommittedLeaderIdOf<TypeConfig>, RaftNode>,
+    error: ChangeMembershipError<
+        openraft::alias::CommittedLeaderIdOf<TypeConfig>,
+        RaftNode,
+        openraft::impls::BoxedErrorSource,
+    >,
 ) -> AdminError {
     match error {
         ChangeMembershipError::InProgress(progress) => AdminError::MembershipChangeInProgress {

@@ -144,6 +144,34 @@ async fn a_node_that_lost_entries_neither_votes_nor_follows_an_unconfirmed_leade
 }
 
 #[tokio::test]
+async fn a_transfer_overrides_only_the_lease_of_the_leader_that_handed_over() {
+    const CANDIDATE: NodeId = NodeId([2; 32]);
+    // The lease has to outlast the test.
+    let timing = Timing { election_min_ms: 60_000, election_max_ms: 120_000, ..Timing::default() };
+    let dir = tempfile::tempdir().unwrap();
+    let config = ReplicaConfig { timing, ..ReplicaConfig::new(dir.path(), ChainConfig::default()) };
+    let follower =
+        Replica::start(config, Arc::new(MemoryNetwork::default().link(NodeId::default()))).await.unwrap();
+    assert!(is_accepted(append(&follower, 3, None, &[id(3, 0)], None).await));
+    follower.watch().until(|status| status.term == 3).await.unwrap();
+
+    let grants = async |term, leadership_transfer_from| {
+        let request = VoteRequest {
+            vote: Vote::new(term, CANDIDATE.into()),
+            last_log_id: Some(id(3, 0)),
+            leadership_transfer_from,
+        };
+        let frame =
+            follower.service().call(CANDIDATE, encode(&Request::Vote(request)).unwrap()).await.unwrap();
+        matches!(decode(&frame), Some(Response::Vote(response)) if response.vote_granted)
+    };
+    assert!(!grants(4, None).await);
+    assert!(!grants(5, Some(vote(4))).await);
+    assert!(grants(4, Some(vote(3))).await);
+    follower.shutdown().await.unwrap();
+}
+
+#[tokio::test]
 async fn only_a_current_leader_can_contradict_a_committed_entry() {
     let (follower, _dir) = replica().await;
     assert!(is_accepted(append(&follower, 3, None, &[id(1, 0), id(1, 1)], Some(id(3, 2))).await));

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{AppendError, StreamAppendError};
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
 use tokio::time::sleep;
@@ -18,7 +19,7 @@ use crate::link::PeerService;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::admission::Admission;
 use crate::raft::replica::joining::Joining;
-use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
+use crate::raft::rpc::messages::{AppendResponse, ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::validation::is_snapshot;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
@@ -66,14 +67,29 @@ fn question(raft: &Raft<TypeConfig, StateMachine>, from: NodeId, frame: &[u8]) -
 }
 
 impl Service {
+    /// The vote of the leader that this node follows, if its term is the one before the candidate's. A term has one
+    /// leader, so only that one can have handed over to the candidate.
+    fn leader_before(&self, candidate: &Vote) -> Option<Vote> {
+        let followed = self.raft.metrics().borrow_watched().vote;
+        let is_before = followed.leader_id.term.checked_add(1) == Some(candidate.leader_id.term);
+        (followed.committed && is_before).then_some(followed)
+    }
+
     /// The answer; `None` where the question makes no sense or this node has stopped.
     async fn answer(&self, from: NodeId, request: Request) -> Option<Response> {
         match request {
             Request::Append(request) if speaks_for_itself(from, &request.vote) => {
                 self.joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
-                self.raft.append_entries(request).await.ok().map(Response::Append)
+                Some(Response::Append(match self.raft.append_entries(request).await.ok()? {
+                    Ok(_) => AppendResponse::Success,
+                    Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+                    Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote),
+                }))
             }
-            Request::Vote(request) if speaks_for_itself(from, &request.vote) => {
+            Request::Vote(mut request) if speaks_for_itself(from, &request.vote) => {
+                if request.leadership_transfer_from.is_some() {
+                    request.leadership_transfer_from = self.leader_before(&request.vote);
+                }
                 self.raft.vote(request).await.ok().map(Response::Vote)
             }
             Request::PreVote(request) if speaks_for_itself(from, &request.vote) => {
@@ -230,7 +246,7 @@ impl PeerService for Service {
         let admission = Arc::clone(&self.admission);
         answers
             .map(move |answer| {
-                let answer = answer.ok()?;
+                let answer = answer.ok()?.map_err(StreamAppendError::from);
                 admission.recovery.observe(&admission.raft, &answer, !has_entries.load(Ordering::SeqCst));
                 encode(&Response::Streamed(answer)).ok()
             })

@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::Fatal;
 use openraft::{Raft, ServerState};
 use tensor_chain::ChainError;
 use tensor_chain::replicated::ReplicatedChain;
@@ -171,7 +170,7 @@ impl Replica {
         let tokens = machine.watch_tokens();
         let raft = Raft::new(node.into(), raft_config, network, log, machine)
             .await
-            .map_err(|error: Fatal<_>| failure.at_the_start(&error))?;
+            .map_err(|error| failure.at_the_start(&error))?;
         reverted.attach(&raft);
         history.metrics.get_or_init(|| raft.metrics());
         let (queue, end) = Queue::new();

@@ -16,7 +16,6 @@ type Receiver<T> = openraft::alias::WatchReceiverOf<TypeConfig, T>;
 
 impl Replica {
     /// Returns a stream that yields the chain height whenever entries are applied, until the replica stops.
-    #[must_use]
     pub fn heights(&self) -> BoxStream<'static, Height> {
         let following = (self.raft().watch_apply_progress(), self.chain());
         stream::unfold(following, |(mut applied, chain)| async move {

@@ -2,12 +2,13 @@
 //!
 //! Every type of openraft is sent in its [`wire`] form.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ use crate::raft::log::disk_guard::DiskHeadroom;
 use crate::raft::rpc::wire;
 use crate::raft::snapshot::files::{Part, SnapshotDigest};
 use crate::raft::snapshot::receiver::Held;
-use crate::raft::types::{RaftNode, TypeConfig, Vote};
+use crate::raft::types::{LogId, RaftNode, TypeConfig, Vote};
 
 /// A question. In a stream all are `Append`.
 #[derive(Serialize, Deserialize)]
@@ -79,10 +80,19 @@ impl Request {
     }
 }
 
+/// The answer to an `Append` outside a stream.
+pub(in crate::raft) enum AppendResponse {
+    Success,
+    /// The entries up to this one were accepted.
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
 /// The answer to a question; of those in a stream all are `Streamed`.
 #[derive(Serialize, Deserialize)]
 pub(in crate::raft) enum Response {
-    Append(#[serde(with = "wire")] AppendEntriesResponse<TypeConfig>),
+    Append(#[serde(with = "wire")] AppendResponse),
     Streamed(#[serde(with = "wire")] StreamAppendResult<TypeConfig>),
     Vote(#[serde(with = "wire")] VoteResponse<TypeConfig>),
     TransferLeader(#[serde(with = "wire")] TransferLeaderResponse<TypeConfig>),
@@ -141,23 +151,17 @@ impl<'de> Deserialize<'de> for ChunkBytes {
     }
 }
 
-/// A frame.
-pub(in crate::raft) fn encode(message: &impl Serialize) -> Result<Bytes, postcard::Error> {
-    to_vec(message).map(Bytes::from)
-}
-
-/// Encodes in two passes, the first of which only counts: nothing is copied while the bytes are collected.
-pub(in crate::raft) fn to_vec(message: &impl Serialize) -> Result<Vec<u8>, postcard::Error> {
-    let len = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default())?;
-    postcard::to_io(message, Vec::with_capacity(len))
+/// Encodes a frame in two passes, the first of which only counts: nothing is copied while the bytes are collected.
+pub(in crate::raft) fn encode(
+    message: &impl Serialize,
+) -> Result<Bytes, postcard::SerializerError<Infallible, Infallible>> {
+    let len = postcard::serialized_size(message)?;
+    postcard::serialize_with_flavor(message, Vec::with_capacity(len)).map(Bytes::from)
 }
 
 /// What a frame says; `None` where it makes no sense or has more bytes than it should.
 pub(in crate::raft) fn decode<M: DeserializeOwned>(frame: &[u8]) -> Option<M> {
-    match postcard::take_from_bytes(frame) {
-        Ok((message, [])) => Some(message),
-        _ => None,
-    }
+    postcard::from_bytes_exact(frame).ok()
 }
 
 #[cfg(test)]

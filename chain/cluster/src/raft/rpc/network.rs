@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt};
@@ -11,7 +13,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, StreamAppendError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -21,7 +23,7 @@ use tracing::Instrument;
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
 use crate::raft::read::read_index::{Confirmations, Sent};
-use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
+use crate::raft::rpc::messages::{AppendResponse, ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::rpc::piggyback::piggybacked;
 use crate::raft::rpc::retention::while_alive;
@@ -253,11 +255,22 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        match self.ask(RPCTypes::AppendEntries, Request::Append(rpc), &option).await? {
-            Response::Append(answer) => Ok(answer),
-            _ => Err(other_answer()),
-        }
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        let previous = rpc.prev_log_id;
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(previous);
+        let Response::Append(answer) =
+            self.ask(RPCTypes::AppendEntries, Request::Append(rpc), &option).await?
+        else {
+            return Err(other_answer());
+        };
+        Ok(match answer {
+            AppendResponse::Success => Ok(last),
+            AppendResponse::PartialSuccess(accepted) => Ok(accepted),
+            AppendResponse::Conflict => {
+                Err(AppendError::Conflict { log_id: previous.ok_or_else(other_answer)?, hint: None })
+            }
+            AppendResponse::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
     }
 
     /// Requests go out as they come, and answers come back in the same order: many are in progress at once. The answers
@@ -266,13 +279,14 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             let pending = Arc::<PendingResponses>::default();
             let (owing, confirmations) = (Arc::clone(&pending), Arc::clone(&self.network.confirmations));
+            let closing = Arc::clone(&pending);
             let frames = piggybacked(input)
                 .map(move |request| {
                     let request = Request::Append(request);
@@ -282,7 +296,11 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                     Some(frame)
                 })
                 .take_while(|frame| std::future::ready(frame.is_some()))
-                .filter_map(std::future::ready);
+                .filter_map(std::future::ready)
+                .chain(stream::poll_fn(move |_| {
+                    closing.is_closed.store(true, Ordering::SeqCst);
+                    Poll::Ready(None)
+                }));
             let opening = self.network.link.stream(&self.peer, Channel::Urgent, frames.boxed());
             let peer_timeout = self.network.peer_timeout;
             // One for all requests of the stream: many are in progress at once.
@@ -312,7 +330,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                         if matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_))) {
                             connection.network.confirmations.followed(connection.target, sent);
                         }
-                        Ok(result)
+                        Ok(result.map_err(AppendError::from))
                     }
                     Ok(_) => Err(other_answer()),
                     Err(error) => Err(connection.error(RPCTypes::AppendEntries, peer_timeout, &error)),
@@ -375,11 +393,15 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 
 /// The requests of a stream that await a response, in order.
 #[derive(Default)]
-struct PendingResponses(Mutex<VecDeque<Sent>>);
+struct PendingResponses {
+    requests: Mutex<VecDeque<Sent>>,
+    /// Whether the last request has been sent.
+    is_closed: AtomicBool,
+}
 
 impl PendingResponses {
     fn lock(&self) -> MutexGuard<'_, VecDeque<Sent>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -391,6 +413,7 @@ async fn next_answer(
     peer_timeout: Duration,
 ) -> Option<Result<(Sent, Response), AskError>> {
     loop {
+        let is_closed = pending.is_closed.load(Ordering::SeqCst);
         let owes = !pending.lock().is_empty();
         match tokio::time::timeout(peer_timeout, answers.next()).await {
             Ok(Some(Ok(frame))) => {
@@ -399,6 +422,8 @@ async fn next_answer(
             }
             Ok(Some(Err(error))) => return Some(Err(error.into())),
             Ok(None) => return None,
+            // openraft waits for the end of a stream, which an unreachable follower never sends.
+            Err(_) if !owes && is_closed => return None,
             Err(_) if !owes => {}
             Err(_) => return Some(Err(AskError::Timeout)),
         }

@@ -2,9 +2,9 @@
 //! assumes consecutive entries, so values that no correct node can reach are refused. This applies to members
 //! too, since a key can be stolen.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, TransferLeaderError};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderError};
 
-use crate::raft::rpc::messages::{Request, Response};
+use crate::raft::rpc::messages::{AppendResponse, Request, Response};
 use crate::raft::types::{LogId, SnapshotMeta, TypeConfig, Vote, position};
 
 /// The highest term and index that are taken: far above what counting comes to, and far from the end of counting.
@@ -37,7 +37,7 @@ pub(in crate::raft) fn is_snapshot(meta: &SnapshotMeta, vote: &Vote) -> bool {
 /// Whether the entries continue the previous one without gaps, with terms that never decrease or exceed the leader's.
 fn is_append(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
-    // A deposed leader's replication task can read the commit index of its successor (openraft before 0.10.2).
+    // A deposed leader of an earlier release can send the commit index of its successor.
     // With the old vote, that would commit entries which the successor has replaced.
     let is_known = |id: &LogId| is_log_id(id) && position(id).term <= vote.leader_id.term;
     if !prev_log_id.iter().chain(leader_commit).all(is_known) {
@@ -97,11 +97,9 @@ impl Response {
     pub(in crate::raft) fn is_sound(&self, term: u64) -> bool {
         let is_vote = |vote: &Vote| is_vote(vote, term);
         match self {
-            Self::Append(AppendEntriesResponse::PartialSuccess(id)) | Self::Streamed(Ok(id)) => {
-                are_log_ids(id)
-            }
+            Self::Append(AppendResponse::PartialSuccess(id)) | Self::Streamed(Ok(id)) => are_log_ids(id),
             Self::Streamed(Err(StreamAppendError::Conflict(id))) => is_log_id(id),
-            Self::Append(AppendEntriesResponse::HigherVote(vote))
+            Self::Append(AppendResponse::HigherVote(vote))
             | Self::Streamed(Err(StreamAppendError::HigherVote(vote)))
             | Self::Install { vote } => is_vote(vote),
             Self::Vote(answer) => is_vote(&answer.vote) && are_log_ids(&answer.last_log_id),
@@ -112,7 +110,7 @@ impl Response {
                 are_log_ids(expected.iter().chain(actual))
             }
             Self::ReadIndex(index) => index.is_none_or(|index| index <= MOST),
-            Self::Append(AppendEntriesResponse::Success | AppendEntriesResponse::Conflict)
+            Self::Append(AppendResponse::Success | AppendResponse::Conflict)
             | Self::TransferLeader(Ok(()))
             | Self::Proposed(_)
             | Self::Offer(_)
@@ -198,7 +196,7 @@ mod tests {
                 assert_eq!(Request::Install { vote: vote(vote_term) }.is_sound(term), sound);
                 assert_eq!(append(vote_term, None, &[], None).is_sound(term), sound);
                 for answer in [
-                    Response::Append(AppendEntriesResponse::HigherVote(vote(vote_term))),
+                    Response::Append(AppendResponse::HigherVote(vote(vote_term))),
                     Response::Streamed(Err(StreamAppendError::HigherVote(vote(vote_term)))),
                     Response::Vote(VoteResponse::new(vote(vote_term), None, false)),
                     Response::Install { vote: vote(vote_term) },
@@ -234,8 +232,8 @@ mod tests {
                 prop_assert!(!request.is_sound(1));
             }
             for response in [
-                Response::Append(AppendEntriesResponse::PartialSuccess(Some(bad))),
-                Response::Append(AppendEntriesResponse::HigherVote(vote(high))),
+                Response::Append(AppendResponse::PartialSuccess(Some(bad))),
+                Response::Append(AppendResponse::HigherVote(vote(high))),
                 Response::Streamed(Ok(Some(bad))),
                 Response::Streamed(Err(StreamAppendError::Conflict(bad))),
                 Response::Streamed(Err(StreamAppendError::HigherVote(vote(high)))),

@@ -122,7 +122,7 @@ impl Forks {
 
     /// `None` if either side cannot tell.
     async fn compare(&self, own: Progress, link: &ServiceLink, member: &Peer) -> Option<Comparison> {
-        let request = postcard::to_stdvec(&own.height).ok()?;
+        let request = postcard::to_vec(&own.height).ok()?;
         let response = timeout(REPORT_TIMEOUT, link.call(member, Channel::Urgent, request.into())).await;
         let Ok(Ok(response)) = response else { return None };
         let Report { progress: other, hash } = postcard::from_bytes(&response).ok()?;
@@ -172,7 +172,7 @@ impl PeerService for Forks {
             let height: u64 = postcard::from_bytes(&request).ok()?;
             let progress = forks.lock().progress?;
             let hash = forks.hash_at(height.min(progress.height)).await?;
-            postcard::to_stdvec(&Report { progress, hash }).ok().map(Bytes::from)
+            postcard::to_vec(&Report { progress, hash }).ok().map(Bytes::from)
         })
     }
 

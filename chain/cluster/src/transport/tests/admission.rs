@@ -103,7 +103,7 @@ async fn who_presents_no_key_or_a_certificate_is_turned_away() {
     other_protocol.alpn_protocols = vec![b"tensorchain-peer/0".to_vec()];
     assert!(!is_let_in(&b, other_protocol).await);
 
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls::crypto_provider());
     let certificates = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()

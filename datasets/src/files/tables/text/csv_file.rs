@@ -135,7 +135,7 @@ fn sniff(source: &Source, expected: Option<u8>) -> u8 {
     let declared = by_comma.first().and_then(Record::declared_delimiter);
     declared.or_else(|| expected.filter(|&delimiter| score_of(delimiter) > 0)).unwrap_or_else(|| {
         // The last of equal scores wins: a comma is the likeliest to stand inside cells.
-        let others = [b'|', b';', b'\t'].map(|delimiter| (score_of(delimiter), delimiter));
+        let others = b"|;\t".map(|delimiter| (score_of(delimiter), delimiter));
         match [(score(&by_comma), b',')].into_iter().chain(others).max_by_key(|&(score, _)| score) {
             _ if word_count(&short(&source.without_quotes(), b' ')).is_some() => b' ',
             Some((1.., delimiter)) => delimiter,

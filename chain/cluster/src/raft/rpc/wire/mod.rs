@@ -9,8 +9,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, TransferLeaderError,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::vote::RaftLeaderId;
 use serde::de::{DeserializeOwned, Error};
@@ -18,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tensor_chain::replicated::LogPosition;
 
 use crate::raft::command::Command;
+use crate::raft::rpc::messages::AppendResponse;
 use crate::raft::types::{Addresses, Entry, LogId, Payload, RaftNode, TypeConfig, Vote, log_id, position};
 
 /// A type that is sent as another.
@@ -220,7 +221,7 @@ impl Wire for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl Wire for AppendEntriesResponse<TypeConfig> {
+impl Wire for AppendResponse {
     type Form = AppendedForm;
 
     fn to_form(&self) -> AppendedForm {
@@ -265,12 +266,14 @@ impl Wire for VoteRequest<TypeConfig> {
 
     fn to_form(&self) -> VoteRequestForm {
         let (vote, last) = (self.vote.to_form(), self.last_log_id.to_form());
-        VoteRequestForm { vote, last, is_transfer: self.leadership_transfer }
+        VoteRequestForm { vote, last, is_transfer: self.leadership_transfer_from.is_some() }
     }
 
     fn from_form(form: VoteRequestForm) -> Option<Self> {
         let (vote, last_log_id) = (Wire::from_form(form.vote)?, Wire::from_form(form.last)?);
-        Some(Self { vote, last_log_id, leadership_transfer: form.is_transfer })
+        // The form does not name the leader that handed over. The candidate's own vote stands in, which overrides no
+        // lease, until the receiver has worked out who it was.
+        Some(Self { vote, last_log_id, leadership_transfer_from: form.is_transfer.then_some(vote) })
     }
 }
 

@@ -59,7 +59,8 @@ fn requests_keep_their_bytes() {
             &[1, 3, 2],
         ],
     );
-    let transferring = VoteRequest { leadership_transfer: true, ..VoteRequest::new(vote(), Some(id(4))) };
+    let transferring =
+        VoteRequest { leadership_transfer_from: Some(vote()), ..VoteRequest::new(vote(), Some(id(4))) };
     assert_pinned(Request::Vote(transferring), &[&[1], v, &[1, 3, 4, 1]]);
     assert_pinned(Request::PreVote(VoteRequest::new(vote(), None)), &[&[2], v, &[0, 0]]);
     let transfer = TransferLeaderRequest::new(vote(), RaftNode([9; 32]), Some(id(4)));
@@ -76,7 +77,7 @@ fn requests_keep_their_bytes() {
 
 #[test]
 fn responses_keep_their_bytes() {
-    use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
+    use AppendResponse::{Conflict, HigherVote, PartialSuccess, Success};
     let v = &vote_bytes()[..];
     assert_pinned(Response::Append(Success), &[&[0, 0]]);
     assert_pinned(Response::Append(PartialSuccess(Some(id(4)))), &[&[0, 1, 1, 3, 4]]);

@@ -116,7 +116,7 @@ fn long_lists_outside_the_cores_complete_the_count() {
     let mut random = Random::new(0);
     let hashes = distinct(random.row(3000).into_iter());
     let (own, boilerplate) = hashes.split_at(hashes.len() - 19);
-    let mut rows: Vec<_> = own.chunks_exact(11).map(|own| [own, boilerplate].concat()).collect();
+    let mut rows: Vec<_> = own.as_chunks::<11>().0.iter().map(|own| [own, boilerplate].concat()).collect();
     rows[250][0] = rows[40][0];
 
     let limits = Limits { counters: 1, ..roomy_limits() };
