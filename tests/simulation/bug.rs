@@ -10,8 +10,6 @@ pub enum Bug {
     ReadWithoutQuorum,
     /// A snapshot has no sessions.
     SnapshotWithoutSessions,
-    /// A leader that comes back leads on without an election.
-    LeaderRestore,
     /// Applying an entry depends on the node: one of them loses some deletions.
     NodeDependentApply,
     /// A prepared participant aborts without asking the decider.
@@ -23,13 +21,8 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const UNSHARDED: [Self; 5] = [
-        Self::SkippedSync,
-        Self::ReadWithoutQuorum,
-        Self::SnapshotWithoutSessions,
-        Self::LeaderRestore,
-        Self::NodeDependentApply,
-    ];
+    pub const UNSHARDED: [Self; 4] =
+        [Self::SkippedSync, Self::ReadWithoutQuorum, Self::SnapshotWithoutSessions, Self::NodeDependentApply];
     pub const SHARDED: [Self; 3] = [Self::TimesOutAlone, Self::IncompleteVotes, Self::SnapshotWithoutLocks];
 
     /// What of it is the disk's, in the machine at a place.
@@ -51,7 +44,6 @@ impl Bug {
             Self::SkippedSync => 10,
             Self::ReadWithoutQuorum => 200,
             Self::SnapshotWithoutSessions => 30,
-            Self::LeaderRestore => 200,
             Self::NodeDependentApply => 50,
             Self::TimesOutAlone | Self::IncompleteVotes | Self::SnapshotWithoutLocks => 30,
         }
@@ -62,7 +54,6 @@ impl Bug {
         match self {
             Self::SkippedSync => &["CommittedOnQuorum"],
             Self::ReadWithoutQuorum => &["Linearizable", "MonotoneReads"],
-            Self::LeaderRestore => &["Linearizable", "MonotoneReads", "LogMatching", "StateMachineSafety"],
             Self::SnapshotWithoutSessions => &["ExactlyOnce", "EqualState", "MonotoneReads"],
             Self::NodeDependentApply => &["EqualState", "ReadOfItsHeight", "Linearizable", "a node stopped"],
             Self::TimesOutAlone | Self::IncompleteVotes => &["Atomic"],

@@ -278,7 +278,6 @@ impl Bug {
     fn of_replica(self) -> Option<Planted> {
         match self {
             Self::ReadWithoutQuorum => Some(Planted::ReadWithoutQuorum),
-            Self::LeaderRestore => Some(Planted::LeaderRestore),
             _ => None,
         }
     }

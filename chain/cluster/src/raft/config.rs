@@ -95,15 +95,12 @@ impl ReplicaConfig {
             enable_heartbeat: false,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.keep_entries,
-            // A restarted leader must win a new election. Otherwise it could serve reads without knowing what had been
-            // committed before it stopped.
+            // A restarted leader waits for an ordinary election. Otherwise it would campaign at once, without a pre-vote.
             enable_leader_restore: Some(false),
             // Pre-vote keeps a node that returns from a partition from deposing the leader.
             enable_pre_vote: Some(true),
             ..Config::default()
         };
-        #[cfg(feature = "simulation")]
-        let config = Config { enable_leader_restore: Some(self.planted(Planted::LeaderRestore)), ..config };
         config.validate().map(Arc::new)
     }
 }

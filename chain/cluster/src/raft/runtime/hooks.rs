@@ -36,7 +36,8 @@ pub struct LogMark {
 pub enum Planted {
     /// A node that believes it is the leader serves reads without confirming that with a quorum.
     ReadWithoutQuorum,
-    /// A restarted leader resumes leadership without an election.
+    /// Has no effect.
+    #[deprecated(note = "openraft no longer lets a restarted leader resume without an election")]
     LeaderRestore,
 }
 
