@@ -3,6 +3,7 @@
 //! Reading order: [`cli`] (the arguments) → [`config`] (flag > environment > file > default) →
 //! [`commands`] (one file each) → [`tensor_tools::output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
+#![recursion_limit = "256"] // for the layout of futures that await Raft
 #![doc(hidden)]
 
 // A dependency only for the features that it selects.

@@ -6,6 +6,7 @@
 //! Only the program `tensorchain` uses this crate. What is public here is not a stable interface, except where
 //! `tensor-node` has it too.
 #![forbid(unsafe_code)]
+#![recursion_limit = "256"] // for the layout of futures that await Raft
 
 #[doc(hidden)]
 pub mod http;
