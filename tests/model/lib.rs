@@ -15,3 +15,7 @@ mod properties;
 mod protocol;
 
 pub use protocol::{Access, Action, Bug, Protocol, State};
+
+// Only `check.rs` uses it, but a dev-dependency cannot be optional.
+#[cfg(feature = "checker")]
+use stateright as _;

@@ -46,7 +46,7 @@ pub fn pairs(rows: &SparseBatch<'_>) -> impl FnMut() -> Vec<f64> + use<> {
     let vectors: Vec<_> = (0..rows.rows()).map(|row| (vector(row, false), vector(row, true))).collect();
     move || {
         let mut scores = Vec::with_capacity(vectors.len());
-        for pair in vectors.chunks_exact(2) {
+        for pair in vectors.as_chunks::<2>().0 {
             let (a, a_ones) = &pair[0];
             let (b, b_ones) = &pair[1];
             let shared = f64::from(a_ones.dot(b_ones));
