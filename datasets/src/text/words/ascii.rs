@@ -14,7 +14,7 @@ const LOWERCASE_BIT: u8 = 0x20;
 pub(super) fn ascii_prefix_len(bytes: &[u8]) -> usize {
     let (chunks, tail) = bytes.as_chunks::<LANES>();
     for (index, &chunk) in chunks.iter().enumerate() {
-        let high_bits = u8x16::from_array(chunk).to_bitmask();
+        let high_bits = u8x16::from_array(chunk).simd_gt(u8x16::splat(0x7F)).to_bitmask();
         if high_bits != 0 {
             return index * LANES + high_bits.trailing_zeros() as usize;
         }
@@ -83,7 +83,7 @@ impl Masks {
             masks.digits |= bits(within(bytes, b'0', b'9'));
             masks.dots |= bits(equal(b'.'));
             masks.signs |= bits(equal(b'+') | equal(b'#'));
-            masks.non_ascii |= bits(bytes);
+            masks.non_ascii |= bits(bytes.simd_gt(u8x16::splat(0x7F)));
         }
         masks
     }

@@ -164,7 +164,8 @@ impl F32x8 {
 
     #[inline(always)]
     pub(crate) fn signs(self) -> u32 {
-        self.0.to_bitmask()
+        // `to_bitmask` is defined only for masks. On Arm it does not read the sign bit.
+        bytemuck::cast::<_, wide::i32x8>(self.0).is_negative().to_bitmask()
     }
 
     #[inline(always)]
