@@ -71,6 +71,7 @@ fn eight_lanes_agree_with_plain_loops() {
             assert_eq!(x.round(), a.map(|value| value.round_ties_even() as i32));
             assert_eq!(x.abs().sqrt().to_array(), a.map(|value| value.abs().sqrt()));
             assert_eq!(x.greatest().to_array(), [a.into_iter().fold(f32::MIN, f32::max); 8]);
+            assert_eq!(x.signs(), (0..8).map(|at| u32::from(a[at].is_sign_negative()) << at).sum::<u32>());
             assert_eq!(x.swap_neighbours().to_array(), from_fn(|at| a[at ^ 1]));
             assert_eq!(x.swap_pairs().to_array(), from_fn(|at| a[at ^ 2]));
             assert_eq!(x.swap_halves().to_array(), from_fn(|at| a[at ^ 4]));
