@@ -8,6 +8,7 @@ mod cluster_id;
 pub(crate) mod crdt_files;
 mod exposure;
 mod gossip;
+mod join_hosts;
 pub(crate) mod lost_files;
 mod membership;
 mod open_files;
@@ -54,6 +55,7 @@ use changes::SeenMembers;
 pub(crate) use cluster_id::stored_ids;
 use exposure::Exposure;
 use gossip::ReplicaHost;
+use join_hosts::JoinHosts;
 pub(crate) use shards::in_shard;
 use supervisor::Supervisor;
 use tensor_server::http::server::{BindError, Server};
@@ -181,7 +183,8 @@ impl Node {
             tracing::warn!(address, "the TLS certificate does not name the advertised address");
         }
 
-        let hosts: Vec<Peer> = join.iter().flat_map(|ticket| ticket.peers.clone()).collect();
+        let stored_hosts = JoinHosts::in_dir(&data_dir);
+        let hosts = join.as_ref().map_or_else(|| stored_hosts.load(cluster), |ticket| ticket.peers.clone());
         let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
         let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
         let chain = ChainConfig {
@@ -197,6 +200,9 @@ impl Node {
         };
         limits.set_replica(&mut config);
         let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
+        if let Some(ticket) = &join {
+            stored_hosts.save_unless_member(ticket, &replica).await;
+        }
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
         let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
         let has_peers = replica.has_peers().await || !hosts.is_empty();
@@ -232,6 +238,8 @@ impl Node {
         let state = (replica.clone(), known.clone(), hosts);
         tasks
             .follow("membership", state, |(replica, known, hosts)| membership::follow(replica, known, hosts));
+        let state = (stored_hosts, replica.clone());
+        tasks.follow("join_hosts", state, |(stored, replica)| stored.remove_when_member(replica));
         let seen = SeenMembers::in_dir(&data_dir);
         tasks.follow("seen_members", (seen.clone(), replica.clone()), |(seen, replica)| seen.follow(replica));
         tasks.follow("silence", replica.clone(), membership::report_silence);

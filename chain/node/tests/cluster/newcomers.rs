@@ -34,6 +34,33 @@ fn a_voter_that_was_away_follows_a_leader_that_it_has_not_heard_of() {
 
 #[test]
 #[ignore = "slow tier"]
+fn a_node_that_stops_before_it_hears_of_its_admission_restarts_without_its_ticket() {
+    for stop in [Cluster::kill, Cluster::terminate] {
+        let mut cluster = Cluster::of(1, Setup { proxied: true, ..Setup::default() });
+        // The ticket is presented over HTTP, which is not cut.
+        cluster.network.cut([(0, 1), (1, 0)]);
+        let newcomer = cluster.join();
+        assert_eq!(cluster.applied(newcomer), None);
+
+        // The first start without a ticket must not lose the hosts either.
+        for _ in 0..2 {
+            stop(&mut cluster, newcomer);
+            cluster.start(newcomer);
+        }
+        cluster.network.heal();
+        cluster.await_same_state();
+
+        let hosts = cluster.nodes[newcomer].dir.join("join-hosts");
+        await_that("the node forgets the ticket's hosts", || !hosts.exists());
+        stop(&mut cluster, newcomer);
+        cluster.run(&["put", "key", "value"]);
+        cluster.start(newcomer);
+        cluster.await_same_state();
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn a_ticket_admits_one_node_and_moves_none() {
     let mut cluster = Cluster::of(2, Setup::default());
     let members = |cluster: &Cluster| cluster.statuses()[0]["members"].clone();

@@ -280,8 +280,6 @@ fn a_node_that_is_killed_at_any_step_of_installing_a_base_or_of_pruning_goes_on(
     }
     let mut cluster = Cluster::of(1, setup());
     let (follower, mut tip, mut killed) = (cluster.join(), 0, 0);
-    // Until it has the membership, it would need its ticket to restart.
-    cluster.await_same_state();
     let steps = iterations("BASE_KILLS", 4);
     for nth in (0..steps).map(|step| 1 + step * 24 / steps) {
         cluster.terminate(follower);
