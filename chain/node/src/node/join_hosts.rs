@@ -34,7 +34,13 @@ impl JoinHosts {
             Err(error) => Err(error.to_string()),
         };
         match stored {
-            Ok(ticket) if ticket.cluster == cluster => ticket.peers,
+            Ok(ticket) if ticket.cluster == cluster => {
+                tracing::warn!(
+                    "this node has not finished joining its cluster; if it does not become ready, start it with \
+                     --join and a new ticket, and do not run `cluster init` on it"
+                );
+                ticket.peers
+            }
             Ok(_) => Vec::new(),
             Err(error) => {
                 let file = self.file.display();

@@ -47,6 +47,7 @@ fn a_node_that_stops_before_it_hears_of_its_admission_restarts_without_its_ticke
             stop(&mut cluster, newcomer);
             cluster.start(newcomer);
         }
+        await_that("the node warns", || cluster.nodes[newcomer].said().contains("has not finished joining"));
         cluster.network.heal();
         cluster.await_same_state();
 
