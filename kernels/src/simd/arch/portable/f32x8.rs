@@ -165,7 +165,7 @@ impl F32x8 {
     #[inline(always)]
     pub(crate) fn signs(self) -> u32 {
         // `to_bitmask` is defined only for masks. On Arm it does not read the sign bit.
-        bytemuck::cast::<_, wide::i32x8>(self.0).is_negative().to_bitmask()
+        cast::<_, i32x8>(self.0).is_negative().to_bitmask()
     }
 
     #[inline(always)]
