@@ -17,6 +17,13 @@ const PART: usize = 16;
 /// The prefetch distance in bytes. A block's streams are too short for the hardware to get ahead of them.
 const AHEAD: usize = 2_048;
 
+/// Prefetching speeds up a Zen 5, but slows down rows of f32 on a Zen 3, which has only AVX2.
+const fn should_prefetch<S: Simd, T>() -> bool {
+    const AVX2_LANES: usize = 8;
+
+    S::F32_LANES != AVX2_LANES || size_of::<T>() < size_of::<f32>()
+}
+
 /// The depth of every sum in this file, for rows of `dim` components on `lanes` lanes.
 pub(crate) fn depth(dim: usize, lanes: usize) -> usize {
     let bundle = dim.min(CHUNK) + dim.div_ceil(CHUNK);
@@ -45,7 +52,9 @@ pub(crate) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
 
     for k in 0..parts.len() {
         for r in 0..R {
-            prefetch(&elements[r][k], AHEAD);
+            if should_prefetch::<S, T>() {
+                prefetch(&elements[r][k], AHEAD);
+            }
             let mut values = [0.0; PART];
             for i in 0..PART {
                 values[i] = widen(elements[r][k][i]);
