@@ -1,5 +1,6 @@
 """What an index keeps in its file, and what happens when that file is overwritten."""
 
+import os
 import pickle
 import shutil
 import sys
@@ -112,3 +113,17 @@ def test_unpickling_names_a_copy_that_it_cannot_remove(tmp_path: Path, monkeypat
     monkeypatch.setattr(shutil, "rmtree", lambda *_, **__: None)
     with pytest.warns(UserWarning, match=f"{tmp_path.name}.* could not be removed"):
         assert len(pickle.loads(pickled)) == 2
+
+
+@pytest.mark.slow
+def test_a_large_index_answers_after_its_file_is_touched(tmp_path: Path) -> None:
+    path = tmp_path / "a.index"
+    rows = np.ones((2**16, 2**10), np.float32)
+    rows[9_999, 0] = -1
+    index = tc.Index(rows.shape[1])
+    index.add(rows)
+    index.save(path)
+
+    index = tc.Index.open(path)
+    os.utime(path, (1, 1))
+    assert index.search(rows[9_999], 1, only=[7, 9_999])[0].ravel().tolist() == [9_999]

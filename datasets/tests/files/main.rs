@@ -8,7 +8,7 @@ mod bits;
 mod corpus;
 #[cfg(feature = "parquet")]
 mod parquet;
-mod released;
+mod part_order;
 mod sparse;
 mod spelling;
 mod tables;

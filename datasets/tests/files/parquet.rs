@@ -77,6 +77,14 @@ fn several_candidates_are_named_and_can_be_chosen() {
 }
 
 #[test]
+fn only_load_refuses_a_short_list_beside_numbers() {
+    let path = crate::fixture("bbox.parquet");
+    let list = load(&path, &options("column=bbox")).unwrap().rows;
+    assert_eq!(dense_rows(&files::read(&path).unwrap()), dense_rows(&list));
+    assert!(refusal(&path).contains("--column bbox"));
+}
+
+#[test]
 fn a_label_is_not_taken_for_the_vectors_in_a_struct() {
     let error = load(&fixture("spark"), &options("")).unwrap_err();
     assert!(error.is_usage() && error.to_string().contains("--column features.values"), "{error}");

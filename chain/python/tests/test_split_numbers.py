@@ -1,4 +1,4 @@
-"""Release 0.1.2 ignored all punctuation between digits. An option does so again. `.ci/released` runs this file too."""
+"""The option that ignores all punctuation between digits, and the warning that suggests it."""
 
 import subprocess
 from pathlib import Path

@@ -1,4 +1,4 @@
-//! What programs for earlier releases rely on.
+//! The order in which the parts of a folder are read.
 
 use tensor_datasets::files::{PartOrder, ReadOptions, load};
 
@@ -19,13 +19,4 @@ fn parts_can_have_either_order_and_a_warning_says_where_they_differ() {
     assert_eq!(read(None), (vec![1.0, 2.0, 10.0], true));
     assert_eq!(read(Some(PartOrder::Natural)), (vec![1.0, 2.0, 10.0], false));
     assert_eq!(read(Some(PartOrder::Alphabetical)), (vec![1.0, 10.0, 2.0], false));
-}
-
-#[cfg(feature = "parquet")]
-#[test]
-fn only_load_refuses_a_short_list_beside_numbers() {
-    let path = crate::fixture("bbox.parquet");
-    let list = load(&path, &crate::options("column=bbox")).unwrap().rows;
-    assert_eq!(dense_rows(&tensor_datasets::files::read(&path).unwrap()), dense_rows(&list));
-    assert!(crate::refusal(&path).contains("--column bbox"));
 }

@@ -1,4 +1,4 @@
-"""Formulas, errors and gaps that release 0.1.2 read well and 0.1.3 did not. `.ci/released` runs this file too."""
+"""Formulas, error codes and gaps in the cells of a table."""
 
 import zipfile
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Ids from Arrow and Excel serve the programs of releases 0.1.2 and 0.1.3, which spelled them differently.
+"""The two spellings of ids from Arrow and Excel. Ledgers of release 0.1.2 hold keys in the older one.
 
 An earlier import is stood in for by one of strings in that release's spelling, which leaves the same keys and marker.
 """
