@@ -1,8 +1,9 @@
 //! A stopped cluster of three nodes, and a snapshot that was saved from it.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,8 +61,21 @@ pub(super) struct Process(Child);
 impl Process {
     /// Starts a node and waits until it listens.
     pub(super) fn start(fixture: &Fixture, dir: &str, addresses: &Addresses) -> Self {
-        let mut command = fixture.command(&["node", "--quiet", "--data-dir", dir]);
-        let mut node = Self(command.args(addresses.args()).stdout(Stdio::piped()).spawn().unwrap());
+        Self::spawn(fixture.command(&["node", "--quiet"]), dir, addresses)
+    }
+
+    /// Starts a node, stops it once it listens, and returns its log.
+    pub(super) fn start_and_stop(fixture: &Fixture, dir: &str, addresses: &Addresses) -> String {
+        let log = fixture.path().join(format!("{dir}.log"));
+        let mut command = fixture.command(&["node"]);
+        command.stderr(File::create(&log).unwrap());
+        Self::spawn(command, dir, addresses).stop();
+        std::fs::read_to_string(log).unwrap()
+    }
+
+    fn spawn(mut command: Command, dir: &str, addresses: &Addresses) -> Self {
+        command.args(["--data-dir", dir]).args(addresses.args());
+        let mut node = Self(command.stdout(Stdio::piped()).spawn().unwrap());
         let mut line = String::new();
         BufReader::new(node.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
         assert!(!line.is_empty(), "{dir} did not start: {:?}", node.0.wait());
@@ -82,24 +96,29 @@ impl Drop for Process {
     }
 }
 
-/// Opens the released directories, checks their membership, and changes the members' addresses.
+/// Opens a directory on an in-process network, which never dials the stored addresses.
+pub(super) async fn start_in_process(fixture: &Fixture, dir: &str, network: &MemoryNetwork) -> Replica {
+    let dir = fixture.path().join(dir);
+    let ids = std::fs::read_to_string(dir.join("cluster")).unwrap();
+    let ids: Vec<&str> = ids.lines().collect();
+    let node: NodeId = ids[1].parse().unwrap();
+    let chain = ChainConfig { chain_id: Some(ids[0].parse().unwrap()), ..ChainConfig::new("tensorchain") };
+    let replica = Replica::start(ReplicaConfig::new(dir, chain), Arc::new(network.link(node))).await.unwrap();
+    assert_eq!(replica.node(), node);
+    network.attach(node, replica.service());
+    replica
+}
+
+/// Opens the released directories, checks their membership, and changes the members' addresses. The first three are
+/// the voters, and any other is added as a learner.
 ///
-/// The stored membership has fixed ports, which may belong to another program. So this first run uses an in-process
-/// network, which never dials them.
-pub(super) fn move_to_addresses(fixture: &Fixture, addresses: &[Addresses]) {
+/// The stored membership has fixed ports, which may belong to another program. So this first run is in process.
+pub(super) fn move_to_addresses(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let network = MemoryNetwork::default();
-    let replicas = DIRS.map(|dir| {
-        let dir = fixture.path().join(dir);
-        let ids = std::fs::read_to_string(dir.join("cluster")).unwrap();
-        let node: NodeId = ids.lines().nth(1).unwrap().parse().unwrap();
-        let config = ReplicaConfig::new(dir, ChainConfig::new("tensorchain"));
-        let replica = runtime.block_on(Replica::start(config, Arc::new(network.link(node)))).unwrap();
-        assert_eq!(replica.node(), node);
-        network.attach(node, replica.service());
-        replica
-    });
-    for replica in &replicas {
+    let replicas: Vec<_> =
+        dirs.iter().map(|dir| runtime.block_on(start_in_process(fixture, dir, &network))).collect();
+    for replica in &replicas[..DIRS.len()] {
         wait_for("a leader", || runtime.block_on(replica.read_barrier()).ok());
         let members = replica.status().members.into_iter().map(|member| {
             let Peer { node, peer_address, http_address } = member.peer;
@@ -218,7 +237,7 @@ fn a_released_cluster_restarts_and_accepts_writes() {
     let version_file = fixture.path().join("n1/raft/FORMAT");
     assert!(!version_file.exists(), "the released Raft log has no format version");
     let addresses = DIRS.map(|_| Addresses::reserve());
-    move_to_addresses(&fixture, &addresses);
+    move_to_addresses(&fixture, &DIRS, &addresses);
     check_and_write(&fixture, &DIRS, &addresses);
     assert_eq!(std::fs::read_to_string(&version_file).unwrap(), "tensor-chain raft log, format 1\n");
 

@@ -3,15 +3,22 @@
 
 use std::fs;
 
-use super::cluster::{Addresses, DIRS, Process, move_to_addresses, prune, restore, wait_for};
+use tensor_cluster::memory_link::MemoryNetwork;
+
+use super::cluster::{
+    Addresses, DIRS, Process, move_to_addresses, prune, restore, start_in_process, wait_for,
+};
 use super::{Fixture, assert_includes, text};
 use crate::http::send;
+use crate::process::await_that;
 
-const RELEASES: [&str; 4] = ["861618f", "3cb09fd", "575e584", "a79bc92"];
+const RELEASES: [&str; 5] = ["861618f", "3cb09fd", "575e584", "a79bc92", "232a2d9"];
 /// The releases that also stored a pruned chain, a folder of backups and a trained index.
 const SINCE_0_1_2: &[&str] = RELEASES.split_at(1).1;
 /// The releases that also stored a graph, the columns of imports, and codes of version 2.
 const SINCE_0_1_3: &[&str] = RELEASES.split_at(2).1;
+/// The releases that also stored an inventory, nodes that were joining or recovering, and the nodes of graphs.
+const SINCE_0_1_5: &[&str] = RELEASES.split_at(4).1;
 
 fn fixture(release: &str) -> Fixture {
     Fixture::unpack_of(release, "stored")
@@ -84,7 +91,10 @@ fn assert_responses(fixture: &Fixture, at: &Addresses) {
 fn check(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
     let nodes: Vec<_> =
         dirs.iter().zip(addresses).map(|(dir, at)| Process::start(fixture, dir, at)).collect();
-    addresses.iter().for_each(|at| assert_responses(fixture, at));
+    for at in addresses {
+        await_that("the node has its CRDT store", || !reports(at, "crdt_store_lost"));
+        assert_responses(fixture, at);
+    }
     prune(fixture, addresses);
     nodes.into_iter().for_each(Process::stop);
     for dir in dirs {
@@ -98,8 +108,67 @@ fn the_cluster_gives_the_recorded_answers() {
     for release in RELEASES {
         let fixture = fixture(release);
         let addresses = DIRS.map(|_| Addresses::reserve());
-        move_to_addresses(&fixture, &addresses);
+        move_to_addresses(&fixture, &DIRS, &addresses);
         check(&fixture, &DIRS, &addresses);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_inventory_shows_that_a_shard_is_missing() {
+    for release in SINCE_0_1_5 {
+        let fixture = fixture(release);
+        fixture.run(&["verify", "n1"]);
+
+        fs::remove_dir_all(fixture.path().join("n1/shards/2")).unwrap();
+        let output = fixture.command(&["verify", "n1"]).output().unwrap();
+        assert_eq!(output.status.code(), Some(20), "{output:?}");
+    }
+}
+
+/// Whether the node's status names this health check.
+fn reports(at: &Addresses, name: &str) -> bool {
+    send(&at.http, "GET", "/status", &[], "").1.to_string().contains(name)
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_recovering_node_remembers_its_losses_and_recovers_from_its_peers() {
+    for release in SINCE_0_1_5 {
+        let fixture = fixture(release);
+        let dirs = ["n1", "n2", "n3-recovering"];
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let alone = start_in_process(&fixture, dirs[2], &MemoryNetwork::default()).await;
+            assert!(alone.diagnosis().lost_entries.is_some());
+            alone.shutdown().await.unwrap();
+        });
+
+        // This repairs only shard 0. Shard 2 and the CRDT store are still lost.
+        let addresses = dirs.map(|_| Addresses::reserve());
+        move_to_addresses(&fixture, &dirs, &addresses);
+        let alone = Process::start(&fixture, dirs[2], &addresses[2]);
+        for loss in ["entries_lost", "crdt_store_lost"] {
+            await_that(loss, || reports(&addresses[2], loss));
+        }
+        alone.stop();
+
+        check(&fixture, &dirs, &addresses);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_joining_node_starts_without_its_ticket_and_becomes_a_learner() {
+    for release in SINCE_0_1_5 {
+        let fixture = fixture(release);
+        let dirs = ["n1", "n2", "n3", "joining"];
+        let addresses = dirs.map(|_| Addresses::reserve());
+        let warnings = Process::start_and_stop(&fixture, dirs[3], &addresses[3]);
+        assert!(warnings.contains("this node has not finished joining"), "{warnings}");
+
+        move_to_addresses(&fixture, &dirs, &addresses);
+        check(&fixture, &dirs, &addresses);
+        assert!(!fixture.path().join("joining/join-hosts").exists());
     }
 }
 
@@ -158,9 +227,9 @@ fn an_import_is_compared_with_the_recorded_columns() {
 }
 
 /// Checks that a search of `NAME.index` writes `NAME.csv` again, and returns its warnings.
-fn repeat_search(fixture: &Fixture, name: &str) -> String {
+fn repeat_search(fixture: &Fixture, name: &str, queries: &str) -> String {
     // The scalar device would not read the codes.
-    let command = format!("search {name}.index queries.npy --recall 0.8 --device simd --out found.csv");
+    let command = format!("search {name}.index {queries} --recall 0.8 --device simd --out found.csv");
     let stderr = fixture.stderr_of(&command.split(' ').collect::<Vec<_>>());
 
     let read = |file: &str| fs::read_to_string(fixture.path().join(file)).unwrap();
@@ -175,13 +244,13 @@ fn the_trained_index_finds_the_recorded_neighbours_with_and_without_its_codes() 
     const CODES_IGNORED: &str = "searches read all rows and are slower";
     for release in SINCE_0_1_2 {
         let fixture = fixture(release);
-        let stderr = repeat_search(&fixture, "trained");
+        let stderr = repeat_search(&fixture, "trained", "queries.npy");
         if SINCE_0_1_3.contains(release) {
             assert!(!stderr.contains(CODES_IGNORED), "{stderr}");
         }
 
         fs::remove_file(fixture.path().join("trained.index.codes")).unwrap();
-        let stderr = repeat_search(&fixture, "trained");
+        let stderr = repeat_search(&fixture, "trained", "queries.npy");
         assert!(stderr.contains(CODES_IGNORED), "{stderr}");
     }
 }
@@ -189,7 +258,24 @@ fn the_trained_index_finds_the_recorded_neighbours_with_and_without_its_codes() 
 #[test]
 #[ignore = "slow tier"]
 fn the_graph_finds_the_recorded_neighbours() {
-    for release in SINCE_0_1_3 {
-        repeat_search(&fixture(release), "graph");
+    for release in SINCE_0_1_3.iter().filter(|release| !SINCE_0_1_5.contains(release)) {
+        repeat_search(&fixture(release), "graph", "queries.npy");
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_graphs_find_the_recorded_neighbours_with_and_without_their_nodes() {
+    for release in SINCE_0_1_5 {
+        let fixture = fixture(release);
+        for name in ["graph", "fast-graph"] {
+            let nodes = format!("{name}.index.nodes");
+            let stderr = repeat_search(&fixture, name, "thin-queries.npy");
+            assert!(!stderr.contains(&nodes), "{stderr}");
+
+            fs::remove_file(fixture.path().join(&nodes)).unwrap();
+            let stderr = repeat_search(&fixture, name, "thin-queries.npy");
+            assert!(stderr.contains(&nodes), "{stderr}");
+        }
     }
 }
