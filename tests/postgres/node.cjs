@@ -1,4 +1,4 @@
-// Uses node-postgres on the cluster at the URL in its argument, and prints what it gets.
+// Uses node-postgres on the cluster at the URL in its argument, and prints what it gets. Needs Node.js 26.
 const { Client } = require("pg");
 const Cursor = require("pg-cursor");
 

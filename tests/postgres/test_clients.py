@@ -229,6 +229,8 @@ def test_node_postgres(request: pytest.FixtureRequest, cluster: Cluster, db: psy
     modules = request.config.getoption("--node-modules")
     if modules is None or not (modules / "pg").exists():
         pytest.skip("no node-postgres")
+    version = run("node", "--print", "process.versions.node")
+    assert int(version.split(".")[0]) >= 26, f"Node.js 26 is required, but this is {version}"
     script = Path(__file__).with_name("node.cjs")
     output = run("node", script, cluster.url(), env=os.environ | {"NODE_PATH": str(modules)})
     assert output.splitlines() == ["true", "north [0,1,0,0]", "east", "north", "23505"]
