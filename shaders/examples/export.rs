@@ -11,7 +11,7 @@ use naga::ShaderStage;
 use naga::back::spv;
 use naga::proc::{BoundsCheckPolicies, BoundsCheckPolicy};
 use naga::valid::{Capabilities, ValidationFlags, Validator};
-use tensor_shaders::{COALESCED_SHADERS, SHADERS};
+use tensor_shaders::SHADERS;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let folder = PathBuf::from(env::args_os().nth(1).ok_or("usage: export FOLDER")?);
@@ -26,7 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         force_loop_bounding: false,
         ..Default::default()
     };
-    for shader in SHADERS.iter().chain(COALESCED_SHADERS) {
+    for shader in SHADERS {
         fs::write(folder.join(format!("{}.wgsl", shader.name)), shader.source)?;
         let module = naga::front::wgsl::parse_str(shader.source)?;
         let info = Validator::new(ValidationFlags::all(), Capabilities::empty()).validate(&module)?;

@@ -34,10 +34,10 @@ pub const PAIRS: Entry = tile::entry("pairs");
 /// Words of `found` before the pairs: the checksums and the number of pairs.
 pub const FOUND_HEAD: usize = 3;
 
-/// The shader for rows stored [by four](tile).
+/// The shader, for rows stored in [tiles](tile).
 pub const SHADER: Shader = Shader {
     name: "all_pairs",
-    source: compose!("bits", "rows", "rows_by_four", "tile", "sum", "jaccard", "all_pairs"),
+    source: compose!("bits", "rows", "tile", "sum", "jaccard", "all_pairs"),
     entries: &[PAIRS],
     bindings: &[
         Binding::uniform::<Job>("job"),
@@ -47,11 +47,4 @@ pub const SHADER: Shader = Shader {
         Binding::read::<tile::Row>("right"),
         Binding::write::<u32>("found"),
     ],
-};
-
-/// The shader for rows stored [by tile](tile).
-pub const COALESCED: Shader = Shader {
-    name: "all_pairs_coalesced",
-    source: compose!("bits", "rows", "rows_by_tile", "tile", "sum", "jaccard", "all_pairs"),
-    ..SHADER
 };

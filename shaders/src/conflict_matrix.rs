@@ -2,7 +2,7 @@
 //!
 //! Bindings, in order: [`Job`], left codes, right codes, left [`Row`]s, right [`Row`]s, the list, the tallies.
 //! The codes of a row are whole chunks of 16 bytes: the high plane, the low plane if there is one, then presence
-//! bits. [`SHADER`] and [`COALESCED`] differ in how rows are stored.
+//! bits. Rows are stored in groups of [`INTERLEAVED`], each by chunk and then by row.
 //! An entry of the list is `WRITTEN | left << 15 | right`, rows counted from the region's first. The
 //! tallies are the entries found, the workgroups done, and for each left row two checksums and its entries.
 
@@ -12,7 +12,7 @@ use crate::{Binding, Entry, Shader, compose};
 
 /// Rows and columns of a workgroup.
 pub const SIDE: usize = 32;
-/// Rows whose chunks alternate for [`COALESCED`], so that neighbouring invocations read neighbouring chunks.
+/// Rows whose chunks alternate in memory, so that neighbouring invocations read neighbouring chunks.
 pub const INTERLEAVED: usize = 8;
 /// Maximum rows on either side of a region, limited by the bits of an entry.
 pub const MOST_ROWS: usize = 1 << 15;
@@ -82,10 +82,10 @@ const _: () = assert!(size_of::<Job>() == 64 && size_of::<Row>() == 20);
 /// 32 right rows (x) and 32 left rows (y).
 pub const LIST: Entry = Entry { name: "conflict_matrix", workgroup: [8, 8, 1] };
 
-/// The shader for rows stored one after the other: chunk c of row r is at r · `row_chunks` + c.
+/// The shader.
 pub const SHADER: Shader = Shader {
     name: "conflict_matrix",
-    source: compose!("wide", "chunks_by_row", "pairs", "conflict_matrix"),
+    source: compose!("wide", "pairs", "conflict_matrix"),
     entries: &[LIST],
     bindings: &[
         Binding::uniform::<Job>("job"),
@@ -96,11 +96,4 @@ pub const SHADER: Shader = Shader {
         Binding::write::<u32>("list"),
         Binding::write::<u32>("tallies"),
     ],
-};
-
-/// The shader for rows stored in groups of [`INTERLEAVED`], each by chunk and then by row.
-pub const COALESCED: Shader = Shader {
-    name: "conflict_matrix_coalesced",
-    source: compose!("wide", "chunks_interleaved", "pairs", "conflict_matrix"),
-    ..SHADER
 };

@@ -1,6 +1,6 @@
 //! The pairs of dense rows whose scaled product reaches the sum of their needs: `wgsl/dense_join.wgsl`.
 //!
-//! It has the entry point and the buffers of [`all_pairs::COALESCED`], but rows of signed bytes. In the checksums, a
+//! It has the entry point and the buffers of [`all_pairs::SHADER`], but rows of signed bytes. In the checksums, a
 //! listed pair counts with its product plus 1.
 
 use crate::{Shader, all_pairs, compose};
@@ -20,16 +20,16 @@ pub const fn row_value(scale: u8, need: i32) -> i32 {
     need << 8 | scale as i32
 }
 
-/// The shader, for rows stored [by tile](crate::tile).
+/// The shader, for rows stored in [tiles](crate::tile).
 pub const SHADER: Shader = Shader {
     name: "dense_join",
-    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "all_pairs", "dense_join"),
-    ..all_pairs::COALESCED
+    source: compose!("bytes", "rows", "tile", "sum", "all_pairs", "dense_join"),
+    ..all_pairs::SHADER
 };
 
 /// The same for the magnitude of the product: `wgsl/magnitude_join.wgsl`.
 pub const BY_MAGNITUDE: Shader = Shader {
     name: "magnitude_join",
-    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "all_pairs", "magnitude_join"),
-    ..all_pairs::COALESCED
+    source: compose!("bytes", "rows", "tile", "sum", "all_pairs", "magnitude_join"),
+    ..all_pairs::SHADER
 };

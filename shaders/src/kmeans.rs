@@ -21,10 +21,10 @@ const _: () = assert!(size_of::<Job>() == 12);
 /// 64 rows (x): their nearest centroids, and the checksums.
 pub const ASSIGN: Entry = tile::entry("assign");
 
-/// The shader for rows stored [by four](tile).
+/// The shader, for rows stored in [tiles](tile).
 pub const SHADER: Shader = Shader {
     name: "kmeans",
-    source: compose!("bytes", "rows", "rows_by_four", "tile", "sum", "kmeans"),
+    source: compose!("bytes", "rows", "tile", "sum", "kmeans"),
     entries: &[ASSIGN],
     bindings: &[
         Binding::uniform::<Job>("job"),
@@ -35,11 +35,4 @@ pub const SHADER: Shader = Shader {
         Binding::write::<u32>("nearest"),
         Binding::write::<u32>("checksums"),
     ],
-};
-
-/// The shader for rows stored [by tile](tile).
-pub const COALESCED: Shader = Shader {
-    name: "kmeans_coalesced",
-    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "kmeans"),
-    ..SHADER
 };

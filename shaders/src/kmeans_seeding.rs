@@ -75,10 +75,10 @@ pub const TAKE: Entry = Entry { name: "take", workgroup: [256, 1, 1] };
 /// One span (x): its distances from all rows that are tried.
 pub const MEASURE: Entry = tile::entry("measure");
 
-/// The shader for rows stored [by four](tile).
+/// The shader, for rows stored in [tiles](tile).
 pub const SHADER: Shader = Shader {
     name: "kmeans_seeding",
-    source: compose!("bytes", "rows", "rows_by_four", "wide", "kmeans_seeding"),
+    source: compose!("bytes", "rows", "wide", "kmeans_seeding"),
     entries: &[DRAW, TAKE, MEASURE],
     bindings: &[
         Binding::uniform::<Job>("job"),
@@ -90,11 +90,4 @@ pub const SHADER: Shader = Shader {
         Binding::write::<State>("state"),
         Binding::write::<Trial>("trials"),
     ],
-};
-
-/// The shader for rows stored [by tile](tile).
-pub const COALESCED: Shader = Shader {
-    name: "kmeans_seeding_coalesced",
-    source: compose!("bytes", "rows", "rows_by_tile", "wide", "kmeans_seeding"),
-    ..SHADER
 };

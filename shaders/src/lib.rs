@@ -8,18 +8,6 @@
 //!
 //! Shaders are compiled without loop bounding and without zeroing of workgroup memory. So every loop must end whatever
 //! the storage buffers hold, and a shader must write workgroup memory before it reads it.
-//!
-//! # Layouts
-//!
-//! Five kernels come in two forms, which share their source and differ only in preludes:
-//!
-//! | module | `SHADER`, in [`SHADERS`] | `COALESCED`, in [`COALESCED_SHADERS`] |
-//! |---|---|---|
-//! | [`conflict_matrix`] | one row after the other | the chunks of eight rows alternate |
-//! | [`kmeans`], [`kmeans_seeding`], [`all_pairs`] | rows [by four](tile) | rows [by tile](tile) |
-//! | [`search`] | rows by four, and a [`search::Job`] | rows by tile with heads, and a [`search::Pass`] |
-//!
-//! The other kernels have one form each, which is in [`COALESCED_SHADERS`].
 #![forbid(unsafe_code)]
 
 pub mod all_pairs;
@@ -38,7 +26,7 @@ pub mod tile;
 /// One kernel, or several that work on the same buffers.
 #[derive(Debug, Clone, Copy)]
 pub struct Shader {
-    /// The operation it belongs to, with `_coalesced` appended for the second of two forms.
+    /// The operation it belongs to.
     pub name: &'static str,
     /// WGSL, complete.
     pub source: &'static str,
@@ -86,22 +74,12 @@ pub const MAX_INVOCATIONS: u32 = 256;
 /// Maximum bytes of workgroup memory.
 pub const MAX_SHARED_BYTES: u32 = 16 << 10;
 
-/// The shaders for rows stored one after the other or by four.
+/// Every shader.
 pub const SHADERS: &[&Shader] = &[
     &conflict_matrix::SHADER,
-    &search::SHADER,
     &kmeans::SHADER,
     &kmeans_seeding::SHADER,
     &all_pairs::SHADER,
-];
-
-/// The shaders whose layouts let neighbouring invocations read neighbouring memory.
-pub const COALESCED_SHADERS: &[&Shader] = &[
-    &conflict_matrix::COALESCED,
-    &search::COALESCED,
-    &kmeans::COALESCED,
-    &kmeans_seeding::COALESCED,
-    &all_pairs::COALESCED,
     &nearest::SHADER,
     &int8::SHADER,
     &sparse_join::SHADER,
@@ -114,7 +92,7 @@ pub const COALESCED_SHADERS: &[&Shader] = &[
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.
 #[must_use]
 pub fn fingerprint() -> u64 {
-    let bytes = SHADERS.iter().chain(COALESCED_SHADERS).flat_map(|shader| shader.source.bytes());
+    let bytes = SHADERS.iter().flat_map(|shader| shader.source.bytes());
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 

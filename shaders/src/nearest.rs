@@ -46,10 +46,10 @@ pub const MOST_OFFSET: i32 = 1 << 29;
 /// 64 rows (x): their lists.
 pub const SHORTLIST: Entry = tile::entry("shortlist");
 
-/// The shader, for rows stored [by tile](crate::tile).
+/// The shader, for rows stored in [tiles](crate::tile).
 pub const SHADER: Shader = Shader {
     name: "nearest",
-    source: compose!("bytes", "rows", "rows_by_tile", "wide", "tile", "nearest"),
+    source: compose!("bytes", "rows", "wide", "tile", "nearest"),
     entries: &[SHORTLIST],
     bindings: &[
         Binding::uniform::<Job>("job"),

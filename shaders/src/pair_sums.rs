@@ -1,6 +1,6 @@
 //! The kernel that writes the sums of every pair of rows, so that the host can check and compare them itself.
 //!
-//! Bindings, in order: a [`Job`], left codes and right codes as for [`COALESCED`](crate::conflict_matrix::COALESCED),
+//! Bindings, in order: a [`Job`], left codes and right codes as for [`SHADER`](crate::conflict_matrix::SHADER),
 //! and the sums. Of the job it reads only the rows and their layout. Pair (i, j) is at i · `right_rows` + j: two words,
 //! the low one first, of the signed number dot · 2^[`SHARED_BITS`] + shared positions.
 
@@ -18,7 +18,7 @@ pub const SUMS: Entry = Entry { name: "pair_sums", workgroup: [8, 8, 1] };
 /// The shader.
 pub const SHADER: Shader = Shader {
     name: "pair_sums",
-    source: compose!("wide", "chunks_interleaved", "pairs", "pair_sums"),
+    source: compose!("wide", "pairs", "pair_sums"),
     entries: &[SUMS],
     bindings: &[
         Binding::uniform::<Job>("job"),

@@ -1,6 +1,6 @@
 //! A [search] that returns the key of each row that it lists: `wgsl/ranked_search.wgsl`.
 //!
-//! It has the passes and the buffers of [`search::COALESCED`], with these additions:
+//! It has the passes and the buffers of [`search`], with these additions:
 //!
 //! * Each head is followed by the scale of its tail. The product of two tails is multiplied by the scale of the query
 //!   and then by that of the row, and is rounded down both times.
@@ -22,19 +22,10 @@ pub const fn entry_checksum(row: u32, key: u32, weights: [u32; 2]) -> u32 {
     row.wrapping_mul(weights[0]) ^ key.wrapping_mul(weights[1])
 }
 
-/// The shader, for rows stored [by tile](crate::tile).
+/// The shader, for rows stored in [tiles](crate::tile).
 pub const SHADER: Shader = Shader {
     name: "ranked_search",
-    source: compose!(
-        "bytes",
-        "rows",
-        "rows_by_tile",
-        "tile",
-        "sum",
-        "search_pass",
-        "search",
-        "ranked_search"
-    ),
+    source: compose!("bytes", "rows", "tile", "sum", "search", "ranked_search"),
     entries: &[search::SCAN, search::CHOOSE, search::LIST, SCAN_FEW],
-    ..search::COALESCED
+    bindings: search::BINDINGS,
 };

@@ -1,10 +1,11 @@
 //! Which rows of a corpus may be among the nearest to each query: `wgsl/search.wgsl`.
 //!
 //! For one part of a corpus after the other `scan`, then once `choose`, then for each part `list`.
+//! [`ranked_search`](crate::ranked_search) completes these passes to a shader.
 
 use bytemuck::{Pod, Zeroable};
 
-use crate::{Binding, Entry, Shader, compose, tile};
+use crate::{Binding, Entry, tile};
 
 /// Parameters of one dispatch.
 #[repr(C)]
@@ -28,14 +29,6 @@ pub struct Job {
     pub capacity: u32,
     /// Offsets, which are at most 2²⁹ and not negative, are shifted right by so many bits, 0 to 31.
     pub shift: u32,
-}
-
-/// The uniform of [`COALESCED`]: a [`Job`], and where the heads of the rows are.
-#[repr(C)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
-pub struct Pass {
-    /// The rows and what is wanted of them.
-    pub job: Job,
     /// Coordinates of a head, at most 8. Each is an `i32` with [`FRACTION`] bits of fraction.
     pub directions: u32,
     /// The vector of `left_rows` at which the heads begin. They are laid out like rows with a word for each direction.
@@ -61,7 +54,7 @@ pub struct Query {
     pub weights: [u32; 2],
 }
 
-const _: () = assert!(size_of::<Job>() == 36 && size_of::<Query>() == 16);
+const _: () = assert!(size_of::<Job>() == 52 && size_of::<Query>() == 16);
 
 /// One strip (x) and 64 queries (y): the strip's greatest keys, and the checksums.
 pub const SCAN: Entry = tile::entry("scan");
@@ -73,50 +66,14 @@ pub const LIST: Entry = Entry { name: "list", workgroup: [64, 1, 1] };
 /// Words of `found` before the counts: the checksums.
 pub const FOUND_HEAD: usize = 2;
 
-/// The shader for rows stored [by four](tile). Its uniform is a [`Job`].
-pub const SHADER: Shader = Shader {
-    name: "search",
-    source: compose!(
-        "bytes",
-        "rows",
-        "rows_by_four",
-        "tile",
-        "sum",
-        "search_job",
-        "search_unranked",
-        "search"
-    ),
-    entries: &[SCAN, CHOOSE, LIST],
-    bindings: &bindings(Binding::uniform::<Job>("job")),
-};
-
-/// The shader for rows with heads, stored [by tile](tile). Its uniform is a [`Pass`]. Unlike [`SHADER`], it may stop
-/// counting the rows of a query once they exceed the capacity.
-pub const COALESCED: Shader = Shader {
-    name: "search_coalesced",
-    source: compose!(
-        "bytes",
-        "rows",
-        "rows_by_tile",
-        "tile",
-        "sum",
-        "search_pass",
-        "search_unranked",
-        "search"
-    ),
-    bindings: &bindings(Binding::uniform::<Pass>("job")),
-    ..SHADER
-};
-
-const fn bindings(uniform: Binding) -> [Binding; 8] {
-    [
-        uniform,
-        Binding::read::<[u32; 4]>("left_rows"),
-        Binding::read::<[u32; 4]>("right_rows"),
-        Binding::read::<tile::Row>("rows"),
-        Binding::read::<u32>("allowed"),
-        Binding::write::<i32>("strips"),
-        Binding::write::<Query>("queries"),
-        Binding::write::<u32>("found"),
-    ]
-}
+/// The buffers of all passes.
+pub(crate) const BINDINGS: &[Binding] = &[
+    Binding::uniform::<Job>("job"),
+    Binding::read::<[u32; 4]>("left_rows"),
+    Binding::read::<[u32; 4]>("right_rows"),
+    Binding::read::<tile::Row>("rows"),
+    Binding::read::<u32>("allowed"),
+    Binding::write::<i32>("strips"),
+    Binding::write::<Query>("queries"),
+    Binding::write::<u32>("found"),
+];

@@ -1,6 +1,6 @@
 //! The pairs of rounded unit vectors whose cosine may reach a threshold: `wgsl/sparse_join.wgsl`.
 //!
-//! It has the entry point and the buffers of [`all_pairs::COALESCED`], but rows of signed bytes, each with its own
+//! It has the entry point and the buffers of [`all_pairs::SHADER`], but rows of signed bytes, each with its own
 //! threshold. In the checksums, a listed pair counts with its product plus 1.
 
 use crate::{Shader, all_pairs, compose};
@@ -17,9 +17,9 @@ pub const fn row_value(scale: u32, error: u32, at_least: u32) -> i32 {
     (scale << 20 | error << 14 | at_least).cast_signed()
 }
 
-/// The shader, for rows stored [by tile](crate::tile).
+/// The shader, for rows stored in [tiles](crate::tile).
 pub const SHADER: Shader = Shader {
     name: "sparse_join",
-    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "all_pairs", "sparse_join"),
-    ..all_pairs::COALESCED
+    source: compose!("bytes", "rows", "tile", "sum", "all_pairs", "sparse_join"),
+    ..all_pairs::SHADER
 };

@@ -1,10 +1,7 @@
 //! The layout of `wgsl/tile.wgsl`: rows in memory, and the tile that a workgroup computes.
 //!
 //! A vector holds one word of four rows. The last tile is filled up with rows of zeros, and the last words of a row with
-//! zeros. Each shader takes one of two layouts:
-//!
-//! * **By four:** word w of rows 4p .. 4p + 3 is the vector at p · words + w.
-//! * **By tile:** a tile is stored by word and then by row ([`word_at`]), so that a workgroup reads consecutive memory.
+//! zeros. A tile is stored by word and then by row ([`word_at`]), so that a workgroup reads consecutive memory.
 
 use bytemuck::{Pod, Zeroable};
 
@@ -17,8 +14,7 @@ pub const DEPTH: usize = 16;
 /// Number of rows whose words are interleaved.
 pub const FOUR: usize = 4;
 
-/// The index of the vector that holds this word of a row, in its component `row % FOUR`, if rows have so many words and
-/// are stored by tile.
+/// The index of the vector that holds this word of a row, in its component `row % FOUR`, if rows have so many words.
 #[must_use]
 pub const fn word_at(row: usize, word: usize, words: usize) -> usize {
     ((row / SIDE * words + word) * SIDE + row % SIDE) / FOUR

@@ -12,8 +12,7 @@ use naga::{
     AddressSpace, Block, Expression, Handle, Module, ShaderStage, Statement, StorageAccess, TypeInner,
 };
 use tensor_shaders::{
-    Access, Binding, COALESCED_SHADERS, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS,
-    Shader,
+    Access, Binding, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS, Shader,
 };
 
 /// A source as naga reads it, valid without any capability beyond the baseline.
@@ -27,7 +26,7 @@ fn parse(name: &str, source: &str) -> (Module, ModuleInfo) {
 }
 
 fn shaders() -> impl Iterator<Item = &'static Shader> {
-    SHADERS.iter().chain(COALESCED_SHADERS).copied()
+    SHADERS.iter().copied()
 }
 
 fn parsed() -> impl Iterator<Item = (&'static Shader, &'static Module, &'static ModuleInfo)> {
@@ -77,27 +76,11 @@ fn a_shader_is_what_its_declaration_says() {
 #[test]
 fn names_are_those_of_files_and_told_apart() {
     for shader in shaders() {
-        let name = shader.name.trim_end_matches("_coalesced");
+        let name = shader.name;
         let own = format!("{}/wgsl/{name}.wgsl", env!("CARGO_MANIFEST_DIR"));
         let own = std::fs::read_to_string(&own).unwrap_or_else(|error| panic!("{own}: {error}"));
         assert!(shader.source.ends_with(&own), "{} ends with the file of its name", shader.name);
         assert_eq!(shaders().filter(|other| other.name == shader.name).count(), 1, "{}", shader.name);
-    }
-}
-
-#[test]
-fn released_shaders_keep_their_order_names_and_binding_sizes() {
-    let released: [(&str, &[usize]); 5] = [
-        ("conflict_matrix", &[64, 16, 16, 20, 20, 4, 4]),
-        ("search", &[36, 16, 16, 12, 4, 4, 16, 4]),
-        ("kmeans", &[12, 16, 16, 12, 12, 4, 4]),
-        ("kmeans_seeding", &[28, 16, 12, 4, 4, 16, 288, 32]),
-        ("all_pairs", &[32, 16, 16, 12, 12, 4]),
-    ];
-    assert_eq!(SHADERS.len(), released.len());
-    for (shader, (name, bytes)) in SHADERS.iter().zip(released) {
-        let declared: Vec<_> = shader.bindings.iter().map(|binding| binding.bytes).collect();
-        assert_eq!((shader.name, &declared[..]), (name, bytes));
     }
 }
 

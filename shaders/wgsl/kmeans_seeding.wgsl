@@ -176,13 +176,12 @@ fn measure(
     @builtin(local_invocation_index) index: u32,
 ) {
     let square = bitcast<i32>(state.places[local.x].w);
-    let to = load_to(local.xy);
     var sum = vec4(0u);
     for (var tile = group.x * SPAN_TILES; tile < min((group.x + 1u) * SPAN_TILES, job.tiles); tile++) {
         var products = vec4(0i);
         for (var first = 0u; first < job.words; first += DEPTH) {
             workgroupBarrier();
-            row_words[to.y][to.x] = left_rows[load_from(tile * FOURS, first, job.words, local.xy)];
+            row_words[local.y][local.x] = left_rows[load_from(tile * FOURS, first, job.words, local.xy)];
             trial_words[local.y][local.x] = state.words[first * TRIALS + index];
             workgroupBarrier();
             for (var word = 0u; word < DEPTH; word++) {

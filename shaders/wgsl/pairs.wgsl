@@ -5,8 +5,9 @@
 //
 // A workgroup has 32 x 32 pairs, and an invocation 4 x 4, which are 8 rows and 8 columns apart. It takes two left rows at a
 // time, because the sums of all four would spill registers.
-//
-// A layout declares INTERLEAVED, the number of rows whose chunks alternate in memory.
+
+// The chunks of this many rows alternate in memory, so that neighbours' loads are coalesced.
+const INTERLEAVED = 8u;
 
 struct Job {
     left_first: u32,

@@ -4,11 +4,11 @@
 const SCALE_WORDS = 1u;
 
 fn left_scales(four: u32) -> vec4<u32> {
-    return left_head(four, directions());
+    return left_head(four, job.directions);
 }
 
 fn right_scales(four: u32) -> vec4<u32> {
-    return right_head(four, directions());
+    return right_head(four, job.directions);
 }
 
 // Rounds down. The two halves of a number are multiplied separately, so that nothing leaves 32 bits.

@@ -5,8 +5,34 @@
 // given), and `list` lists the rows whose key reaches the floor, once that is lowered by the query's reach. Only strips that
 // have such a row are read a second time, and no matrix of keys is kept.
 //
-// `search_job.wgsl` or `search_pass.wgsl` declares the uniform's type, and functions for what differs between the two.
-// `search_unranked.wgsl` or `ranked_search.wgsl` says whether tails have scales of their own, and whether keys are returned.
+// `ranked_search.wgsl` completes it: it scales the tails, and writes the keys.
+
+struct Job {
+    // Words of a row, a multiple of 16.
+    words: u32,
+    // Queries, without padding.
+    queries: u32,
+    // Tiles of 64 rows in a strip.
+    strip_tiles: u32,
+    // Strips of the whole corpus.
+    strips: u32,
+    // Where the part of the corpus that is bound begins.
+    first_strip: u32,
+    first_row: u32,
+    // How many nearest rows `choose` is to find a floor for.
+    wanted: u32,
+    // Places in the list of a query.
+    capacity: u32,
+    // Offsets are shifted right by so many bits, 0 to 31.
+    shift: u32,
+    // Coordinates of a head, at most 8.
+    directions: u32,
+    // Where the heads begin in `left_rows` and `right_rows`. They are laid out like rows with a word for each direction.
+    left_heads: u32,
+    right_heads: u32,
+    // The first query of `list`.
+    first_query: u32,
+}
 
 struct Query {
     // The floor: given, or chosen by `choose`.
@@ -57,11 +83,11 @@ fn joined(tails: vec4<i32>, heads: HeadProducts) -> vec4<i32> {
 }
 
 fn left_head(four: u32, direction: u32) -> vec4<u32> {
-    return left_rows[left_heads() + word_at(four, direction, directions() + SCALE_WORDS)];
+    return left_rows[job.left_heads + word_at(four, direction, job.directions + SCALE_WORDS)];
 }
 
 fn right_head(four: u32, direction: u32) -> vec4<u32> {
-    return right_rows[right_heads() + word_at(four, direction, directions() + SCALE_WORDS)];
+    return right_rows[job.right_heads + word_at(four, direction, job.directions + SCALE_WORDS)];
 }
 
 fn is_allowed(row: u32) -> bool {
@@ -83,7 +109,7 @@ struct Scanned {
 // Adds four rows, given the products of their tails with those of the queries.
 fn add_rows(before: Scanned, products: array<vec4<i32>, 4>, query_four: u32, row_four: u32) -> Scanned {
     var heads = array<HeadProducts, 4>();
-    for (var direction = 0u; direction < directions(); direction++) {
+    for (var direction = 0u; direction < job.directions; direction++) {
         let left = left_head(query_four, direction);
         let right = right_head(row_four, direction);
         heads[0] = meet_heads(heads[0], left, right.x);
@@ -183,14 +209,15 @@ fn choose(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_ind
 // One strip (x) and one query (y).
 @compute @workgroup_size(64)
 fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index) index: u32) {
-    let query = first_query() + group.y;
+    let query = job.first_query + group.y;
     let floor = bitcast<u32>(queries[query].floor);
     // The difference, or what is below every key where it leaves the range.
     let least = bitcast<i32>(floor - min(queries[query].reach, floor ^ 0x80000000u));
     if strips[query * job.strips + job.first_strip + group.x] < least {
         return;
     }
-    if is_abandoned(query) {
+    // The list has overflowed, so the host searches for this query itself.
+    if atomicLoad(&found[2u + query]) > job.capacity {
         return;
     }
     for (var i = index; i < job.strip_tiles * FOURS; i += 64u) {
@@ -201,7 +228,7 @@ fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
             products = meet_four(products, right_rows[word_at(four, word, job.words)], asked);
         }
         var heads = HeadProducts();
-        for (var direction = 0u; direction < directions(); direction++) {
+        for (var direction = 0u; direction < job.directions; direction++) {
             heads = meet_heads(heads, right_head(four, direction), left_head(query / 4u, direction)[query % 4u]);
         }
         let keys = joined(scaled(products, vec4(left_scales(query / 4u)[query % 4u]), right_scales(four)), heads);

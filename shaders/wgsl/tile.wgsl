@@ -12,11 +12,10 @@ var<workgroup> right_words: array<array<vec4<u32>, FOURS>, DEPTH>;
 // of its right four, number local.x. The tile begins at these fours of the two sides, which are multiples of 16.
 fn tile(left_four: u32, right_four: u32, words: u32, local: vec2<u32>) -> array<vec4<i32>, 4> {
     var sums = array<vec4<i32>, 4>();
-    let to = load_to(local);
     for (var first = 0u; first < words; first += DEPTH) {
         workgroupBarrier();
-        left_words[to.y][to.x] = left_rows[load_from(left_four, first, words, local)];
-        right_words[to.y][to.x] = right_rows[load_from(right_four, first, words, local)];
+        left_words[local.y][local.x] = left_rows[load_from(left_four, first, words, local)];
+        right_words[local.y][local.x] = right_rows[load_from(right_four, first, words, local)];
         workgroupBarrier();
         for (var word = 0u; word < DEPTH; word++) {
             let left = left_words[word][local.y];

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use rayon::prelude::*;
-use tensor_shaders::conflict_matrix::{COALESCED, LIST, Row};
+use tensor_shaders::conflict_matrix::{LIST, Row, SHADER};
 
 use super::checksum::{Mix, draw_mix, of_rectangle, of_triangle};
 use super::coded_rows::{CodedRows, Layout};
@@ -166,7 +166,7 @@ impl<'a> Upload<'a> {
         }
 
         let right = if query.triangle { None } else { Some(UploadedSide::new(gpu, query.right, query)?) };
-        let pipeline = gpu.pipelines().get(gpu, &COALESCED, LIST)?;
+        let pipeline = gpu.pipelines().get(gpu, &SHADER, LIST)?;
         let left = UploadedSide::new(gpu, query.left, query)?;
         Ok(Self { gpu, query, mix, pipeline, left, right })
     }

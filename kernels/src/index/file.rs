@@ -14,7 +14,7 @@ pub(super) const MAGIC: [u8; 8] = *b"TCINDEX\0";
 pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
 pub(super) const BITS_MAGIC: [u8; 8] = *b"TCBITS\0\0";
 pub(super) const VERSION: u32 = 1;
-/// Of an index with lists or an attachment. Any other is written as before, so that earlier releases open it.
+/// Of an index with lists or an attachment. A file has the lowest version that can hold its index.
 pub(super) const TRAINED_VERSION: u32 = 2;
 /// Of one with a graph.
 pub(super) const GRAPH_VERSION: u32 = 3;

@@ -64,10 +64,10 @@ fn every_level_and_kind_of_rows_gives_the_same_clusters() {
     let rows = view(&data, DIM);
     let kernels = Kernels::detect().unwrap();
     for metric in [Metric::L2, Metric::Cosine] {
-        let released = KMeansOptions { k: 5, metric, ..KMeansOptions::default() };
-        assert_eq!(fitted(rows, &(&released).into()), kernels.kmeans(rows, &released).unwrap().value);
+        let plain = KMeansOptions { k: 5, metric, ..KMeansOptions::default() };
+        assert_eq!(fitted(rows, &(&plain).into()), kernels.kmeans(rows, &plain).unwrap().value);
         for init in [KMeansInit::PlusPlus, KMeansInit::Random] {
-            let options = KMeansFitOptions { init, weights: Some(&weights), ..(&released).into() };
+            let options = KMeansFitOptions { init, weights: Some(&weights), ..(&plain).into() };
             let from_halves = kernels.kmeans_fit(HalfView::f16(&halves, 70, DIM).unwrap().into(), &options);
             assert_eq!(fitted(rows, &options), from_halves.unwrap().value);
         }

@@ -98,9 +98,7 @@ pub(super) fn join_exactly<F: Frontend>(
     match options.metric.similarity() {
         // No pair reaches such a threshold, so no index is built.
         Some(_) if options.threshold.to_f64() > 1.0 => Ok(()),
-        Some(similarity) if suits_sparse_join(options.threshold) && !options.search_sparse_rows => {
-            job.sparse(left, right, similarity)
-        }
+        Some(similarity) if suits_sparse_join(options.threshold) => job.sparse(left, right, similarity),
         _ => job.by_search(left, right),
     }
 }

@@ -28,9 +28,6 @@ pub struct PairOptions {
     pub threshold: Threshold,
     /// By Jaccard, leaves out the pairs of two empty rows, whose index is 1. Other metrics ignore it.
     pub skip_empty_rows: bool,
-    /// Searches sparse rows even where the sparse join applies. The pairs are the same, but the last bit of tied cosines
-    /// can differ.
-    pub search_sparse_rows: bool,
     /// Allows the join to miss pairs.
     pub recall: Option<RecallTarget>,
 }
@@ -39,7 +36,7 @@ impl PairOptions {
     /// All pairs within the threshold.
     #[must_use]
     pub const fn new(metric: RowMetric, threshold: Threshold) -> Self {
-        Self { metric, threshold, skip_empty_rows: false, search_sparse_rows: false, recall: None }
+        Self { metric, threshold, skip_empty_rows: false, recall: None }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use tensor_shaders::conflict_matrix::{COALESCED, HEADER, Job, LIST, Row, SIDE, TALLIES};
+use tensor_shaders::conflict_matrix::{HEADER, Job, LIST, Row, SHADER, SIDE, TALLIES};
 use wgpu::BufferUsages;
 
 use super::Gpu;
@@ -82,7 +82,7 @@ fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
 
     let groups = (rows / SIDE) as u32;
     let dispatch = Dispatch {
-        pipeline: &gpu.pipelines().get(gpu, &COALESCED, LIST)?,
+        pipeline: &gpu.pipelines().get(gpu, &SHADER, LIST)?,
         bindings: &[&job, &codes, &codes, &table, &table, &list, &tallies],
         workgroups: (groups, groups),
         cleared: &[],

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use rayon::prelude::*;
-use tensor_shaders::kmeans::{ASSIGN, COALESCED, Job};
+use tensor_shaders::kmeans::{ASSIGN, Job, SHADER};
 use tensor_shaders::kmeans_seeding::TRIALS;
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
@@ -147,7 +147,7 @@ impl<'a> DeviceCodes<'a> {
         let infos = upload(bytemuck::cast_slice(&coded.infos), storage)?;
         let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let checksums = gpu.memory().lease(gpu, (CHECKSUM_WORDS * WORD_BYTES) as u64, storage | read)?;
-        let pipeline = gpu.pipelines().get(gpu, &COALESCED, ASSIGN)?;
+        let pipeline = gpu.pipelines().get(gpu, &SHADER, ASSIGN)?;
 
         let max_tiles = gpu.max_tiles(coded.infos.len(), row_bytes(dim)).max(1);
         let tile_work = (SIDE * coded.infos.len() * row_bytes(dim) / PRODUCT_BYTES) as u64;

@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytemuck::Zeroable;
 use rayon::prelude::*;
 use tensor_shaders::kmeans_seeding::{
-    COALESCED, DRAW, Job, MEASURE, SPAN_ROWS, SPAN_TILES, State, TAKE, TRIALS, Trial,
+    DRAW, Job, MEASURE, SHADER, SPAN_ROWS, SPAN_TILES, State, TAKE, TRIALS, Trial,
 };
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
@@ -114,7 +114,7 @@ impl<'a> DeviceSeeding<'a> {
     /// All rounds; or, where every D² is 0 after one, that one and perhaps some more.
     fn run(&self) -> Result<Vec<Round>, Fault> {
         let gpu = self.rows.gpu;
-        let kernel = |entry| gpu.pipelines().get(gpu, &COALESCED, entry);
+        let kernel = |entry| gpu.pipelines().get(gpu, &SHADER, entry);
         let draw = kernel(DRAW)?;
         let take = kernel(TAKE)?;
         let measure = kernel(MEASURE)?;

@@ -25,7 +25,7 @@ pub(in crate::gpu) enum Rule {
 impl Rule {
     pub(super) const fn shader(self) -> &'static Shader {
         match self {
-            Self::Jaccard(_) => &tensor_shaders::all_pairs::COALESCED,
+            Self::Jaccard(_) => &tensor_shaders::all_pairs::SHADER,
             Self::Cosine => &tensor_shaders::sparse_join::SHADER,
             Self::Dense => &tensor_shaders::dense_join::SHADER,
             Self::DenseMagnitude => &tensor_shaders::dense_join::BY_MAGNITUDE,

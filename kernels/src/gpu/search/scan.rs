@@ -2,7 +2,7 @@
 
 use tensor_shaders::Entry;
 use tensor_shaders::ranked_search::{SCAN_FEW, SHADER, entry_checksum};
-use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, Pass, SCAN};
+use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, SCAN};
 use tensor_shaders::tile::{FOUR, SIDE};
 use wgpu::BufferUsages;
 
@@ -227,15 +227,12 @@ impl<'a> DeviceScan<'a> {
             wanted: self.least as u32,
             capacity: self.capacity as u32,
             shift: coded.shift,
-        };
-        let pass = Pass {
-            job,
             directions: self.resident.coding.directions() as u32,
             left_heads: coded.tails.fours.len() as u32,
             right_heads: part.heads_at,
             first_query: step.first_query as u32,
         };
-        self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&pass), BufferUsages::UNIFORM)
+        self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)
     }
 
     fn strip_tiles(&self) -> usize {

@@ -20,7 +20,7 @@ use crate::format::{counted, grouped};
 use crate::notice;
 use crate::progress::Progress;
 
-/// Up to and including this threshold, the commands pair empty rows too, and print the scores of a search.
+/// Up to and including this threshold, the commands pair empty rows too.
 pub(super) const LOW_THRESHOLD: f64 = 1e-4;
 
 /// How vectors are compared.
@@ -151,7 +151,6 @@ impl Criteria {
     pub(super) fn pair_options(self, threshold: Threshold) -> PairOptions {
         let mut options = PairOptions::new(self.metric.into(), threshold);
         options.skip_empty_rows = threshold.to_f64() > LOW_THRESHOLD;
-        options.search_sparse_rows = threshold.to_f64() <= LOW_THRESHOLD;
         options.recall = self.recall;
         options
     }

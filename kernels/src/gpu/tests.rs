@@ -1,7 +1,5 @@
 //! What the tests on a device share.
 
-mod released_shaders;
-
 use std::io::Write;
 use std::time::Duration;
 

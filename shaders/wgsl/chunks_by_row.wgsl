@@ -1,3 +1,0 @@
-// Layout for `conflict_matrix.wgsl`: one row after the other.
-
-const INTERLEAVED = 1u;
