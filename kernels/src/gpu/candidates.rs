@@ -11,6 +11,7 @@ use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
 use super::device::fault::Fault;
 use super::device::memory::Lease;
+use super::orthogonal::root;
 use super::regions::{self, FilterRegion, Proposal};
 use super::resident_rows::{ResidentRows, Strip};
 use crate::accelerator::host::Phase;
@@ -120,20 +121,6 @@ pub(super) fn filter_terms(rows: CodedRows<'_>, row: usize, query: &PairQuery<'_
         None => 1,
     };
     Row { reach, root: root(squared), positions, weights: [0; 2] }
-}
-
-/// [`Row::root`] of a row with this squared norm.
-pub(super) const fn root(squared: u64) -> u32 {
-    if squared == 0 { u32::MAX } else { (squared << 12).isqrt() as u32 }
-}
-
-/// The kernel's test of a pair. Whatever the sums are, as long as |dot| < 2⁵¹, nothing overflows.
-#[inline(always)]
-pub(super) fn is_orthogonal(dot: i64, shared: u32, left: &Row, right: &Row, structural_factor: u32) -> bool {
-    let is_wide = dot.unsigned_abs() << 13 < u64::from(left.reach) * u64::from(right.root);
-    let shares_few =
-        u64::from(shared) * u64::from(structural_factor) < u64::from(left.positions + right.positions);
-    is_wide & shares_few
 }
 
 /// What the kernel multiplies shared positions by.

@@ -3,10 +3,11 @@
 //! They run the production kernels and tiles, at dimensions and numbers of rows that fill no chunk and no
 //! workgroup, with the extreme digits in every place, and with sums above 2²⁴, where f32 stops counting.
 
-use super::candidates::{PairQuery, candidates, filter_terms, is_orthogonal, structural_factor};
+use super::candidates::{PairQuery, candidates, filter_terms, structural_factor};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::device::fault::Fault;
+use super::orthogonal::is_orthogonal;
 use super::{conflict_matrix, cosine_classes};
 use crate::exact::Comparison;
 use crate::types::{ByteView, DeltaBatch, DeltaVector, KernelError, MIN_EXPONENT, Thresholds};

@@ -76,6 +76,8 @@ mod known_answers;
 mod lazy;
 mod level;
 mod nearest;
+mod opening;
+mod orthogonal;
 mod pair_lists;
 mod quantize;
 mod regions;

@@ -11,10 +11,10 @@ use rand_chacha::rand_core::Rng;
 use tensor_shaders::conflict_matrix::Row;
 use tensor_shaders::pair_sums::SHARED_BITS;
 
-use super::candidates::{is_orthogonal, root};
 use super::checksum::draws;
 use super::coded_rows::CodedRows;
 use super::level::host_level;
+use super::orthogonal::{is_orthogonal, root};
 use crate::platform::isa::compiled_for;
 use crate::platform::prefetch::prefetch;
 

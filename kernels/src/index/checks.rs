@@ -1,15 +1,9 @@
-//! Verifies the rows and the codes of mapped files as searches reach them, and reports damage in those and in a graph.
+//! Reports the damage that searches have found in mapped rows, codes and graphs, and verifies what they have not read.
 
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-
-use crc32c::crc32c;
-
-use super::{Index, IndexError, Training, graph_file, nodes_file};
-use crate::dense::bands::{Codes, Guard};
+use super::lazy_checks::{Damage, LazyChecks};
+use super::{Index, IndexError, Training, codes_file, graph_file, nodes_file};
 use crate::graph::NodeArray;
-use crate::types::{Bytes, KernelError, StoredRows};
+use crate::types::KernelError;
 
 impl Index {
     /// Verifies all that has been mapped and not read yet. Anything but a search needs that first.
@@ -33,11 +27,7 @@ impl Index {
     /// Fails if damage has been found in what was read so far.
     #[doc(hidden)]
     pub fn check_damage(&self) -> Result<(), IndexError> {
-        self.segments
-            .list
-            .iter()
-            .filter_map(|segment| segment.rows.checks())
-            .try_for_each(LazyChecks::result)?;
+        self.segments.list.iter().filter_map(|segment| segment.rows.checks()).try_for_each(report)?;
         match self.training().and_then(Training::as_graph).and_then(|graph| graph.damage()) {
             None => Ok(()),
             Some((path, NodeArray::Nibbles)) => {
@@ -57,139 +47,11 @@ impl Index {
     }
 }
 
-/// Rows that have not been read, with what verifies them. The first damage that is found is kept.
-pub(super) struct LazyChecks {
-    pub(super) rows: StoredRows,
-    /// A checksum of each row; a file of version 1 has none.
-    row_crcs: Option<Bytes>,
-    /// Of those checksums, or else of the values.
-    crc: u32,
-    path: PathBuf,
-    /// The checksum of each block of codes, and whether it has been verified.
-    blocks: Vec<(u32, AtomicBool)>,
-    /// A bit for each row that has been verified.
-    verified: Vec<AtomicU64>,
-    all_rows: OnceLock<bool>,
-    /// Whether all rows and codes have been found sound.
-    is_complete: AtomicBool,
-    damage: OnceLock<Damage>,
-}
-
-#[derive(Clone, Copy)]
-enum Damage {
-    Rows(&'static str),
-    Codes,
-}
-
-const NOT_FINITE: Damage = Damage::Rows("a row has a value that is not finite");
-const MISMATCH: Damage = Damage::Rows("the checksum of the rows does not match");
-
-impl LazyChecks {
-    pub(super) fn new(
-        path: &Path,
-        rows: StoredRows,
-        row_crcs: Option<Bytes>,
-        crc: u32,
-        blocks: &[u32],
-    ) -> Self {
-        // The bands leave single rows from all over the file.
-        rows.bytes.advise_random(!blocks.is_empty());
-        let blocks = blocks.iter().map(|&crc| (crc, AtomicBool::new(false))).collect();
-        let verified = (0..rows.len().div_ceil(64)).map(|_| AtomicU64::new(0)).collect();
-        Self {
-            rows,
-            row_crcs,
-            crc,
-            path: path.to_owned(),
-            blocks,
-            verified,
-            all_rows: OnceLock::new(),
-            is_complete: AtomicBool::new(false),
-            damage: OnceLock::new(),
-        }
-    }
-
-    /// Verifies all rows and then all codes, up to the first damage, which [`result`](Self::result) reports.
-    pub(super) fn verify_all(&self, codes: Option<&Codes>) {
-        let is_sound = |block| codes.is_some_and(|codes| self.is_sound_block(codes, block));
-        if self.are_all_rows_sound() && (0..self.blocks.len()).all(is_sound) {
-            self.is_complete.store(true, Relaxed);
-        }
-    }
-
-    pub(super) fn is_complete(&self) -> bool {
-        self.is_complete.load(Relaxed)
-    }
-
-    fn is_verified(&self, row: usize) -> bool {
-        self.verified[row / 64].load(Relaxed) >> (row % 64) & 1 == 1
-    }
-
-    /// Returns `holds`, and records the damage if it is false.
-    fn holds(&self, holds: bool, otherwise: Damage) -> bool {
-        if !holds {
-            self.damage.get_or_init(|| otherwise);
-        }
-        holds
-    }
-
-    /// The damage that has been found so far.
-    pub(super) fn result(&self) -> Result<(), IndexError> {
-        match self.damage.get() {
-            None => Ok(()),
-            Some(&Damage::Rows(reason)) => Err(IndexError::Damaged { path: self.path.clone(), reason }),
-            Some(Damage::Codes) => {
-                Err(IndexError::DamagedCodes { path: super::codes_file::path_of(&self.path) })
-            }
-        }
-    }
-}
-
-impl Guard for LazyChecks {
-    fn are_all_rows_sound(&self) -> bool {
-        let check = || {
-            self.rows.bytes.advise_random(false);
-            let mut rows = 0..self.rows.len();
-            match &self.row_crcs {
-                Some(crcs) => {
-                    self.holds(crc32c(crcs) == self.crc, MISMATCH) && rows.all(|row| self.is_sound_row(row))
-                }
-                None => {
-                    self.holds(rows.all(|row| self.rows.row(row).is_finite()), NOT_FINITE)
-                        && self.holds(crc32c(&self.rows.bytes) == self.crc, MISMATCH)
-                }
-            }
-        };
-        self.damage.get().is_none() && *self.all_rows.get_or_init(check)
-    }
-
-    fn is_sound_block(&self, codes: &Codes, block: usize) -> bool {
-        // The index may since have made codes of its own.
-        if self.is_complete() {
-            return true;
-        }
-        let (crc, is_verified) = &self.blocks[block];
-        if !is_verified.load(Relaxed) && self.holds(crc32c(codes.block(block)) == *crc, Damage::Codes) {
-            is_verified.store(true, Relaxed);
-        }
-        is_verified.load(Relaxed)
-    }
-
-    fn request_row(&self, row: usize) {
-        if !self.is_verified(row) {
-            self.rows.bytes.request(row * self.rows.row_bytes(), self.rows.row_bytes());
-        }
-    }
-
-    fn is_sound_row(&self, row: usize) -> bool {
-        let Some(crcs) = &self.row_crcs else { return self.are_all_rows_sound() };
-        let stored = self.rows.row(row);
-        if !self.is_verified(row)
-            && self.holds(stored.is_finite(), NOT_FINITE)
-            && self.holds(stored.checksum().to_le_bytes() == crcs[4 * row..][..4], MISMATCH)
-        {
-            self.verified[row / 64].fetch_or(1 << (row % 64), Relaxed);
-        }
-        self.is_verified(row)
+/// Fails if these checks have found damage.
+pub(super) fn report(checks: &LazyChecks) -> Result<(), IndexError> {
+    match checks.damage() {
+        None => Ok(()),
+        Some((path, Damage::Rows(reason))) => Err(IndexError::Damaged { path: path.to_owned(), reason }),
+        Some((path, Damage::Codes)) => Err(IndexError::DamagedCodes { path: codes_file::path_of(path) }),
     }
 }

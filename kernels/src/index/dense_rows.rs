@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::checks::LazyChecks;
+use super::lazy_checks::LazyChecks;
 use super::segment::SegmentRows;
 use crate::dense::bands::Guard;
 use crate::planner::corpus::Corpus;

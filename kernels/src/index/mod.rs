@@ -38,6 +38,7 @@ mod graph_file;
 mod graph_search;
 mod graph_training;
 mod holes;
+mod lazy_checks;
 mod list_search;
 mod lists;
 mod mapped;

@@ -9,13 +9,14 @@ use bytemuck::cast_slice;
 use crc32c::crc32c_append;
 
 use super::checked_range::CheckedRange;
-use super::checks::LazyChecks;
+use super::checks::report;
 use super::dense_rows::DenseSegmentRows;
 use super::file::{
     GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, UPKEEP_VERSION, VERSION, check_len, damaged,
     read_array, read_header, read_ids, require_little_endian,
 };
 use super::graph_file::{GraphHeader, GraphStamp};
+use super::lazy_checks::LazyChecks;
 use super::lists::IvfLists;
 use super::nodes_file::StoredGraph;
 use super::open_file::{MAP_ALL, MAP_NONE, MIN_MAPPED_BYTES, MappedFiles, OpenFile};
@@ -212,7 +213,7 @@ impl Index {
         } else {
             checks.verify_all(prepared.as_ref().and_then(|prepared| prepared.codes.get()));
             index.check_files()?;
-            checks.result()?;
+            report(&checks)?;
             DenseSegmentRows::mapped(checks.rows)
         };
 

@@ -180,7 +180,9 @@ fn errors_of_bits_and_shingles_name_their_cause() {
 fn empty_sets_are_paired_only_up_to_a_threshold_of_0_0001() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("rows.csv"), "x,y\n0,0\n0,0\n1,0\n1,1\n").unwrap();
-    for (threshold, detail, pairs) in [("0.00009", "search stages", 2), ("0.0001", "join method", 2), ("0.0002", "join method", 1)] {
+    for (threshold, detail, pairs) in
+        [("0.00009", "search stages", 2), ("0.0001", "join method", 2), ("0.0002", "join method", 1)]
+    {
         let out = format!("{threshold}.csv");
         let line = format!("pairs rows.csv --metric jaccard --threshold {threshold} --out {out} -v");
         let (code, _, stderr) = run(dir.path(), &line);

@@ -36,7 +36,6 @@ use self::options::Options;
 use self::passed::FirstUse;
 use self::pipelines::Pipelines;
 use self::rate::PRODUCT_BYTES;
-use super::known_answers;
 use crate::accelerator::host::Phase;
 use crate::run::Fallback;
 
@@ -128,34 +127,7 @@ fn required_limits(offered: &wgpu::Limits) -> wgpu::Limits {
 }
 
 impl Gpu {
-    /// Opens an adapter by its number and runs known-answer tests on it.
-    ///
-    /// # Errors
-    /// No such adapter, one that lacks what the kernels need, or one that gives a wrong answer or none in time.
-    pub fn open(number: usize, options: Options) -> Result<Self, OpenError> {
-        let mut gpu = Self::untested(number, options)?;
-        match gpu.self_test() {
-            Ok(()) => Ok(gpu),
-            Err(fault) => Err(OpenError::Failed { adapter: gpu.adapter, fault }),
-        }
-    }
-
-    /// As [`open`](Self::open), but treats a timeout like one in a later call, since a busy machine can cause it. The
-    /// device is returned with its [`fault`](Self::fault), [`Options::on_fault`] is called, and the CPU computes.
-    ///
-    /// # Errors
-    /// All others of `open`.
-    pub fn open_or_disable(number: usize, options: Options) -> Result<Self, OpenError> {
-        let mut gpu = Self::untested(number, options)?;
-        match gpu.self_test() {
-            Ok(()) => {}
-            Err(fault @ Fault::Timeout(_)) => gpu.handle_fault(fault),
-            Err(fault) => return Err(OpenError::Failed { adapter: gpu.adapter, fault }),
-        }
-        Ok(gpu)
-    }
-
-    fn untested(number: usize, options: Options) -> Result<Self, OpenError> {
+    pub(super) fn untested(number: usize, options: Options) -> Result<Self, OpenError> {
         let instance = instance();
         let mut found = found(&instance)?;
         if number >= found.len() {
@@ -176,9 +148,9 @@ impl Gpu {
         Ok(Self::new(described, device, queue, options))
     }
 
-    /// Runs the known-answer tests, and measures the rate.
-    fn self_test(&mut self) -> Result<(), Fault> {
-        let measured = known_answers::check(self).and_then(|()| rate::measure(self));
+    /// Runs the `test`, and measures the rate.
+    pub(super) fn self_test(&mut self, test: fn(&Self) -> Result<(), Fault>) -> Result<(), Fault> {
+        let measured = test(self).and_then(|()| rate::measure(self));
         self.rate = measured.inspect_err(|_| self.drain(None))?;
         Ok(())
     }
@@ -421,7 +393,7 @@ impl Gpu {
     }
 
     /// Disables the device and reports that once, unless it can recover from the fault.
-    fn handle_fault(&self, fault: Fault) {
+    pub(super) fn handle_fault(&self, fault: Fault) {
         // Other programs share the device's memory, so one shortage is no reason to give it up.
         let has_recovered = matches!(fault, Fault::OutOfMemory(_)) && self.memory.shrink();
         if has_recovered || !fault.is_final() {
