@@ -1,14 +1,15 @@
 //! A device as an [`Accelerator`]. Each operation checks its shape, passes its known answers once, and runs.
 
 use super::accepts::{accepts, accepts_task};
+use super::checks::first_use;
 use super::device::Gpu;
 use super::device::adapters::Adapter;
 use super::device::link;
 use super::host_costs::host_costs;
 use super::level::host_level;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, first_use, int8, kmeans, nearest,
-    quantize, search, sparse_join,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, quantize,
+    search, sparse_join,
 };
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};

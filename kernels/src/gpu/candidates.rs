@@ -6,14 +6,14 @@ use std::sync::Arc;
 use rayon::prelude::*;
 use tensor_shaders::conflict_matrix::{LIST, Row, SHADER};
 
-use super::checksum::{Mix, draw_mix, of_rectangle, of_triangle};
-use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
 use super::device::fault::Fault;
 use super::device::memory::Lease;
-use super::orthogonal::root;
-use super::regions::{self, FilterRegion, Proposal};
-use super::resident_rows::{ResidentRows, Strip};
+use super::pair_blocks::{self, FilterRegion, Proposal};
+use super::rows::checksum::{Mix, draw_mix, of_rectangle, of_triangle};
+use super::rows::coded_rows::{CodedRows, Layout};
+use super::rows::orthogonal::root;
+use super::rows::resident_rows::{ResidentRows, Strip};
 use crate::accelerator::host::Phase;
 use crate::types::Decimal;
 
@@ -54,9 +54,9 @@ pub(super) fn candidates(gpu: &Gpu, queries: &[PairQuery<'_>]) -> Result<Vec<Vec
     let expected = || checksums.get_or_init(|| Phase::Checksums.run(compute_checksums));
 
     while !regions.is_empty() {
-        let count = regions::batch_len(gpu, &uploads, &regions);
+        let count = pair_blocks::batch_len(gpu, &uploads, &regions);
         let batch = regions.split_off(regions.len() - count);
-        let proposals = regions::submit(gpu, &uploads, &batch, || _ = expected())?;
+        let proposals = pair_blocks::submit(gpu, &uploads, &batch, || _ = expected())?;
         for (region, proposal) in batch.into_iter().zip(proposals) {
             match proposal {
                 Some(proposal) => answers[region.query].add(&region, proposal),

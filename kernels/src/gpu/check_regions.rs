@@ -8,8 +8,8 @@ use tensor_shaders::sparse_join::MOST_COLUMNS;
 
 use super::device::Gpu;
 use super::device::fault::Fault;
+use super::pair_lists::unit_rows::{self, MIN_COSINE};
 use super::pair_lists::{Chunk, PairLists, Rule};
-use super::unit_rows::{self, MIN_COSINE};
 use crate::conflict::check_regions::{Point, Region, entry_cone};
 use crate::run::Fallback;
 use crate::types::{Cancellation, ConsensusCodebook, Decimal};

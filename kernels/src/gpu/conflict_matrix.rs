@@ -13,10 +13,10 @@ use rayon::prelude::*;
 use tensor_shaders::conflict_matrix::MOST_DIMENSIONS;
 
 use super::candidates::{PairQuery, candidates};
-use super::coded_rows::CodedRows;
+use super::checks::verified;
 use super::device::Gpu;
 use super::device::fault::Fault;
-use super::verified;
+use super::rows::coded_rows::CodedRows;
 use crate::conflict::reference::matrix::ExactClassifier;
 use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, ZeroRows};
 use crate::run::Fallback;

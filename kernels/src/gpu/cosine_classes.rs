@@ -3,10 +3,10 @@
 use rayon::prelude::*;
 
 use super::candidates::{PairQuery, candidates};
-use super::coded_rows::CodedRows;
 use super::conflict_matrix::check_shape;
 use super::device::Gpu;
 use super::device::fault::Fault;
+use super::rows::coded_rows::CodedRows;
 use crate::exact::Directions;
 use crate::run::Fallback;
 use crate::types::{ConflictList, CosineRows, Thresholds};

@@ -17,7 +17,7 @@ use tensor_shaders::dense_join::{ALWAYS_LISTED, MOST_NEED, MOST_NORM, NEED_UNIT,
 use super::device::Gpu;
 use super::device::fault::Fault;
 use super::pair_lists::{Chunk, PairLists, Rule, strips};
-use super::tile_rows::TileRows;
+use super::rows::tile_rows::TileRows;
 use crate::accelerator::host::Phase;
 use crate::coding::row_coder::{Extent, RowCoder};
 use crate::coding::sample;

@@ -7,10 +7,10 @@ use std::time::Instant;
 use tensor_shaders::conflict_matrix::Row;
 use tensor_shaders::tile::SIDE;
 
-use super::coded_rows::CodedRows;
 use super::level::host_level;
-use super::tile_rows::TileRows;
-use super::verifier::{RowOutcome, Verifier};
+use super::rows::coded_rows::CodedRows;
+use super::rows::tile_rows::TileRows;
+use super::rows::verifier::{RowOutcome, Verifier};
 use crate::accelerator::host::HostCosts;
 use crate::platform::isa::Level;
 use crate::types::{ByteView, DenseView};

@@ -3,8 +3,8 @@
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
 //! every backend uses. The exception is k-means on codes, whose initial centroids and assignments are used after
 //! checksums and a sample of 16 rows. Three checks guard against missing candidates: known-answer tests
-//! (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run (`checksum.rs`,
-//! `tile_rows.rs`), and counts of the work done and written. The CPU also computes every int8 code and the code of every
+//! on opening or first use, random checksums of every run,
+//! and counts of the work done and written. The CPU also computes every int8 code and the code of every
 //! delta itself, and makes every comparison of a [verified](crate::ConflictInput::verified) call. After any fault
 //! the result is discarded and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory
 //! for the first time. A program opens one and shares it.
@@ -46,7 +46,7 @@
 //!
 //! | operations | coding | filter | checks |
 //! |---|---|---|---|
-//! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `regions` | `checksum` |
+//! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `pair_blocks` | `checksum` |
 //! | `conflict_matrix`, verified | the same | `verified` | `verifier` |
 //! | `dense_join`, `sparse_join`, `all_pairs`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
 //! | `search` | `search::coded` | `search::scan` | `tile_rows` |
@@ -54,43 +54,34 @@
 //! | `kmeans` on codes | `tile_rows` | none | the same |
 //! | `int8` | none | none | every code is recomputed |
 //!
-//! The machinery that all operations share is in `device`. `lazy` opens a device on demand, `level` is the host's
-//! instruction set, and `host_costs` times the host's loops.
+//! The machinery that all operations share is in `device`, the layouts and their checksums are in `rows`, and the
+//! self-tests and verified calls are in `checks`. `lazy` opens a device on demand, `level` is the host's instruction
+//! set, and `host_costs` times the host's loops.
 
 mod accelerator;
 mod accepts;
 mod all_pairs;
 mod candidates;
 mod check_regions;
-mod checksum;
-mod coded_rows;
+mod checks;
 mod conflict_matrix;
 mod cosine_classes;
 mod dense_join;
 mod device;
-mod first_use;
 mod host_costs;
 mod int8;
 mod kmeans;
-mod known_answers;
 mod lazy;
 mod level;
 mod nearest;
-mod opening;
-mod orthogonal;
+mod pair_blocks;
 mod pair_lists;
 mod quantize;
-mod regions;
-mod resident_rows;
+mod rows;
 mod search;
-mod secret;
 mod sparse_join;
 #[cfg(test)]
 mod tests;
-mod tile_rows;
-mod unit_rows;
-mod verified;
-mod verifier;
 
 pub use device::adapters::{Adapter, AdapterKind, adapters};
 pub use device::fault::Fault;

@@ -3,7 +3,7 @@
 use super::device::Gpu;
 use super::device::fault::Fault;
 use super::nearest::{NearestFilter, NearestInput, Shortlist};
-use super::secret::Secret;
+use super::rows::secret::Secret;
 use crate::dense::search::listed::Listed;
 use crate::kmeans;
 use crate::planner::corpus::Corpus;

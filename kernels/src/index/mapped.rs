@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-use super::{Approximate, Hit, Index, IndexError, Training, codes_file, nodes_file};
+use super::files::{codes_file, nodes_file};
+use super::{Approximate, Hit, Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::run::Run;
 use crate::types::{Answers, KernelError, Metric, Query, RowType, SearchRows, StoredRow, Threshold};

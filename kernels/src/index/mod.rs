@@ -12,67 +12,39 @@
 //! 2. [`merge`] joins the results. Where rounded scores cannot order rows of different segments, it ranks them again
 //!    with the [reference](crate::dense::reference), so the answer does not depend on how the rows are divided.
 //!
-//! # Approximate search
-//! 1. [`training`] builds IVF [`lists`] or a [graph](crate::graph), and measures their recall on the queries of a
-//!    [`calibration`].
-//! 2. [`approximate`] maps a target recall to [`list_search`], to [`graph_search`], or to an exact search where that is
-//!    as fast. The rows that these find get exact scores. Lists read further for queries in [`holes`].
-//! 3. A [`refresh`] follows later changes, and [measures again](remeasure). Like training, it works on a [`snapshot`].
-//!
-//! # Files
-//! [`saving`] and [`opening`] follow the format of [`mod@file`], [`graph_file`] and [`upkeep_file`]; a [`codes_file`]
-//! or a [`nodes_file`] holds what can be rebuilt. Files are replaced [atomically](atomic). Of a [`mapped`] file,
-//! [`checks`] verifies the parts that are read, and [`open_file`] notices a modification.
+//! # Approximate search and files
+//! [`trained`] builds, searches and refreshes IVF lists or a graph. [`files`] saves and opens an index. Of a [`mapped`]
+//! one, [`lazy_checks`] verifies the rows that searches reach.
 
-mod approximate;
-mod atomic;
 mod bits;
-mod calibration;
-mod checked_range;
-mod checks;
-mod codes_file;
 mod dense_rows;
 mod error;
-mod file;
-mod graph_file;
-mod graph_search;
-mod graph_training;
-mod holes;
+mod files;
 mod lazy_checks;
-mod list_search;
-mod lists;
 mod mapped;
 mod merge;
-mod nodes_file;
-mod open_file;
-mod opening;
-mod refresh;
-mod remeasure;
-mod saving;
 mod search;
 mod segment;
 mod segments;
-mod snapshot;
 mod sparse;
 #[cfg(test)]
 mod tests;
-mod training;
+mod trained;
 mod typed;
-mod upkeep_file;
 
-pub use self::approximate::Approximate;
 pub use self::bits::BitIndex;
 use self::dense_rows::DenseSegmentRows;
 pub use self::error::IndexError;
+use self::files::open_file::MappedFiles;
 pub use self::mapped::MappedIndex;
-use self::open_file::MappedFiles;
 pub use self::search::Hit;
 use self::segment::Segment;
 use self::segments::Segments;
-use self::snapshot::ChangeCounts;
-pub use self::snapshot::{IndexSnapshot, NewTraining};
 pub use self::sparse::SparseIndex;
-pub use self::training::{TrainMethod, TrainOptions, Training};
+pub use self::trained::approximate::Approximate;
+use self::trained::snapshot::ChangeCounts;
+pub use self::trained::snapshot::{IndexSnapshot, NewTraining};
+pub use self::trained::training::{TrainMethod, TrainOptions, Training};
 pub use self::typed::TypedIndex;
 use crate::graph::Graph;
 use crate::types::{

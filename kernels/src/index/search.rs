@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use super::dense_rows::DenseSegmentRows;
-use super::graph_search::FEW_UNCOVERED;
 use super::merge::Merge;
 use super::segment::{Segment, SegmentRows};
 use super::segments::take_share;
+use super::trained::graph_search::FEW_UNCOVERED;
 use super::{Index, IndexError, Training};
 use crate::api::Kernels;
 use crate::graph::Graph;

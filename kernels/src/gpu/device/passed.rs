@@ -1,4 +1,4 @@
-//! Which known-answer tests of `first_use.rs` a device has passed.
+//! Which known-answer tests of `checks/first_use.rs` a device has passed.
 
 use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
 

@@ -10,7 +10,7 @@ use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
 use crate::gpu::nearest::{NearestFilter, NearestInput, NearestPart, Shortlist};
 use crate::gpu::quantize::on_cpu;
-use crate::gpu::secret::Secret;
+use crate::gpu::rows::secret::Secret;
 use crate::kmeans::simd::{Means, SimdPoints};
 use crate::kmeans::{
     Clusters, DensePoints, KMeans, KMeansFitOptions, Move, Points, Rounds, Seeds, fit, for_metric, relabel,

@@ -4,7 +4,7 @@
 //! 2. The device picks the initial centroids ([`seeding`]).
 //! 3. Each of Lloyd's iterations uploads the centroids and downloads the assignments. The CPU computes the means.
 //!
-//! [Checksums](super::tile_rows) cover the device's products, and the CPU recomputes a random sample of its assignments.
+//! [Checksums](super::rows::tile_rows) cover the device's products, and the CPU recomputes a random sample of its assignments.
 
 pub(super) mod dense;
 mod seeding;
@@ -23,8 +23,8 @@ use super::device::fault::Fault;
 use super::device::memory::{Lease, buffer_size};
 use super::device::rate::PRODUCT_BYTES;
 use super::device::submit::{Dispatch, Readback};
-use super::secret::Secret;
-use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
+use super::rows::secret::Secret;
+use super::rows::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::kmeans::simd::codes::SimdCodes;
 use crate::kmeans::{
     Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, Seeds, nearest_code, train_codes,

@@ -19,8 +19,8 @@ use crate::gpu::device::fault::Fault;
 use crate::gpu::device::memory::Lease;
 use crate::gpu::device::rate::PRODUCT_BYTES;
 use crate::gpu::device::submit::{Dispatch, Readback};
-use crate::gpu::secret::Secret;
-use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
+use crate::gpu::rows::secret::Secret;
+use crate::gpu::rows::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{Points, squared_distance, trials};
 

@@ -23,7 +23,7 @@ use rayon::prelude::*;
 use tensor_shaders::nearest::{MOST_OFFSET, Terms};
 
 use crate::coding::row_coder::RowCoder;
-use crate::gpu::tile_rows::TileRows;
+use crate::gpu::rows::tile_rows::TileRows;
 use crate::platform::isa::Level;
 use crate::types::{ConsensusCodebook, DeltaBatch, DenseView, Metric};
 

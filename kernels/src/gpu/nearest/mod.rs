@@ -4,7 +4,7 @@
 //! the [shortlists](NearestFilter::shortlists) of each part.
 //!
 //! [`coded`] proves that the nearest entry and its ties are in the list. A row with too many candidates gets no list, and
-//! the CPU compares it with all entries. The [checksums](super::tile_rows) cover the products, all that the device
+//! the CPU compares it with all entries. The [checksums](super::rows::tile_rows) cover the products, all that the device
 //! read, and the lists as it wrote them. They do not cover which entries it chose, so callers check that.
 
 mod coded;
@@ -23,7 +23,7 @@ use super::device::fault::Fault;
 use super::device::memory::{Lease, buffer_size};
 use super::device::staged::Staged;
 use super::device::submit::{Dispatch, Readback};
-use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, add, multiply, weighted};
+use super::rows::tile_rows::{TileRows, WORD_BYTES, WeightedSums, add, multiply, weighted};
 use crate::accelerator::host::Phase;
 use crate::platform::isa::Level;
 use crate::run::Fallback;

@@ -8,6 +8,7 @@ mod rule;
 mod schedule;
 mod strips;
 mod submission;
+pub(super) mod unit_rows;
 
 use std::collections::VecDeque;
 
@@ -20,7 +21,7 @@ pub(super) use self::strips::{TileStrip, strips};
 use self::submission::{Counted, Submission, Tally};
 use super::device::Gpu;
 use super::device::fault::Fault;
-use super::tile_rows::WORD_BYTES;
+use super::rows::tile_rows::WORD_BYTES;
 use crate::accelerator::host::Phase;
 use crate::types::Cancellation;
 

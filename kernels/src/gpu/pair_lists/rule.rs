@@ -6,7 +6,7 @@ use tensor_shaders::tile::SIDE;
 
 use super::strips::{Region, TileStrip};
 use crate::gpu::device::fault::Fault;
-use crate::gpu::tile_rows::{add, multiply};
+use crate::gpu::rows::tile_rows::{add, multiply};
 use crate::types::Decimal;
 
 /// Which pairs are listed.

@@ -8,7 +8,7 @@ use tensor_shaders::tile::SIDE;
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
 use crate::gpu::device::staged::Staged;
-use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
+use crate::gpu::rows::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
 
 /// Most tiles of a strip.
 pub(super) const STRIP_TILES: usize = 64;

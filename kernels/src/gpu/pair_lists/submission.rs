@@ -18,7 +18,7 @@ use crate::gpu::device::fault::Fault;
 use crate::gpu::device::in_flight::InFlight;
 use crate::gpu::device::memory::Lease;
 use crate::gpu::device::submit::{Dispatch, Readback, Stage};
-use crate::gpu::tile_rows::WORD_BYTES;
+use crate::gpu::rows::tile_rows::WORD_BYTES;
 
 /// Words of an entry: its left row and its right row.
 const ENTRY_WORDS: usize = 2;

@@ -5,7 +5,7 @@ use tensor_shaders::search::FRACTION;
 use tensor_shaders::tile::{FOUR, Row, word_at};
 
 use crate::coding::heads::{Head, MAX_DIRECTIONS};
-use crate::gpu::tile_rows::{add, weighted};
+use crate::gpu::rows::tile_rows::{add, weighted};
 
 /// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
 const MAX_LENGTH: f64 = 32_768.0;

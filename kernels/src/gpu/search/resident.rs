@@ -16,7 +16,7 @@ use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
 use crate::gpu::device::memory::{Lease, Reservation, buffer_size};
 use crate::gpu::device::rate::PRODUCT_BYTES;
-use crate::gpu::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use crate::gpu::rows::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::types::{Metric, RowMask, SearchRows};

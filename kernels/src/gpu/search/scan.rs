@@ -17,7 +17,7 @@ use crate::gpu::device::fault::Fault;
 use crate::gpu::device::memory::Lease;
 use crate::gpu::device::rate::PRODUCT_BYTES;
 use crate::gpu::device::submit::{Dispatch, Readback};
-use crate::gpu::tile_rows::{WORD_BYTES, add, multiply};
+use crate::gpu::rows::tile_rows::{WORD_BYTES, add, multiply};
 use crate::types::{SearchOptions, SearchRows, Wanted};
 
 /// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.

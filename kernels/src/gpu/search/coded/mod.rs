@@ -41,7 +41,7 @@ use tensor_shaders::search::Query;
 use super::heads::{CodedVector, CodedVectors, Heads};
 use crate::coding::heads::{Head, HeadFrame, squared_length};
 use crate::coding::selection::RowSelection;
-use crate::gpu::tile_rows::TileRows;
+use crate::gpu::rows::tile_rows::TileRows;
 use crate::platform::isa::Level;
 use crate::types::{Metric, SearchRows, Wanted};
 
